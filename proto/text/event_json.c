@@ -146,8 +146,8 @@ static int read_attributes(struct event_json *event, json_t *object, struct reas
 }
 
 // The values of an object, by their keys. An enum names them in the order of this table.
-static const char *const keys[] = {"namespace",  "data", "data_base64", "parent",
-                                   "attributes", "id",   "timestamp",   "attempt"};
+static const char *const keys[] = {"namespace", "data",      "data_base64", "parent", "attributes",
+                                   "id",        "timestamp", "attempt",     "cursor"};
 enum key {
     KEY_NAMESPACE,
     KEY_DATA,
@@ -157,6 +157,7 @@ enum key {
     KEY_ID,
     KEY_TIMESTAMP,
     KEY_ATTEMPT,
+    KEY_CURSOR, // of GET /events?cursors; ignored
     KEYS_COUNT,
 };
 

@@ -95,6 +95,24 @@ def the_worker_confirms_orders_behind_nginx(folder):
     expect_equal((confirmed["parent"], confirmed["data"]), (order, "eggs"), "confirmation")
 
 
+@test
+def the_worker_repeats_at_most_one_order_when_the_node_is_killed(folder):
+    server = Server(folder)
+    token = server.weir("access", "add", "worker", "--consume", "/**", "--produce", "/**").stdout
+    orders = server.produce_lines("/orders/1", map(str, range(250)))
+    tail = server.weir_start("consume", "-n", "/confirmed", "-t", "--output", "json")
+    env = {"WEIR_URL": f"http://127.0.0.1:{server.port}", "WEIR_TOKEN": token.strip()}
+    Process(["python3", "-c", recipe("python", server)], env=env, cwd=folder)
+    tail.stdout.wait_count(30, 30)
+    server.kill()
+    server.start()
+    orders += server.produce("/orders/1", "after the crash")
+    tail.stdout.wait_line("after the crash", 60)
+    confirmed = [event["parent"] for event in server.events("-n", "/confirmed")]
+    expect_equal(sorted(set(confirmed)), orders, "confirmed orders")
+    expect(len(confirmed) <= len(orders) + 1, "orders were repeated", len(confirmed) - len(orders))
+
+
 CHROMIUM = (
     *("chromium", "--headless", "--disable-gpu", "--disable-quic", "--no-first-run"),
     *("--disable-background-networking", "--disable-component-update", "--disable-sync"),
@@ -108,16 +126,23 @@ new MutationObserver(() => console.log("shown: " + document.querySelector("ul").
 
 
 @test
-def the_web_page_shows_orders(folder):
+def the_web_page_shows_orders_and_survives_a_restart_behind_nginx(folder):
     port = free_port()
-    server = Server(folder, env={"WEIR_HTTP_ORIGINS": f"http://127.0.0.1:{port}"})
+    env = {"WEIR_HTTP_ORIGINS": f"http://127.0.0.1:{port}", "WEIR_HTTP": "open"}
+    server = Server(folder, env=env)
+    proxy_port = free_port()  # not the origin of the page
+    os.mkdir(os.path.join(folder, "proxy"))
+    proxy = start_nginx(os.path.join(folder, "proxy"), recipe("nginx", server), proxy_port)
     server.produce("/orders/1", "<b>eggs</b>")
     with open(os.path.join(folder, "index.html"), "w", encoding="utf-8") as file:
-        file.write(recipe("html", server) + TELL)
+        file.write(recipe("html", server).replace(f":{server.port}/", f":{proxy_port}/") + TELL)
     start_nginx(folder, f"location / {{ default_type text/html; root {folder}; }}", port)
     profile = f"--user-data-dir={folder}/chromium"
     browser = Process([*CHROMIUM, profile, f"http://127.0.0.1:{port}/"], env={"HOME": folder})
     browser.stderr.wait_line("shown: <li>&lt;b&gt;eggs", 30)
+    server.stop()
+    proxy.stderr.wait_line("Connection refused", 30)
+    server.start()
     server.produce("/orders/2", "toast")
     browser.stderr.wait_line("<li>toast</li>", 30)
     browser.signal(signal.SIGTERM)  # so that its own processes end, too

@@ -151,8 +151,9 @@ def wrong_requests_store_nothing_and_say_why(folder):
     ):
         said = refused(server, target, "x")
         expect(word in said, f"{target}: {word} is not said", said)
-    for name in ("Idempotency-Key", "If-Match", "Producer-Id", "Content-Encoding"):
-        said = refused(server, "/events/a", "x", {name: "1"}, status=501)
+    conditions = ("If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since", "If")
+    for name in ("Idempotency-Key", "Producer-Id", "Content-Encoding", "If-Range", *conditions):
+        said = refused(server, "/events/a", "x", {name: "*"}, status=501)
         expect(name in said, f"{name} is not named", said)
     said = refused(server, "/events/a", "x", {"ce-type": "%C0%A0"})
     expect("ce-type" in said, "the header is not named", said)

@@ -18,11 +18,13 @@ SSE = "text/event-stream"
 class Answer:
     """The answer to a GET: status, and the body as it comes."""
 
-    def __init__(self, server, target, accept=None, last_id=None):
+    def __init__(self, server, target, accept=None, last_id=None, headers=()):
         self.connection = http.client.HTTPConnection(
             "127.0.0.1", server.port, timeout=20 * SLOWNESS
         )
-        headers = {"Accept": accept} if accept else {}
+        headers = dict(headers)
+        if accept:
+            headers["Accept"] = accept
         if last_id:
             headers["Last-Event-ID"] = last_id
         self.connection.request("GET", target, headers=headers)
@@ -125,6 +127,7 @@ def what_is_wrong_is_refused_by_name(folder):
     fill(server, 1)
     wrong = {
         "colour=red": "colour",
+        "cursors=some": "cursors",
         "limit=1&limit=2": "limit",
         "limit=0": "limit",
         "limit=x": "limit",
@@ -176,6 +179,70 @@ def a_cursor_continues_after_a_restart_and_in_its_own_cluster_alone(folder):
         problem = json.loads(answer.text())
         expect_equal(answer.status, 400, "status for a cursor of another cluster")
         expect(problem["type"].endswith("other_cluster"), "another type", problem)
+
+
+@test
+def a_backlog_has_a_cursor_line_every_100_events_or_64_kib(folder):
+    server = Server(folder)
+    ids = server.produce_lines("/a", ["x"] * 350 + ["y" * 30_000] * 10 + ["z" * 200_000, "x"])
+    answer = Answer(server, "/events?follow")
+    seen, count, size = 0, 0, 0  # the last two: since the last cursor line
+    while (line := json.loads(text := answer.line())).get("mark") != "caught-up":
+        if "id" in line:
+            expect(count < 100 and size < 65536, "no cursor line", seen, count, size)
+            seen, count, size = seen + 1, count + 1, size + len(text)
+            continue
+        count, size = 0, 0
+        rest, _ = read_lines(server, "/events?limit=1&from=" + line["cursor"])
+        expect_equal([json.loads(one)["id"] for one in rest], ids[seen : seen + 1], "next event")
+    expect_equal(seen, len(ids), "events")
+    answer.close()
+
+
+@test
+def each_event_has_a_cursor_on_request(folder):
+    server = Server(folder)
+    fill(server, 20)
+    server.produce("/large", "x" * 100_000)
+    plain, _ = read_lines(server, "/events")
+    lines, _ = read_lines(server, "/events?cursors")
+    events = [json.loads(line) for line in lines]
+    expect_equal(len(events), 21, "events")
+    for number, event in enumerate(events):
+        expect_equal(event, {**json.loads(plain[number]), "cursor": event["cursor"]}, "event")
+        rest, _ = read_lines(server, "/events?from=" + event["cursor"])
+        expect_equal(rest, plain[number + 1 :], "events after its cursor")
+    document = json.loads(Answer(server, "/events?cursors", accept="application/json").text())
+    expect_equal(document["events"], events, "events in a document")
+    stream = Answer(server, "/events?cursors", accept=SSE).text()
+    found = re.findall(r"^data: (.*)\n\n", stream, re.M)
+    expect_equal([json.loads(data) for data in found], events, "server-sent events")
+    copied = server.weir("produce", "--json", "-", stdin="\n".join(lines))
+    expect_equal(len(copied.lines), len(events), "events that produce --json takes")
+
+
+@test
+def a_condition_is_satisfied_or_refused(folder):
+    server = Server(folder)
+    event = server.produce("/a", "x")[0]
+    date = "Sat, 21 Nov 2026 01:56:39 GMT"
+    statuses = (
+        ("If-Match", "*", 200),
+        ("If-Match", '"tag"', 501),
+        ("If-None-Match", "*", 501),
+        ("If-None-Match", '"tag"', 200),
+        ("If-Modified-Since", date, 200),
+        ("if-unmodified-since", date, 501),
+        ("If-Range", '"tag"', 200),
+        ("If", '(["tag"])', 501),
+    )
+    for name, value, status in statuses:
+        for target in ("/events/a", f"/event/{event}", "/namespaces", "/status"):
+            answer = Answer(server, target, headers={name: value})
+            text = answer.text()
+            expect_equal(answer.status, status, f"status of {target} with {name}: {value}")
+            expect(status == 200 or name in text, "the header is not named", text)
+    expect_equal(Answer(server, "/none", headers={"If-Match": '"tag"'}).status, 404, "status")
 
 
 class Browser:

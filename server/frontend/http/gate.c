@@ -261,6 +261,51 @@ static int judge_name(struct http *http, struct bytes name)
                                shown_length(name), (const char *)name.data);
 }
 
+// --- Conditions --------------------------------------------------------------------------------
+
+// If-Match, If-None-Match and so on, and the If of WebDAV.
+static bool is_condition(struct bytes name)
+{
+    return http_name_is(name, "If") ||
+           (name.length > 3 && http_name_is(bytes_of(name.data, 3), "If-"));
+}
+
+// Whether the full answer to a GET satisfies the condition (RFC 9110, 13.1). Answers have neither
+// an ETag nor a modification date, so a client's copy never counts as current.
+static bool allows_full_answer(const struct http_header *header)
+{
+    if (http_name_is(header->name, "If-Match")) {
+        return bytes_are(header->value, "*");
+    }
+    if (http_name_is(header->name, "If-None-Match")) {
+        return !bytes_are(header->value, "*");
+    }
+    return http_name_is(header->name, "If-Modified-Since") ||
+           http_name_is(header->name, "If-Range");
+}
+
+static int refuse_conditions(struct http *http, const struct http_request *request)
+{
+    const struct http_head *head = &request->head;
+    struct bytes rest;
+    if (http_route_find(head->verb, request->target.raw_path, &rest) == NULL) {
+        return 0; // 404 and 405 take precedence
+    }
+    bool is_post = head->verb == HTTP_VERB_POST;
+    for (unsigned i = 0; i < head->headers_count; i++) {
+        const struct http_header *header = &head->headers[i];
+        if (is_condition(header->name) && (is_post || !allows_full_answer(header))) {
+            return http_answer_problem(
+                http, &HTTP_NOT_IMPLEMENTED,
+                "nothing was %s: this version of weir cannot check the condition in %.*s; send the "
+                "request without that header",
+                is_post ? "stored" : "read", shown_length(header->name),
+                (const char *)header->name.data);
+        }
+    }
+    return 0;
+}
+
 // -----------------------------------------------------------------------------------------------
 
 // Anybody may ask whether the node works, but not make it keep a body.
@@ -271,7 +316,7 @@ static bool is_probe(struct http_request *request)
            !request->head.is_chunked;
 }
 
-int http_gate(struct http *http, struct http_request *request)
+static int check_client(struct http *http, struct http_request *request)
 {
     const struct http_head *head = &request->head;
     buffer_clear(&http->headers); // a request that was not taken comes again
@@ -293,4 +338,13 @@ int http_gate(struct http *http, struct http_request *request)
     }
     err = err != 0 ? err : judge_token(http, request);
     return err != 0 || http->has_token ? err : judge_name(http, name_of(host_of(request)));
+}
+
+int http_gate(struct http *http, struct http_request *request)
+{
+    int err = check_client(http, request);
+    if (err != 0) {
+        return err;
+    }
+    return refuse_conditions(http, request);
 }

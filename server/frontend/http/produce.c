@@ -117,8 +117,7 @@ static int read_header(struct http *http, struct order *order, const struct http
     }
     bool is_coded =
         http_name_is(name, "content-encoding") && !http_name_is(header->value, "identity");
-    if (is_coded || http_name_is(name, "idempotency-key") || http_name_is(name, "if-match") ||
-        begins_with(name, "producer-")) {
+    if (is_coded || http_name_is(name, "idempotency-key") || begins_with(name, "producer-")) {
         return http_answer_problem(
             http, &HTTP_NOT_IMPLEMENTED,
             "nothing was stored: this version of weir cannot do what %.*s asks for",

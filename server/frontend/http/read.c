@@ -218,7 +218,10 @@ static int read_request(struct reading *reading, struct http_request *asked)
     struct http_target *target = reading->target;
     struct http_stream_options *options = &reading->options;
     struct request_subscribe *subscribe = reading->subscribe;
-    int err = asked->rest.data != NULL ? read_path(reading, asked->rest) : 0;
+    int err = http_flag_read(http, target, "cursors", &options->has_cursors);
+    if (err == 0 && asked->rest.data != NULL) {
+        err = read_path(reading, asked->rest);
+    }
     err = err != 0 ? err : read_patterns(reading);
     err = err != 0 ? err : read_attributes(reading);
     err = err != 0 ? err : read_order(reading);

@@ -17,6 +17,10 @@
 enum {
     DATA_BYTES = 8 * 1024, // of an event at a time: as text six times as many, at worst
     CREDIT_BYTES = (int)SUBSCRIPTION_CREDIT_BYTES_DEFAULT / 2,
+    // A stream that follows has a cursor line after this much. A time limit would not do: socket
+    // buffers take a backlog at once, and the client may need minutes to work through it.
+    CURSOR_PERIOD_EVENTS = 100,
+    CURSOR_PERIOD_BYTES = 64 * 1024,
 };
 
 struct http_stream {
@@ -27,6 +31,8 @@ struct http_stream {
     uint64_t left;                // events that may still come, of the limit
     uint64_t taken;               // bytes whose credit was not given back
     struct instant tell_at;       // when lines between events, too, say where the client is
+    uint64_t events_since_cursor; // written since the last cursor line
+    uint64_t bytes_since_cursor;
     bool has_events;
 
     // What is being written.
@@ -113,9 +119,11 @@ static void put_id(const struct http_stream *stream, struct http_writer *to)
 
 enum place { PLACE_ON_THE_WAY, PLACE_CAUGHT_UP, PLACE_END };
 
-static void put_place(const struct http_stream *stream, enum place place, struct http_writer *to)
+static void put_place(struct http_stream *stream, enum place place, struct http_writer *to)
 {
     static const char *const marks[] = {"heartbeat", "caught-up", "end"};
+    stream->events_since_cursor = 0;
+    stream->bytes_since_cursor = 0;
     if (stream->options.format == HTTP_NDJSON) {
         http_put(to, "{\"mark\":\"");
         http_put(to, marks[place]);
@@ -184,15 +192,34 @@ static void begin_event(struct http_stream *stream, struct http_writer *to)
 static void continue_event(struct http_stream *stream, struct http_writer *to)
 {
     to->err = event_text_continue(&stream->text, stream->event.data, DATA_BYTES, to->out);
-    if (to->err == 0 && stream->options.format == HTTP_SSE) {
+    if (to->err != 0) {
+        return;
+    }
+    stream->events_since_cursor++;
+    if (stream->options.has_cursors) {
+        to->out->length -= strlen("}\n"); // reopens the object
+        http_put(to, ",");
+        put_cursor_key(stream, to);
+    }
+    if (stream->options.format == HTTP_SSE) {
         http_put(to, "\n");
     }
+}
+
+// Server-sent events need no cursor lines: each has a cursor as its id.
+static bool is_cursor_line_due(const struct http_stream *stream)
+{
+    return stream->options.format == HTTP_NDJSON && stream->options.is_followed &&
+           !stream->is_within &&
+           (stream->events_since_cursor >= CURSOR_PERIOD_EVENTS ||
+            stream->bytes_since_cursor >= CURSOR_PERIOD_BYTES);
 }
 
 static void put_events(struct http_stream *stream, struct http_writer *to)
 {
     size_t full = to->out->length + HTTP_OUT_BYTES;
     while (to->err == 0 && to->out->length < full) {
+        size_t before = to->out->length;
         if (stream->is_within) {
             continue_event(stream, to);
         } else if (next_event(stream, &to->err)) {
@@ -202,6 +229,10 @@ static void put_events(struct http_stream *stream, struct http_writer *to)
         }
         stream->is_within = to->err == EVENT_TEXT_MORE;
         to->err = stream->is_within ? 0 : to->err;
+        stream->bytes_since_cursor += to->out->length - before;
+        if (is_cursor_line_due(stream)) {
+            put_place(stream, PLACE_ON_THE_WAY, to);
+        }
     }
 }
 
@@ -236,7 +267,7 @@ bool http_stream_make_more(struct http *http)
         stream->slices.length == 0) {
         to.err = give_back(http);
         // Lines of events have no cursor, and a client that is cut off must not go back far.
-        if (stream->options.format == HTTP_NDJSON &&
+        if (stream->options.format == HTTP_NDJSON && stream->events_since_cursor > 0 &&
             instant_reached(stream->tell_at, service_now(http->config.service))) {
             put_off_telling(http);
             put_place(stream, PLACE_ON_THE_WAY, &to);
