@@ -50,7 +50,7 @@ struct weir_reason {
     char text[256];
 };
 
-// The version of the library: "0.1.0".
+// The version of the library, such as "0.3.0".
 WEIR_API const char *weir_version(void);
 
 #ifdef __cplusplus
