@@ -46,6 +46,7 @@ integration_tests = {
   'released': 240,
   'released_cluster': 240,
   'released_library': 240,
+  'released_members': 120,
   'produce': 180,
   'read_only': 120,
   'released_tests': 300,

@@ -13,9 +13,8 @@ from weir_test import BUILD, ENVIRONMENT, ROOT, Failure, Skip, test
 
 DATA = os.path.join(ROOT, "tests", "data", "released")
 VERSIONS = sorted(os.listdir(DATA))
-LIBRARY = "client/libweir.so.0.1.0"
 EXAMPLES = ("produce", "consume", "respond", "worker")
-TARGETS = ("server/weir-server", "client-cli/weir", LIBRARY, *(f"examples/{n}" for n in EXAMPLES))
+TARGETS = ("server/weir-server", "client-cli/weir", *(f"examples/{n}" for n in EXAMPLES))
 
 
 def each_version(check):
@@ -30,9 +29,9 @@ def each_version(check):
     return check
 
 
-def extract(version, folder):
-    """What it has left: clean/ and killed/ are data directories, *.json what it printed of them."""
-    with tarfile.open(os.path.join(DATA, version, "data.tar.xz")) as archive:
+def extract(version, folder, name="data"):
+    """Unpacks an archive. In "data", clean/ and killed/ are nodes and *.json what they printed."""
+    with tarfile.open(os.path.join(DATA, version, f"{name}.tar.xz")) as archive:
         archive.extractall(folder)
     return folder
 

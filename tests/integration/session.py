@@ -2,8 +2,9 @@
 
 A session is a list of steps, {"run": LINE, ...}. LINE is given to sh; `weir` and `weir-server` in
 it are the programs of one version, and $WEIR_PORT is the port of a new node. In lines and answers,
-ID3 is the third id that was seen, and CURSOR the last cursor. A recorded step says how it ended
-(status) and what it said (stdout, stderr). Another version answers the same if
+ID3 is the third id that was seen, CURSOR the last cursor and RESUME the last cursor of HTTP. A
+recorded step says how it ended (status) and what it said (stdout, stderr). Another version answers
+the same if
 
 - the exit status is the same,
 - each line of JSON has at least the keys that were recorded, with the same values; of what cannot
@@ -22,7 +23,9 @@ import subprocess
 from weir_test import ENVIRONMENT, SLOWNESS, expect
 
 CURSOR = r"@\d+\.\d+(?:[,+]\d+\.\d+)*"
+HTTP_CURSOR = r'(?:(?<="cursor":")|(?<=^id: ))c[\w.-]+'
 KNOWN = [
+    (re.compile(r"weir_[\w-]{40,}"), "TOKEN"),
     (re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z"), "TIME"),
     (re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"), "UUID"),
     (re.compile(r"127\.0\.0\.1:\d+"), "ADDRESS"),
@@ -30,7 +33,7 @@ KNOWN = [
 ADDED = re.compile(r"Attributes: ")  # of `weir consume`, since the first version
 VARYING = re.compile(
     r"_ms$|_us$|_bytes$|_seconds$|^(version|connections|subscriptions|index_behind|"
-    r"frontier|promised|held|claimed|checked|total)$"
+    r"frontier|promised|held|claimed|checked|total|detail|remark)$"
 )
 
 
@@ -38,7 +41,7 @@ class Names:
     """What ids and cursors are called in a session."""
 
     def __init__(self):
-        self.ids, self.cursor = {}, "@0.1"
+        self.ids, self.cursor, self.http_cursor = {}, "@0.1", "beginning"
 
     def hide(self, text):
         """The text without what differs each time."""
@@ -47,6 +50,9 @@ class Names:
         for cursor in re.findall(CURSOR, text):
             self.cursor = cursor
         text = re.sub(CURSOR, "CURSOR", text)
+        for cursor in re.findall(HTTP_CURSOR, text, re.MULTILINE):
+            self.http_cursor = cursor
+        text = re.sub(HTTP_CURSOR, "RESUME", text, flags=re.MULTILINE)
         return re.sub(
             r"\b\d{25}\b", lambda m: self.ids.setdefault(m[0], f"ID{len(self.ids) + 1}"), text
         )
@@ -54,7 +60,7 @@ class Names:
     def show(self, text):
         """The line with what they stand for."""
         ids = {name: value for value, name in self.ids.items()}
-        text = text.replace("CURSOR", self.cursor)
+        text = text.replace("CURSOR", self.cursor).replace("RESUME", self.http_cursor)
         return re.sub(r"\bID\d+\b", lambda m: ids[m[0]], text)
 
 

@@ -10,12 +10,13 @@ import os
 import shutil
 
 import session
-from released import DATA, Programs, each_version, extract
+from released import DATA, VERSIONS, Programs, each_version, extract
 from weir_test import CLI, SERVER, Server, event_key, expect, expect_equal, main
 
 # Wrong results that were corrected since: (command, what differs): why.
 LAG = "the lag counted events that the subscription does not want"
-CORRECTED = {
+CORRECTED = {version: {} for version in VERSIONS}
+CORRECTED["6bf7308"] = {
     ("weir subscriptions show mail --output json", ".lag_events"): LAG,
     ("weir subscriptions list --output json", ".lag_events"): LAG,
 }
@@ -97,7 +98,7 @@ def answers(folder, weir, server_program, steps):
 def check_session(folder, version, weir, server):
     recorded = session.load(os.path.join(DATA, version, "session.json"))
     now = answers(folder, weir, server, recorded)
-    session.expect_same(recorded, now, CORRECTED)
+    session.expect_same(recorded, now, CORRECTED[version])
 
 
 @each_version

@@ -11,7 +11,7 @@ import threading
 
 from cluster import Cluster, damage_tables, reads_all, secret_env
 from released import Programs, each_version, extract, produce_of_everything
-from weir_test import CLI, SERVER, Failure, Process, expect, expect_equal, main, wait_until
+from weir_test import CLI, SERVER, Failure, Process, expect, expect_equal, main, test, wait_until
 
 SUBSCRIPTION = "jobs"
 
@@ -166,11 +166,11 @@ def a_node_goes_back_to_the_old_version_and_forward_again(folder, version):
         expect_equal(sorted(done), sorted(numbers), "work done")
 
 
-@each_version
-def nodes_that_need_tokens_refuse_one_that_goes_back(folder, version):
+@test
+def nodes_that_need_tokens_refuse_one_that_goes_back_to_a_version_without_them(folder):
     with cluster_of(folder, *[SERVER] * 3) as cluster:
         cluster[2].weir("access", "on")
-        run_as(cluster[1], Programs(version).server)
+        run_as(cluster[1], Programs("6bf7308").server)
         wait_until(lambda: cluster[2].has_alarm("version"), "node 1 is refused", 30)
         cluster[2].weir("access", "off")
         cluster[2].produce("/a", "x")

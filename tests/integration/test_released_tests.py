@@ -7,13 +7,14 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from released import Programs, each_version
+from released import VERSIONS, Programs, each_version
 from weir_test import BUILD, expect, main
 
 FILES = ("cli", "cli_subscriptions", "cluster_cli", "filters", "session", "subscriptions", "wire")
 
 # Tests that fail since a wrong result was corrected, or since people read other words: why.
-CORRECTED = {
+CORRECTED = {version: {} for version in VERSIONS}
+CORRECTED["6bf7308"] = {
     "events survive a restart": "ids leave a gap then: a restored directory gives none out twice",
     "a reset gives another start": "a consumer says no more that its subscription was there",
     "keys and concurrency are kept": "the same",
@@ -29,7 +30,7 @@ CORRECTED = {
 }
 
 
-def failures(tests, name):
+def failures(version, tests, name):
     """What fails in one file of tests."""
     ended = subprocess.run(
         [sys.executable, os.path.join(tests, f"test_{name}.py")],
@@ -40,7 +41,7 @@ def failures(tests, name):
     expect(len(results) > 3, f"test_{name}.py did not run", ended.stderr[-2000:])
     for result in results:
         title = re.match(r"not ok \d+ - (.*)", result)
-        if title and title[1] not in CORRECTED:
+        if title and title[1] not in CORRECTED[version]:
             yield f"test_{name}.py: {result[:1500]}"
 
 
@@ -48,7 +49,7 @@ def failures(tests, name):
 def the_tests_of_that_day_pass(_, version):
     tests = os.path.join(Programs(version).source, "tests", "integration")
     with ThreadPoolExecutor(3) as pool:  # they mostly wait
-        found = pool.map(lambda name: list(failures(tests, name)), FILES)
+        found = pool.map(lambda name: list(failures(version, tests, name)), FILES)
         what = "\n".join(failure for failed in found for failure in failed)
     expect(not what, f"if these correct a wrong result, CORRECTED names them:\n{what}")
 
