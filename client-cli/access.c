@@ -341,9 +341,16 @@ static int run(struct cli *cli, int argc, char **argv)
     if (status == 0) {
         struct output output;
         output_init(&output, cli->signal);
-        status = output_end(&output, action->kind == WEIR_ACCESS_LIST
-                                         ? print_list(cli, &output, options.format, result)
-                                         : print_done(cli, &output, &options, result));
+        int err = action->kind == WEIR_ACCESS_LIST
+                      ? print_list(cli, &output, options.format, result)
+                      : print_done(cli, &output, &options, result);
+        bool has_token = result->access->token != NULL;
+        status = has_token ? output_end_strictly(&output, err) : output_end(&output, err);
+        if (status != 0 && has_token) {
+            cli_say("the token was made, but cannot be shown again: run `weir access remove %s', "
+                    "then add it again",
+                    action->name);
+        }
         output_deinit(&output);
     }
     weir_free(weir);

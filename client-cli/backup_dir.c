@@ -75,7 +75,8 @@ int backup_dir_open_to_read(struct backup_dir *dir, const char *path, struct rea
 int backup_dir_open(struct backup_dir *dir, const char *path, struct reason *reason)
 {
     *dir = (struct backup_dir){.path = path, .fd = -1, .lock_fd = -1};
-    if (mkdir(path, 0700) < 0 && errno != EEXIST) {
+    bool is_new = mkdir(path, 0700) == 0;
+    if (is_new ? !sync_parent(path) : errno != EEXIST) {
         return reason_set(reason, ERR_IO, "cannot create %s: %s", path, strerror(errno));
     }
     int err = backup_dir_open_to_read(dir, path, reason);
@@ -129,7 +130,9 @@ int backup_dir_read(const struct backup_dir *dir, const char *name, struct backu
     if (fd < 0) {
         return errno == ENOENT ? BACKUP_DIR_NONE : fail_with(dir, "read", name, reason);
     }
-    int err = read_whole(fd, LIST_BYTES_MAX, &text) ? 0 : fail_with(dir, "read", name, reason);
+    bool is_read =
+        (!dir->bypasses_cache || drop_cached_pages(fd)) && read_whole(fd, LIST_BYTES_MAX, &text);
+    int err = is_read ? 0 : fail_with(dir, "read", name, reason);
     if (!err) {
         err = backup_list_parse(buffer_bytes(&text), list, &why);
         err = err ? reason_set(reason, err, "%s/%s: %s", dir->path, name, why.text) : 0;
@@ -154,6 +157,22 @@ int backup_dir_read_complete(const struct backup_dir *dir, struct backup_list *l
                             dir->path, BACKUP_LIST_NAME);
 }
 
+// False: see errno.
+static bool write_temporary(const struct backup_dir *dir, struct bytes text)
+{
+    int fd = openat(dir->fd, TEMPORARY_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return false;
+    }
+    if (!write_whole(fd, text) || fsync(fd) < 0) {
+        int error = errno;
+        close(fd);
+        errno = error;
+        return false;
+    }
+    return close(fd) == 0;
+}
+
 int backup_dir_write(const struct backup_dir *dir, const char *name, const struct backup_list *list,
                      struct reason *reason)
 {
@@ -161,16 +180,15 @@ int backup_dir_write(const struct backup_dir *dir, const char *name, const struc
     if (backup_list_format(list, &text) != 0) {
         return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
     }
-    int fd = openat(dir->fd, TEMPORARY_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    bool is_written = fd >= 0 && write_whole(fd, buffer_bytes(&text)) && fsync(fd) == 0;
-    buffer_deinit(&text);
-    int err =
-        is_written && renameat(dir->fd, TEMPORARY_NAME, dir->fd, name) == 0 && fsync(dir->fd) == 0
-            ? 0
-            : fail_with(dir, "write", name, reason);
-    if (fd >= 0) {
-        close(fd);
+    // The first sync of the directory makes the names of the files durable that the list names.
+    bool is_written = write_temporary(dir, buffer_bytes(&text)) && sync_if_supported(dir->fd) &&
+                      renameat(dir->fd, TEMPORARY_NAME, dir->fd, name) == 0 &&
+                      sync_if_supported(dir->fd);
+    int err = is_written ? 0 : fail_with(dir, "write", name, reason);
+    if (err) {
+        (void)unlinkat(dir->fd, TEMPORARY_NAME, 0);
     }
+    buffer_deinit(&text);
     return err;
 }
 

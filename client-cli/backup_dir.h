@@ -9,7 +9,8 @@
 struct backup_dir {
     const char *path;
     int fd;
-    int lock_fd; // -1: it is only read
+    int lock_fd;         // -1: it is only read
+    bool bypasses_cache; // lists and listed files are read from the disk, not from the page cache
 };
 
 // Opens a directory to add to it: creates it if it is missing, and keeps other runs out.

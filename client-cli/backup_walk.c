@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client-cli/whole_file.h"
+
 #define PIECE_BYTES (1 * MIB)
 #define REMEDY                                                                                     \
     "copy the file from another copy of the backup, or make a new one in another directory"
@@ -151,6 +153,12 @@ static int walk_listed(struct backup_walk *walk, const struct backup_dir *dir,
     if (fd < 0) {
         return reason_set(reason, ERR_IO, "cannot read %s/%s: %s; " REMEDY, dir->path, name,
                           strerror(errno));
+    }
+    if (dir->bypasses_cache && !drop_cached_pages(fd)) {
+        int error = errno;
+        close(fd);
+        return reason_set(reason, ERR_IO, "%s/%s was not written to the disk: %s; " REMEDY,
+                          dir->path, name, strerror(error));
     }
     int err = backup_walk_file(walk, fd, file->length, &why);
     close(fd);

@@ -1,5 +1,8 @@
 // Files that a list names are never written again, so that programs that copy a backup elsewhere
 // copy each file once.
+//
+// Linux reports a failed write to the disk only once, and keeps the bytes in the page cache. So a
+// file is removed when any sync of it fails, and a file of an earlier run is read from the disk.
 
 #include "client-cli/backup_writer.h"
 
@@ -47,6 +50,23 @@ static void close_file(struct backup_writer *writer)
     }
 }
 
+static void remove_from(const struct backup_writer *writer, uint32_t number)
+{
+    char name[BACKUP_FILE_NAME_LENGTH + 1];
+    do {
+        backup_file_name(number++, name);
+    } while (unlinkat(writer->dir.fd, name, 0) == 0);
+}
+
+// Reports errno, and removes the current file, which no list names yet.
+static int discard_file(struct backup_writer *writer, const char *name, struct reason *reason)
+{
+    int err = fail_to_write(writer, name, reason);
+    close_file(writer);
+    remove_from(writer, next_number(writer));
+    return err;
+}
+
 // Ends the file that is written, if there is one: it is durable, and part of the list.
 static int end_file(struct backup_writer *writer, struct reason *reason)
 {
@@ -56,9 +76,15 @@ static int end_file(struct backup_writer *writer, struct reason *reason)
     if (writer->fd < 0) {
         return 0;
     }
-    int err = fsync(writer->fd) < 0 ? fail_to_write(writer, name, reason) : 0;
-    close_file(writer);
-    err = err ? err : backup_list_add_file(&writer->list, number, writer->length);
+    if (fsync(writer->fd) < 0) {
+        return discard_file(writer, name, reason);
+    }
+    int fd = writer->fd;
+    writer->fd = -1;
+    if (close(fd) < 0) {
+        return discard_file(writer, name, reason);
+    }
+    int err = backup_list_add_file(&writer->list, number, writer->length);
     return err == ERR_MEMORY ? reason_set(reason, err, "%s", err_text(err)) : err;
 }
 
@@ -105,14 +131,6 @@ static int adopt_file(struct backup_writer *writer)
     }
 }
 
-static void remove_from(const struct backup_writer *writer, uint32_t number)
-{
-    char name[BACKUP_FILE_NAME_LENGTH + 1];
-    do {
-        backup_file_name(number++, name);
-    } while (unlinkat(writer->dir.fd, name, 0) == 0);
-}
-
 static int adopt_all(struct backup_writer *writer, struct reason *reason)
 {
     for (;;) {
@@ -121,9 +139,9 @@ static int adopt_all(struct backup_writer *writer, struct reason *reason)
         if (writer->fd < 0) {
             return errno == ENOENT ? 0 : fail_to_write(writer, name, reason);
         }
-        int outcome = adopt_file(writer);
+        int outcome = drop_cached_pages(writer->fd) ? adopt_file(writer) : ERR_IO;
         if (outcome < 0) {
-            return outcome == ERR_IO ? fail_to_write(writer, name, reason) : outcome;
+            return outcome == ERR_IO ? discard_file(writer, name, reason) : outcome;
         }
         bool is_last = outcome > 0 || writer->length == 0;
         int err = writer->length > 0 ? end_file(writer, reason) : 0;
@@ -201,19 +219,21 @@ void backup_writer_close(struct backup_writer *writer)
 
 // --- Writing -----------------------------------------------------------------------------------
 
-static int write_chunks(struct backup_writer *writer, struct bytes chunks)
+// Starts writing to the disk. False: an earlier write has failed, see errno; fsync will not repeat
+// that.
+static bool push_to_disk(struct backup_writer *writer)
 {
-    if (!write_whole(writer->fd, chunks)) {
-        return ERR_IO;
+    uint64_t start = writer->pushed;
+    if (writer->length - start < PUSH_BYTES) {
+        return true;
     }
-    writer->length += chunks.length;
-    if (writer->length - writer->pushed >= PUSH_BYTES) {
-        (void)sync_file_range(writer->fd, (off_t)writer->pushed,
-                              (off_t)(writer->length - writer->pushed),
-                              SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
-        writer->pushed = writer->length;
+    writer->pushed = writer->length;
+    if (sync_file_range(writer->fd, (off_t)start, (off_t)(writer->length - start),
+                        SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0) {
+        return true;
     }
-    return 0;
+    // The call is missing or forbidden here: fsync does all the work.
+    return errno == ENOSYS || errno == EINVAL || errno == ENOTSUP || errno == EPERM;
 }
 
 int backup_writer_append(struct backup_writer *writer, struct bytes chunks, struct reason *reason)
@@ -230,8 +250,12 @@ int backup_writer_append(struct backup_writer *writer, struct bytes chunks, stru
                                           O_WRONLY | O_CREAT | O_TRUNC, name);
         writer->length = writer->pushed = 0;
     }
-    if (writer->fd < 0 || write_chunks(writer, chunks)) {
+    if (writer->fd < 0 || !write_whole(writer->fd, chunks)) {
         return fail_to_write(writer, name, reason);
+    }
+    writer->length += chunks.length;
+    if (!push_to_disk(writer)) {
+        return discard_file(writer, name, reason);
     }
     if (writer->length < writer->file_bytes) {
         return 0;

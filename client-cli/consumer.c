@@ -46,6 +46,7 @@ struct consumer {
     struct instant mark_due; // when the next one is to be written
     struct buffer cursor;    // as text, ended by a NUL that does not count; with a file alone
     bool has_caught_up;
+    bool has_written_end; // of an export
     bool has_said_reads;
     bool is_lost;          // the connection, and that was said
     struct losses losses;  // since then
@@ -424,6 +425,7 @@ static enum step on_end(struct consumer *consumer, const struct weir_end *end)
     bool is_whole = consumer->options->is_export && end->reason == WEIR_END_REACHED;
     enum step step = is_whole ? mark_export(consumer, EXPORT_MARK_END) : STEP_ON;
     step = step == STEP_ON ? flush(consumer) : step;
+    consumer->has_written_end = is_whole && step == STEP_ON;
     const struct weir_result *result;
     if (step == STEP_ON && consumer->printed == 0 && consumer->start_ticket != 0 &&
         weir_wait_result(consumer->weir, consumer->start_ticket, 2 * START_TIMEOUT_MS, &result) ==
@@ -605,6 +607,10 @@ int consumer_run(const struct cli *cli, const struct consumer_options *options)
     status = status != 0 ? status : open_weir(&consumer);
     if (status == 0 && consumer.weir) {
         status = consume(&consumer);
+    }
+    if (status == 0 && options->is_export && !consumer.has_written_end) {
+        cli_say("the export is not complete: the reader of standard output has gone");
+        status = STATUS_FAILURE;
     }
     if (options->printed_out) {
         *options->printed_out = consumer.printed;

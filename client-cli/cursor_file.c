@@ -110,15 +110,14 @@ static bool replace(const struct cursor_file *file, const char *path, struct byt
         return false;
     }
     bool is_written = write_whole(fd, text) && rename(file->path_temporary, path) == 0;
-    int error = errno;
-    if (is_written) {
-        (void)fdatasync(fd); // not all files can be synced
-    } else {
-        unlink(file->path_temporary);
+    if (is_written && sync_if_supported(fd)) {
+        return close(fd) == 0;
     }
+    int error = errno;
+    unlink(file->path_temporary);
     close(fd);
     errno = error;
-    return is_written;
+    return false;
 }
 
 int cursor_file_belongs(struct cursor_file *file, const char *cluster, struct reason *reason)

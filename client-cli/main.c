@@ -99,7 +99,7 @@ static void keep_shut(void)
 // At the end, however it came: some file systems say only now that a disk is full.
 static void close_output(void)
 {
-    bool is_lost = fflush(stdout) != 0;
+    bool is_lost = fflush(stdout) != 0 || ferror(stdout);
     int error = errno;
     if (!is_lost && close(STDOUT_FILENO) < 0) {
         error = errno;

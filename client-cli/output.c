@@ -83,3 +83,13 @@ int output_end(struct output *output, int err)
     }
     return outcome < 0 ? cli_status(outcome) : STATUS_OK;
 }
+
+int output_end_strictly(struct output *output, int err)
+{
+    int status = output_end(output, err);
+    if (status == STATUS_OK && output->buffer.length > 0) {
+        cli_say("cannot write to %s: its reader has gone", output_name);
+        return STATUS_FAILURE;
+    }
+    return status;
+}

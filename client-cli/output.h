@@ -36,6 +36,9 @@ const char *output_paint(const struct output *output, enum paint paint);
 // Flushes what a command has left to say, unless making it failed with `err`. The exit status.
 int output_end(struct output *output, int err);
 
+// The same for output that is lost unless it is read: it also fails if the reader has gone.
+int output_end_strictly(struct output *output, int err);
+
 // Whether there is enough for a write that is worth it.
 static inline bool output_is_full(const struct output *output)
 {

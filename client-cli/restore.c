@@ -98,6 +98,7 @@ static int start_server(const struct options *options, pid_t *pid_out, int *inpu
     if (pipe2(ends, O_CLOEXEC) < 0) {
         return errno;
     }
+    (void)signal(SIGCHLD, SIG_DFL); // if our parent ignores it, the server's exit status is lost
     sigemptyset(&signals);
     sigaddset(&signals, SIGPIPE); // these are ignored here
     sigaddset(&signals, SIGXFSZ);
@@ -167,7 +168,7 @@ static int restore_all(const struct cli *cli, const struct options *options,
     struct sending sending = {.cli = cli};
     struct reason reason = {0};
     pid_t pid;
-    int wait_status;
+    int wait_status = -1; // no normal exit
     int error = start_server(options, &pid, &sending.fd);
     if (error) {
         cli_say("cannot start " SERVER ", which writes the data: %s%s", strerror(error),

@@ -69,11 +69,23 @@ static int check_files(const struct config *config, struct reason *reason)
     return err;
 }
 
+// Runs at exit, because --help and --version end the program inside argp.
+static void check_output(void)
+{
+    if (fflush(stdout) != 0 || ferror(stdout)) {
+        perror("weir-server: cannot write to standard output");
+        _exit(EXIT_FAILURE);
+    }
+}
+
 int main(int argc, char **argv)
 {
     static struct config config;
     struct reason reason = {0};
     fill_standard_files();
+    if (atexit(check_output) != 0) {
+        return EXIT_FAILURE;
+    }
     argp_err_exit_status = EXIT_USAGE;
     struct machine machine = {.cores = count_cores(), .files_max = raise_files_max()};
     if (config_load(&config, argc, argv, environ, &reason) != 0) {
@@ -94,10 +106,6 @@ int main(int argc, char **argv)
             fprintf(stderr, "weir-server: warning: %s\n", config.warnings[i].text);
         }
         config_print(&config, &machine, stdout);
-        if (fflush(stdout) != 0) {
-            perror("weir-server: cannot write to standard output");
-            return EXIT_FAILURE;
-        }
         return EXIT_SUCCESS;
     }
     return run(&config, &machine);
