@@ -8,6 +8,7 @@
 #include "client-cli/backup_walk.h"
 #include "client-cli/clock.h"
 #include "client-cli/format_options.h"
+#include "client-cli/freshness.h"
 #include "client-cli/moment_option.h"
 #include "client-cli/output.h"
 #include "client-cli/status_text.h"
@@ -22,7 +23,7 @@ struct options {
 
 static const struct argp_option option_table[] = {
     {"verify", OPTION_VERIFY, NULL, 0,
-     "check every byte of the backup that is in DIRECTORY; needs no node", 0},
+     "read the backup in DIRECTORY from the disk and check every byte; needs no node", 0},
     {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 0},
     {0},
 };
@@ -51,10 +52,12 @@ static const struct argp backup_argp = {
         "The directory is created if it is missing. Later runs only add what is new, and continue "
         "one that was interrupted. Only administrators can make backups: use a token of one "
         "(--token-file), or run this on the machine of the node, as its user or as root.\n\n"
+        "Exit status 9: the events of the node are saved, but another member cannot be reached or "
+        "is ahead, so newer events may be missing.\n\n"
         "Examples:\n"
         "  weir backup /backup/weir\n"
         "  weir backup --verify /backup/weir\n"
-        "  weir -H node1,node2 --tls --token-file admin.token backup weir-backup",
+        "  weir -H node1,node2 --ca ca.pem --token-file admin.token backup DIR",
     .children = connection_children,
 };
 
@@ -120,6 +123,7 @@ static int verify_backup(const struct cli *cli, const struct options *options)
     struct verifying verifying = {.cli = cli};
     progress_init(&verifying.progress, false, clock_now());
     int err = backup_dir_open_to_read(&dir, options->common.argument, &reason);
+    dir.bypasses_cache = true;
     err = err ? err : backup_dir_read_complete(&dir, &list, &reason);
     err = err ? err : backup_walk_all(&dir, &list, count_events, &verifying, &reason);
     progress_clear(&verifying.progress);
@@ -180,22 +184,32 @@ static int add_events(const struct cli *cli, const struct options *options, stru
     return outcome == 0 && is_partial ? STATUS_FAILURE : outcome;
 }
 
+static int add_what_node_has(const struct cli *cli, const struct options *options,
+                             struct weir *weir, bool *is_lost_out)
+{
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_status(weir, NULL, &ticket);
+    int status = cli_result(cli, weir, err, ticket, &result);
+    return status != 0 ? status : add_events(cli, options, weir, result, is_lost_out);
+}
+
 static int add_from_node(const struct cli *cli, const struct options *options, bool *is_lost_out)
 {
     struct weir *weir;
     const char *access;
-    const struct weir_result *result;
-    uint64_t ticket = 0;
+    struct freshness freshness;
     *is_lost_out = false;
     int status = administrator_open(cli, true, &access, &weir);
     if (status != 0) {
         return status;
     }
-    int err = weir_status(weir, NULL, &ticket);
-    status = cli_result(cli, weir, err, ticket, &result);
-    status = status != 0 ? status : add_events(cli, options, weir, result, is_lost_out);
+    status = freshness_check(&freshness, cli, true, &weir);
+    if (status == 0) {
+        status = add_what_node_has(cli, options, weir, is_lost_out);
+    }
     weir_free(weir);
-    return status;
+    return status != 0 ? status : freshness_status(&freshness, "backup");
 }
 
 static int run_backup(struct cli *cli, int argc, char **argv)

@@ -18,8 +18,9 @@ enum {
     STATUS_NOT_FOUND = 5,
     STATUS_NOT_EQUAL = 6, // the members of the cluster do not hold the same
     STATUS_TIMED_OUT = 7,
-    STATUS_SKIPPED = 8,  // produced, but for lines that were passed over as asked
-    STATUS_SIGNAL = 128, // plus the signal's number
+    STATUS_SKIPPED = 8,     // produced, but for lines that were passed over as asked
+    STATUS_NOT_CURRENT = 9, // saved, but other members may have newer events
+    STATUS_SIGNAL = 128,    // plus the signal's number
 };
 
 struct cli {

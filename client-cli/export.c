@@ -15,7 +15,9 @@
 #include "client-cli/consumer.h"
 #include "client-cli/export_marks.h"
 #include "client-cli/format_options.h"
+#include "client-cli/freshness.h"
 #include "client-cli/patterns.h"
+#include "client-cli/whole_file.h"
 
 struct options {
     struct format_options common;
@@ -27,6 +29,8 @@ struct place {
     char cluster[EXPORT_CLUSTER_SIZE]; // "": it is empty
     char *cursor;                      // NULL: from the beginning
     struct buffer patterns;            // the marks of those that choose its namespaces
+    size_t kept;                       // bytes of the file that earlier runs have written
+    struct freshness freshness;        // of the node that is read
 };
 
 static const struct argp_option option_table[] = {
@@ -52,7 +56,9 @@ static const struct argp export_argp = {
     .args_doc = "FILE|-",
     .doc = "Copy the events of a cluster to a file, for `weir import'.\v"
            "Each event is a line of JSON with its id, time, parent and attributes. If FILE exists, "
-           "the export continues where the last one ended or was interrupted, with the same -n.\n"
+           "the export continues where the last one ended or was interrupted, with the same -n. "
+           "Exit status 9: the events of the node are exported, but another member cannot be "
+           "reached or is ahead, so newer events may be missing.\n"
            "\n"
            "Examples:\n"
            "  weir export events.json\n"
@@ -96,6 +102,7 @@ static int find_place(const char *path, struct bytes text, struct place *place)
         }
     }
     kept = kept > 0 ? kept : length + 1 + patterns.length;
+    place->kept = kept;
     return ftruncate(STDOUT_FILENO, (off_t)kept) == 0 ? 0 : say_errno("write", path);
 }
 
@@ -115,11 +122,22 @@ static int open_file(const char *path, struct place *place)
         return STATUS_FAILURE;
     }
     if (flock(STDOUT_FILENO, LOCK_EX | LOCK_NB) < 0) {
+        if (errno != EWOULDBLOCK) {
+            cli_say("cannot lock %s: %s; choose a file system with locks, or write to standard "
+                    "output (weir export -)",
+                    path, strerror(errno));
+            return STATUS_FAILURE;
+        }
         cli_say("another export writes %s", path);
         return STATUS_FAILURE;
     }
     if (file.st_size == 0) {
-        return 0;
+        return sync_parent(path) ? 0 : say_errno("create", path);
+    }
+    if (!sync_if_supported(STDOUT_FILENO)) {
+        cli_say("an earlier export did not reach the disk: %s: %s; export to a new file", path,
+                strerror(errno));
+        return STATUS_FAILURE;
     }
     size_t length = (size_t)file.st_size;
     void *text = mmap(NULL, length, PROT_READ, MAP_PRIVATE, STDOUT_FILENO, 0);
@@ -128,6 +146,20 @@ static int open_file(const char *path, struct place *place)
     }
     int status = find_place(path, bytes_of(text, length), place);
     munmap(text, length);
+    return status;
+}
+
+// After a failed sync the page cache has lines that the disk lacks: the next run must not continue
+// after them.
+static int sync_file(const char *path, const struct place *place)
+{
+    if (sync_if_supported(STDOUT_FILENO)) {
+        return 0;
+    }
+    int status = say_errno("write", path);
+    if (ftruncate(STDOUT_FILENO, (off_t)place->kept) < 0) {
+        cli_say("%s may be damaged: do not continue it, export to a new file", path);
+    }
     return status;
 }
 
@@ -148,6 +180,11 @@ static int begin_export(const struct cli *cli, struct place *place, uint64_t *ev
         }
         return status;
     }
+    status = freshness_check(&place->freshness, cli, false, &weir);
+    if (status != 0) {
+        weir_free(weir);
+        return status;
+    }
     int err = weir_status(weir, NULL, &ticket);
     status = cli_result(cli, weir, err, ticket, &result);
     if (status == 0 && !place->cluster[0]) {
@@ -155,7 +192,7 @@ static int begin_export(const struct cli *cli, struct place *place, uint64_t *ev
         output_init(&output, cli->signal);
         err = export_mark_append(&output.buffer, EXPORT_MARK_BEGIN, place->cluster);
         err = err != 0 ? err : buffer_append(&output.buffer, buffer_bytes(&place->patterns));
-        status = output_end(&output, err);
+        status = output_end_strictly(&output, err);
         output_deinit(&output);
     }
     *events_out = status == 0 ? result->status->events : 0;
@@ -195,13 +232,14 @@ static int export_events(const struct cli *cli, const struct options *options, s
         .is_export = true,
         .printed_out = &printed,
     };
-    status = consumer_run(cli, &consume);
-    if (status == 0 && is_file && fsync(STDOUT_FILENO) < 0 && errno != EINVAL) {
-        status = say_errno("write", options->common.argument);
+    status = consumer_run(&place->freshness.cli, &consume);
+    if (is_file && sync_file(options->common.argument, place) != 0) {
+        status = STATUS_FAILURE;
     }
     if (status == 0) {
         cli_remark(cli, "%" PRIu64 "%s event%s exported", printed, place->cursor ? " new" : "",
                    printed == 1 ? "" : "s");
+        status = freshness_status(&place->freshness, "export");
     } else if (is_file) {
         cli_remark(cli, "the export is not complete: the same command continues it");
     }

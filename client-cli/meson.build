@@ -41,6 +41,7 @@ cli_library = static_library(
     'export.c',
     'export_marks.c',
     'format_options.c',
+    'freshness.c',
     'generation.c',
     'get.c',
     'group_consumer.c',

@@ -24,6 +24,7 @@ integration_tests = {
   'examples': 240,
   'export': 180,
   'filters': 120,
+  'freshness': 120,
   'full_disk': 180,
   'group_kills': 240,
   'groups_cluster': 240,
@@ -65,6 +66,7 @@ integration_tests = {
   'tls_client': 120,
   'torture': 300,
   'wire': 30,
+  'write_errors': 120,
 }
 sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'examples', 'groups_cluster', 'http_produce', 'kill', 'lifecycle', 'restart', 'session', 'slow', 'subscriptions']
 
