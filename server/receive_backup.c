@@ -1,9 +1,11 @@
 // The directory has no identity until all events are in it.
 #include "server/receive_backup.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <fts.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -119,29 +121,71 @@ static int write_identity(struct receiver *receiver, bool joins, struct reason *
     return identity_write(receiver->storage.dir, &identity, reason);
 }
 
+// Follows `path` itself if it is a symbolic link, but no link below it. 0 or an errno.
+static int change_owner(const char *path, const struct stat *owner)
+{
+    char inside[PATH_MAX];
+    char *const paths[] = {inside, NULL};
+    if (snprintf(inside, sizeof inside, "%s/.", path) >= (int)sizeof inside) {
+        return ENAMETOOLONG;
+    }
+    FTS *walk = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
+    if (!walk) {
+        return errno;
+    }
+    const FTSENT *entry;
+    do {
+        errno = 0;
+        entry = fts_read(walk);
+    } while (entry && entry->fts_errno == 0 &&
+             lchown(entry->fts_accpath, owner->st_uid, owner->st_gid) == 0);
+    int error = entry && entry->fts_errno != 0 ? entry->fts_errno : errno;
+    fts_close(walk);
+    return error;
+}
+
+// The user who owns a link does not get root's directory that it leads to: it could be any.
+static void warn_of_link(const char *path)
+{
+    char name[PATH_MAX];
+    struct stat link;
+    size_t length = strlen(path);
+    while (length > 1 && path[length - 1] == '/') {
+        length--;
+    }
+    snprintf(name, sizeof name, "%.*s", (int)length, path);
+    if (lstat(name, &link) == 0 && S_ISLNK(link.st_mode)) {
+        fprintf(stderr,
+                "weir-server: warning: %s is a link to a directory of root, so the restored files "
+                "belong to root. If the node runs as another user: chown -R USER: %s/\n",
+                name, name);
+    }
+}
+
 // What root restores belongs to whom the directory, or else the one above it, belongs to: that is
 // mostly the server's user, who could not open it otherwise.
-static int give_to_owner(const char *path)
+static int give_to_owner(const char *path, struct reason *reason)
 {
     struct stat owner = {0};
-    char *const paths[] = {(char *)path, NULL};
+    if (geteuid() != 0) {
+        return 0;
+    }
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory >= 0 && fstat(directory, &owner) == 0 && owner.st_uid == 0) {
         (void)fstatat(directory, "..", &owner, 0);
     }
     close(directory);
-    if (geteuid() != 0 || owner.st_uid == 0) {
+    if (owner.st_uid == 0) {
+        warn_of_link(path);
         return 0;
     }
-    FTS *walk = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
-    int err = walk ? 0 : ERR_IO;
-    for (FTSENT *entry; !err && (entry = fts_read(walk)) != NULL;) {
-        err = lchown(entry->fts_accpath, owner.st_uid, owner.st_gid) ? ERR_IO : 0;
+    int error = change_owner(path, &owner);
+    if (error != 0) {
+        return reason_set(reason, ERR_IO,
+                          "cannot give %s to user %u: %s. Empty it, and restore as that user", path,
+                          (unsigned)owner.st_uid, strerror(error));
     }
-    if (walk) {
-        fts_close(walk);
-    }
-    return err;
+    return 0;
 }
 
 int receive_backup(const struct config *config)
@@ -167,9 +211,8 @@ int receive_backup(const struct config *config)
     }
     err = err ? err : write_identity(&receiver, config->joins, &reason);
     node_storage_abandon(&receiver.storage);
-    if (!err && give_to_owner(receiver.path)) {
-        err = reason_set(&reason, ERR_IO, "cannot give %s to the owner of the directory above it",
-                         receiver.path);
+    if (!err) {
+        err = give_to_owner(receiver.path, &reason);
     }
     logger_close(receiver.logger);
     backup_intake_deinit(intake);

@@ -10,6 +10,7 @@ from cluster import Cluster
 from data_files import copy_data
 from small_disk import small_disk
 from weir_test import (
+    CLI,
     SERVER,
     Process,
     Server,
@@ -160,6 +161,33 @@ def what_root_restores_belongs_to_the_user_of_the_directory(folder):
     found = [os.path.join(top, n) for top, dirs, files in os.walk(home) for n in dirs + files]
     expect(len(found) > 4, "too few files", found)
     expect_equal({os.lstat(path).st_uid for path in found}, {1234}, "owners")
+
+
+@test
+def root_restores_through_a_symbolic_link(folder):
+    if os.getuid() != 0:
+        raise Skip("needs root")
+    backup = back_up(Server(folder), folder)
+    for owner in (1234, 0):
+        target, link = os.path.join(folder, f"disk{owner}"), os.path.join(folder, f"link{owner}")
+        os.mkdir(target)
+        os.chown(target, owner, owner)
+        os.symlink(target, link)
+        result = run_restore(backup, link)
+        found = [os.path.join(top, n) for top, dirs, files in os.walk(target) for n in dirs + files]
+        expect_equal({os.lstat(path).st_uid for path in found}, {owner}, "owners")
+        expect_equal("chown -R" in result.stderr, owner == 0, "the warning")
+
+
+@test
+def a_restore_started_with_sigchld_ignored_sees_how_the_server_ends(folder):
+    old = Server(folder)
+    old.produce("/a", "a")
+    backup = back_up(old, folder)
+    env = {"PATH": os.path.dirname(SERVER) + ":" + os.environ["PATH"]}
+    for status in (0, 1):  # the second time, the directory has a node
+        arguments = ("--ignore-signal=CHLD", CLI, "restore", backup, "--data-dir", folder + "/new")
+        run_weir(*arguments, program="env", env=env, status=status)
 
 
 @test
