@@ -15,8 +15,8 @@ def exported(path):
         return sum(line.startswith('{"id"') for line in file)
 
 
-def both_commands(folder, name):
-    return [(command, os.path.join(folder, f"{name}.{command}")) for command in ("backup", "export")]
+def both_commands(folder):
+    return [(command, os.path.join(folder, command)) for command in ("backup", "export")]
 
 
 @test
@@ -26,7 +26,7 @@ def a_member_that_is_cut_off_saves_its_events_and_names_the_others(folder):
         cluster.wait_equal()
         cluster.proxy.part([1], [2])
         cluster[2].produce("/a", "new")
-        backup, export = commands = both_commands(folder, "a")
+        backup, export = commands = both_commands(folder)
         for command in commands:
             result = cluster[1].weir("-q", *command, status=NOT_CURRENT)
             named = f"actor 2 (127.0.0.1:{cluster[2].proxy_port}) cannot be reached"
@@ -52,7 +52,7 @@ def the_node_that_reaches_most_members_is_preferred(folder):
         cluster.proxy.part([1], [2, 3])
         cluster[2].produce("/a", "new")
         hosts = ",".join(f"127.0.0.1:{node.port}" for node in (cluster[1], stranger, cluster[2]))
-        commands = both_commands(folder, "a")
+        commands = both_commands(folder)
         for command in commands:
             result = run_weir("-H", hosts, *command, status=NOT_CURRENT, seconds=60)
             expect("actor 1 (" in result.stderr, "the member is not named", result)

@@ -66,19 +66,31 @@ def a_cluster_is_started_extended_and_reduced_by_the_commands_of_the_page(folder
         wait_until(lambda: all_are_equal(machines["a"], 1), "a cluster of two", 60)
 
 
+def in_var_lib(command):
+    return command.replace(" /backup/", " /var/lib/backup-")
+
+
 @test
 def a_backup_is_made_checked_and_tried_by_the_commands_of_the_page(folder):
-    with Network(folder, "a") as machines:
-        backup, cron, trial = blocks("Backups")
-        machine = machines["a"]
-        node = machine.start("weir-server --data-dir /var/lib/weir-data")
-        node.stderr.wait_line("^ready")
+    """With tokens and TLS, as in production."""
+    with Network(folder, ("node1", "node2", "other")) as machines:
+        backup, remote, cron, trial = blocks("Backups")
+        machine, other = machines["node1"], machines["other"]
+        *certificate, serve = blocks("Encryption")[0]
+        machine.write("weir/weir.yaml", "data_dir: /var/lib/weir-data\nlisten: ['*']\n")
+        machine.run("OPENSSL_CONF=/dev/null " + "\n".join(certificate))
+        machine.start(serve).stderr.wait_line("^ready")
         machine.run("weir produce -n /orders/7 -d paid")
+        token = machine.run("weir access add admin --admin").stdout
+        machine.run("weir access on")
         for command in [*backup, cron[0].partition("root ")[2], trial[0]]:
-            machine.run(command.replace("/backup/", "/var/lib/backup-"))
-        restored = machine.start(trial[1].replace("/backup/", "/var/lib/backup-"))
-        restored.stderr.wait_line("^ready")
-        expect("/orders/7" in machine.run(trial[2]).stdout, "the event is missing")
+            machine.run("set -e; " + in_var_lib(command))
+        machine.start(in_var_lib(trial[1])).stderr.wait_line("^ready")
+        expect("/orders/7" in machine.run(in_var_lib(trial[2])).stdout, "the event is missing")
+        other.run(f"echo {token.strip()} > admin.token")
+        other.run(f"cp {machine.folder}/etc/weir/certificate.pem ca.pem")
+        other.run(in_var_lib(remote[0]))
+        other.run(in_var_lib(backup[1]))
 
 
 @test
