@@ -25,6 +25,7 @@ enum {
     OPTION_MARKS,
     OPTION_ATTRIBUTE,
     OPTION_NOT_BEFORE,
+    OPTION_TO,
 };
 
 enum { ATTRIBUTES_MATCHED_MAX = 16 }; // what libweir takes
@@ -47,6 +48,7 @@ static const struct argp_option option_table[] = {
      "Start at a time: 10m or 1h30m (ago), yesterday, 2026-11-21, '2026-11-21 10:00' (local time) "
      "or 2026-11-21T10:00:00Z",
      0},
+    {"to", OPTION_TO, "WHERE", OPTION_HIDDEN, NULL, 0}, // refused, or it would mean --token-file
     {"limit", 'l', "N", 0, "Stop after N events", 0},
     {"attr", OPTION_ATTRIBUTE, "KEY=VALUE", 0,
      "Only events with this attribute; repeatable, then they must have all", 0},
@@ -284,6 +286,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case OPTION_MARKS:
         subscribe->has_marks = true;
+        return 0;
+    case OPTION_TO:
+        argp_error(state, "there is no option --to: use --limit N to stop early, or --token-file "
+                          "to give a token");
         return 0;
     case ARGP_KEY_ARG:
         argp_error(state, "unexpected argument '%s'; to choose namespaces use -n '%s'", argument,

@@ -1,7 +1,9 @@
 // The command line, by argp. Flags exist for the few things that a person types; everything has a
 // key in the file. argp itself complains about flags that do not exist; what is wrong with a value
 // is said through the reason.
-#include <argp.h>
+
+#include "server/config/config_flags.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -250,13 +252,15 @@ static void print_version(FILE *stream, struct argp_state *state)
     fprintf(stream, "weir-server %s\n", WEIR_VERSION);
 }
 
+const struct argp config_flags_argp = {
+    .options = OPTIONS, .parser = parse_flag, .doc = DOCUMENTATION};
+
 int config_read_flags(struct config *config, int argc, char **argv, struct reason *reason)
 {
     argp_program_version_hook = print_version;
     struct flags flags = {.config = config, .reason = reason};
-    struct argp argp = {.options = OPTIONS, .parser = parse_flag, .doc = DOCUMENTATION};
     reason_clear(reason);
     // argp exits after --help and --version; after a flag that it does not know it exits with
     // argp_err_exit_status, which main sets.
-    return argp_parse(&argp, argc, argv, 0, NULL, &flags) == 0 ? 0 : ERR_INVALID;
+    return argp_parse(&config_flags_argp, argc, argv, 0, NULL, &flags) == 0 ? 0 : ERR_INVALID;
 }

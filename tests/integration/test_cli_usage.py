@@ -130,6 +130,11 @@ def wrong_values_are_named(_):
 
 
 @test
+def to_is_not_taken_for_token_file(_):
+    refused(["consume", "--to", "7.1"], "--limit")
+
+
+@test
 def a_namespace_that_is_not_utf8_is_refused(_):
     arguments = [CLI, "produce", "-n", b"/\xff"]
     result = subprocess.run(
