@@ -3,7 +3,7 @@
 
 #include "client-cli/name_slips.h"
 
-enum { TOLD_BYTES_MAX = 4096 };
+enum { TOLD_BYTES_MAX = 4096, ANSWER_TIMEOUT_MS = 1000 };
 
 void name_slips_deinit(struct name_slips *slips)
 {
@@ -39,14 +39,29 @@ static bool is_told(const struct name_slips *slips, const char *name)
     return at < slips->told.length;
 }
 
-bool name_slips_find(struct name_slips *slips, const char *name, struct reason *text_out)
+// False also if the node is slow, or the token may not read the namespace.
+static bool has_events(struct weir *weir, const char *name)
+{
+    const struct weir_request_options options = {
+        .size = sizeof options, .names = &name, .names_count = 1};
+    const struct weir_result *result;
+    const struct weir_event *event;
+    uint64_t ticket = 0;
+    return weir_last(weir, 1, &options, &ticket) == 0 &&
+           weir_wait_result(weir, ticket, ANSWER_TIMEOUT_MS, &result) == 0 && result->err == 0 &&
+           weir_result_event(result, &event) == 0;
+}
+
+bool name_slips_find(struct name_slips *slips, struct weir *weir, const char *name,
+                     struct reason *text_out)
 {
     char meant[NAMESPACE_BYTES_MAX + 2];
     clean(name, meant);
     bool is_pattern = strchr(name, '*');
     if ((!is_pattern && (strcmp(name, meant) == 0 || strcmp(name, "/") == 0)) ||
         slips->told.length > TOLD_BYTES_MAX || is_told(slips, name) ||
-        buffer_append(&slips->told, bytes_of(name, strlen(name) + 1)) != 0) {
+        buffer_append(&slips->told, bytes_of(name, strlen(name) + 1)) != 0 ||
+        has_events(weir, name)) {
         return false;
     }
     if (is_pattern) {

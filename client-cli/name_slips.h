@@ -1,6 +1,7 @@
 // Namespaces that were probably meant to be others.
 #pragma once
 
+#include "client/weir.h"
 #include "proto/base/bytes.h"
 #include "proto/base/limits.h"
 
@@ -11,6 +12,8 @@ struct name_slips {
 
 void name_slips_deinit(struct name_slips *slips);
 
-// Whether events of this namespace will be missed by those who look for them; true once for each
-// name, and then `text_out` says who that is.
-bool name_slips_find(struct name_slips *slips, const char *name, struct reason *text_out);
+// Whether to warn about producing to this namespace: its name looks like a mistake, and it has no
+// events yet (or the node does not tell within a second). Call it before producing. True at most
+// once for each name; then `text_out` has the warning.
+bool name_slips_find(struct name_slips *slips, struct weir *weir, const char *name,
+                     struct reason *text_out);

@@ -381,6 +381,21 @@ static int produce_drafts(struct producer *producer, const struct weir_draft *dr
     return err != 0 ? cli_failed(producer->weir, err) : producer_finish(producer);
 }
 
+static int produce_and_warn(struct producer *producer, const char *name,
+                            const struct weir_draft *drafts, size_t count)
+{
+    struct name_slips slips = {0};
+    struct reason slip;
+    bool is_slip =
+        !producer->options->is_quiet && name_slips_find(&slips, producer->weir, name, &slip);
+    name_slips_deinit(&slips);
+    int status = produce_drafts(producer, drafts, count);
+    if (status == 0 && is_slip) {
+        cli_say("%s", slip.text);
+    }
+    return status;
+}
+
 static int produce(const struct cli *cli, const struct options *options,
                    const struct weir_draft *drafts, size_t count)
 {
@@ -405,7 +420,7 @@ static int produce(const struct cli *cli, const struct options *options,
         };
         status = produce_input_run(&input, &producer, &name, &names_several);
     } else if (status == 0) {
-        status = produce_drafts(&producer, drafts, count);
+        status = produce_and_warn(&producer, options->name, drafts, count);
     }
     producer_close(&producer);
     copies_deinit(&copies);
@@ -422,18 +437,12 @@ static int produce(const struct cli *cli, const struct options *options,
     return status;
 }
 
-static void say_slips(const struct options *options)
+static void warn_of_unread_input(const struct options *options)
 {
-    struct name_slips slips = {0};
-    struct reason slip;
-    if (name_slips_find(&slips, options->name, &slip)) {
-        cli_say("%s", slip.text);
-    }
     if (options->data_count == 0 && !options->file && produce_file_is_waiting()) {
         cli_say("the event is empty: standard input was not read. To store it, use --file - (one "
                 "event) or --lines - (one event per line). If it should be empty, use -d ''");
     }
-    name_slips_deinit(&slips);
 }
 
 // One event of a file, or those of -d.
@@ -451,7 +460,7 @@ static int produce_all(const struct cli *cli, const struct options *options,
         cli_say("%s", reason.text);
     }
     if (status == 0 && !options->produce.is_quiet && !options->produce.is_stream) {
-        say_slips(options);
+        warn_of_unread_input(options);
     }
     buffer_deinit(&data);
     return status;

@@ -43,12 +43,6 @@ struct stream {
 
 static void note_name(struct stream *stream, const char *name)
 {
-    struct reason slip;
-    const struct producer_options *options = stream->producer->options;
-    if (!options->is_quiet && !options->is_import && name_slips_find(&stream->slips, name, &slip)) {
-        progress_clear(&stream->producer->progress);
-        cli_say("%s", slip.text);
-    }
     if (stream->name->length == 0) {
         (void)!buffer_append(stream->name, bytes_of_text(name));
     } else if (!bytes_equal(bytes_of_text(name), buffer_bytes(stream->name))) {
@@ -59,9 +53,17 @@ static void note_name(struct stream *stream, const char *name)
 static int add(struct stream *stream, const struct weir_draft *drafts, uint32_t count,
                struct reason *reason)
 {
+    struct reason slip;
+    const struct producer_options *options = stream->producer->options;
+    bool is_slip = !options->is_quiet && !options->is_import &&
+                   name_slips_find(&stream->slips, stream->producer->weir, drafts[0].name, &slip);
     int err = producer_add(stream->producer, drafts, count);
     if (err != 0) {
         return reason_set(reason, err, "%s", weir_reason_text(stream->producer->weir));
+    }
+    if (is_slip) {
+        progress_clear(&stream->producer->progress);
+        cli_say("%s", slip.text);
     }
     stream->added += count;
     note_name(stream, drafts[0].name);

@@ -335,20 +335,27 @@ def copies_keep_parents_and_times(folder):
 
 @test
 def namespaces_that_are_slips_are_stored_with_a_word(folder):
-    server = Server(folder)
     slips = {"/orders/*": "match", "/a/": "'/a'", "food": "'/food'", "//a": "'/a'", " /a ": "'/a'"}
-    for name, missed in slips.items():
-        for options in (("-d", "x"), ("--lines", "-")):
+    for options in (("-d", "x"), ("--lines", "-")):
+        os.mkdir(os.path.join(folder, options[0]))
+        server = Server(os.path.join(folder, options[0]))
+        for name, missed in slips.items():
             result = server.weir("produce", "-n", name, *options, stdin="x\ny\n")
             expect_equal(result.stderr.count("will not see them"), 1, f"warnings of {name}")
             expect(missed in result.stderr, f"{missed} is not said", result)
-            result = server.weir("produce", "-n", name, *options, "--quiet", stdin="x\n")
-            expect_equal(result.stderr, "", "stderr with --quiet")
-    rows = server.weir("namespaces", "--output", "json").json_lines()
-    expect_equal({row["namespace"] for row in rows}, set(slips), "namespaces")
-    lines = [json.dumps({"namespace": name}) + "\n" for name in ("a", "/a", "b", "a")]
+            result = server.weir("produce", "-n", name, *options, stdin="x\n")
+            expect("will not see" not in result.stderr, "a warning although it exists", result)
+        rows = server.weir("namespaces", "--output", "json").json_lines()
+        expect_equal({row["namespace"] for row in rows}, set(slips), "namespaces")
+        result = server.weir("produce", "-n", "new", *options, "--quiet", stdin="x\n")
+        expect_equal(result.stderr, "", "stderr with --quiet")
+    lines = [json.dumps({"namespace": name}) + "\n" for name in ("a", "/a", "food", "b", "a")]
     result = server.weir("produce", "--json", "-", stdin="".join(lines))
     expect_equal(result.stderr.count("will not see them"), 2, "warnings")
+    token = server.weir("access", "add", "writer", "--produce", "food").stdout.strip()
+    server.weir("access", "on")
+    result = server.weir("produce", "-n", "food", "-d", "x", env={"WEIR_TOKEN": token})
+    expect_equal(len(result.lines), 1, "events of a token that cannot ask for the namespace")
 
 
 # --- Pipelines, cron, containers ------------------------------------------------------------------
