@@ -309,7 +309,7 @@ static int print_done(const struct cli *cli, struct output *output, const struct
         return err != 0 ? err : json_append(out, "}\n");
     }
     if (!answer->token) {
-        return output_text(output, "%.*s\n", length, length > 0 ? text : "");
+        return status_append_lines(&output->buffer, answer->text);
     }
     if (length > 0) {
         cli_remark(cli, "%.*s", length, text);

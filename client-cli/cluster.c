@@ -9,6 +9,7 @@
 #include "client-cli/cluster_print.h"
 #include "client-cli/command.h"
 #include "client-cli/confirm.h"
+#include "client-cli/status_text.h"
 
 // Between two questions of verify --wait.
 enum { PAUSE_MS_FIRST = 50, PAUSE_MS_MAX = 1000 };
@@ -92,7 +93,7 @@ static int print_done(struct output *output, const struct weir_result *result)
 {
     struct weir_bytes said = result->cluster->text;
     struct weir_bytes text = said.length > 0 ? said : weir_text("done");
-    return output_text(output, "%.*s\n", (int)text.length, (const char *)text.data);
+    return status_append_lines(&output->buffer, text);
 }
 
 static int print_answer(struct output *output, const struct cluster_options *options,

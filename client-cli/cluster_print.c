@@ -169,13 +169,16 @@ static int print_row(struct output *output, const struct weir_member *row)
     char source[CELL_LENGTH];
     lag_format(row, behind);
     source_format(row, source);
-    int err = output_text(output, "%c%5u  %-8s  %-4s  %-9s  %-6s  %-8s  %.*s\n",
-                          row->is_self ? '*' : ' ', row->actor, state_name(row->state),
+    int err = output_text(output, "%c%5u  %-8s  %-4s  %-9s  %-6s  %-8s  ", row->is_self ? '*' : ' ',
+                          row->actor, state_name(row->state),
                           row->is_self        ? "self"
                           : row->is_connected ? "up"
                                               : "down",
-                          behind, source, verdict_name(row), (int)row->address.length,
-                          (const char *)row->address.data);
+                          behind, source, verdict_name(row));
+    if (err != 0 || status_append_plain(&output->buffer, row->address) != 0) {
+        return ERR_MEMORY;
+    }
+    err = output_text(output, "\n");
     if (err == 0 && row->verdict == WEIR_VERDICT_DIVERGED) {
         err = output_text(output, "%sDIVERGED%s in events of actor %u from %" PRIu64 " on\n",
                           output_paint(output, PAINT_ALARM), output_paint(output, PAINT_NONE),
@@ -227,10 +230,11 @@ static int print_alarms(struct output *output, const struct cluster_table *table
 {
     int err = 0;
     for (size_t i = 0; err == 0 && i < table->alarms_count; i++) {
-        struct weir_bytes line = table->alarms[i].line;
-        err = output_text(output, "%sALARM:%s     %.*s\n", output_paint(output, PAINT_ALARM),
-                          output_paint(output, PAINT_NONE), (int)line.length,
-                          (const char *)line.data);
+        err = output_text(output, "%sALARM:%s     ", output_paint(output, PAINT_ALARM),
+                          output_paint(output, PAINT_NONE));
+        if (err == 0) {
+            err = status_append_lines(&output->buffer, table->alarms[i].line);
+        }
     }
     return err;
 }
@@ -247,18 +251,24 @@ static int print_scrub(struct output *output, const struct weir_cluster_status *
                        cluster->damaged_chunks, cluster->repaired_chunks);
 }
 
+static int print_head(struct output *output, const struct weir_cluster_status *cluster)
+{
+    struct buffer *out = &output->buffer;
+    const char *produce = cluster->may_produce ? "\nProduce:   yes" : "\nProduce:   no: ";
+    if (status_append_labelled(out, "Cluster:   ", cluster->cluster_name) != 0 ||
+        output_text(output, " (%s)\nNode:      actor %u (%s)", cluster->cluster, cluster->actor,
+                    cluster->node) != 0 ||
+        status_append_labelled(out, ", ", cluster->phase) != 0 ||
+        status_append_labelled(out, produce, cluster->why_not) != 0) {
+        return ERR_MEMORY;
+    }
+    return output_text(output, "\n");
+}
+
 int cluster_print_status(struct output *output, const struct cluster_table *table)
 {
     const struct weir_cluster_status *cluster = table->status;
-    int err =
-        output_text(output,
-                    "Cluster:   %.*s (%s)\nNode:      actor %u (%s), %.*s\n"
-                    "Produce:   %s%.*s\n",
-                    (int)cluster->cluster_name.length, (const char *)cluster->cluster_name.data,
-                    cluster->cluster, cluster->actor, cluster->node, (int)cluster->phase.length,
-                    (const char *)cluster->phase.data,
-                    cluster->may_produce ? "yes" : "no: ", (int)cluster->why_not.length,
-                    (const char *)cluster->why_not.data);
+    int err = print_head(output, cluster);
     err = err != 0 ? err : print_frontier(output, cluster);
     err = err != 0 ? err
                    : output_text(output,
@@ -270,8 +280,7 @@ int cluster_print_status(struct output *output, const struct cluster_table *tabl
     err = err != 0 ? err : print_scrub(output, cluster);
     err = err != 0 ? err : print_alarms(output, table);
     if (err == 0 && cluster->text.length > 0) {
-        err = output_text(output, "%.*s\n", (int)cluster->text.length,
-                          (const char *)cluster->text.data);
+        err = status_append_lines(&output->buffer, cluster->text);
     }
     return err != 0 ? err : print_rows(output, table);
 }
@@ -317,7 +326,7 @@ int cluster_print_verdicts(struct output *output, const struct cluster_table *ta
         }
     }
     if (err == 0 && text.length > 0) {
-        err = output_text(output, "%.*s\n", (int)text.length, (const char *)text.data);
+        err = status_append_lines(&output->buffer, text);
     }
     return err;
 }

@@ -88,35 +88,45 @@ static int print_alarms(struct output *output, const struct weir_result *result)
     int outcome;
     int err = 0;
     while (err == 0 && (outcome = weir_result_alarm(result, &alarm)) != WEIR_NOTHING) {
-        err = outcome != 0
-                  ? outcome
-                  : output_text(output, "%sALARM:%s         %.*s\n",
-                                output_paint(output, PAINT_ALARM), output_paint(output, PAINT_NONE),
-                                (int)alarm->line.length, (const char *)alarm->line.data);
+        if (outcome != 0) {
+            return outcome;
+        }
+        err = output_text(output, "%sALARM:%s         ", output_paint(output, PAINT_ALARM),
+                          output_paint(output, PAINT_NONE));
+        if (err == 0) {
+            err = status_append_lines(&output->buffer, alarm->line);
+        }
     }
     return err;
+}
+
+static int print_identity(struct output *output, const struct weir_node_status *status,
+                          const char *cursor)
+{
+    char uptime[64];
+    uptime_format(status->uptime_ms, uptime);
+    if (status_append_labelled(&output->buffer, "Version:       ", status->version) != 0 ||
+        output_text(output, "\nUptime:        %s\n", uptime) != 0 ||
+        status_append_labelled(&output->buffer, "Cluster:       ", status->cluster_name) != 0) {
+        return ERR_MEMORY;
+    }
+    return output_text(output, " (%s)\nNode:          actor %u (%s)\nCursor:        %s\n",
+                       status->cluster, status->actor, status->node, cursor);
 }
 
 static int print_human(struct output *output, const struct weir_result *result, const char *cursor,
                        const char *access)
 {
     const struct weir_node_status *status = result->status;
-    char uptime[64];
     char bytes[BYTES_TEXT_SIZE];
     char memory[BYTES_TEXT_SIZE];
     char disk_used[BYTES_TEXT_SIZE];
     char disk_free[BYTES_TEXT_SIZE];
-    uptime_format(status->uptime_ms, uptime);
     bytes_format(status->bytes, bytes);
     bytes_format(status->memory_bytes, memory);
     bytes_format(status->disk_used_bytes, disk_used);
     bytes_format(status->disk_free_bytes, disk_free);
-    int err = output_text(output,
-                          "Version:       %.*s\nUptime:        %s\nCluster:       %.*s (%s)\n"
-                          "Node:          actor %u (%s)\nCursor:        %s\n",
-                          (int)status->version.length, (const char *)status->version.data, uptime,
-                          (int)status->cluster_name.length, (const char *)status->cluster_name.data,
-                          status->cluster, status->actor, status->node, cursor);
+    int err = print_identity(output, status, cursor);
     if (err == 0 && access) {
         err = output_text(output, "Access:        %s\n",
                           strcmp(access, "on") == 0

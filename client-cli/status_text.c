@@ -35,6 +35,18 @@ int status_append_plain(struct buffer *out, struct weir_bytes text)
     return status_append_shown(out, bytes_from(text), "");
 }
 
+int status_append_labelled(struct buffer *out, const char *before, struct weir_bytes text)
+{
+    int err = buffer_append(out, bytes_of_text(before));
+    return err != 0 ? err : status_append_plain(out, text);
+}
+
+int status_append_lines(struct buffer *out, struct weir_bytes text)
+{
+    int err = status_append_shown(out, bytes_from(text), "\n");
+    return err != 0 ? err : buffer_append(out, bytes_of_text("\n"));
+}
+
 int status_append_text(struct buffer *out, struct weir_bytes text)
 {
     return weir_is_text(text) ? json_append_string(out, bytes_from(text)) : ERR_INVALID;

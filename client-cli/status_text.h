@@ -11,6 +11,12 @@ int status_append_shown(struct buffer *out, struct bytes text, const char *kept)
 // The same, and keeps none.
 int status_append_plain(struct buffer *out, struct weir_bytes text) MUST_CHECK;
 
+// `before` as it is, then the text of a node in that way. ERR_MEMORY.
+int status_append_labelled(struct buffer *out, const char *before,
+                           struct weir_bytes text) MUST_CHECK;
+// A node's message, which may have several lines, in that way, and a newline. ERR_MEMORY.
+int status_append_lines(struct buffer *out, struct weir_bytes text) MUST_CHECK;
+
 // A JSON string of what a node sent. ERR_INVALID when it is not UTF-8, ERR_MEMORY.
 int status_append_text(struct buffer *out, struct weir_bytes text) MUST_CHECK;
 

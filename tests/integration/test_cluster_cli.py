@@ -146,6 +146,24 @@ def status_succeeds_whatever_it_has_to_say(_):
 
 
 @test
+def text_from_nodes_cannot_control_the_terminal(_):
+    text = "a\x1b[2J\u202eb"
+    shown = r"a\x1b[2J\xe2\x80\xaeb"
+    uuid = b"0123456789abcdef"
+    address = struct.pack(">H", len(text.encode())) + text.encode()
+    member = row(1, flags=SELF)[:-4] + address * 2
+    answer = cluster(member, text=text, why_not=text, alarms="clone: " + text)
+    answer[0][2] = answer[0][6] = text  # the name of the cluster, and the phase
+    status = [[R_STATUS, {}, text, 1, text, uuid, uuid, 1, *[1] * 9, "clone: " + text]]
+    node = Node(lambda message: status if message[0] == STATUS else answer)
+    commands = {"status": 3, "cluster status": 6, "cluster verify": 1, "cluster leave --yes": 1}
+    for command, count in commands.items():
+        result = node.weir(*command.split())
+        expect("\x1b" not in result.stdout, "an escape sequence is printed", result)
+        expect_equal(result.stdout.count(shown), count, f"escaped texts of {command}")
+
+
+@test
 def a_command_says_what_was_done_or_why_not(_):
     answers = [
         cluster(text="actor 3 is retired at 17"),
