@@ -6,7 +6,10 @@
 #include "client-cli/consumer.h"
 
 #include <errno.h>
+#include <limits.h>
+#include <poll.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "client-cli/clock.h"
@@ -45,6 +48,7 @@ struct consumer {
     uint64_t marked;         // events in front of the last cursor of an export
     struct instant mark_due; // when the next one is to be written
     struct buffer cursor;    // as text, ended by a NUL that does not count; with a file alone
+    bool tracks_pipe;        // there is a cursor file, and standard output is a pipe or socket
     bool has_caught_up;
     bool has_written_end; // of an export
     bool has_said_reads;
@@ -146,8 +150,22 @@ static enum step mark_export(struct consumer *consumer, enum export_mark_kind ki
     return outcome < 0 ? out_of_memory(consumer) : STEP_ON;
 }
 
+// A slow reader may block the next write for minutes. The cursor file must not wait for that.
+static enum step write_cursor_before_blocking(struct consumer *consumer)
+{
+    struct pollfd output = {.fd = STDOUT_FILENO, .events = POLLOUT};
+    int64_t timeout_ms = clock_timeout_ms(consumer->file_due);
+    if (!consumer->tracks_pipe || timeout_ms < 0 || consumer->output.buffer.length == 0) {
+        return STEP_ON;
+    }
+    return poll(&output, 1, (int)timeout_ms) > 0 ? STEP_ON : write_cursor(consumer);
+}
+
 static enum step flush(struct consumer *consumer)
 {
+    if (write_cursor_before_blocking(consumer) != STEP_ON) {
+        return STEP_DONE;
+    }
     if (consumer->options->is_export && consumer->marked < consumer->printed &&
         instant_reached(consumer->mark_due, clock_now()) &&
         mark_export(consumer, EXPORT_MARK_CURSOR) != STEP_ON) {
@@ -178,7 +196,10 @@ static enum step print(struct consumer *consumer, const struct weir_event *event
         return done(consumer, STATUS_FAILURE);
     }
     consumer->printed++;
-    return output_is_full(&consumer->output) ? flush(consumer) : STEP_ON;
+    // A pipe takes up to PIPE_BUF bytes all at once, so the cursor can follow what was printed.
+    bool is_full = consumer->tracks_pipe ? consumer->output.buffer.length >= PIPE_BUF * 3 / 4
+                                         : output_is_full(&consumer->output);
+    return is_full ? flush(consumer) : STEP_ON;
 }
 
 static void say_cursor(struct consumer *consumer, const char *what)
@@ -594,6 +615,9 @@ int consumer_run(const struct cli *cli, const struct consumer_options *options)
     struct consumer consumer = {
         .cli = cli, .options = options, .file_due = INSTANT_NEVER, .rest_due = INSTANT_NEVER};
     struct reason reason = {0};
+    struct stat output;
+    consumer.tracks_pipe = options->cursor_file && fstat(STDOUT_FILENO, &output) == 0 &&
+                           (S_ISFIFO(output.st_mode) || S_ISSOCK(output.st_mode));
     output_init(&consumer.output, cli->signal);
     progress_init(&consumer.progress, cli->connection.is_quiet || consumer.output.is_terminal,
                   clock_now());
