@@ -3,11 +3,14 @@
 
 #include "client-cli/command_environment.h"
 
+#include <assert.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client-cli/views.h"
 #include "proto/text/calendar.h"
@@ -57,6 +60,103 @@ static int add(struct command_environment *environment, const char *format, ...)
     va_end(arguments);
     return add_taken(environment, length < 0 ? NULL : text);
 }
+
+// --- The connection ----------------------------------------------------------------------------
+
+static bool has_address(const struct connection_options *connection)
+{
+    return connection->hosts_count > 0 || connection->port || connection->socket_path;
+}
+
+static bool is_named(const char *variable, const char *name)
+{
+    size_t length = strlen(name);
+    return strncmp(variable, name, length) == 0 && variable[length] == '=';
+}
+
+static bool is_overridden(const char *variable, const struct connection_options *connection)
+{
+    if (is_named(variable, "WEIR_SOCKET")) {
+        return has_address(connection);
+    }
+    if (is_named(variable, "WEIR_HOST") || is_named(variable, "WEIR_PORT")) {
+        return has_address(connection) && !connection->socket_path;
+    }
+    if (is_named(variable, "WEIR_TLS")) {
+        return connection->has_tls || connection->ca_file;
+    }
+    return is_named(variable, "WEIR_CA") && connection->ca_file;
+}
+
+// The command may change its directory, so the path is made absolute, unless it gets too long.
+static int add_path(struct command_environment *environment, const char *name, const char *path,
+                    size_t length_max)
+{
+    char directory[PATH_MAX];
+    if (path[0] == '/' || path[0] == '\0' || !getcwd(directory, sizeof directory) ||
+        strlen(directory) + 1 + strlen(path) > length_max) {
+        return add(environment, "%s=%s", name, path);
+    }
+    return add(environment, "%s=%s/%s", name, directory, path);
+}
+
+// The first port goes into WEIR_PORT rather than WEIR_HOST, so that -p in the command still counts.
+static int add_hosts(struct command_environment *environment,
+                     const struct connection_options *connection)
+{
+    struct connection_addresses addresses;
+    char hosts[sizeof addresses.texts];
+    size_t length = 0;
+    connection_options_addresses(connection, &addresses);
+    const char *port = strrchr(addresses.list[0], ':') + 1;
+    for (size_t i = 0; i < addresses.count; i++) {
+        const char *address = addresses.list[i];
+        const char *colon = strrchr(address, ':');
+        size_t kept = strcmp(colon + 1, port) == 0 ? (size_t)(colon - address) : strlen(address);
+        memcpy(hosts + length, address, kept);
+        length += kept;
+        hosts[length++] = i + 1 < addresses.count ? ',' : '\0';
+    }
+    int err = add(environment, "WEIR_HOST=%s", hosts);
+    return err != 0 ? err : add(environment, "WEIR_PORT=%s", port);
+}
+
+static int add_connection(struct command_environment *environment,
+                          const struct connection_options *connection)
+{
+    int err = 0;
+    if (connection->socket_path) {
+        err = add_path(environment, "WEIR_SOCKET", connection->socket_path, CONNECTION_PATH_MAX);
+    } else if (has_address(connection)) {
+        err = add_hosts(environment, connection);
+    }
+    if (err == 0 && (connection->has_tls || connection->ca_file)) {
+        err = add(environment, "WEIR_TLS=1");
+    }
+    if (err == 0 && connection->ca_file) {
+        err = add_path(environment, "WEIR_CA", connection->ca_file, PATH_MAX - 1);
+    }
+    return err;
+}
+
+int command_environment_inherit(struct command_environment *environment, char *const *inherited,
+                                const struct connection_options *connection)
+{
+    assert(!environment->variables);
+    environment->variables = calloc(1, sizeof *environment->variables);
+    if (!environment->variables) {
+        return WEIR_ERR_MEMORY;
+    }
+    for (; *inherited; inherited++) {
+        if (!is_overridden(*inherited, connection) &&
+            add_taken(environment, strdup(*inherited)) != 0) {
+            return WEIR_ERR_MEMORY;
+        }
+    }
+    return add_connection(environment, connection);
+}
+
+// --- The event ---------------------------------------------------------------------------------
 
 static bool is_of_an_event(const char *variable)
 {

@@ -1,6 +1,7 @@
 // What a command that `weir exec` runs finds in its environment.
 #pragma once
 
+#include "client-cli/connection_options.h"
 #include "client/weir.h"
 
 // Variables as execve takes them. Zero-initialised is valid.
@@ -11,6 +12,12 @@ struct command_environment {
 };
 
 void command_environment_deinit(struct command_environment *environment);
+
+// Copies `inherited`, and sets WEIR_HOST and WEIR_PORT or WEIR_SOCKET, WEIR_TLS and WEIR_CA where
+// the options override them, so that `weir` in a command reaches the same nodes. Adds no token.
+// `variables` is not NULL afterwards. WEIR_ERR_MEMORY.
+int command_environment_inherit(struct command_environment *environment, char *const *inherited,
+                                const struct connection_options *connection) WEIR_MUST_CHECK;
 
 // Makes what the process was given, without what belongs to an event, and with the event's fields:
 // WEIR_SUBSCRIPTION, WEIR_ID, WEIR_NAMESPACE, WEIR_TIMESTAMP, WEIR_PARENT (if it has one),

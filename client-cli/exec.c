@@ -43,6 +43,7 @@ struct exec {
     const struct exec_options *options;
     struct group_member member;
     struct backlog backlog;
+    struct command_environment inherited; // by every command
     int signal_fd;
     int signal_number; // that asked us to end; 0: none
     struct job *running[EXEC_JOBS_MAX];
@@ -225,9 +226,10 @@ static void on_event(struct exec *exec, uint64_t place, const struct weir_event 
     struct job *job = job_new(event, JOB_TAGS);
     struct command_environment environment = {0};
     struct left_out left_out = {.exec = exec, .event = event};
-    int err = job ? command_environment_make(&environment, environ, exec->options->subscription,
-                                             event, say_left_out, &left_out)
-                  : WEIR_ERR_MEMORY;
+    int err =
+        job ? command_environment_make(&environment, exec->inherited.variables,
+                                       exec->options->subscription, event, say_left_out, &left_out)
+            : WEIR_ERR_MEMORY;
     if (err != 0) {
         command_environment_deinit(&environment);
         job_free(job);
@@ -632,6 +634,10 @@ static int attach_and_follow(struct exec *exec)
         .name = options->subscription,
         .definition = options->is_existing ? NULL : &definition,
     };
+    if (command_environment_inherit(&exec->inherited, environ, options->connection) != 0) {
+        cli_say("%s", weir_err_text(WEIR_ERR_MEMORY));
+        return STATUS_FAILURE;
+    }
     int status = group_member_open(&exec->member, exec->cli, exec->signal_fd, true, &exec->attach);
     status = status != 0 ? status : ask_key(exec);
     if (status == 0) {
@@ -686,6 +692,7 @@ static int run(struct cli *cli, int argc, char **argv)
         status = *cli->signal ? cli_status_of_signal(cli) : attach_and_follow(exec);
         close(exec->signal_fd);
     }
+    command_environment_deinit(&exec->inherited);
     backlog_deinit(&exec->backlog);
     free(exec);
     return status;

@@ -1,13 +1,17 @@
 #!/usr/bin/env python3
 """Working off what a durable subscription has to do, and putting back what it has parked."""
 
+import fcntl
 import json
 import os
 import signal
+import struct
 import subprocess
+import termios
 
 from cluster import Cluster
-from weir_test import Server, expect, expect_equal, main, test, wait_until
+from weir_test import CLI, ENVIRONMENT, Server, expect, expect_equal, free_port, main, run_weir
+from weir_test import test, wait_until
 
 OK, FAILED, NOT_FOUND = 0, 1, 5
 
@@ -144,6 +148,45 @@ def a_command_that_cannot_be_run_costs_no_attempt(folder):
 
 
 # --- replay --------------------------------------------------------------------------------------
+
+
+@test
+def a_command_produces_to_the_node_of_exec(folder):
+    server = Server(folder)
+    server.produce("/in", "x")
+    unused = {"WEIR_HOST": "127.0.0.1", "WEIR_PORT": str(free_port())}
+    ways = (("-p", str(server.port)), ("-H", f"127.0.0.1:{server.port}"))
+    for number, way in enumerate((*ways, ("--socket", server.data + "/socket"))):
+        options = ("--subscription", f"s{number}", "-n", "/in", "--limit", "1")
+        run_weir(*way, "exec", *options, "--", CLI, "produce", "-n", "/out", "-d", "y", env=unused)
+        expect_equal(len(server.events("-n", "/out")), number + 1, f"events after {way}")
+
+
+@test
+def the_cursor_file_is_current_while_a_slow_reader_holds_up_a_backlog(folder):
+    server = Server(folder)
+    lines = [f"{number:07}" for number in range(30_000)]
+    server.produce_lines("/a", lines)
+    path = os.path.join(folder, "cursor")
+    consume = ("consume", "--cursor-file", path, "--output", "raw")
+    env = {**ENVIRONMENT, **server.client_env()}
+
+    def is_current():
+        unread = struct.unpack("i", fcntl.ioctl(consumer.stdout, termios.FIONREAD, bytes(4)))[0]
+        if unread < 32768 or not os.path.exists(path):
+            return False
+        with open(path, encoding="ascii") as file:
+            following = server.events("--from", file.read().strip(), "-l", "1")
+        return following[0]["data"] == lines[unread // 8]
+
+    with subprocess.Popen([CLI, *consume], env=env, stdout=subprocess.PIPE) as consumer:
+        try:
+            wait_until(is_current, "a cursor after the last event in the pipe")
+        finally:
+            consumer.kill()
+        consumer.wait()
+        printed = consumer.stdout.read().decode()
+    expect_equal(printed.splitlines() + server.weir(*consume).lines, lines, "events")
 
 
 def park(server, name, *data, options=()):

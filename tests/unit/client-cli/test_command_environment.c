@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client-cli/command_environment.h"
 #include "proto/model/event.h"
@@ -117,11 +118,46 @@ START_TEST(what_is_no_variable_is_left_out_and_said)
 }
 END_TEST
 
+START_TEST(connection_options_replace_the_inherited_variables)
+{
+    static const char *const names[] = {"WEIR_HOST", "WEIR_PORT", "WEIR_SOCKET",
+                                        "WEIR_TLS",  "WEIR_CA",   "WEIR_TOKEN"};
+    static const struct {
+        struct connection_options connection;
+        const char *values;
+    } cases[] = {
+        {{.token_file = "file"}, "old 1 /old 0 - secret "},
+        {{.hosts = {"a:4001,b", "[::1]:4001"}, .hosts_count = 2, .port = "4002"},
+         "a,b:4002,[::1] 4001 - 0 - secret "},
+        {{.socket_path = "socket"}, "old 1 /dev/socket 0 - secret "},
+        {{.has_tls = true}, "old 1 /old 1 - secret "},
+        {{.ca_file = "ca.pem"}, "old 1 /old 1 /dev/ca.pem secret "},
+    };
+    char *const given[] = {(char *)"WEIR_HOST=old",     (char *)"WEIR_PORT=1",
+                           (char *)"WEIR_SOCKET=/old",  (char *)"WEIR_TLS=0",
+                           (char *)"WEIR_TOKEN=secret", NULL};
+    ck_assert_int_eq(chdir("/dev"), 0);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct command_environment environment = {0};
+        char values[200] = "";
+        ck_assert_int_eq(command_environment_inherit(&environment, given, &cases[i].connection), 0);
+        for (size_t j = 0; j < sizeof names / sizeof *names; j++) {
+            const char *value = find(&environment, names[j]);
+            size_t length = strlen(values);
+            snprintf(values + length, sizeof values - length, "%s ", value ? value : "-");
+        }
+        ck_assert_str_eq(values, cases[i].values);
+        command_environment_deinit(&environment);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client-cli/command_environment");
     suite_add(suite, the_fields_are_there_and_those_of_another_event_are_not);
     suite_add(suite, attributes_have_names_that_a_shell_can_say);
     suite_add(suite, what_is_no_variable_is_left_out_and_said);
+    suite_add(suite, connection_options_replace_the_inherited_variables);
     return check_main(suite);
 }
