@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "proto/base/message.h"
 #include "proto/base/utf8.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, TEXT_SIZE = 8192 };
@@ -12,7 +13,7 @@ enum { CONNECT_TIMEOUT_MS = 10000, TEXT_SIZE = 8192 };
 static PRINTF_LIKE(1, 0) void say(const char *format, va_list arguments)
 {
     char text[TEXT_SIZE];
-    vsnprintf(text, sizeof text, format, arguments);
+    message_format_list(text, sizeof text, format, arguments);
     utf8_clean(text);
     fprintf(stderr, "weir: %s\n", text);
 }

@@ -4,6 +4,7 @@ base_sources = files(
   'base/err.c',
   'base/hash.c',
   'base/hmac.c',
+  'base/message.c',
   'base/random.c',
   'base/tree.c',
 )

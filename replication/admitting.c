@@ -8,9 +8,9 @@
 // that the two part.
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/base/message.h"
 #include "replication/array.h"
 #include "replication/replica_state.h"
 
@@ -137,11 +137,10 @@ bool joining_may_produce(const struct replica *replica, struct reason *why)
         (IS_PLANTED(PLANTED_NEWCOMER_PRODUCES_EARLY) && state->phase >= JOINING_TELLING)) {
         return true;
     }
-    (void)reason_set(
-        why, ERR_BUSY,
-        "this node is not a member of a cluster yet (%.160s); produce on another node, "
-        "or wait",
-        state->phase_text[0] != '\0' ? state->phase_text : "starting");
+    (void)reason_set(why, ERR_BUSY,
+                     "this node is not a member of a cluster yet (%s); produce on another node, "
+                     "or wait",
+                     state->phase_text[0] != '\0' ? state->phase_text : "starting");
     return false;
 }
 
@@ -446,11 +445,11 @@ static void say_for_whom(struct replica *replica)
     struct reason missing = {0};
     round_missing(replica, &admission->round, &missing);
     char text[REASON_LENGTH_MAX + 1];
-    (void)snprintf(text, sizeof text,
-                   "waiting for the consent of %.120s: start it or, if it is gone for good, run "
+    message_format(text, sizeof text,
+                   "waiting for the consent of %s: start it or, if it is gone for good, run "
                    "weir cluster retire ACTOR on a member",
                    missing.text);
-    alarm_raise(replica, "waiting_for_members", 0, "a node wants to join as actor %u: %.220s",
+    alarm_raise(replica, "waiting_for_members", 0, "a node wants to join as actor %u: %s",
                 (unsigned)admission->actor, text);
     if (link && admission->token != 0) {
         answer_text(replica, link, admission->token, ANSWER_LATER, text);

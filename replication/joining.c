@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/base/message.h"
 #include "replication/replica_state.h"
 
 #define JOINING_KEY "joining"
@@ -330,8 +331,7 @@ void joining_answer(struct replica *replica, struct link *link, const struct ask
         (void)snprintf(state->told, sizeof state->told, "%.*s", (int)length,
                        length > 0 ? (const char *)answer->text.data : "");
         if (answer->result == ANSWER_REFUSED && asked->kind == ASK_ADMIT) {
-            alarm_raise(replica, "actor_taken", 0, "this node was not admitted: %.200s",
-                        state->told);
+            alarm_raise(replica, "actor_taken", 0, "this node was not admitted: %s", state->told);
         }
         bool is_lost = answer->result == ANSWER_REFUSED && asked->kind == ASK_JOINED;
         if (is_lost && state->phase == JOINING_TELLING && !joining_is_settling(replica)) {
@@ -567,7 +567,7 @@ static void joining_describe(struct replica *replica)
                            : "member, fetching lost events about the other members again");
         return;
     case JOINING_ASKING:
-        (void)snprintf(text, size, "asking to be admitted as a new actor%s%.180s",
+        message_format(text, size, "asking to be admitted as a new actor%s%s",
                        state->told[0] != '\0' ? ": " : "", state->told);
         return;
     case JOINING_BECOMING:
@@ -577,7 +577,7 @@ static void joining_describe(struct replica *replica)
         if (joining_is_settling(replica)) { // knows_everybody, is_known_to_all
             return;
         }
-        (void)snprintf(text, size, "actor %u, waiting for its admission%s%.180s",
+        message_format(text, size, "actor %u, waiting for its admission%s%s",
                        (unsigned)state->become.actor, state->told[0] != '\0' ? ": " : "",
                        state->told);
         return;

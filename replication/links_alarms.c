@@ -20,17 +20,17 @@ void target_refused(struct replica *replica, const struct target *target, uint32
     if (refusal == REFUSAL_CLUSTER) {
         alarm_raise(
             replica, "another_cluster", subject,
-            "%.120s belongs to a different cluster, so this node exchanges nothing with it. "
+            "%s belongs to a different cluster, so this node exchanges nothing with it. "
             "Correct the peer addresses; to change clusters, a node needs an empty data directory",
             target->address);
     } else if (refusal == REFUSAL_SECRET || refusal == REFUSAL_ADDRESS) {
         alarm_raise(replica, "secret", subject,
-                    "%.120s and this node have different cluster secrets, or one has none, so they "
+                    "%s and this node have different cluster secrets, or one has none, so they "
                     "exchange nothing. Give every member the same cluster_secret_file",
                     target->address);
     } else if (refusal == REFUSAL_VERSION) {
         alarm_raise(replica, "version", subject,
-                    "%.120s and this node have no version of the peer protocol in common, so they "
+                    "%s and this node have no version of the peer protocol in common, so they "
                     "exchange nothing. Upgrade the older one",
                     target->address);
     }

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/base/message.h"
 #include "replication/replica_state.h"
 
 enum { ARENA_BLOCK_BYTES = 16 * 1024, ARENA_KEPT_BYTES_MAX = 256 * 1024 };
@@ -66,11 +67,10 @@ void push_drop(struct replica *replica, link_id id, enum peer_refusal refusal, c
     action->drop.refusal = refusal;
     va_list list;
     va_start(list, format);
-    (void)vsnprintf(action->drop.text.text, sizeof action->drop.text.text, format, list);
+    message_format_list(action->drop.text.text, sizeof action->drop.text.text, format, list);
     va_end(list);
     if (link) {
-        (void)snprintf(link->why_ended, sizeof link->why_ended, "%.*s", LINK_WHY_BYTES_MAX,
-                       action->drop.text.text);
+        message_format(link->why_ended, sizeof link->why_ended, "%s", action->drop.text.text);
     }
 }
 
@@ -107,7 +107,7 @@ void push_report(struct replica *replica, enum replica_severity severity, const 
     action->report.severity = severity;
     va_list list;
     va_start(list, format);
-    (void)vsnprintf(action->report.text.text, sizeof action->report.text.text, format, list);
+    message_format_list(action->report.text.text, sizeof action->report.text.text, format, list);
     va_end(list);
 }
 
@@ -118,7 +118,7 @@ void push_answer(struct replica *replica, uint64_t token, int result, const char
     action->answer.result = result;
     va_list list;
     va_start(list, format);
-    (void)vsnprintf(action->answer.text.text, sizeof action->answer.text.text, format, list);
+    message_format_list(action->answer.text.text, sizeof action->answer.text.text, format, list);
     va_end(list);
 }
 
@@ -256,7 +256,7 @@ void alarm_raise(struct replica *replica, const char *code, uint64_t subject, co
     struct reason text = {0};
     va_list list;
     va_start(list, format);
-    (void)vsnprintf(text.text, sizeof text.text, format, list);
+    message_format_list(text.text, sizeof text.text, format, list);
     va_end(list);
     if (!alarm) {
         alarm = &replica->alarms[replica->alarms_count++];

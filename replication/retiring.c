@@ -200,7 +200,7 @@ void retiring_retire(struct replica *replica, const struct replica_command *comm
                     "actor %u is this node: run this on another member, or use weir cluster leave",
                     actor);
     } else if (!joining_may_produce(replica, &why) || !retiring_may_produce(replica, &why)) {
-        push_answer(replica, command->token, ERR_BUSY, "%.250s", why.text);
+        push_answer(replica, command->token, ERR_BUSY, "%s", why.text);
     } else if (retirement->is_open && retirement->actor != command->actor) {
         push_answer(replica, command->token, ERR_BUSY, "actor %u is being retired: try again later",
                     (unsigned)retirement->actor);
@@ -250,7 +250,7 @@ void retiring_leave(struct replica *replica, const struct replica_command *comma
     struct retiring_state *state = &replica->retiring;
     struct reason why = {0};
     if (!joining_may_produce(replica, &why)) {
-        push_answer(replica, command->token, ERR_BUSY, "%.250s", why.text);
+        push_answer(replica, command->token, ERR_BUSY, "%s", why.text);
         return;
     }
     const struct member *self = membership_of_actor(&replica->members, replica->actor);
@@ -468,8 +468,7 @@ static void tick_retirement(struct replica *replica)
         // what this node issued now would lie beyond its seal, or in a strand that has forked
         if (retirement->command != 0) {
             push_answer(replica, retirement->command, ERR_BUSY,
-                        "not retired: try again in a moment, or on another member: %.190s",
-                        why.text);
+                        "not retired: try again in a moment, or on another member: %s", why.text);
         }
         give_up(replica, "this member can no longer issue events");
         return;
@@ -497,7 +496,7 @@ static void tick_retirement(struct replica *replica)
     round_missing(replica, &retirement->round, &missing);
     if (retirement->command != 0) {
         push_answer(replica, retirement->command, ERR_TIMEOUT,
-                    "not retired: cannot reach %.140s. Start it and try again, or leave it out "
+                    "not retired: cannot reach %s. Start it and try again, or leave it out "
                     "with --force",
                     missing.text);
     }

@@ -292,7 +292,7 @@ void starting_tick(struct replica *replica)
         struct reason missing = {0};
         say_missing(replica, &missing);
         push_report(replica, SEVERITY_INFO,
-                    "accepting new events without having compared this node's events with %.180s",
+                    "accepting new events without having compared this node's events with %s",
                     missing.text);
     }
     round_close(&state->round);
@@ -385,7 +385,7 @@ bool starting_may_produce(const struct replica *replica, struct reason *why)
         }
         say_missing(replica, &missing);
         (void)reason_set(why, ERR_BUSY,
-                         "this node has just started and is comparing its events with %.120s; it "
+                         "this node has just started and is comparing its events with %s; it "
                          "accepts new events when they have answered, or after start_wait",
                          missing.text);
         return false;

@@ -60,7 +60,7 @@ static void tell_members(struct replica *replica, const struct replica_command *
     }
     if (!joining_may_produce(replica, &why) || !starting_may_produce(replica, &why) ||
         !retiring_may_produce(replica, &why) || !forking_may_produce(replica, &why)) {
-        push_answer(replica, command->token, ERR_BUSY, "ask another member: %.220s", why.text);
+        push_answer(replica, command->token, ERR_BUSY, "ask another member: %s", why.text);
         return;
     }
     *pending = (struct pending){

@@ -6,8 +6,8 @@
 
 #include <assert.h>
 #include <stdarg.h>
-#include <stdio.h>
 
+#include "proto/base/message.h"
 #include "proto/base/utf8.h"
 
 static const struct {
@@ -57,7 +57,7 @@ int reason_set(struct reason *reason, int err, const char *format, ...)
     if (reason) {
         va_list arguments;
         va_start(arguments, format);
-        vsnprintf(reason->text, sizeof reason->text, format, arguments);
+        message_format_list(reason->text, sizeof reason->text, format, arguments);
         va_end(arguments);
         utf8_clean(reason->text);
     }

@@ -4,10 +4,10 @@
 // that do not.
 
 #include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "proto/base/hmac.h"
+#include "proto/base/message.h"
 #include "proto/model/event.h"
 #include "proto/model/rights.h"
 #include "server/cluster/cluster_state.h"
@@ -50,7 +50,7 @@ static void say_more(struct buffer *out, const char *format, ...)
     char text[2 * PEER_ADDRESS_BYTES_MAX];
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(text, sizeof text, format, arguments);
+    message_format_list(text, sizeof text, format, arguments);
     va_end(arguments);
     (void)!buffer_append(out, bytes_of_text(text));
 }

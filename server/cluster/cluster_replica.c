@@ -348,7 +348,7 @@ static void do_drop(struct cluster *cluster, const struct replica_action *action
     if (peer) {
         if (is_wrong(action->drop.refusal)) {
             struct reason complaint;
-            reason_set(&complaint, 0, "link refused: %.240s", action->drop.text.text);
+            reason_set(&complaint, 0, "link refused: %s", action->drop.text.text);
             cluster_complain(cluster, peer->name, complaint.text);
         }
         peer_end(peer, action->drop.refusal, action->drop.text.text);

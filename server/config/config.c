@@ -12,6 +12,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "proto/base/message.h"
 #include "server/config/memory_budget.h"
 
 enum kind {
@@ -522,7 +523,7 @@ void config_warn(struct config *config, const char *format, ...)
         char text[REASON_LENGTH_MAX + 1];
         va_list arguments;
         va_start(arguments, format);
-        vsnprintf(text, sizeof text, format, arguments);
+        message_format_list(text, sizeof text, format, arguments);
         va_end(arguments);
         reason_set(&config->warnings[config->warnings_count++], 0, "%s", text);
     }

@@ -111,8 +111,8 @@ static int check_secret(const char *path, int fd, struct reason *reason)
     if ((status.st_mode & (is_given ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO)) != 0) {
         return reason_set(
             reason, ERR_INVALID,
-            "cluster_secret_file: other users have access to %.100s (mode %03o): chmod 600 %.100s",
-            path, (unsigned)(status.st_mode & 0777), path);
+            "cluster_secret_file: other users have access to %s (mode %03o): chmod 600 %s", path,
+            (unsigned)(status.st_mode & 0777), path);
     }
     return 0;
 }

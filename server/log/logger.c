@@ -13,6 +13,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "proto/base/message.h"
+#include "proto/base/utf8.h"
+
 enum { LINE_BYTES_MAX = 2048 };
 
 struct logger {
@@ -184,15 +187,9 @@ void logger_write_list(void *context, enum log_level level, const char *part, co
     char line[LINE_BYTES_MAX];
     size_t length = format_head(logger, level, part, line, sizeof line - 1);
     errno = saved; // for %m
-    int written = vsnprintf(line + length, sizeof line - 1 - length, format, arguments);
-    size_t text_max = sizeof line - 2 - length;
-    size_t text = written < 0 ? 0 : (size_t)written < text_max ? (size_t)written : text_max;
-    for (size_t i = length; i < length + text; i++) {
-        if ((unsigned char)line[i] < 0x20 || line[i] == 0x7f) {
-            line[i] = '?';
-        }
-    }
-    length += text;
+    message_format_list(line + length, sizeof line - 1 - length, format, arguments);
+    utf8_clean(line + length); // it may quote clients and other nodes
+    length += strlen(line + length);
     line[length++] = '\n';
     ssize_t done = write(logger->fd, line, length);
     (void)done; // there is nobody to tell

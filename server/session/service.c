@@ -4,10 +4,10 @@
 
 #include <assert.h>
 #include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "proto/base/compress.h"
+#include "proto/base/message.h"
 #include "server/session/access.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -162,7 +162,7 @@ void service_log(struct service *service, enum log_level level, const char *form
     struct reason text;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(text.text, sizeof text.text, format, arguments);
+    message_format_list(text.text, sizeof text.text, format, arguments);
     va_end(arguments);
     service->env.log(service->env.context, level, "cluster", "%s", text.text);
 }

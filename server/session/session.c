@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/base/message.h"
 #include "server/session/access.h"
 #include "server/session/consumer.h"
 #include "server/session/letter.h"
@@ -290,7 +291,7 @@ void session_answer_error(struct session *session, uint64_t id, enum wire_error 
     struct reason reason;
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(reason.text, sizeof reason.text, format, arguments);
+    message_format_list(reason.text, sizeof reason.text, format, arguments);
     va_end(arguments);
     struct answer answer = {
         .id = id, .kind = REPLY_ERROR, .code = code, .text = strdup(reason.text)};

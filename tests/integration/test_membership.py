@@ -70,6 +70,8 @@ def newcomer_waits_for_a_member_that_is_away(folder):
             lambda: any(cluster[n].has_alarm("waiting_for_members") for n in (1, 2)), "an alarm"
         )
         wait_until(lambda: "actor 3" in produce_is_refused(newcomer), "for whom it waits")
+        said = produce_is_refused(newcomer)
+        expect("weir cluster retire ACTOR on a member" in said, "the advice is cut off", said)
         cluster[1].produce("/a", "meanwhile")
         cluster[3].start()
         cluster.wait_ready()

@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "proto/base/message.h"
 #include "proto/base/utf8.h"
 #include "proto/model/namespace.h"
 #include "proto/text/calendar.h"
@@ -174,7 +175,7 @@ int http_answer_problem(struct http *http, const struct http_problem *problem, c
     struct http_writer to = {.out = &body};
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(detail, sizeof detail, format, arguments);
+    message_format_list(detail, sizeof detail, format, arguments);
     va_end(arguments);
     utf8_clean(detail); // it may hold what the client sent, and be cut
     http_put_format(&to, "{\"type\":\"urn:weir:%s\",\"title\":\"%s\",\"status\":%u,\"detail\":",

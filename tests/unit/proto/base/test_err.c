@@ -54,16 +54,30 @@ START_TEST(reason_has_no_control_characters_and_is_utf8)
 }
 END_TEST
 
-START_TEST(reason_is_cut_and_stays_utf8)
+START_TEST(long_reason_keeps_its_start_and_its_advice)
 {
-    char text[400];
-    memset(text, 'x', sizeof text);
-    text[399] = '\0';
-    memcpy(text + REASON_LENGTH_MAX - 1, "\xc3\xa9", 2);
+    for (int length = 0; length < 4; length++) { // so that both cuts meet a character's middle
+        char path[601] = "";
+        for (size_t i = 0; i + 3 < sizeof path; i += 3) {
+            memcpy(path + i, "\xe2\x82\xac", 3);
+        }
+        struct reason reason;
+        (void)reason_set(&reason, ERR_IO, "cannot read %.*s%s%.*s: delete it", length, "xxx", path,
+                         length, "xxx");
+        size_t kept = strlen(reason.text);
+        ck_assert_uint_ge(kept, REASON_LENGTH_MAX - 4);
+        ck_assert_mem_eq(reason.text, "cannot read ", 12);
+        ck_assert_str_eq(reason.text + kept - 11, ": delete it");
+        ck_assert_ptr_nonnull(strstr(reason.text, "\xe2\x82\xac...\xe2\x82\xac"));
+    }
+}
+END_TEST
+
+START_TEST(reason_that_just_fits_is_whole)
+{
     struct reason reason;
-    (void)reason_set(&reason, ERR_INVALID, "%s", text);
-    ck_assert_uint_eq(strlen(reason.text), REASON_LENGTH_MAX);
-    ck_assert_int_eq(reason.text[REASON_LENGTH_MAX - 1], '?');
+    (void)reason_set(&reason, ERR_IO, "%*s", REASON_LENGTH_MAX, "x");
+    ck_assert_uint_eq(strspn(reason.text, " "), REASON_LENGTH_MAX - 1);
 }
 END_TEST
 
@@ -74,6 +88,7 @@ int main(void)
     suite_add(suite, numbers_that_are_no_code_are_said_to_be_unknown);
     suite_add(suite, reason_holds_the_text_and_returns_the_code);
     suite_add(suite, reason_has_no_control_characters_and_is_utf8);
-    suite_add(suite, reason_is_cut_and_stays_utf8);
+    suite_add(suite, long_reason_keeps_its_start_and_its_advice);
+    suite_add(suite, reason_that_just_fits_is_whole);
     return check_main(suite);
 }

@@ -81,10 +81,10 @@ START_TEST(a_line_is_one_line_and_bounded)
     char text[5000];
     memset(text, 'x', sizeof text - 1);
     text[sizeof text - 1] = '\0';
-    memcpy(text, "a\nb\033c", 5);
+    memcpy(text, "a\nb\033c\xc2\x9b", 7);
     logger_write(logger, LOG_INFO, "server", "%s", text);
     const char *line = content(path);
-    ck_assert_ptr_nonnull(strstr(line, "server: a?b?cxxx"));
+    ck_assert_ptr_nonnull(strstr(line, "server: a?b?c??xxx"));
     ck_assert_uint_le(strlen(line), 2048);
     ck_assert_ptr_eq(strchr(line, '\n'), line + strlen(line) - 1);
     logger_close(logger);
