@@ -51,7 +51,7 @@ socket_admin: true
 
 # The files, in PEM format, with the certificate that clients check when they connect with TLS, followed
 # by those of the authorities between it and the one that they trust, and with its key, which must not
-# have a password. Both or neither ('': no TLS). SIGHUP reads them again, for new connections.
+# have a password. Both or neither ('': no TLS). New files are noticed, and used for new connections.
 # [--tls-certificate; WEIR_TLS_CERTIFICATE_FILE]
 tls_certificate_file: ''
 

@@ -69,7 +69,11 @@ wire_library = static_library(
 )
 wire = declare_dependency(link_with: wire_library, dependencies: [model])
 
-tls_library = static_library('weir-tls', files('tls/tls.c'), dependencies: [base, libssl, libcrypto])
+tls_library = static_library(
+  'weir-tls',
+  files('tls/file_stamp.c', 'tls/tls.c'),
+  dependencies: [base, libssl, libcrypto],
+)
 tls = declare_dependency(link_with: tls_library, dependencies: [base, libssl, libcrypto])
 
 # What libweir needs stands above.

@@ -115,6 +115,7 @@ node_sources = files(
   'session/subscription_stable.c',
   'session/subscription_start.c',
   'session/timer.c',
+  'session/token_log.c',
   'session/waiter.c',
 )
 node_library = static_library(
@@ -163,7 +164,7 @@ intake_sources = files('backup_intake.c')
 run_library = static_library(
   'weir-server-run',
   intake_sources,
-  files('node_storage.c', 'receive_backup.c', 'run.c', 'supervisor.c'),
+  files('certificate_watch.c', 'node_storage.c', 'receive_backup.c', 'run.c', 'supervisor.c'),
   dependencies: [model, text, base, systemd],
 )
 

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "proto/base/instant.h"
+#include "server/certificate_watch.h"
 #include "server/cluster/access.h"
 #include "server/cluster/cluster.h"
 #include "server/config/config.h"
@@ -366,6 +367,10 @@ static int start(struct server *server, struct reason *reason)
     if (err == 0) {
         err = open_cluster(server, reason);
     }
+    if (err == 0 && server->tls != NULL) {
+        err = certificate_watch_open(server->tls, server->node, server->logger,
+                                     &server->supervisor.certificate_watch, reason);
+    }
     return err == 0 ? start_threads(server, reason) : err;
 }
 
@@ -427,6 +432,7 @@ static int take_apart(struct server *server, bool has_started)
             service_free(server->services[i]);
         }
     }
+    certificate_watch_close(server->supervisor.certificate_watch);
     node_free(server->node);
     store_threads_stop(server->threads);
     if (has_started && node_storage_close(&server->storage) != 0) {
@@ -465,7 +471,6 @@ int run(const struct config *config, const struct machine *machine)
     }
     say_ready(&server);
     server.supervisor.net = server.net;
-    server.supervisor.tls = server.tls;
     server.supervisor.node = server.node;
     server.supervisor.store = server.storage.store;
     server.supervisor.threads = server.threads;

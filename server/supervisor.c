@@ -24,9 +24,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "server/certificate_watch.h"
 #include "server/log/logger.h"
 #include "server/net/net.h"
-#include "server/net/tls.h"
 #include "server/session/cluster_view.h"
 #include "server/session/node.h"
 #include "storage/store.h"
@@ -47,8 +47,6 @@ struct watch {
     bool has_complained_of_loop;
     bool has_complained_of_disk;
     int refusal; // of the store, as last said
-    bool has_complained_of_certificate;
-    struct reason not_reloaded; // why the certificate is still the old one; empty: it is not
 };
 
 static int64_t now_ms(void)
@@ -166,50 +164,13 @@ static void reopen_log(struct supervisor *supervisor)
     }
 }
 
-// What clients will not accept, now or soon, is an alarm until it is mended.
-static void look_at_certificate(struct supervisor *supervisor, struct watch *watch)
-{
-    struct reason alarm = watch->not_reloaded;
-    struct reason why = {0};
-    if (supervisor->tls == NULL) {
-        return;
-    }
-    bool is_untimely = tls_context_is_untimely(supervisor->tls, &why);
-    if (alarm.text[0] == '\0' && is_untimely) {
-        alarm = why;
-        if (!watch->has_complained_of_certificate) {
-            logger_write(supervisor->logger, LOG_ERROR, "server", "%s", alarm.text);
-        }
-    }
-    watch->has_complained_of_certificate = is_untimely;
-    node_set_alarm(supervisor->node, alarm.text);
-}
-
-static void reload_certificate(struct supervisor *supervisor, struct watch *watch)
-{
-    struct reason why = {0};
-    reason_clear(&watch->not_reloaded);
-    if (supervisor->tls == NULL) {
-        return;
-    }
-    if (tls_context_reload(supervisor->tls, &why) == 0) {
-        logger_write(supervisor->logger, LOG_INFO, "server", "SIGHUP: read the certificate again");
-    } else {
-        reason_set(&watch->not_reloaded, 0,
-                   "the old certificate is still used: %s; correct it, and send SIGHUP", why.text);
-        logger_write(supervisor->logger, LOG_ERROR, "server", "SIGHUP: %s",
-                     watch->not_reloaded.text);
-    }
-    look_at_certificate(supervisor, watch);
-}
-
 static void take_signals(struct supervisor *supervisor, struct watch *watch)
 {
     struct signalfd_siginfo info;
     while (read(supervisor->signal_fd, &info, sizeof info) == (ssize_t)sizeof info) {
         if (info.ssi_signo == SIGHUP) {
             reopen_log(supervisor);
-            reload_certificate(supervisor, watch);
+            certificate_watch_reload(supervisor->certificate_watch);
         } else if (!watch->is_stopping) {
             stop(supervisor, watch, info.ssi_signo == SIGTERM ? "SIGTERM" : "SIGINT");
         }
@@ -259,7 +220,6 @@ static void look_for_life(struct supervisor *supervisor, struct watch *watch)
     uint64_t period_ms = (uint64_t)watch->period_ms;
     uint64_t step_ms = store_threads_commit_step_ms(supervisor->threads);
     bool has_answered = net_has_answered(supervisor->net);
-    look_at_certificate(supervisor, watch);
     complain(supervisor, step_ms > period_ms * 2, &watch->has_complained_of_disk,
              "the disk is slow or stuck: a commit has been waiting", step_ms);
     complain(supervisor, !has_answered, &watch->has_complained_of_loop,

@@ -5,16 +5,16 @@
 #include <pthread.h>
 #include <stdbool.h>
 
+struct certificate_watch;
 struct logger;
 struct net;
 struct node;
 struct store;
 struct store_threads;
-struct tls_context;
 
 struct supervisor {
     struct net *net;
-    struct tls_context *tls; // NULL: no certificate
+    struct certificate_watch *certificate_watch; // NULL: no certificate
     struct node *node;
     struct store *store;
     struct store_threads *threads;

@@ -32,6 +32,7 @@ struct tls {
     int error;          // errno of the socket when it did not do what was asked of it; 0: closed
     const char *why;    // it is broken; NULL: it is not
     size_t may_receive; // in this call; 0 also when the socket seems to have no more
+    uint32_t records;   // sent with the current key
     struct buffer kept; // encrypted, and not taken by the socket
 };
 
@@ -88,7 +89,9 @@ static long control_socket(BIO *bio, int command, long number, void *pointer)
 struct ssl_ctx_st *tls_settings_new(void)
 {
     SSL_CTX *settings = SSL_CTX_new(TLS_method());
-    if (settings && SSL_CTX_set_min_proto_version(settings, TLS1_2_VERSION) != 1) {
+    // The system's configuration (MinProtocol) may ask for more; 0 means any version.
+    if (settings && SSL_CTX_get_min_proto_version(settings) < TLS1_2_VERSION &&
+        SSL_CTX_set_min_proto_version(settings, TLS1_2_VERSION) != 1) {
         SSL_CTX_free(settings);
         return NULL;
     }
@@ -216,6 +219,20 @@ static size_t gather_record(const struct iovec *pieces, size_t count, size_t don
     return length;
 }
 
+// A key may only encrypt so many records (RFC 8446, 5.5), and OpenSSL 3.0 does not count them. Each
+// side updates its own key and asks for no answer. TLS 1.2 has no key updates.
+static void count_record(struct tls *tls)
+{
+    if (tls->records == TLS_RECORDS_PER_KEY && SSL_version(tls->ssl) >= TLS1_3_VERSION) {
+        // The next write sends the update first. If this fails, the next record tries again.
+        if (SSL_key_update(tls->ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1) {
+            tls->records = 0;
+        }
+        ERR_clear_error();
+    }
+    tls->records += tls->records < TLS_RECORDS_PER_KEY;
+}
+
 ssize_t tls_send(struct tls *tls, const struct iovec *pieces, size_t count)
 {
     uint8_t record[TLS_RECORD_BYTES];
@@ -233,6 +250,7 @@ ssize_t tls_send(struct tls *tls, const struct iovec *pieces, size_t count)
     while (!tls_is_blocked(tls) && sent < SEND_BYTES_MAX &&
            (length = gather_record(pieces, count, sent, record)) > 0) {
         size_t more = 0;
+        count_record(tls);
         if (SSL_write_ex(tls->ssl, record, length, &more) != 1) {
             int outcome = not_done(tls);
             return sent > 0 ? (ssize_t)sent : outcome;

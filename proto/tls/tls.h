@@ -18,6 +18,7 @@ enum {
     TLS_RECORD_BYTES = 16 * 1024,
     TLS_RECEIVE_MIN = 2 * TLS_RECORD_BYTES,
     TLS_BINDING_BYTES = 32,
+    TLS_RECORDS_PER_KEY = 4096, // then the sender updates its key: at most 64 MiB
 };
 
 // What both sides insist on, for each to add to. NULL: no memory.

@@ -43,8 +43,9 @@ struct native {
     uint64_t sent;  // bytes of it
     bool has_clock; // the first tick has told the time
     bool has_hello;
-    bool is_half; // a frame is begun, the rest has not come
-    struct instant opened;
+    bool is_half;          // a frame is begun, the rest has not come
+    struct instant opened; // or when the client lost its access
+    bool had_access;       // at its hello, and native_tick has not yet seen it denied
     struct instant half_since;
     size_t half_length; // of what is here
     int failure;        // the connection ends with it
@@ -250,6 +251,7 @@ static int take_hello(struct native *native, const struct request *request)
                    hello->version_max);
         return end_with(native, request->id, WIRE_VERSION, ERR_VERSION, reason.text);
     }
+    name_client(native, hello->client_name);
     native->failure = session_set_token(native->session, hello->token);
     if (native->failure != 0) {
         return native->failure;
@@ -262,7 +264,7 @@ static int take_hello(struct native *native, const struct request *request)
         hello->version_max < PROTOCOL_VERSION_MAX ? hello->version_max : PROTOCOL_VERSION_MAX;
     item.head.hello.features = hello->features & SERVER_FEATURES;
     session_set_features(native->session, hello->features & SERVER_FEATURES);
-    name_client(native, hello->client_name);
+    native->had_access = session_denial(native->session) == NULL;
     native->has_hello = true;
     native->failure = send_item(native, &item);
     return native->failure;
@@ -381,11 +383,17 @@ static struct instant half_deadline(const struct native *native)
     return instant_add(native->half_since, duration_ms(FRAME_DEADLINE_MS + extra_ms));
 }
 
+static bool has_just_lost_access(const struct native *native)
+{
+    const struct denial *denial = native->had_access ? session_denial(native->session) : NULL;
+    return denial && denial->code == WIRE_DENIED;
+}
+
 static struct instant native_deadline(const struct frontend *frontend)
 {
     const struct native *native = native_of_const(frontend);
     struct instant deadline = INSTANT_NEVER;
-    if (!native->has_clock || native->failure != 0) {
+    if (!native->has_clock || native->failure != 0 || has_just_lost_access(native)) {
         return (struct instant){.ns = INT64_MIN}; // a tick at once
     }
     if (!native->has_hello || session_denial(native->session)) {
@@ -409,6 +417,11 @@ static int native_tick(struct frontend *frontend, struct instant now)
         return end_with(native, 0, WIRE_NO_HELLO, ERR_TIMEOUT, "no hello within 10 seconds");
     }
     const struct denial *denial = session_denial(native->session);
+    if (has_just_lost_access(native)) {
+        // Closing at once would leave the client in doubt about the produces that it has sent.
+        native->had_access = false;
+        native->opened = now;
+    }
     if (denial &&
         instant_reached(instant_add(native->opened, duration_ms(HELLO_DEADLINE_MS)), now)) {
         return end_with(native, 0, denial->code, ERR_DENIED, denial->text);

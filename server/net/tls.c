@@ -1,16 +1,29 @@
 #include "server/net/tls.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "proto/tls/file_stamp.h"
+
+enum { CIPHER_NAMES_BYTES_MAX = 1024 };
+
+struct tls_stamps {
+    struct file_stamp certificate;
+    struct file_stamp key;
+};
+
 struct tls_context {
     const char *certificate_file; // NULL: for links
     const char *key_file;
+    struct tls_stamps loaded;  // of the files that `current` was read from
+    struct tls_stamps checked; // at the last tls_context_check_files
     pthread_mutex_t lock;
     SSL_CTX *current; // under lock; connections keep the one that they began with
 };
@@ -90,6 +103,38 @@ static int make_certificate(SSL_CTX *ssl, struct reason *reason)
                                 openssl_reason());
 }
 
+static bool is_among(const SSL_CIPHER *cipher, const STACK_OF(SSL_CIPHER) * ciphers)
+{
+    for (int i = 0; i < sk_SSL_CIPHER_num(ciphers); i++) {
+        if (SSL_CIPHER_get_id(sk_SSL_CIPHER_value(ciphers, i)) == SSL_CIPHER_get_id(cipher)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Narrows the system's ciphers for TLS 1.3, or for TLS 1.2, to the preferred ones. If the system
+// allows none of those, its own list stays.
+static bool narrow_ciphers(SSL_CTX *ssl, const STACK_OF(SSL_CIPHER) * preferred, bool is_tls13)
+{
+    char names[CIPHER_NAMES_BYTES_MAX] = "";
+    size_t length = 0;
+    for (int i = 0; i < sk_SSL_CIPHER_num(preferred); i++) {
+        const SSL_CIPHER *cipher = sk_SSL_CIPHER_value(preferred, i);
+        if ((SSL_CIPHER_get_kx_nid(cipher) == NID_kx_any) == is_tls13 &&
+            is_among(cipher, SSL_CTX_get_ciphers(ssl))) {
+            length += (size_t)snprintf(names + length, sizeof names - length, "%s%s",
+                                       length > 0 ? ":" : "", SSL_CIPHER_get_name(cipher));
+            assert(length < sizeof names);
+        }
+    }
+    if (length == 0) {
+        return true;
+    }
+    return (is_tls13 ? SSL_CTX_set_ciphersuites(ssl, names)
+                     : SSL_CTX_set_cipher_list(ssl, names)) == 1;
+}
+
 // AES-128 comes first because it is the fastest, and as safe.
 static bool set_rules(SSL_CTX *ssl)
 {
@@ -97,13 +142,28 @@ static bool set_rules(SSL_CTX *ssl)
     // Tickets let clients come back quickly, and cost no memory here.
     SSL_CTX_set_session_cache_mode(ssl, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_default_passwd_cb(ssl, say_no_password);
-    return SSL_CTX_set_ciphersuites(ssl, "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:"
-                                         "TLS_CHACHA20_POLY1305_SHA256") == 1 &&
-           SSL_CTX_set_cipher_list(ssl, "ECDHE+AESGCM+AES128:ECDHE+AESGCM:ECDHE+CHACHA20") == 1;
+    SSL *preferred = SSL_new(ssl); // only holds the list
+    bool is_set =
+        preferred != NULL &&
+        SSL_set_ciphersuites(preferred, "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:"
+                                        "TLS_CHACHA20_POLY1305_SHA256") == 1 &&
+        SSL_set_cipher_list(preferred, "ECDHE+AESGCM+AES128:ECDHE+AESGCM:ECDHE+CHACHA20") == 1 &&
+        narrow_ciphers(ssl, SSL_get_ciphers(preferred), true) &&
+        narrow_ciphers(ssl, SSL_get_ciphers(preferred), false);
+    SSL_free(preferred);
+    return is_set;
+}
+
+static struct tls_stamps stamps_of(const struct tls_context *context)
+{
+    assert(context->certificate_file != NULL);
+    return (struct tls_stamps){file_stamp_of(context->certificate_file),
+                               file_stamp_of(context->key_file)};
 }
 
 int tls_context_reload(struct tls_context *context, struct reason *reason)
 {
+    struct tls_stamps stamps = {0};
     SSL_CTX *fresh = tls_settings_new();
     int err = 0;
     if (fresh == NULL || !set_rules(fresh)) {
@@ -111,6 +171,7 @@ int tls_context_reload(struct tls_context *context, struct reason *reason)
     } else if (context->certificate_file == NULL) {
         err = make_certificate(fresh, reason);
     } else {
+        stamps = stamps_of(context);
         err = load_files(fresh, context->certificate_file, context->key_file, reason);
     }
     ERR_clear_error();
@@ -118,6 +179,7 @@ int tls_context_reload(struct tls_context *context, struct reason *reason)
         tls_settings_free(fresh);
         return err;
     }
+    context->loaded = stamps;
     pthread_mutex_lock(&context->lock);
     SSL_CTX *old = context->current;
     context->current = fresh;
@@ -153,27 +215,69 @@ static int64_t seconds_between(const ASN1_TIME *from, const ASN1_TIME *to)
     return ASN1_TIME_diff(&days, &seconds, from, to) == 1 ? (int64_t)days * 86400 + seconds : 0;
 }
 
-bool tls_context_is_untimely(struct tls_context *context, struct reason *why_out)
+// `warning_s`: how long before its expiry a certificate counts as untimely.
+static bool is_untimely(const X509 *certificate, const char *name, int64_t warning_s,
+                        struct reason *why_out)
 {
-    pthread_mutex_lock(&context->lock);
-    const X509 *certificate = SSL_CTX_get0_certificate(context->current);
-    int64_t age = seconds_between(X509_get0_notBefore(certificate), NULL);
-    int64_t left = seconds_between(NULL, X509_get0_notAfter(certificate));
-    pthread_mutex_unlock(&context->lock);
-    if (age < 0) {
+    int64_t left_s = seconds_between(NULL, X509_get0_notAfter(certificate));
+    if (seconds_between(X509_get0_notBefore(certificate), NULL) < 0) {
         reason_set(why_out, 0,
-                   "the certificate is not valid yet: check this machine's clock, or replace the "
-                   "files and send SIGHUP");
-    } else if (left <= 0) {
-        reason_set(why_out, 0, "the certificate has expired: replace the files, and send SIGHUP");
-    } else if (left <= (age + left) / 10) {
-        reason_set(why_out, 0,
-                   "the certificate expires in %lld hours: replace the files, and send SIGHUP",
-                   (long long)left / 3600);
+                   "%s is not valid yet: check this machine's clock, or replace the files", name);
+    } else if (left_s <= 0) {
+        reason_set(why_out, 0, "%s has expired: replace the files", name);
+    } else if (left_s <= warning_s) {
+        reason_set(why_out, 0, "%s expires in %lld hours: replace the files", name,
+                   (long long)left_s / 3600);
     } else {
         return false;
     }
     return true;
+}
+
+// The warning time is that of the node's own certificate for the whole chain: a tenth of an
+// authority's lifetime can be a year. The certificate that expires first is reported first.
+static bool is_chain_untimely(SSL_CTX *ssl, struct reason *why_out)
+{
+    const X509 *own = SSL_CTX_get0_certificate(ssl);
+    int64_t warning_s = seconds_between(X509_get0_notBefore(own), X509_get0_notAfter(own)) / 10;
+    const X509 *reported = is_untimely(own, "the certificate", warning_s, why_out) ? own : NULL;
+    STACK_OF(X509) *chain = NULL;
+    (void)SSL_CTX_get0_chain_certs(ssl, &chain);
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        const X509 *each = sk_X509_value(chain, i);
+        if (reported != NULL &&
+            seconds_between(X509_get0_notAfter(each), X509_get0_notAfter(reported)) <= 0) {
+            continue;
+        }
+        struct reason name;
+        reason_set(&name, 0, "an intermediate certificate (number %d in tls_certificate_file)",
+                   i + 2);
+        reported = is_untimely(each, name.text, warning_s, why_out) ? each : reported;
+    }
+    return reported != NULL;
+}
+
+bool tls_context_is_untimely(struct tls_context *context, struct reason *why_out)
+{
+    pthread_mutex_lock(&context->lock);
+    bool result = is_chain_untimely(context->current, why_out);
+    pthread_mutex_unlock(&context->lock);
+    return result;
+}
+
+static bool stamps_equal(const struct tls_stamps *a, const struct tls_stamps *b)
+{
+    return file_stamp_equal(&a->certificate, &b->certificate) && file_stamp_equal(&a->key, &b->key);
+}
+
+enum tls_files tls_context_check_files(struct tls_context *context)
+{
+    struct tls_stamps before = context->checked;
+    context->checked = stamps_of(context);
+    if (stamps_equal(&context->checked, &context->loaded)) {
+        return TLS_FILES_LOADED;
+    }
+    return stamps_equal(&context->checked, &before) ? TLS_FILES_CHANGED : TLS_FILES_CHANGING;
 }
 
 void tls_context_free(struct tls_context *context)

@@ -6,7 +6,7 @@
 #include "proto/base/err.h"
 #include "proto/tls/tls.h"
 
-// The certificate and its key. Any thread.
+// The certificate and its key. Any thread, but only one at a time may reload or check the files.
 struct tls_context;
 
 // Reads both files, whose names must stay valid. Without names it is for links, with a certificate
@@ -16,7 +16,17 @@ int tls_context_new(const char *certificate_file, const char *key_file,
                     struct tls_context **context_out, struct reason *reason) MUST_CHECK;
 // Reads the files again, for the connections that come from now on. An error leaves what there was.
 int tls_context_reload(struct tls_context *context, struct reason *reason) MUST_CHECK;
-// Whether the certificate is not valid yet, has expired, or has less than a tenth of its time left.
+
+enum tls_files {
+    TLS_FILES_LOADED,   // they are the files in use
+    TLS_FILES_CHANGING, // they have changed since the last check, and may be incomplete
+    TLS_FILES_CHANGED,  // they are not the files in use, and are as they were at the last check
+};
+// Looks at the two files without reading them. Not for links.
+enum tls_files tls_context_check_files(struct tls_context *context);
+
+// Whether the certificate, or one of its chain, is not valid yet, has expired, or expires within a
+// tenth of the certificate's lifetime.
 bool tls_context_is_untimely(struct tls_context *context, struct reason *why_out);
 void tls_context_free(struct tls_context *context); // NULL is fine
 

@@ -12,6 +12,7 @@
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
+#include "server/session/token_log.h"
 
 static const struct rights NO_RIGHTS;
 
@@ -156,7 +157,12 @@ static void judge(struct session *session)
 bool session_look_up(struct session *session)
 {
     const struct rights *before = session->rights;
+    const struct denial *denied_before = session->denied;
     judge(session);
+    if (session->denied == &UNKNOWN_TOKEN && denied_before != &UNKNOWN_TOKEN) {
+        token_log_refusal(session->service, session->client,
+                          "it was removed, has expired or is of another cluster");
+    }
     return before != session->rights &&
            !(before && session->rights && rights_equal(before, session->rights));
 }

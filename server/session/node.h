@@ -8,6 +8,7 @@
 #include "proto/base/bytes.h"
 #include "proto/base/instant.h"
 #include "server/session/cluster_view.h"
+#include "server/session/token_log.h"
 #include "storage/identity.h"
 
 struct access;
@@ -43,6 +44,7 @@ struct node {
     struct reason why_not;        // under why_lock
     struct reason alarm;          // under why_lock: of the node's own; empty: none
     struct buffer cluster_alarms; // under why_lock: lines, without the last newline
+    struct token_log token_log;   // under why_lock
     struct access *access;        // under why_lock; NULL: off, without tokens
     atomic_uint access_version;   // counts changes of it
     atomic_bool is_stable_told;   // what the driver knows of view.stable_readers

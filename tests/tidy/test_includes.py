@@ -37,7 +37,8 @@ TABLE = {
     ],
     "server/frontend": PROTO
     + TEXT
-    + ["server/cluster/peer.h", "server/session/access.h", "server/session/service.h"],
+    + ["server/cluster/peer.h", "server/session/access.h", "server/session/service.h"]
+    + ["server/session/token_log.h"],
     "server/net": BASE
     + [
         "proto/tls/",
@@ -63,6 +64,7 @@ PUBLIC_HEADERS = ("client/weir.h", "client/weir/")
 SERVER_ROOT_FILES = {
     f"server/{name}.{ending}"
     for name in ("main", "run", "node_storage", "backup_intake", "receive_backup", "supervisor")
+    + ("certificate_watch",)
     for ending in "ch"
 }
 

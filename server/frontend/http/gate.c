@@ -8,6 +8,7 @@
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http_settings.h"
+#include "server/session/token_log.h"
 
 enum { SHOWN_LENGTH_MAX = 200 }; // of what a client says
 
@@ -176,6 +177,8 @@ static int use_token(struct http *http, struct bytes given)
         memcpy(text, given.data, given.length);
     }
     if (given.length > 0 && token_parse(text, token, &reason) != 0) {
+        const char *client = http->config.peer_name ? http->config.peer_name : "";
+        token_log_refusal(http->config.service, client, "it does not have the form of a token");
         return http_answer_problem(http, &HTTP_NO_TOKEN, "%s", reason.text);
     }
     return http_use_token(http, bytes_of(token, given.length > 0 ? sizeof token : 0));

@@ -331,6 +331,28 @@ START_TEST(who_may_do_nothing_is_told_and_sent_away)
 }
 END_TEST
 
+// It may have sent produces just then, and must learn that they were not stored.
+START_TEST(a_client_that_loses_its_access_still_gets_answers)
+{
+    struct buffer events = {0};
+    begin(NULL);
+    ck_assert_int_eq(tick_after(0), 0);
+    native_hello(&client);
+    ck_assert_int_eq(tick_after(60000), 0);
+    give_access(fixture.node, true, false, NULL, 0);
+    node_settle(&fixture);
+    ck_assert(instant_reached(client.frontend->ops->deadline(client.frontend), fixture.now));
+    ck_assert_int_eq(tick_after(0), 0);
+    struct request request = produce_request(2, &events, 3, 10);
+    native_request(&client, &request);
+    ck_assert_uint_eq(native_expect(&client, REPLY_ERROR, 2).error.code, WIRE_DENIED);
+    ck_assert_int_eq(tick_after(9999), 0);
+    ck_assert_int_eq(tick_after(1), ERR_DENIED);
+    buffer_deinit(&events);
+    end();
+}
+END_TEST
+
 // Net may feed it before the loop's next turn, which may be the first.
 START_TEST(a_new_connection_needs_a_token_at_once)
 {
@@ -417,5 +439,6 @@ int main(void)
     suite_add(suite, who_may_do_nothing_does_not_learn_what_there_is);
     suite_add(suite, the_token_in_hello_counts);
     suite_add(suite, who_may_do_nothing_is_told_and_sent_away);
+    suite_add(suite, a_client_that_loses_its_access_still_gets_answers);
     return check_main(suite);
 }

@@ -468,6 +468,34 @@ START_TEST(both_ends_of_a_link_are_bound_to_the_same)
 }
 END_TEST
 
+static void count_key_update(int is_sent, int version, int type, const void *message, size_t length,
+                             SSL *ssl, void *count)
+{
+    *(unsigned *)count +=
+        !is_sent && type == SSL3_RT_HANDSHAKE && *(const uint8_t *)message == SSL3_MT_KEY_UPDATE;
+}
+
+START_TEST(a_sender_updates_its_key_where_the_version_allows_it)
+{
+    struct secure_server server;
+    start_server(&server, 1);
+    for (int version = TLS1_2_VERSION; version <= TLS1_3_VERSION; version++) {
+        unsigned updates = 0;
+        SSL_CTX_set_max_proto_version(server.client, version);
+        SSL *ssl = connect_tls(&server);
+        SSL_set_msg_callback(ssl, count_key_update);
+        SSL_set_msg_callback_arg(ssl, &updates);
+        for (unsigned i = 0; i < 2 * TLS_RECORDS_PER_KEY + 1; i++) {
+            send_tls(ssl, "echo");
+            expect_tls(ssl, "echo");
+        }
+        ck_assert_uint_eq(updates, version == TLS1_3_VERSION ? 2 : 0);
+        disconnect_tls(ssl);
+    }
+    stop_server(&server);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("tls");
@@ -482,5 +510,6 @@ int main(void)
     suite_add(suite, a_new_certificate_is_for_new_connections_and_a_broken_one_for_none);
     suite_add(suite, a_certificate_is_untimely_early_and_in_its_last_tenth);
     suite_add(suite, both_ends_of_a_link_are_bound_to_the_same);
+    suite_add(suite, a_sender_updates_its_key_where_the_version_allows_it);
     return check_main(suite);
 }

@@ -1,0 +1,44 @@
+#include "server/session/token_log.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "server/session/node.h"
+#include "server/session/service_state.h"
+
+// Returns the number of this line in its minute, from 1; 0: the refusal is only counted.
+static uint32_t take_line(struct token_log *log, struct instant now, uint64_t *suppressed_out)
+{
+    if (log->lines == 0 || instant_reached(log->minute_end, now)) {
+        log->minute_end = instant_add(now, duration_ms(60000));
+        log->lines = 0;
+    }
+    if (log->lines == TOKEN_LOG_LINES_PER_MINUTE) {
+        log->suppressed++;
+        return 0;
+    }
+    *suppressed_out = log->suppressed;
+    log->suppressed = 0;
+    return ++log->lines;
+}
+
+void token_log_refusal(struct service *service, const char *client, const char *why)
+{
+    const struct node_env *env = &service->env;
+    struct node *node = service->node;
+    struct instant now = env->now(env->context);
+    uint64_t suppressed = 0;
+    pthread_mutex_lock(&node->why_lock);
+    uint32_t line = take_line(&node->token_log, now, &suppressed);
+    pthread_mutex_unlock(&node->why_lock);
+    if (line == 0) {
+        return;
+    }
+    char note[80] = "";
+    if (suppressed > 0) {
+        snprintf(note, sizeof note, " (%" PRIu64 " earlier refusals were not logged)", suppressed);
+    } else if (line == TOKEN_LOG_LINES_PER_MINUTE) {
+        snprintf(note, sizeof note, " (further refusals in this minute are only counted)");
+    }
+    env->log(env->context, LOG_WARNING, "node", "%s: token refused: %s%s", client, why, note);
+}
