@@ -127,6 +127,7 @@ int cli_open_known(const struct cli *cli, struct weir_options *options, int64_t 
         cli_say("%s", reason.text[0] ? reason.text : weir_err_text(outcome));
         return cli_status(is_lost ? ERR_CONNECT : outcome);
     }
+    connection_options_follow_token(&cli->connection, *weir_out);
     pass_over_attempts(*weir_out, node_out);
     const char *address = weir_address(*weir_out);
     bool is_local = address[0] == '/' || address[0] == '.'; // a Unix socket

@@ -3,9 +3,12 @@
 #include "client-cli/connection_options.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <time.h>
 
 #include "proto/text/parse.h"
 
@@ -28,7 +31,9 @@ static const struct argp_option options[] = {
      "WEIR_TLS=0)",
      90},
     {"token-file", OPTION_TOKEN_FILE, "FILE", 0,
-     "Identify with the token in this file (default: with $WEIR_TOKEN)", 90},
+     "Identify with the token in this file, which is read again when a node refuses the token "
+     "(default: with $WEIR_TOKEN)",
+     90},
     {"insecure", OPTION_INSECURE, NULL, 0,
      "Send the token to other machines even without TLS, where everyone on the way can read "
      "it",
@@ -229,6 +234,33 @@ int connection_options_secure(const struct connection_options *connection, struc
     out->insecure = connection->is_insecure;
     out->token = connection_options_has_token(connection) ? token : NULL;
     return out->token ? read_token(connection->token_file, token, reason) : 0;
+}
+
+// `weir access add ... > FILE` leaves the file empty for a moment, so a file that was just changed
+// and has no token is waited for. A pipe is not read again: that could block for ever.
+static bool reread_token(void *path, char out[WEIR_TOKEN_TEXT_SIZE])
+{
+    enum { WAIT_SECONDS = 2, PAUSE_MS = 20 };
+    for (int waited_ms = 0; waited_ms < WAIT_SECONDS * 1000; waited_ms += PAUSE_MS) {
+        struct stat status;
+        struct reason ignored;
+        if (stat(path, &status) != 0 || !S_ISREG(status.st_mode)) {
+            return false;
+        }
+        int err = read_token(path, out, &ignored);
+        if (err != ERR_INVALID || time(NULL) - status.st_mtime > WAIT_SECONDS) {
+            return err == 0;
+        }
+        (void)poll(NULL, 0, PAUSE_MS);
+    }
+    return false;
+}
+
+void connection_options_follow_token(const struct connection_options *connection, struct weir *weir)
+{
+    if (connection->token_file) {
+        weir_set_token_source(weir, reread_token, (void *)connection->token_file);
+    }
 }
 
 void connection_address_format(const char *host, const char *port,

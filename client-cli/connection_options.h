@@ -49,9 +49,12 @@ void connection_options_addresses(const struct connection_options *options,
 // What a connection is made with besides: TLS, as given, else as WEIR_TLS and WEIR_CA say; and the
 // token, from its file, else WEIR_TOKEN. `token` must last until the client is made. ERR_IO and
 // ERR_INVALID with a reason.
-enum { CONNECTION_TOKEN_SIZE = 256 };
+enum { CONNECTION_TOKEN_SIZE = WEIR_TOKEN_TEXT_SIZE };
 int connection_options_secure(const struct connection_options *options, struct weir_options *out,
                               char token[CONNECTION_TOKEN_SIZE], struct reason *reason) MUST_CHECK;
+
+// Makes the client use the new token when the one in --token-file is replaced.
+void connection_options_follow_token(const struct connection_options *options, struct weir *weir);
 
 // Whether there is a token.
 bool connection_options_has_token(const struct connection_options *options);

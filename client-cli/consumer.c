@@ -342,7 +342,8 @@ static void say_what_is_read(const struct consumer *consumer, const char *reads)
 
 static void on_subscribed(struct consumer *consumer, const char *reads)
 {
-    if (reads && !consumer->has_said_reads) {
+    // After a new connection, the token in the file may be another one, with other rights.
+    if (reads && (!consumer->has_said_reads || consumer->cli->connection.token_file)) {
         say_what_is_read(consumer, reads);
         consumer->has_said_reads = true;
     }

@@ -356,7 +356,7 @@ int weir_open(const struct weir_options *options, int64_t timeout_ms, struct wei
     weir->driver = driver;
     weir->driver_free = driver_free;
     bool has_tls = given.tls || given.tls_ca_file;
-    outcome = has_tls ? tls_trust_new(given.tls_ca_file, &driver->trust, &why) : 0;
+    outcome = has_tls ? driver_use_tls(driver, given.tls_ca_file, &why) : 0;
     outcome = outcome != 0
                   ? give_reason(reason, outcome, why.text[0] ? why.text : err_text(outcome))
                   : wait_ready(weir, timeout_ms, reason);

@@ -1,5 +1,6 @@
 #include "client/driver.h"
 
+#include <assert.h>
 #include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,7 +27,39 @@ void driver_free(struct driver *driver)
     driver_hang_up(driver);
     dialing_end(&driver->dialing);
     tls_settings_free(driver->trust);
+    free(driver->ca_file);
     free(driver);
+}
+
+static struct file_stamp stamp_of_authorities(const struct driver *driver)
+{
+    return file_stamp_of(driver->ca_file ? driver->ca_file : tls_system_ca_file());
+}
+
+int driver_use_tls(struct driver *driver, const char *ca_file, struct reason *reason)
+{
+    assert(!driver->trust);
+    driver->ca_file = ca_file ? strdup(ca_file) : NULL;
+    if (ca_file && !driver->ca_file) {
+        return ERR_MEMORY;
+    }
+    driver->ca_stamp = stamp_of_authorities(driver);
+    return tls_trust_new(ca_file, &driver->trust, reason);
+}
+
+// A file that is missing or half written leaves the old authorities. A pipe is read only once.
+static void refresh_trust(struct driver *driver)
+{
+    struct file_stamp stamp = stamp_of_authorities(driver);
+    struct ssl_ctx_st *trust;
+    struct reason ignored;
+    if (!stamp.is_regular || file_stamp_equal(&stamp, &driver->ca_stamp) ||
+        tls_trust_new(driver->ca_file, &trust, &ignored) != 0) {
+        return;
+    }
+    tls_settings_free(driver->trust);
+    driver->trust = trust;
+    driver->ca_stamp = stamp;
 }
 
 int driver_take(struct driver *driver, int fd, const char *address)
@@ -36,6 +69,7 @@ int driver_take(struct driver *driver, int fd, const char *address)
     if (!driver->trust || is_local) {
         return 0;
     }
+    refresh_trust(driver);
     driver->node.address = address;
     driver->tls = tls_node_connect(&driver->node, driver->trust, fd);
     return driver->tls ? 0 : ERR_MEMORY;

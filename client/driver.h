@@ -8,22 +8,29 @@
 #include "client/dialing.h"
 #include "client/tls.h"
 #include "proto/base/instant.h"
+#include "proto/tls/file_stamp.h"
 
 struct driver {
     struct dialing dialing;
-    struct instant dial_until; // then the next address of the name is tried, if there is one
-    struct ssl_ctx_st *trust;  // NULL: without TLS
-    struct tls_node node;      // whom it is with
-    struct tls *tls;           // of fd; until weir_connected is called its handshake goes on
-    bool is_insecure;          // a token may go to other machines without TLS
-    int fd;                    // -1: none
-    bool is_broken;            // nothing can be sent any more; what came before is still received
+    struct instant dial_until;  // then the next address of the name is tried, if there is one
+    struct ssl_ctx_st *trust;   // NULL: without TLS
+    char *ca_file;              // NULL: the system's authorities
+    struct file_stamp ca_stamp; // of the file that `trust` was read from
+    struct tls_node node;       // whom it is with
+    struct tls *tls;            // of fd; until weir_connected is called its handshake goes on
+    bool is_insecure;           // a token may go to other machines without TLS
+    int fd;                     // -1: none
+    bool is_broken;             // nothing can be sent any more; what came before is still received
     uint32_t turns;
     uint64_t losses;   // connections, and attempts to connect: each is a notice
     int64_t turned_ns; // when acknowledgements were sent last
 };
 
 void driver_free(struct driver *driver);
+
+// Uses TLS from now on, and trusts the authorities in that file; NULL: those of the system. The
+// file is read again for a new connection if it has changed. ERR_INVALID with a reason, ERR_MEMORY.
+int driver_use_tls(struct driver *driver, const char *ca_file, struct reason *reason) MUST_CHECK;
 
 // Takes over a socket that is connected to this address, which must outlive it. ERR_MEMORY.
 int driver_take(struct driver *driver, int fd, const char *address) MUST_CHECK;

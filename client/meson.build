@@ -28,6 +28,7 @@ client_core_sources = files(
   'weir_produce.c',
   'weir_requests.c',
   'weir_subscriptions.c',
+  'weir_token.c',
 )
 client_core_library = static_library(
   'weir-client-core',

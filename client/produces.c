@@ -395,11 +395,41 @@ static void fail_behind(struct produces *produces, struct outgoing *failed)
     }
 }
 
+void produces_note_denied(struct produces *produces, struct outgoing *outgoing, struct bytes text)
+{
+    assert(outgoing->state == OUTGOING_SENT);
+    if (!outgoing->is_behind_failure) {
+        reason_set(&outgoing->reason, ERR_DENIED, "%.*s", (int)text.length,
+                   (const char *)text.data);
+        outgoing->is_denied = true;
+        produces->has_denied = true;
+    }
+}
+
+// The old token is still valid, and only lacked the right for the denied batches.
+static void fail_denied(struct produces *produces)
+{
+    produces->has_denied = false;
+    LIST_FOR_EACH(&produces->batches, node)
+    {
+        struct outgoing *outgoing = outgoing_of(node);
+        if (outgoing->is_denied && outgoing->state == OUTGOING_QUEUED) {
+            settle(produces, outgoing, ERR_DENIED);
+            if (produces->limits.repeats) {
+                fail_behind(produces, outgoing);
+            }
+        }
+    }
+}
+
 bool produces_answered(struct produces *produces, struct outgoing *outgoing,
                        const struct reply *reply)
 {
     assert(outgoing->state == OUTGOING_SENT);
     if (reply->kind == REPLY_PRODUCED) {
+        if (produces->has_denied) {
+            fail_denied(produces);
+        }
         outgoing->first = reply->produced.first;
         outgoing->nodes_durable = reply->produced.nodes_durable;
         outgoing->remarks = reply->produced.remarks;
@@ -431,10 +461,12 @@ uint64_t produces_lost(struct produces *produces, uint64_t stream_sent)
 {
     uint64_t repeated = produces->unknown;
     produces->unknown = 0;
+    produces->has_denied = false;
     produces->queued = NULL;
     LIST_FOR_EACH(&produces->batches, node)
     {
         struct outgoing *outgoing = outgoing_of(node);
+        outgoing->is_denied = false;
         if (outgoing->state != OUTGOING_SENT) {
             continue;
         }

@@ -37,6 +37,7 @@ struct outgoing {
     uint32_t nodes_durable;
     uint32_t remarks;
     bool is_behind_failure; // and therefore not sent again
+    bool is_denied;         // on this connection, and queued for a newer token; see `reason`
     struct reason reason;
 };
 
@@ -70,6 +71,7 @@ struct produces {
     uint64_t ticket_end;
     uint64_t ticket_failed; // of a failure that nothing may be stored behind; 0: none
     uint64_t unknown;       // events that a node was not sure of, and that are sent again
+    bool has_denied;        // a batch may be marked as is_denied
     uint64_t pending_events;
     uint64_t pending_bytes;
     uint32_t sent_count;                      // batches
@@ -124,3 +126,7 @@ bool produces_take(struct produces *produces, struct weir_produced *produced_out
 // WEIR_NOTHING: no such ticket, or taken; WEIR_LATE: not answered yet.
 int produces_take_ticket(struct produces *produces, uint64_t ticket,
                          struct weir_produced *produced_out) MUST_CHECK;
+
+// The node has denied this batch, which is about to be queued for a newer token. If the node stores
+// a later batch, this one fails with `text` after all, so that it is not stored out of order.
+void produces_note_denied(struct produces *produces, struct outgoing *outgoing, struct bytes text);

@@ -80,6 +80,11 @@ struct duration roster_lost(struct roster *roster, bool was_good)
     return was_round ? backoff_next(&roster->backoff) : duration_ms(0);
 }
 
+struct duration roster_stay(struct roster *roster, bool was_good)
+{
+    return was_good ? duration_ms(0) : backoff_next(&roster->backoff);
+}
+
 bool roster_give_up(struct roster *roster)
 {
     roster->is_useless[roster->at] = true;

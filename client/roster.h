@@ -31,3 +31,6 @@ struct duration roster_lost(struct roster *roster, bool was_good);
 
 // The current address is of no use for good. Whether no other is left.
 bool roster_give_up(struct roster *roster);
+
+// The connection has ended, and the same address is tried again. Returns the pause before that.
+struct duration roster_stay(struct roster *roster, bool was_good);

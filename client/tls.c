@@ -105,6 +105,12 @@ static int load_authorities(SSL_CTX *context, const char *ca_file, struct reason
                             ca_file);
 }
 
+const char *tls_system_ca_file(void)
+{
+    const char *named = secure_getenv(X509_get_default_cert_file_env());
+    return named ? named : X509_get_default_cert_file();
+}
+
 int tls_trust_new(const char *ca_file, struct ssl_ctx_st **trust_out, struct reason *reason)
 {
     SSL_CTX *trust = tls_settings_new();

@@ -242,6 +242,8 @@ int weir_connected(struct weir *weir, int64_t now_ns)
         return ERR_MEMORY;
     }
     list_init(&connection->node);
+    weir_refresh_token(weir);
+    memcpy(connection->token, weir->token, TOKEN_LENGTH);
     struct core_config config = {
         .name = weir->name[0] ? weir->name : NULL,
         .token = bytes_of(weir->token, weir->has_token ? TOKEN_LENGTH : 0),
@@ -309,12 +311,12 @@ static uint64_t end_connection(struct weir *weir, int err)
 }
 
 // Whether it is not to connect again.
-static bool gives_up(struct weir *weir, bool is_useless, bool was_ready)
+static bool gives_up(struct weir *weir, bool is_useless)
 {
     bool has_tried_all = !weir->was_ready && weir->roster.failures + 1 >= weir->roster.count;
     return (is_useless && roster_give_up(&weir->roster)) ||
            (weir->reconnect != WEIR_RECONNECT_ALWAYS && has_tried_all) ||
-           (weir->reconnect == WEIR_RECONNECT_NEVER && was_ready);
+           (weir->reconnect == WEIR_RECONNECT_NEVER && weir->was_ready);
 }
 
 void weir_disconnected(struct weir *weir, int err, const char *text, int64_t now_ns)
@@ -332,26 +334,27 @@ void weir_disconnected(struct weir *weir, int err, const char *text, int64_t now
         reason_set(&weir->lost_reason, weir->lost_err, "%s: %s", roster_address(&weir->roster),
                    reason.text);
     }
+    bool has_new_token = weir_ends_for_token(weir);
     bool is_useless = weir->want == WEIR_WANT_CLOSE &&
                       (weir->lost_err == ERR_VERSION || weir->lost_err == ERR_FOREIGN ||
                        (weir->lost_err == ERR_DENIED && !weir->connection)); // without TLS
     err = weir->lost_err;
     weir->want = WEIR_WANT_CLOSE; // nothing that is found out now matters
     struct duration lasted = {.ns = weir->is_ready ? weir->now.ns - weir->ready_at.ns : 0};
-    bool was_ready = weir->is_ready;
     bool was_good = !weir->is_refused && (weir->is_good || lasted.ns >= duration_ms(GOOD_MS).ns);
     tell_lost(weir, err, end_connection(weir, err));
     weir->is_ready = false;
     weir->is_good = false;
     weir->is_leaving = false;
     weir->is_refused = false;
-    if (gives_up(weir, is_useless, was_ready)) {
+    if (!has_new_token && gives_up(weir, is_useless)) {
         weir->reason = weir->lost_reason;
         weir->err = err;
         weir->want = WEIR_WANT_NOTHING;
         return;
     }
-    struct duration pause = roster_lost(&weir->roster, was_good);
+    struct duration pause =
+        has_new_token ? roster_stay(&weir->roster, was_good) : roster_lost(&weir->roster, was_good);
     weir->until = instant_add(weir->now, pause);
     weir->want = WEIR_WANT_TIME;
     if (pause.ns == 0) {
@@ -408,6 +411,7 @@ void weir_pump(struct weir *weir)
     struct notice notice;
     while (core_next_urgent(weir->connection->core, &notice) == 0) {
         struct core *core = weir->connection->core;
+        weir_check_denial(weir, weir->connection, &notice);
         if (notice.kind == NOTICE_READY) {
             weir_on_ready(weir, &notice.reply.hello);
         } else if (!weir_on_attachment(weir, weir_find_served(weir, core, notice.id), &notice)) {

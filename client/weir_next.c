@@ -400,6 +400,7 @@ static int next_of_draining(struct weir *weir)
         weir_drained(weir, connection);
         return WEIR_QUIET;
     }
+    weir_check_denial(weir, connection, &notice);
     return translate(weir, connection->core, &notice);
 }
 
@@ -418,6 +419,7 @@ static int next_of_connection(struct weir *weir)
         weir_drop(weir, outcome, core_reason(core));
         return WEIR_NOTHING;
     }
+    weir_check_denial(weir, weir->connection, &notice);
     return translate(weir, core, &notice);
 }
 

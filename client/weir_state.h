@@ -16,6 +16,8 @@ enum { WEIR_QUIET = 100 }; // positive outcome of steps: nothing to hand out, go
 struct connection {
     struct list_node node;
     struct core *core;
+    uint8_t token[TOKEN_LENGTH]; // that was sent in its hello
+    bool is_token_replaced;      // it is being left for that reason
 };
 
 // A notice about a connection, with its texts.
@@ -32,6 +34,8 @@ struct weir {
     char name[NAME_BYTES_MAX + 1];
     bool has_token;
     uint8_t token[TOKEN_LENGTH];
+    weir_token_source *token_source; // NULL: the token never changes
+    void *token_context;
     uint32_t connect_timeout_ms;
     uint32_t silence_ms;
     int wake_fd;
@@ -117,6 +121,17 @@ int weir_stand(struct weir *weir, struct standing *standing, uint64_t *number_ou
 // The node has answered hello / anything else.
 void weir_on_ready(struct weir *weir, const struct reply_hello *hello);
 void weir_on_answer(struct weir *weir, const struct notice *notice);
+
+// --- Tokens ------------------------------------------------------------------------------------
+
+// Takes the program's current token, if it has a source.
+void weir_refresh_token(struct weir *weir);
+
+// Call this first for each notice of a core. It makes a denial retryable if there is a newer token.
+void weir_check_denial(struct weir *weir, struct connection *connection, struct notice *notice);
+
+// Whether the connection ends because its token was replaced; if so, sets the reason of the loss.
+bool weir_ends_for_token(struct weir *weir);
 
 // --- Attachments -------------------------------------------------------------------------------
 

@@ -82,6 +82,19 @@ struct weir_options {
 WEIR_API int weir_new(const struct weir_options *options, int64_t now_ns, struct weir **weir_out,
                       struct weir_reason *reason) WEIR_MUST_CHECK;
 
+enum { WEIR_TOKEN_TEXT_SIZE = 256 };
+
+// Writes the program's current token ("weir_...") as a C string, for example from a file. Returns
+// false if it cannot. It must not call the library.
+typedef bool weir_token_source(void *context, char token_out[WEIR_TOKEN_TEXT_SIZE]);
+
+// Lets a client that was made with a token survive its rotation. The client calls `source` for each
+// new connection, and when a node denies a request. If the token has changed, the client reconnects
+// to the same node, even with WEIR_RECONNECT_NEVER. Subscriptions and attachments continue, and the
+// denied produces and reads are sent again. If the token is unchanged, or `source` fails or gives
+// an invalid text, the client keeps its token and the denial is final. NULL: no source.
+WEIR_API void weir_set_token_source(struct weir *weir, weir_token_source *source, void *context);
+
 // Frees the client and, if it is a blocking one, closes its socket. Pending results are dropped,
 // and their callbacks are not called. NULL is allowed. Do not call this from a callback.
 WEIR_API void weir_free(struct weir *weir);

@@ -59,6 +59,133 @@ START_TEST(each_node_is_given_the_token)
 }
 END_TEST
 
+static const char NEW_TOKEN[] = "weir_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+
+static bool give_token(void *context, char out[WEIR_TOKEN_TEXT_SIZE])
+{
+    const char *const *current = context;
+    snprintf(out, WEIR_TOKEN_TEXT_SIZE, "%s", *current ? *current : NEW_TOKEN);
+    return *current != NULL;
+}
+
+// The client would not reconnect for any other reason.
+static void begin_with_source(struct scripted_cluster *cluster, const char **current)
+{
+    struct weir_options options = {.size = sizeof options,
+                                   .token = TOKEN,
+                                   .batch_events_max = 1,
+                                   .reconnect = WEIR_RECONNECT_NEVER};
+    *current = TOKEN;
+    cluster_init(cluster, &options);
+    weir_set_token_source(cluster->weir, give_token, current);
+    cluster_greet(cluster, "a:1");
+}
+
+static void reconnect(struct scripted_cluster *cluster)
+{
+    ck_assert_int_eq(weir_want(cluster->weir), WEIR_WANT_CLOSE);
+    weir_disconnected(cluster->weir, 0, NULL, cluster->now);
+    const struct weir_connection *lost =
+        cluster_expect(cluster, WEIR_NOTICE_DISCONNECTED)->connection;
+    ck_assert_str_eq(lost->text, "the token was replaced");
+    ck_assert_uint_eq(lost->repeated, 0);
+    cluster_connect(cluster, "a:1");
+    struct request hello = cluster_take(cluster, REQUEST_HELLO);
+    ck_assert_uint_eq(hello.hello.token.data[31], 0);
+    uint8_t uuid[16];
+    memset(uuid, cluster->cluster, sizeof uuid);
+    cluster_reply(cluster, &(struct reply){.kind = REPLY_HELLO,
+                                           .id = hello.id,
+                                           .cursor = bytes_of("\x80", 1),
+                                           .hello = {.version = 1,
+                                                     .cluster = bytes_of(uuid, sizeof uuid),
+                                                     .node = bytes_of(uuid, sizeof uuid),
+                                                     .data_bytes_max = 1000}});
+    cluster_expect(cluster, WEIR_NOTICE_CONNECTED);
+}
+
+START_TEST(denied_produces_are_sent_again_with_the_new_token)
+{
+    struct scripted_cluster cluster;
+    const char *current;
+    uint64_t ids[3];
+    begin_with_source(&cluster, &current);
+    for (size_t i = 0; i < 3; i++) {
+        cluster_produce(&cluster, "/a");
+        ids[i] = cluster_take(&cluster, REQUEST_PRODUCE).id;
+    }
+    current = NEW_TOKEN;
+    cluster_error(&cluster, ids[1], WIRE_DENIED);
+    cluster_error(&cluster, ids[2], WIRE_DENIED);
+    cluster_produced(&cluster, ids[0], 1, 1);
+    ck_assert_int_eq(cluster_expect(&cluster, WEIR_NOTICE_PRODUCED)->produced->err, 0);
+    cluster_expect_nothing(&cluster);
+    reconnect(&cluster);
+    for (uint64_t ticket = 2; ticket <= 3; ticket++) {
+        cluster_produced(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, ticket, 1);
+        const struct weir_produced *produced =
+            cluster_expect(&cluster, WEIR_NOTICE_PRODUCED)->produced;
+        ck_assert(produced->err == 0 && produced->ticket == ticket);
+    }
+    ck_assert(!cluster_has_request(&cluster));
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_denied_produce_is_not_stored_after_a_later_one)
+{
+    struct scripted_cluster cluster;
+    const char *current;
+    begin_with_source(&cluster, &current);
+    cluster_produce(&cluster, "/forbidden");
+    uint64_t first = cluster_take(&cluster, REQUEST_PRODUCE).id;
+    cluster_produce(&cluster, "/allowed");
+    uint64_t second = cluster_take(&cluster, REQUEST_PRODUCE).id;
+    current = NEW_TOKEN;
+    cluster_error(&cluster, first, WIRE_DENIED);
+    cluster_produced(&cluster, second, 1, 1);
+    ck_assert_int_eq(cluster_expect(&cluster, WEIR_NOTICE_PRODUCED)->produced->err,
+                     WEIR_ERR_DENIED);
+    ck_assert_int_eq(cluster_expect(&cluster, WEIR_NOTICE_PRODUCED)->produced->err, 0);
+    reconnect(&cluster);
+    ck_assert(!cluster_has_request(&cluster));
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_denial_is_final_without_a_new_token)
+{
+    static const char *const UNUSABLE[] = {TOKEN, NULL, "", "weir_half"};
+    struct scripted_cluster cluster;
+    const char *current;
+    begin_with_source(&cluster, &current);
+    for (size_t i = 0; i < sizeof UNUSABLE / sizeof *UNUSABLE; i++) {
+        uint64_t id;
+        current = UNUSABLE[i];
+        cluster_subscribe(&cluster, NULL, &id);
+        cluster_error(&cluster, id, WIRE_DENIED);
+        ck_assert_int_eq(cluster_expect(&cluster, WEIR_NOTICE_END)->end->err, WEIR_ERR_DENIED);
+        ck_assert_int_eq(weir_want(cluster.weir), WEIR_WANT_BYTES);
+    }
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(an_idle_client_that_is_sent_away_returns_with_the_new_token)
+{
+    struct scripted_cluster cluster;
+    const char *current;
+    begin_with_source(&cluster, &current);
+    current = NEW_TOKEN;
+    cluster_error(&cluster, 0, WIRE_DENIED);
+    cluster_expect_nothing(&cluster);
+    reconnect(&cluster);
+    cluster_lose(&cluster); // any other loss ends it, as its options say
+    ck_assert_int_eq(weir_want(cluster.weir), WEIR_WANT_NOTHING);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 static struct request_access ask(struct scripted_cluster *cluster, struct weir_access_action action,
                                  uint64_t *id_out)
 {
@@ -233,6 +360,10 @@ int main(void)
     Suite *suite = suite_create("client/weir_access");
     suite_add(suite, tokens_are_text_and_bytes);
     suite_add(suite, each_node_is_given_the_token);
+    suite_add(suite, denied_produces_are_sent_again_with_the_new_token);
+    suite_add(suite, a_denied_produce_is_not_stored_after_a_later_one);
+    suite_add(suite, a_denial_is_final_without_a_new_token);
+    suite_add(suite, an_idle_client_that_is_sent_away_returns_with_the_new_token);
     suite_add(suite, a_token_is_made_changed_and_removed);
     suite_add(suite, tokens_are_listed);
     suite_add(suite, what_cannot_be_meant_is_refused);

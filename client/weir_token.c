@@ -1,0 +1,86 @@
+// Tokens that are replaced while a client runs. A token is only sent in hello, so a new one needs a
+// new connection. If a node refuses a request and the program has a newer token than the
+// connection, the refusal is handled like that of a node that shuts down: the request was not
+// carried out, and is sent again once the other requests are answered and the client has
+// reconnected. Without a newer token the refusal is final.
+
+#include <assert.h>
+#include <string.h>
+
+#include "client/weir_state.h"
+
+static_assert(WEIR_TOKEN_TEXT_SIZE > TOKEN_TEXT_LENGTH + 1, "a longer text must not look valid");
+
+void weir_set_token_source(struct weir *weir, weir_token_source *source, void *context)
+{
+    weir->token_source = source;
+    weir->token_context = context;
+}
+
+void weir_refresh_token(struct weir *weir)
+{
+    char text[WEIR_TOKEN_TEXT_SIZE] = "";
+    struct reason ignored;
+    // Without a first token, nobody has checked that the connection is private enough for one.
+    if (!weir->token_source || !weir->has_token || !weir->token_source(weir->token_context, text)) {
+        return;
+    }
+    text[sizeof text - 1] = '\0';
+    (void)!token_parse(text, weir->token, &ignored); // an invalid text leaves the old token
+}
+
+static bool has_current_token(const struct weir *weir, const struct connection *connection)
+{
+    return memcmp(connection->token, weir->token, TOKEN_LENGTH) == 0;
+}
+
+static bool has_newer_token(struct weir *weir, const struct connection *connection)
+{
+    if (has_current_token(weir, connection)) {
+        weir_refresh_token(weir);
+    }
+    return !has_current_token(weir, connection);
+}
+
+// A change of the cluster may have been under way when its token became invalid.
+static bool is_sent_only_once(const struct notice *notice)
+{
+    enum request_kind kind = notice->request;
+    bool is_change =
+        kind == REQUEST_CLUSTER || kind == REQUEST_ACCESS || kind == REQUEST_SUBSCRIPTIONS;
+    return is_change && ((const struct asked *)(uintptr_t)notice->tag)->is_once;
+}
+
+void weir_check_denial(struct weir *weir, struct connection *connection, struct notice *notice)
+{
+    struct reply *reply = &notice->reply;
+    if (notice->kind != NOTICE_REFUSED || reply->error.code != WIRE_DENIED ||
+        !has_newer_token(weir, connection)) {
+        return;
+    }
+    if (connection == weir->connection) {
+        if (is_sent_only_once(notice)) {
+            return;
+        }
+        if (notice->request == REQUEST_PRODUCE) {
+            produces_note_denied(&weir->produces, (struct outgoing *)(uintptr_t)notice->tag,
+                                 reply->error.text);
+        }
+        connection->is_token_replaced = true;
+    }
+    reply->error.code = WIRE_SHUTTING_DOWN;
+}
+
+bool weir_ends_for_token(struct weir *weir)
+{
+    struct connection *connection = weir->connection;
+    if (!connection || !weir->is_ready) {
+        return false;
+    }
+    if (!connection->is_token_replaced &&
+        !(weir->lost_err == ERR_DENIED && has_newer_token(weir, connection))) {
+        return false;
+    }
+    weir->lost_err = reason_set(&weir->lost_reason, ERR_CLOSED, "the token was replaced");
+    return true;
+}
