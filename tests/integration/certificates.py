@@ -41,6 +41,17 @@ class Authority:
             capture_output=True, check=True, timeout=60 * SLOWNESS,
         )  # fmt: skip
 
+    def intermediate(self, folder, end):
+        """An authority that this one has signed, valid until `end`."""
+        below = Authority(folder)
+        request = os.path.join(folder, "authority.csr")
+        below.call("req", "-new", "-key", "authority.key", "-subj", "/CN=intermediate",
+                   "-addext", "basicConstraints=critical,CA:TRUE", "-out", request)  # fmt: skip
+        self.call("ca", "-batch", "-notext", "-config", "configuration", "-cert", self.file,
+                  "-keyfile", "authority.key", "-startdate", "20200101000000Z", "-enddate", end,
+                  "-in", request, "-out", below.file)  # fmt: skip
+        return below
+
     def sign(self, name, *alternatives, start="20200101000000Z", end="20991231000000Z"):
         """Files of a certificate for "DNS:a" or "IP:10.0.0.1", say, and of its key."""
         request, certificate, key = (

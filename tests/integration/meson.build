@@ -51,6 +51,7 @@ integration_tests = {
   'produce': 180,
   'read_only': 120,
   'released_tests': 300,
+  'renewal': 120,
   'replication': 300,
   'restart': 180,
   'restore': 120,
