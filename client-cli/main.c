@@ -76,6 +76,7 @@ static int set_up_signals(int *readable_out)
     }
     wake_fd = ends[1];
     *readable_out = ends[0];
+    (void)signal(SIGCHLD, SIG_DFL); // if it is inherited as ignored, waitpid gets no exit status
     struct sigaction ignore = {.sa_handler = SIG_IGN};
     return handle(SIGINT) < 0 || handle(SIGTERM) < 0 || handle(SIGHUP) < 0 ||
                    sigaction(SIGPIPE, &ignore, NULL) < 0 || sigaction(SIGXFSZ, &ignore, NULL) < 0

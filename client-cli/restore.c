@@ -98,7 +98,6 @@ static int start_server(const struct options *options, pid_t *pid_out, int *inpu
     if (pipe2(ends, O_CLOEXEC) < 0) {
         return errno;
     }
-    (void)signal(SIGCHLD, SIG_DFL); // if our parent ignores it, the server's exit status is lost
     sigemptyset(&signals);
     sigaddset(&signals, SIGPIPE); // these are ignored here
     sigaddset(&signals, SIGXFSZ);

@@ -110,6 +110,16 @@ def a_reader_who_goes_ends_a_tail_on_a_quiet_day(folder):
 
 
 @test
+def a_failed_command_is_seen_when_sigchld_was_ignored(folder):
+    server = Server(folder)
+    server.produce("/a", "x")
+    server.weir("subscriptions", "create", "s", "--attempts", "1")
+    ended = shell(server, "env --ignore-signal=CHLD weir exec --subscription s -l 1 -- false")
+    expect("exit status 1" in ended.stderr, "the event was acknowledged", ended)
+    server.stop()
+
+
+@test
 def quiet_is_quiet(folder):
     server = Server(folder)
     server.produce("/a", "x")
