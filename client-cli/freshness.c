@@ -82,15 +82,18 @@ static void judge_members(const struct cluster_table *table, bool is_fetching,
     }
 }
 
-// Like cli_result, but the caller handles a refusal.
-static int wait_for_answer(const struct cli *cli, struct weir *weir, int err, uint64_t ticket,
-                           const struct weir_result **result_out)
+// Like cli_result, but the caller handles a refusal. NULL: no answer came, see *status_out.
+static const struct weir_result *wait_for_answer(const struct cli *cli, struct weir *weir, int err,
+                                                 uint64_t ticket, int *status_out)
 {
-    int outcome = err != 0 ? err : weir_wait_result(weir, ticket, -1, result_out);
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(cli);
+    const struct weir_result *result = NULL;
+    int outcome = err != 0 ? err : weir_wait_result(weir, ticket, -1, &result);
+    if (outcome == 0) {
+        *status_out = 0;
+        return result;
     }
-    return outcome < 0 ? cli_failed(weir, outcome) : 0;
+    *status_out = outcome == WEIR_WOKEN ? cli_status_of_signal(cli) : cli_failed(weir, outcome);
+    return NULL;
 }
 
 static int say_error(int err)
@@ -103,12 +106,12 @@ static int compare_members(const struct cli *cli, struct weir *weir,
                            struct freshness_report *report, struct version_vector *announced)
 {
     const struct weir_cluster_action action = {.size = sizeof action, .kind = WEIR_CLUSTER_VERIFY};
-    const struct weir_result *result;
     struct cluster_table table;
     uint64_t ticket = 0;
     int err = weir_cluster(weir, &action, NULL, &ticket);
-    int status = wait_for_answer(cli, weir, err, ticket, &result);
-    if (status != 0) {
+    int status;
+    const struct weir_result *result = wait_for_answer(cli, weir, err, ticket, &status);
+    if (!result) {
         return status;
     }
     report->is_denied = result->err == WEIR_ERR_DENIED;
@@ -155,7 +158,6 @@ static int await_announced(const struct cli *cli, struct weir *weir,
                            const struct version_vector *announced, struct freshness_report *report)
 {
     struct buffer cursor = {0};
-    const struct weir_result *result;
     uint64_t ticket = 0;
     if (version_vector_format(announced, &cursor) != 0 ||
         buffer_append(&cursor, bytes_of("", 1)) != 0) {
@@ -167,9 +169,10 @@ static int await_announced(const struct cli *cli, struct weir *weir,
                                                  .after_timeout_ms = CATCH_UP_MS};
     const struct weir_id unlikely = {.counter = 1, .actor = ACTORS_MAX}; // only the wait matters
     int err = weir_get(weir, unlikely, &options, &ticket);
-    int status = wait_for_answer(cli, weir, err, ticket, &result);
+    int status;
+    const struct weir_result *result = wait_for_answer(cli, weir, err, ticket, &status);
     buffer_deinit(&cursor);
-    if (status != 0 || result->err == 0 || result->err == WEIR_ERR_NOT_FOUND) {
+    if (!result || result->err == 0 || result->err == WEIR_ERR_NOT_FOUND) {
         return status;
     }
     return name_missing(cli, weir, announced, report);

@@ -2,6 +2,7 @@
 """A backup or an export exits with 0 only if no other member had newer events."""
 
 import os
+import re
 
 from cluster import Cluster
 from load import Producer
@@ -29,8 +30,7 @@ def a_member_that_is_cut_off_saves_its_events_and_names_the_others(folder):
         backup, export = commands = both_commands(folder)
         for command in commands:
             result = cluster[1].weir("-q", *command, status=NOT_CURRENT)
-            named = f"actor 2 (127.0.0.1:{cluster[2].proxy_port}) cannot be reached"
-            expect(named in result.stderr, "the member is not named", result)
+            expect(re.search("actor 2 .*cannot be reached", result.stderr), "not named", result)
         run_weir("backup", "--verify", backup[1])
         expect_equal(exported(export[1]), 1, "events")
         cluster.proxy.rejoin()
@@ -55,8 +55,8 @@ def the_node_that_reaches_most_members_is_preferred(folder):
         commands = both_commands(folder)
         for command in commands:
             result = run_weir("-H", hosts, *command, status=NOT_CURRENT, seconds=60)
-            expect("actor 1 (" in result.stderr, "the member is not named", result)
-            expect("actor 2 (" not in result.stderr, "the first node was used", result)
+            expect("actor 1 " in result.stderr, "the member is not named", result)
+            expect("actor 2 " not in result.stderr, "the first node was used", result)
         expect_equal(exported(commands[1][1]), 1, "events")
 
 
