@@ -38,6 +38,7 @@ net_library = static_library(
     'net/net.c',
     'net/resolver.c',
     'net/tls.c',
+    'net/uploads.c',
     'net/vanished.c',
   ),
   dependencies: [tls, ev, threads],

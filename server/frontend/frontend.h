@@ -42,6 +42,12 @@ struct frontend_ops {
     // It is also fed less than it wanted, whenever some of that has come.
     bool sees_progress;
 
+    // The caller drops a message that was not taken, of which `begun` has arrived. The front end
+    // tells the client `why` as a temporary error, serves no later requests, and ends the
+    // connection by its deadline. Negative: as of feed. NULL only for FRONTEND_PEER.
+    int (*refuse)(struct frontend *frontend, struct bytes begun, const char *why,
+                  struct instant now);
+
     // What can be sent now, at most `max` pieces; they stay valid until `sent` covers them.
     // Returns the number of pieces; 0: nothing.
     size_t (*peek)(struct frontend *frontend, struct iovec *out, size_t max);

@@ -25,6 +25,8 @@ enum {
     HELLO_DEADLINE_MS = 10000,
     FRAME_DEADLINE_MS = 30000, // for a frame of no bytes; each of these many adds a second
     FRAME_BYTES_PER_SECOND = 64 * 1024,
+    ANSWERS_DEADLINE_MS = 10000, // for the requests before a frame that was refused
+    ENVELOPE_BYTES_MAX = 32,     // of a message up to its id
     HEAD_BYTES_MAX = 512,         // of a message without its views: numbers, names, uuids
     OUTPUT_BYTES_LOW = 64 * 1024, // less than this waits: more is asked for
     SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND,
@@ -48,6 +50,8 @@ struct native {
     bool had_access;       // at its hello, and native_tick has not yet seen it denied
     struct instant half_since;
     size_t half_length; // of what is here
+    bool is_ending; // a frame was refused: nothing more is taken
+    struct instant ends_by;
     int failure;        // the connection ends with it
 };
 
@@ -349,6 +353,11 @@ static int native_feed(struct frontend *frontend, struct bytes bytes, struct ins
     if (native->failure != 0) {
         return native->failure;
     }
+    if (native->is_ending) {
+        *taken_out = 0;
+        *wanted_out = 0;
+        return 0;
+    }
     while (outcome == 0) {
         size_t length_max = native->has_hello ? FRAME_BYTES_MAX : FRAME_BYTES_MAX_BEFORE_HELLO;
         struct bytes behind = rest;
@@ -375,6 +384,34 @@ static int native_feed(struct frontend *frontend, struct bytes bytes, struct ins
     return 0;
 }
 
+// The connection ends, so that later produces cannot overtake the refused one. Earlier requests are
+// answered first, so that the client knows what to send again.
+static int native_refuse(struct frontend *frontend, struct bytes begun, const char *why,
+                         struct instant now)
+{
+    struct native *native = native_of(frontend);
+    struct request request = {0};
+    struct reason reason;
+    if (native->failure != 0) {
+        return native->failure;
+    }
+    size_t length = begun.length > FRAME_HEADER_LENGTH ? begun.length - FRAME_HEADER_LENGTH : 0;
+    length = length < ENVELOPE_BYTES_MAX ? length : ENVELOPE_BYTES_MAX;
+    // Decoding fails, but only after the id.
+    if (length == 0 ||
+        request_decode(bytes_of(begun.data + FRAME_HEADER_LENGTH, length), &request, &reason) == 0) {
+        request.id = 0;
+    }
+    if (!native->has_hello || request.id == 0 ||
+        session_refuse(native->session, request.id, WIRE_BUSY, why) != 0) {
+        return end_with(native, request.id, WIRE_BUSY, ERR_BUSY, why);
+    }
+    native->is_half = false;
+    native->is_ending = true;
+    native->ends_by = instant_add(now, duration_ms(ANSWERS_DEADLINE_MS));
+    return 0;
+}
+
 // --- Time --------------------------------------------------------------------------------------
 
 static struct instant half_deadline(const struct native *native)
@@ -396,6 +433,9 @@ static struct instant native_deadline(const struct frontend *frontend)
     if (!native->has_clock || native->failure != 0 || has_just_lost_access(native)) {
         return (struct instant){.ns = INT64_MIN}; // a tick at once
     }
+    if (native->is_ending) {
+        return session_is_idle(native->session) ? (struct instant){.ns = INT64_MIN} : native->ends_by;
+    }
     if (!native->has_hello || session_denial(native->session)) {
         deadline = instant_add(native->opened, duration_ms(HELLO_DEADLINE_MS));
     }
@@ -411,6 +451,10 @@ static int native_tick(struct frontend *frontend, struct instant now)
     }
     if (native->failure != 0) {
         return native->failure;
+    }
+    if (native->is_ending && instant_reached(native_deadline(frontend), now)) {
+        return end_with(native, 0, WIRE_BUSY, ERR_BUSY,
+                        "a request arrived too slowly while memory was short, and was refused");
     }
     if (!native->has_hello &&
         instant_reached(instant_add(native->opened, duration_ms(HELLO_DEADLINE_MS)), now)) {
@@ -437,6 +481,8 @@ const struct frontend_ops FRONTEND_NATIVE = {
     .name = "native",
     .open = native_open,
     .feed = native_feed,
+    .sees_progress = true, // a large frame has more time, the more of it has come
+    .refuse = native_refuse,
     .peek = native_peek,
     .sent = native_sent,
     .is_patient = native_is_patient,

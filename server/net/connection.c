@@ -55,7 +55,7 @@ static struct connection *make(struct loop *loop, int fd, const char *peer_name)
     }
     list_init(&connection->node);
     list_init(&connection->work);
-    list_init(&connection->starved);
+    upload_init(&connection->upload);
     connection->loop = loop;
     connection->fd = fd;
     connection->armed = INSTANT_NEVER;
@@ -141,7 +141,7 @@ static void stop_watchers(struct connection *connection)
 
 void connection_detach(struct connection *connection)
 {
-    assert(connection->frontend == NULL && connection->charged == 0);
+    assert(connection->frontend == NULL && connection->upload.charged_bytes == 0);
     stop_watchers(connection);
     list_remove(&connection->node);
     list_remove(&connection->work);
@@ -209,6 +209,7 @@ void connection_kill(struct connection *connection)
 {
     if (connection->state != CONNECTION_DEAD) {
         stop_watchers(connection);
+        upload_end(connection);
         connection->state = CONNECTION_DEAD;
         list_remove(&connection->work);
         list_append(&connection->loop->dead, &connection->work);
@@ -220,6 +221,7 @@ void connection_end(struct connection *connection, bool is_refused)
     connection->is_refused |= is_refused;
     if (connection->state == CONNECTION_OPEN) {
         ev_io_stop(connection->loop->ev, &connection->readable);
+        upload_end(connection);
         connection->state = CONNECTION_ENDING;
         connection->end_by = instant_add(connection->loop->now, duration_ms(ENDING_MS));
         connection_touch(connection);
@@ -367,9 +369,18 @@ static void finish_sending(struct connection *connection)
     connection_linger(connection);
 }
 
+static void drop_inbox(struct connection *connection)
+{
+    inbox_deinit(&connection->inbox);
+    upload_charge(connection);
+}
+
 void connection_flush(struct connection *connection)
 {
     struct loop *loop = connection->loop;
+    if (connection->state == CONNECTION_ENDING) {
+        drop_inbox(connection); // it may be long before the last bytes are sent
+    }
     if (!connection_unblock(connection)) {
         arm(connection);
         return;
@@ -403,9 +414,6 @@ void connection_free(struct connection *connection)
     struct loop *loop = connection->loop;
     list_remove(&connection->node);
     list_remove(&connection->work);
-    list_remove(&connection->starved);
-    loop->grown_bytes -= connection->charged;
-    loop->large_count -= connection->is_large ? 1 : 0;
     if (connection->frontend != NULL) {
         connection->frontend->ops->close(connection->frontend);
         if (!connection->is_peer) {
@@ -422,7 +430,7 @@ void connection_free(struct connection *connection)
     } else {
         atomic_fetch_sub_explicit(&loop->net->connections_count, 1, memory_order_relaxed);
     }
-    inbox_deinit(&connection->inbox);
+    drop_inbox(connection);
     tls_free(connection->tls);
     close(connection->fd);
     free(connection);

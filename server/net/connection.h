@@ -8,6 +8,7 @@
 #include "server/net/inbox.h"
 #include "server/net/net.h"
 #include "server/net/tls.h"
+#include "server/net/uploads.h"
 
 struct frontend;
 struct loop;
@@ -36,7 +37,6 @@ enum connection_state {
 struct connection {
     struct list_node node;    // in loop->connections, or on the way to another loop
     struct list_node work;    // in loop->flush, ->later or ->dead
-    struct list_node starved; // in loop->starved: a frame waits for memory
     struct loop *loop;
     const struct frontend_ops *ops; // NULL while greeting
     struct frontend *frontend;      // NULL while greeting
@@ -49,12 +49,11 @@ struct connection {
     struct instant look_at; // whether the other machine is there
     struct instant end_by;  // GREETING, SECURING, ENDING, LINGERING: dies then
     struct inbox inbox;
-    size_t charged; // of loop->grown_bytes
+    struct upload upload;
     int fd;
     enum connection_state state;
     enum net_accepts accepts; // its listener
     bool is_greeting;         // in the greeter's set
-    bool is_large;            // its unfinished frame counts in loop->large_count
     bool is_saturated;        // the front end takes nothing until its session is ready
     bool is_refused;          // the front end gave up: what is unanswered stays so
     bool has_ended;           // the peer sends no more
@@ -98,9 +97,6 @@ void connection_flush(struct connection *connection);
 
 // Feeds what is lying in the inbox, and `fresh` behind it.
 void connection_feed(struct connection *connection, struct bytes fresh);
-
-// Tries again to get memory for the frame that is wanted. false: still none.
-bool connection_unstarve(struct connection *connection);
 
 // What the connection speaks, by its first bytes: those in the inbox, and `fresh` behind them.
 const struct frontend_ops *connection_choose(const struct connection *connection,

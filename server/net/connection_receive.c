@@ -4,9 +4,7 @@
 // end of that message and goes on in the shared buffer, with one system call (readv), so a stream
 // of messages of any size is copied at most once and an idle connection owns no buffer at all.
 //
-// Memory: what is kept is charged to the loop. A frame above LARGE_BYTES gets its memory only when
-// the loop's bound still holds it, or when no other large one is under way; otherwise reading
-// stops and the connection waits in line (starved). When the bound is reached, reads shrink to a
+// What is kept is charged to the loop (uploads.c). When its budget is used up, reads shrink to a
 // few KiB, so what saturated connections leave lying stays small as well.
 #include <assert.h>
 #include <errno.h>
@@ -17,36 +15,6 @@
 #include "server/frontend/frontend.h"
 #include "server/net/connection.h"
 #include "server/net/net_state.h"
-
-enum { LARGE_BYTES = 64 * 1024 };
-
-static void charge(struct connection *connection, size_t bytes, bool is_large)
-{
-    struct loop *loop = connection->loop;
-    loop->grown_bytes += bytes - connection->charged;
-    loop->large_count += (is_large ? 1U : 0U) - (connection->is_large ? 1U : 0U);
-    connection->charged = bytes;
-    connection->is_large = is_large;
-}
-
-// Accounts for what the inbox holds or is about to. false: the frame must wait for memory.
-static bool admit(struct connection *connection)
-{
-    struct loop *loop = connection->loop;
-    const struct inbox *inbox = &connection->inbox;
-    size_t needed = inbox->wanted > inbox->capacity ? inbox->wanted : inbox->capacity;
-    bool is_large = inbox->wanted > LARGE_BYTES;
-    size_t others = loop->grown_bytes - connection->charged;
-    bool is_only_one = loop->large_count - (connection->is_large ? 1U : 0U) == 0;
-    // A peer's frames are bounded by its credit, and one that waits behind clients would seem dead.
-    if (is_large && !is_only_one && !connection->is_peer &&
-        others + needed > loop->grown_bytes_max) {
-        charge(connection, inbox->capacity, false);
-        return false;
-    }
-    charge(connection, needed, is_large);
-    return true;
-}
 
 // What TLS has taken from the socket is known here alone: an end, too.
 static void read_on(struct connection *connection)
@@ -60,31 +28,14 @@ static void read_on(struct connection *connection)
     }
 }
 
-// After a feed: whether to read on, wait for the session, or wait for memory.
+// After a feed: whether to read on or wait for the session.
 static void settle(struct connection *connection, bool is_saturated)
 {
-    struct loop *loop = connection->loop;
     connection->is_saturated = is_saturated;
-    list_remove(&connection->starved);
-    if (!admit(connection)) {
-        loop_log(loop, LOG_DEBUG, "%s waits for memory for a frame of %zu bytes",
-                 connection->peer_name, connection->inbox.wanted);
-        list_append(&loop->starved, &connection->starved);
-    } else if (!is_saturated) {
+    upload_charge(connection);
+    if (!is_saturated) {
         read_on(connection);
     }
-}
-
-bool connection_unstarve(struct connection *connection)
-{
-    if (!admit(connection)) {
-        return false;
-    }
-    list_remove(&connection->starved);
-    if (connection->state == CONNECTION_OPEN) {
-        read_on(connection);
-    }
-    return true;
 }
 
 // Returns how much of `bytes` was taken; all of it when the front end gave up. *wanted_out, when
@@ -115,6 +66,14 @@ static size_t feed_some(struct connection *connection, struct bytes bytes, size_
     return done;
 }
 
+static void consume(struct connection *connection, size_t length)
+{
+    inbox_consume(&connection->inbox, length);
+    if (length > 0) {
+        upload_end(connection);
+    }
+}
+
 // What sends a large message over a slow line must not seem dead meanwhile: the front end is shown
 // what there is of it, and may find out that it is wrong.
 static void show_progress(struct connection *connection)
@@ -127,7 +86,7 @@ static void show_progress(struct connection *connection)
     int err = connection->frontend->ops->feed(connection->frontend, inbox_bytes(&connection->inbox),
                                               connection->loop->now, &taken, &wanted);
     if (taken > 0) {
-        inbox_consume(&connection->inbox, taken);
+        consume(connection, taken);
     }
     if (err < 0) {
         connection_end(connection, true);
@@ -143,7 +102,7 @@ static bool feed_inbox(struct connection *connection, struct bytes *fresh)
         size_t wanted = 0;
         if (inbox->length >= inbox->wanted) {
             size_t taken = feed_some(connection, inbox_bytes(inbox), &wanted);
-            inbox_consume(inbox, taken);
+            consume(connection, taken);
             if (inbox->length == 0) {
                 break;
             }
@@ -181,8 +140,7 @@ void connection_feed(struct connection *connection, struct bytes fresh)
     }
     if (connection->state != CONNECTION_OPEN) {
         inbox_deinit(inbox);
-        charge(connection, 0, false);
-        list_remove(&connection->starved);
+        upload_charge(connection);
         return;
     }
     if (fresh.length > 0) {
@@ -215,7 +173,7 @@ static void receive_end(struct connection *connection, ssize_t got)
 static size_t receive_tls(struct connection *connection)
 {
     struct loop *loop = connection->loop;
-    size_t max = loop->grown_bytes < loop->grown_bytes_max ? RECEIVE_BYTES : TLS_RECEIVE_MIN;
+    size_t max = uploads_are_scarce(loop) ? TLS_RECEIVE_MIN : RECEIVE_BYTES;
     ssize_t got = tls_receive(connection->tls, loop->receive, max);
     int error = errno;
     bool has_ended = got == 0 || (got < 0 && error != EAGAIN && error != EINTR);
@@ -241,18 +199,21 @@ static size_t receive_once(struct connection *connection, bool *is_more_out)
     struct iovec pieces[2];
     int count = 0;
     size_t room = 0;
+    bool completes = true;
     if (inbox->length > 0) {
         if (inbox_make_room(inbox) != 0) {
             connection_kill(connection);
             return 0;
         }
         pieces[count].iov_base = inbox_room(inbox, &room);
+        completes = inbox_room_completes(inbox) && room <= RECEIVE_BYTES;
+        room = room < RECEIVE_BYTES ? room : RECEIVE_BYTES; // the budget is checked between reads
         pieces[count++].iov_len = room;
     }
-    if (inbox->length == 0 || inbox_room_completes(inbox)) {
+    if (completes) {
         pieces[count].iov_base = loop->receive;
         pieces[count++].iov_len =
-            loop->grown_bytes < loop->grown_bytes_max ? RECEIVE_BYTES : RECEIVE_BYTES_SCARCE;
+            uploads_are_scarce(loop) ? RECEIVE_BYTES_SCARCE : RECEIVE_BYTES;
     }
     size_t asked = pieces[0].iov_len + (count == 2 ? pieces[1].iov_len : 0);
     ssize_t got = readv(connection->fd, pieces, count);
@@ -273,13 +234,14 @@ static void receive(struct connection *connection)
     bool is_more = false;
     do {
         // Stopped only now, when more comes although nothing is wanted: mostly it does not.
-        if (connection->is_saturated || !list_is_empty(&connection->starved)) {
+        if (connection->is_saturated || !upload_may_read(connection)) {
             ev_io_stop(connection->loop->ev, &connection->readable);
-            return;
+            break;
         }
         total +=
             connection->tls != NULL ? receive_tls(connection) : receive_once(connection, &is_more);
     } while (is_more && total < TURN_BYTES && connection->state == CONNECTION_OPEN);
+    inbox_trim(&connection->inbox);
 }
 
 const struct frontend_ops *connection_choose(const struct connection *connection,

@@ -7,7 +7,7 @@
 
 #include "proto/base/limits.h"
 
-enum { FIRST_ROOM = 256 * 1024 };
+enum { FIRST_ROOM = 256 * 1024, SPARE_ROOM = 4 * 1024 };
 
 void inbox_deinit(struct inbox *inbox)
 {
@@ -65,4 +65,14 @@ int inbox_make_room(struct inbox *inbox)
 {
     size_t capacity = inbox->length < FIRST_ROOM / 2 ? FIRST_ROOM : 2 * inbox->length;
     return grow(inbox, capacity < inbox->wanted ? capacity : inbox->wanted);
+}
+
+void inbox_trim(struct inbox *inbox)
+{
+    size_t capacity = inbox->start + 2 * inbox->length + SPARE_ROOM;
+    uint8_t *data = inbox->capacity > capacity ? realloc(inbox->data, capacity) : NULL;
+    if (data != NULL) {
+        inbox->data = data;
+        inbox->capacity = capacity;
+    }
 }

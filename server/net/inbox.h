@@ -30,6 +30,9 @@ void inbox_consume(struct inbox *inbox, size_t length);
 // twice what has come so far. ERR_MEMORY leaves it as it was.
 int inbox_make_room(struct inbox *inbox) MUST_CHECK;
 
+// Gives back room of more than twice the content, so that a sender who pauses holds little.
+void inbox_trim(struct inbox *inbox);
+
 // The room behind the content, never beyond `wanted`; `received` says how much of it was filled.
 static inline uint8_t *inbox_room(const struct inbox *inbox, size_t *length_out)
 {

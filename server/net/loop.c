@@ -177,16 +177,6 @@ static void resume_later(struct loop *loop)
     }
 }
 
-static void feed_starved(struct loop *loop)
-{
-    LIST_FOR_EACH(&loop->starved, node)
-    {
-        if (!connection_unstarve(container_of(node, struct connection, starved))) {
-            break;
-        }
-    }
-}
-
 static void free_dead(struct loop *loop)
 {
     struct list_node *node;
@@ -236,7 +226,7 @@ static void end_turn(struct loop *loop)
             break;
         }
     }
-    feed_starved(loop);
+    uploads_resume(loop);
     arm_tick(loop);
     look_for_the_end(loop);
     if (loop->turn_wanted || !list_is_empty(&loop->later) || !list_is_empty(&loop->flush) ||
@@ -291,11 +281,10 @@ int loop_init(struct loop *loop, struct net *net, unsigned index)
 {
     *loop = (struct loop){.net = net, .index = index, .now = clock_now(), .env = env_of(loop)};
     loop->tick_armed = INSTANT_NEVER;
-    loop->grown_bytes_max = net->config.receive_bytes_max / net->config.loops_count;
+    uploads_init(&loop->uploads, net->config.receive_bytes_max / net->config.loops_count);
     list_init(&loop->connections);
     list_init(&loop->flush);
     list_init(&loop->later);
-    list_init(&loop->starved);
     list_init(&loop->dead);
     list_init(&loop->arrivals);
     pthread_mutex_init(&loop->arrivals_lock, NULL);

@@ -8,6 +8,7 @@
 #include "proto/base/instant.h"
 #include "proto/base/list.h"
 #include "server/net/net.h"
+#include "server/net/uploads.h"
 
 struct connection;
 
@@ -46,14 +47,12 @@ struct loop {
     struct list_node connections; // all that live here
     struct list_node flush;       // to be flushed at the end of this turn
     struct list_node later;       // in the next: they have had their share
-    struct list_node starved;
     struct list_node dead;
     uint8_t *receive; // RECEIVE_BYTES, shared by all connections
-    size_t grown_bytes;
-    size_t grown_bytes_max;
-    unsigned large_count; // connections whose large frame has its memory
+    struct uploads uploads;
 
     struct complaint not_opened;
+    struct complaint slow_uploads;
     bool is_fatal;
     bool is_shutting_down;
     struct instant shutdown_by;

@@ -362,6 +362,19 @@ static int http_feed(struct frontend *frontend, struct bytes bytes, struct insta
     return outcome < 0 && !http->is_over ? outcome : 0;
 }
 
+// The rest of the body is read and dropped, as after any other early answer.
+static int http_refuse(struct frontend *frontend, struct bytes begun, const char *why,
+                       struct instant now)
+{
+    struct http *http = http_of(frontend);
+    if (!http->is_receiving) {
+        return ERR_BUSY; // the client does not read its answers
+    }
+    http->keeps_alive = false;
+    http_answer_error(http, WIRE_BUSY, bytes_of_text(why));
+    return 0;
+}
+
 // --- Time --------------------------------------------------------------------------------------
 
 static struct instant http_deadline(const struct frontend *frontend)
@@ -400,6 +413,7 @@ const struct frontend_ops FRONTEND_HTTP = {
     .open = http_open,
     .feed = http_feed,
     .sees_progress = true, // a large body has more time, the longer it is
+    .refuse = http_refuse,
     .peek = http_peek,
     .sent = http_sent,
     .is_idle = http_is_idle,

@@ -172,6 +172,13 @@ static int echo_feed(struct frontend *frontend, struct bytes bytes, struct insta
     }
 }
 
+static int echo_refuse(struct frontend *frontend, struct bytes begun, const char *why,
+                       struct instant now)
+{
+    answer((struct echo *)frontend, bytes_of_text("too slow"));
+    return ERR_BUSY;
+}
+
 // In pieces that grow, so that what a message is cut into varies.
 static size_t echo_peek(struct frontend *frontend, struct iovec *out, size_t max)
 {
@@ -237,6 +244,7 @@ const struct frontend_ops FRONTEND_ECHO = {
     .name = "echo",
     .open = echo_open,
     .feed = echo_feed,
+    .refuse = echo_refuse,
     .peek = echo_peek,
     .sent = echo_sent,
     .is_idle = echo_is_idle,
