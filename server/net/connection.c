@@ -5,6 +5,9 @@
 // last byte the write side is shut, and what comes is thrown away until the peer closes or a
 // moment has passed. Closed at once, unread bytes would make the kernel send a reset, and the peer
 // would lose the error message that explains why.
+//
+// A client that did nothing wrong may pause before the last bytes of its answer for as long as it
+// may pause before any others: the connection stays until they have left the socket.
 #include "server/net/connection.h"
 
 #include <assert.h>
@@ -228,17 +231,32 @@ void connection_end(struct connection *connection, bool is_refused)
     }
 }
 
+// Whether a connection that ends still owes its client bytes that the client has no room for.
+static bool waits_for_reader(const struct connection *connection)
+{
+    bool is_ending =
+        connection->state == CONNECTION_ENDING || connection->state == CONNECTION_LINGERING;
+    if (!is_ending || connection->is_refused || connection->is_peer ||
+        connection->loop->is_shutting_down) {
+        return false;
+    }
+    return ev_is_active(&connection->writable) || socket_has_unsent(connection->fd);
+}
+
 void connection_linger(struct connection *connection)
 {
     struct loop *loop = connection->loop;
-    if (connection->has_ended || shutdown(connection->fd, SHUT_WR) != 0) {
+    if ((connection->has_ended && !waits_for_reader(connection)) ||
+        shutdown(connection->fd, SHUT_WR) != 0) {
         connection_kill(connection);
         return;
     }
     connection->state = CONNECTION_LINGERING;
     connection->end_by = instant_add(loop->now, duration_ms(LINGERING_MS));
     ev_io_stop(loop->ev, &connection->writable);
-    ev_io_start(loop->ev, &connection->readable);
+    if (!connection->has_ended) {
+        ev_io_start(loop->ev, &connection->readable);
+    }
 }
 
 // When something is due. INSTANT_NEVER: not by time.
@@ -275,6 +293,16 @@ static void arm(struct connection *connection)
     connection->armed = due;
 }
 
+static void tick_frontend(struct connection *connection)
+{
+    struct frontend *frontend = connection->frontend;
+    int err = frontend->ops->tick(frontend, connection->loop->now);
+    if (err < 0) {
+        bool is_done = err == ERR_CLOSED && !connection->is_peer && frontend->ops->is_idle(frontend);
+        connection_end(connection, !is_done);
+    }
+}
+
 void connection_on_timer(struct connection *connection)
 {
     connection->armed = INSTANT_NEVER;
@@ -289,10 +317,12 @@ void connection_on_timer(struct connection *connection)
     if (!instant_reached(deadline(connection), connection->loop->now)) {
         return;
     }
-    if (connection->state != CONNECTION_OPEN) {
+    if (connection->state == CONNECTION_OPEN) {
+        tick_frontend(connection);
+    } else if (waits_for_reader(connection)) {
+        connection->end_by = instant_add(connection->loop->now, duration_ms(ENDING_MS));
+    } else {
         connection_kill(connection);
-    } else if (connection->frontend->ops->tick(connection->frontend, connection->loop->now) < 0) {
-        connection_end(connection, true);
     }
 }
 
@@ -308,6 +338,9 @@ void connection_on_ready(struct connection *connection)
 
 void connection_on_writable(struct connection *connection)
 {
+    if (waits_for_reader(connection)) {
+        connection->end_by = instant_add(connection->loop->now, duration_ms(ENDING_MS));
+    }
     ev_io_stop(connection->loop->ev, &connection->writable);
     connection_touch(connection);
 }

@@ -3,8 +3,10 @@
 // machines that live and whose program has stopped reading: so the kernel is asked what it knows.
 #include "server/net/vanished.h"
 
+#include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 bool socket_is_vanished(int fd, uint32_t after_ms)
@@ -17,4 +19,14 @@ bool socket_is_vanished(int fd, uint32_t after_ms)
     // One probe of a closed window may be on its way to a machine that lives.
     bool is_repeating = info.tcpi_retransmits > 0 || info.tcpi_probes > 1;
     return is_repeating && info.tcpi_last_ack_recv >= after_ms;
+}
+
+bool socket_has_unsent(int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t size = sizeof info;
+    int unsent = 0;
+    // The count survives a reset. The end of the stream counts as one byte.
+    return ioctl(fd, SIOCOUTQNSD, &unsent) == 0 && unsent > 1 &&
+           getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_state != TCP_CLOSE;
 }

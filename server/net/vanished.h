@@ -7,3 +7,6 @@
 // Data is on its way to it, is sent again and again, and nothing has come back for so long. One
 // that lives answers, also when its program takes nothing. Always false without TCP.
 bool socket_is_vanished(int fd, uint32_t after_ms);
+
+// Whether a TCP connection is alive and holds bytes for which the other side has no room yet.
+bool socket_has_unsent(int fd);
