@@ -41,6 +41,7 @@ struct native {
     struct session *session;
     const char *peer_name; // may be NULL
     const char *refusal;   // NULL: welcome
+    const char *no_place; // likewise
     struct output output;
     uint64_t sent;  // bytes of it
     bool has_clock; // the first tick has told the time
@@ -77,6 +78,7 @@ static int native_open(const struct frontend_config *config, struct frontend **f
     native->service = config->service;
     native->peer_name = config->peer_name;
     native->refusal = config->refusal;
+    native->no_place = config->no_place;
     service_adopt_access(config->service);
     int err = session_open(config->service, config->owner, &native->session);
     if (err) {
@@ -244,6 +246,9 @@ static int take_hello(struct native *native, const struct request *request)
     const struct request_hello *hello = &request->hello;
     if (native->refusal != NULL) {
         return end_with(native, request->id, WIRE_NEEDS_TLS, ERR_DENIED, native->refusal);
+    }
+    if (native->no_place != NULL) {
+        return end_with(native, request->id, WIRE_BUSY, ERR_BUSY, native->no_place);
     }
     if (hello->version_max < PROTOCOL_VERSION_MIN || hello->version_min > PROTOCOL_VERSION_MAX ||
         hello->version_min > hello->version_max) {

@@ -27,7 +27,8 @@
 
 enum {
     GREETING_MS = 10000,
-    GREETING_SPARE_MS = 1000,
+    SPARE_MS = 3000,        // a connection keeps a spare place for so long at most,
+    SPARE_CROWDED_MS = 200, // and for so long while others wait for one
     ENDING_MS = 3000,
     LINGERING_MS = 1000,
     LOOK_MS = 30000,      // so often it is looked whether the other machine is there,
@@ -49,7 +50,7 @@ static void on_timer(struct ev_loop *ev, ev_timer *watcher, int events)
     connection_on_timer(container_of(watcher, struct connection, timer));
 }
 
-static struct connection *make(struct loop *loop, int fd, const char *peer_name)
+static struct connection *make(struct loop *loop, int fd, const char *peer_name, enum connection_place place)
 {
     struct connection *connection = calloc(1, sizeof *connection);
     if (connection == NULL) {
@@ -68,21 +69,21 @@ static struct connection *make(struct loop *loop, int fd, const char *peer_name)
     ev_io_init(&connection->writable, on_writable, fd, EV_WRITE);
     ev_init(&connection->timer, on_timer);
     list_append(&loop->connections, &connection->node);
-    atomic_fetch_add_explicit(&loop->net->connections_count, 1, memory_order_relaxed);
+    connection->place = place;
+    atomic_fetch_add_explicit(&loop->net->places_taken[place], 1, memory_order_relaxed);
     return connection;
 }
 
 struct connection *connection_new(struct loop *loop, int fd, const char *peer_name,
-                                  enum net_accepts accepts, bool is_spare)
+                                  enum net_accepts accepts, enum connection_place place)
 {
-    struct connection *connection = make(loop, fd, peer_name);
+    struct connection *connection = make(loop, fd, peer_name, place);
     if (connection == NULL) {
         return NULL;
     }
     connection->accepts = accepts;
-    connection->is_spare = is_spare;
-    connection->end_by =
-        instant_add(loop->now, duration_ms(is_spare ? GREETING_SPARE_MS : GREETING_MS));
+    connection->spare_since = loop->now;
+    connection->end_by = instant_add(loop->now, duration_ms(GREETING_MS));
     connection->is_greeting = greeter_add(&loop->net->greeter, connection) == 0;
     if (connection->is_greeting) {
         connection_touch(connection); // sets the timer
@@ -95,7 +96,7 @@ struct connection *connection_new(struct loop *loop, int fd, const char *peer_na
 struct connection *connection_new_dialed(struct loop *loop, int fd, const char *peer_name,
                                          uint64_t dial)
 {
-    struct connection *connection = make(loop, fd, peer_name);
+    struct connection *connection = make(loop, fd, peer_name, PLACE_CLIENT);
     if (connection == NULL) {
         return NULL;
     }
@@ -120,7 +121,8 @@ bool connection_become_peer(struct connection *connection)
     }
     net->peers_count++;
     net->peers_come_in_count += comes_in;
-    atomic_fetch_sub_explicit(&net->connections_count, 1, memory_order_relaxed);
+    atomic_fetch_sub_explicit(&net->places_taken[connection->place], 1, memory_order_relaxed);
+    connection->place = PLACE_CLIENT;
     connection->is_peer = true;
     return true;
 }
@@ -174,6 +176,7 @@ void connection_attach(struct connection *connection, struct loop *loop, struct 
         .is_administrator =
             loop->net->config.has_administrators && net_address_is_owner(connection->fd),
         .has_tls = connection->is_peer && loop->net->config.tls_links != NULL,
+        .no_place = connection->place == PLACE_SPARE ? loop->net->no_place.text : NULL,
         .refusal = connection_refusal(connection),
         .http = loop->net->config.http,
     };
@@ -283,6 +286,9 @@ static void arm(struct connection *connection)
 {
     struct loop *loop = connection->loop;
     struct instant due = deadline(connection);
+    if (connection->place == PLACE_SPARE && connection->state != CONNECTION_DEAD) {
+        due = instant_earlier(due, instant_add(loop->now, duration_ms(SPARE_CROWDED_MS)));
+    }
     if (due.ns >= connection->armed.ns) {
         return;
     }
@@ -291,6 +297,15 @@ static void arm(struct connection *connection)
     ev_timer_set(&connection->timer, after, 0.0);
     ev_timer_start(loop->ev, &connection->timer);
     connection->armed = due;
+}
+
+static bool must_leave_spare_place(const struct connection *connection)
+{
+    const struct loop *loop = connection->loop;
+    bool is_crowded = atomic_load_explicit(&loop->net->is_crowded, memory_order_relaxed);
+    struct duration allowed = duration_ms(is_crowded ? SPARE_CROWDED_MS : SPARE_MS);
+    return connection->place == PLACE_SPARE &&
+           instant_reached(instant_add(connection->spare_since, allowed), loop->now);
 }
 
 static void tick_frontend(struct connection *connection)
@@ -307,6 +322,10 @@ void connection_on_timer(struct connection *connection)
 {
     connection->armed = INSTANT_NEVER;
     connection_touch(connection);
+    if (must_leave_spare_place(connection)) {
+        connection_kill(connection);
+        return;
+    }
     if (instant_reached(connection->look_at, connection->loop->now)) {
         connection->look_at = instant_add(connection->loop->now, duration_ms(LOOK_MS));
         if (socket_is_vanished(connection->fd, VANISHED_MS)) {
@@ -461,7 +480,7 @@ void connection_free(struct connection *connection)
         loop->net->peers_count--;
         loop->net->peers_come_in_count -= connection->dial == 0;
     } else {
-        atomic_fetch_sub_explicit(&loop->net->connections_count, 1, memory_order_relaxed);
+        atomic_fetch_sub_explicit(&loop->net->places_taken[connection->place], 1, memory_order_relaxed);
     }
     drop_inbox(connection);
     tls_free(connection->tls);

@@ -20,9 +20,16 @@ enum {
     RECEIVE_BYTES_GREETING = 16 * 1024, // before it is known what a connection speaks
     TURN_BYTES = 1024 * 1024,           // received or sent per connection before others follow
     SEND_PIECES = 64,
-    SPARE_CONNECTIONS_MAX = 64, // beyond connections_max, to find out whether they are peers
     PEER_CONNECTIONS_MAX = 64,  // peers that came in or were dialled
     PEERS_COME_IN_MAX = 32,     // of those: strangers that only greet must not keep out dials
+};
+
+// Which limit a connection counts against, until it becomes a peer.
+enum connection_place {
+    PLACE_CLIENT, // connections_max
+    PLACE_OWNER,  // beyond it: root and the node's own user, through a Unix socket
+    PLACE_SPARE,  // beyond it, for a moment: a peer may stay, a probe is answered, others are told
+    PLACES,
 };
 
 enum connection_state {
@@ -48,24 +55,25 @@ struct connection {
     struct instant armed;   // when timer fires; may be earlier than what is due
     struct instant look_at; // whether the other machine is there
     struct instant end_by;  // GREETING, SECURING, ENDING, LINGERING: dies then
+    struct instant spare_since; // PLACE_SPARE: when it was accepted
     struct inbox inbox;
     struct upload upload;
     int fd;
     enum connection_state state;
+    enum connection_place place;
     enum net_accepts accepts; // its listener
     bool is_greeting;         // in the greeter's set
     bool is_saturated;        // the front end takes nothing until its session is ready
     bool is_refused;          // the front end gave up: what is unanswered stays so
     bool has_ended;           // the peer sends no more
     bool is_counted;          // in loop->connections_count
-    bool is_spare;            // beyond connections_max: only a peer may stay
-    bool is_peer;             // counts in net->peers_count, not in net->connections_count
+    bool is_peer;             // counts in net->peers_count, not in net->places_taken
     char peer_name[PEER_NAME_MAX + 1];
 };
 
 // Takes fd over, in the first loop. NULL: no memory, fd is closed.
 struct connection *connection_new(struct loop *loop, int fd, const char *peer_name,
-                                  enum net_accepts accepts, bool is_spare);
+                                  enum net_accepts accepts, enum connection_place place);
 
 // A peer that this node has dialled: is open at once, or dead and the dial reported as failed.
 // NULL: as above, and nothing is reported.

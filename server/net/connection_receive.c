@@ -53,8 +53,10 @@ static size_t feed_some(struct connection *connection, struct bytes bytes, size_
         assert(taken <= rest.length);
         done += taken;
         if (err < 0) {
-            // Why a link with a peer ends is said by those who end it.
-            loop_log(connection->loop, connection->is_peer ? LOG_DEBUG : LOG_INFO,
+            // Why a link with a peer ends is said by those who end it, and net_refuse_client has
+            // said that there is no place.
+            bool is_said = connection->is_peer || connection->place == PLACE_SPARE;
+            loop_log(connection->loop, is_said ? LOG_DEBUG : LOG_INFO,
                      "%s: connection ended: %s", connection->peer_name,
                      frontend->why ? frontend->why : err_text(err));
             connection_end(connection, true);
@@ -274,9 +276,9 @@ static struct loop *choose_loop(struct connection *connection)
         net_refuse_peer(net);
         return NULL;
     }
-    if (connection->is_spare) {
+    if (connection->place == PLACE_SPARE) {
         net_refuse_client(net);
-        return NULL;
+        return connection->loop; // it gets one short answer
     }
     return net_choose_loop(net, false);
 }

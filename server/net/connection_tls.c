@@ -33,10 +33,8 @@ bool connection_begins_tls(const struct connection *connection)
 void connection_give_tls(struct connection *connection)
 {
     struct net *net = connection->loop->net;
-    if (connection->is_spare) {
+    if (connection->place == PLACE_SPARE) {
         net_refuse_client(net);
-        connection_kill(connection);
-        return;
     }
     connection_detach(connection);
     if (!loop_give(net_choose_loop(net, true), connection)) {

@@ -3,6 +3,10 @@
 //
 // Accepting can fail for want of files or memory while the connection stays in the queue, so the
 // socket stays readable: then all listeners rest for a moment instead of spinning.
+//
+// Beyond connections_max there are a few reserved places (enum connection_place). When those are
+// taken too, new connections stay in the kernel's queue until one is free, so that none is closed
+// without an answer.
 #include "server/net/listener.h"
 
 #include <errno.h>
@@ -24,6 +28,9 @@
 
 enum {
     PAUSE_MS = 100,
+    CROWDED_PAUSE_MS = 5,
+    OWNER_CONNECTIONS_MAX = 16,
+    SPARE_CONNECTIONS_MAX = 64,
     ACCEPTS_PER_TURN = 64,
     KEEPALIVE_IDLE_SECONDS = 60,
     KEEPALIVE_INTERVAL_SECONDS = 10,
@@ -55,6 +62,7 @@ static void rest(struct listeners *listeners)
     for (unsigned i = 0; i < listeners->count; i++) {
         ev_io_stop(listeners->loop->ev, &listeners->items[i].acceptable);
     }
+    ev_timer_stop(listeners->loop->ev, &listeners->pause);
     ev_timer_set(&listeners->pause, PAUSE_MS / 1e3, 0.0);
     ev_timer_start(listeners->loop->ev, &listeners->pause);
 }
@@ -63,6 +71,7 @@ static void rest(struct listeners *listeners)
 static bool accept_failed(struct listeners *listeners)
 {
     if (errno == EAGAIN) {
+        atomic_store_explicit(&listeners->loop->net->is_crowded, false, memory_order_relaxed);
         return false;
     }
     if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
@@ -77,26 +86,56 @@ static bool accept_failed(struct listeners *listeners)
     return true; // the connection itself is at fault, and gone
 }
 
+// Only this thread takes places, so one that is free stays so.
+static bool is_free(const struct net *net, enum connection_place place)
+{
+    const uint64_t max[PLACES] = {
+        [PLACE_CLIENT] = net->config.connections_max,
+        [PLACE_OWNER] = OWNER_CONNECTIONS_MAX,
+        [PLACE_SPARE] = SPARE_CONNECTIONS_MAX,
+    };
+    return atomic_load_explicit(&net->places_taken[place], memory_order_relaxed) < max[place];
+}
+
+static bool find_place(const struct net *net, bool is_owner, enum connection_place *place_out)
+{
+    for (enum connection_place place = 0; place < PLACES; place++) {
+        if (is_free(net, place) && (place != PLACE_OWNER || is_owner)) {
+            *place_out = place;
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool accept_one(struct listener *listener)
 {
     struct loop *loop = listener->all->loop;
     struct net *net = loop->net;
     union net_address address = {0};
     socklen_t length = sizeof address;
+    enum connection_place place;
+    if (!find_place(net, listener->is_unix, &place)) {
+        atomic_store_explicit(&net->is_crowded, true, memory_order_relaxed);
+        ev_io_stop(loop->ev, &listener->acceptable); // the others may have a place
+        if (!ev_is_active(&listener->all->pause)) {
+            ev_timer_set(&listener->all->pause, CROWDED_PAUSE_MS / 1e3, 0.0);
+            ev_timer_start(loop->ev, &listener->all->pause);
+        }
+        return false;
+    }
     int fd = accept4(listener->fd, &address.any, &length, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd < 0) {
         return accept_failed(listener->all);
     }
-    uint64_t open = atomic_load_explicit(&net->connections_count, memory_order_relaxed);
-    if (open >= net->config.connections_max + SPARE_CONNECTIONS_MAX) {
+    if (place == PLACE_OWNER && !net_address_is_owner(fd) && !find_place(net, false, &place)) {
         net_refuse_client(net);
         close(fd);
         return true;
     }
     char peer_name[PEER_NAME_MAX + 1];
     name_peer(listener, fd, &address, length, peer_name);
-    return connection_new(loop, fd, peer_name, listener->accepts,
-                          open >= net->config.connections_max) != NULL;
+    return connection_new(loop, fd, peer_name, listener->accepts, place) != NULL;
 }
 
 static void accept_some(struct listener *listener)

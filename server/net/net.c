@@ -16,6 +16,10 @@ int net_new(const struct net_config *config, struct net **net_out, struct reason
         return reason_set(reason, ERR_MEMORY, "out of memory");
     }
     net->config = *config;
+    reason_set(&net->no_place, ERR_BUSY,
+               "this node has its maximum of %llu client connections: try later, use another node, "
+               "or raise connections_max, which the limit of open files must allow",
+               (unsigned long long)config->connections_max);
     pthread_mutex_init(&net->fatal_lock, NULL);
     net->greeter.epoll_fd = -1;
     net->event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
@@ -170,7 +174,11 @@ bool net_has_answered(const struct net *net)
 
 uint64_t net_connections_count(const struct net *net)
 {
-    return atomic_load_explicit(&net->connections_count, memory_order_relaxed);
+    uint64_t count = 0;
+    for (enum connection_place place = 0; place < PLACES; place++) {
+        count += atomic_load_explicit(&net->places_taken[place], memory_order_relaxed);
+    }
+    return count;
 }
 
 struct loop *net_choose_loop(struct net *net, bool is_busy)
@@ -195,7 +203,8 @@ void net_refuse_client(struct net *net)
     struct loop *loop = &net->loops[0];
     if (complaint_is_due(&net->too_many_clients, loop->now)) {
         loop_log(loop, LOG_WARNING,
-                 "connection refused: %llu are open, the maximum (connections_max)",
+                 "new clients are refused: %llu connections are open, the maximum; raise "
+                 "connections_max, which the limit of open files must allow",
                  (unsigned long long)net->config.connections_max);
     }
 }

@@ -27,7 +27,7 @@ struct net_config {
     struct tls_context *tls;         // for clients; NULL: plain text only; stays the caller's
     struct tls_context *tls_links;   // for links that both sides want encrypted; likewise
     unsigned loops_count;            // 1 .. NET_LOOPS_MAX
-    uint64_t connections_max;        // of clients; beyond it new ones are closed
+    uint64_t connections_max;        // of clients; see enum connection_place
     uint64_t receive_bytes_max;      // frames that are not complete, over all loops
     bool has_administrators;         // who comes by a Unix socket: see net_address_is_owner
     void (*log)(void *context, enum log_level level, const char *part, const char *format,

@@ -1,6 +1,7 @@
 // What the loops share. Internal to server/net.
 #pragma once
 
+#include "server/net/connection.h"
 #include "server/net/dialer.h"
 #include "server/net/greeter.h"
 #include "server/net/listener.h"
@@ -22,7 +23,9 @@ struct net {
     atomic_bool is_shutting_down;
     atomic_bool is_fatal;
     atomic_uint running_count;
-    atomic_ullong connections_count;
+    atomic_ullong places_taken[PLACES];
+    atomic_bool is_crowded; // new connections wait for a spare place
+    struct reason no_place; // what clients in spare places are told
     pthread_mutex_t fatal_lock;
     struct reason fatal;
 };

@@ -312,7 +312,7 @@ static int refuse_conditions(struct http *http, const struct http_request *reque
 // -----------------------------------------------------------------------------------------------
 
 // Anybody may ask whether the node works, but not make it keep a body.
-static bool is_probe(struct http_request *request)
+bool http_is_probe(const struct http_request *request)
 {
     struct bytes path = request->target.raw_path;
     return (bytes_are(path, "/livez") || bytes_are(path, "/readyz")) && request->head.length == 0 &&
@@ -331,7 +331,7 @@ static int check_client(struct http *http, struct http_request *request)
     if (!has_header(head, "Host") && !head->is_1_0) {
         return http_answer_problem(http, &HTTP_BAD_REQUEST, "the header Host is missing");
     }
-    if (is_probe(request)) {
+    if (http_is_probe(request)) {
         return http_use_token(http, bytes_of(NULL, 0));
     }
     int err = judge_machine(http, head);

@@ -234,11 +234,17 @@ static int judge_length(struct http *http, const struct http_head *head)
 // Judges the request by its head; `is_all`: its body is here, too. Answered unless it may go on.
 static int admit_head(struct http *http, struct http_request *request, bool is_all)
 {
-    const struct http_head *head = &request->head;
+    struct http_head *head = &request->head;
+    const char *no_place = http->config.no_place;
+    head->keeps_alive &= no_place == NULL;
     // What comes behind a refused request whose body is under way could be taken for the next one.
     http->keeps_alive = is_all && head->keeps_alive;
     service_adopt_access(http->config.service);
     int err = http_gate(http, request);
+    if (err == 0 && no_place != NULL && !http_is_probe(request)) {
+        http_answer_error(http, WIRE_BUSY, bytes_of_text(no_place));
+        return HTTP_ANSWERED;
+    }
     if (err != 0 || is_all) {
         return err;
     }

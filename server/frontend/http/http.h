@@ -94,6 +94,8 @@ const char *http_route_verbs(struct bytes path); // "GET, HEAD"; NULL: there is 
 // its token, for which http->session is made if need be. 0: it may; positive: it is answered.
 enum { HTTP_ANSWERED = 2 };
 int http_gate(struct http *http, struct http_request *request) MUST_CHECK;
+// Whether it asks for /livez or /readyz, and has no body.
+bool http_is_probe(const struct http_request *request);
 
 // http.c. The request is answered: the next one may come. What the session would still say to it is
 // dropped.

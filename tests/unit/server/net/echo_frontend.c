@@ -42,6 +42,7 @@ struct echo {
     bool is_saturated;
     bool is_subscribed;
     bool is_local;
+    bool has_no_place;
 };
 
 static void make_ready(struct echo *echo)
@@ -71,6 +72,7 @@ static int echo_open(const struct frontend_config *config, struct frontend **fro
     echo->frontend.ops = &FRONTEND_ECHO;
     echo->service = config->service;
     echo->owner = config->owner;
+    echo->has_no_place = config->no_place != NULL;
     echo->due = INSTANT_NEVER;
     list_init(&echo->session);
     list_init(&echo->ready);
@@ -101,7 +103,7 @@ static bool is_command(struct bytes payload, const char *text)
 static int take(struct echo *echo, struct bytes payload, struct instant now)
 {
     uint8_t loop = (uint8_t)echo->service->loop;
-    if (is_command(payload, "refuse")) {
+    if (echo->has_no_place || is_command(payload, "refuse")) {
         answer(echo, bytes_of_text("refused"));
         return ERR_INVALID;
     }

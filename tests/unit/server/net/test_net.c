@@ -358,7 +358,7 @@ START_TEST(clients_that_go_away_are_forgotten)
 }
 END_TEST
 
-START_TEST(connections_beyond_the_maximum_are_closed)
+START_TEST(connections_beyond_the_maximum_are_told)
 {
     struct echo_server server;
     echo_server_start(&server, (struct echo_options){.connections_max = 2});
@@ -369,8 +369,9 @@ START_TEST(connections_beyond_the_maximum_are_closed)
     }
     for (int i = 0; i < 3; i++) {
         int fd = echo_connect(&server);
-        echo_send(fd, "\0\0\0\3out", 7); // at once: it may be refused after the first byte
-        echo_expect_gone(fd);
+        echo_send_text(fd, "out");
+        echo_expect_text(fd, "refused");
+        echo_expect_end(fd);
         close(fd);
     }
     ck_assert_uint_eq(atomic_load(&server.lines), 1);
@@ -403,6 +404,6 @@ int main(void)
     suite_add(suite, the_last_answer_arrives_although_more_was_sent);
     suite_add(suite, a_client_that_has_said_all_still_gets_its_answers);
     suite_add(suite, clients_that_go_away_are_forgotten);
-    suite_add(suite, connections_beyond_the_maximum_are_closed);
+    suite_add(suite, connections_beyond_the_maximum_are_told);
     return check_main(suite);
 }
