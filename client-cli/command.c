@@ -123,7 +123,7 @@ int cli_open_known(const struct cli *cli, struct weir_options *options, int64_t 
     }
     if (outcome != 0) {
         bool is_lost = outcome == WEIR_ERR_CLOSED || outcome == WEIR_ERR_IO ||
-                       (outcome == WEIR_ERR_TIMEOUT && timeout_ms >= 0);
+                       outcome == WEIR_ERR_BUSY || (outcome == WEIR_ERR_TIMEOUT && timeout_ms >= 0);
         cli_say("%s", reason.text[0] ? reason.text : weir_err_text(outcome));
         return cli_status(is_lost ? ERR_CONNECT : outcome);
     }

@@ -58,9 +58,9 @@ tls_certificate_file: ''
 # [--tls-key; WEIR_TLS_KEY_FILE] The file with the key of that certificate.
 tls_key_file: ''
 
-# How many client connections may be open at once; further ones are closed. 1 to 1000000, but never
-# more than the system's limit of open files allows. auto: as many as fit into a quarter of
-# max_memory_mb, at 16 KiB each, or 32 KiB with a certificate. [WEIR_CONNECTIONS_MAX]
+# How many client connections may be open at once; further ones are told so and closed. 1 to 1000000,
+# but never more than the system's limit of open files allows. auto: as many as fit into half of
+# max_memory_mb, at 16 KiB each, or 24 KiB with a certificate. [WEIR_CONNECTIONS_MAX]
 connections_max: auto
 
 # Who may use HTTP, which the same addresses speak. local: this machine, and others only when clients need

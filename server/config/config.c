@@ -629,13 +629,17 @@ const char *config_level_name(uint64_t level)
     return LEVELS[level];
 }
 
-// A consumer that is caught up costs two buffers of a few KiB and its share of the receive memory;
-// with TLS, as much again.
+// An idle consumer costs 4 to 6 KiB, and 14 KiB more with TLS; the rest is for its buffers.
 static uint64_t connections_max(const struct config *config, const struct machine *machine)
 {
-    enum { CONNECTION_BYTES = 16 * 1024, FILES_OF_STORAGE = 1024 };
-    uint64_t each = (config->tls_certificate_file[0] != '\0' ? 2 : 1) * CONNECTION_BYTES;
-    uint64_t by_memory = config->max_memory_mb * MIB / 4 / each;
+    enum {
+        CONNECTION_BYTES = 16 * 1024,
+        TLS_CONNECTION_BYTES = 24 * 1024,
+        FILES_OF_STORAGE = 1024
+    };
+    uint64_t each =
+        config->tls_certificate_file[0] != '\0' ? TLS_CONNECTION_BYTES : CONNECTION_BYTES;
+    uint64_t by_memory = config->max_memory_mb * MIB / 2 / each;
     uint64_t by_files = machine->files_max > (uint64_t)FILES_OF_STORAGE * 4
                             ? machine->files_max - FILES_OF_STORAGE
                             : machine->files_max / 4 * 3;

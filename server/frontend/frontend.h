@@ -22,7 +22,7 @@ struct frontend_config {
     bool is_administrator; // may do everything, whatever token it gives
     bool has_tls;          // FRONTEND_PEER: wants_tls may be true
     const char *refusal;   // the answer to a hello, before the end; NULL: welcome
-    const char *no_place; // why the node is too busy for anything but one probe; NULL: it is not
+    const char *no_place;  // why the node is too busy for anything but one probe; NULL: it is not
 
     const struct http_settings *http; // NULL: the defaults
 };

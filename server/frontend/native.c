@@ -25,8 +25,8 @@ enum {
     HELLO_DEADLINE_MS = 10000,
     FRAME_DEADLINE_MS = 30000, // for a frame of no bytes; each of these many adds a second
     FRAME_BYTES_PER_SECOND = 64 * 1024,
-    ANSWERS_DEADLINE_MS = 10000, // for the requests before a frame that was refused
-    ENVELOPE_BYTES_MAX = 32,     // of a message up to its id
+    ANSWERS_DEADLINE_MS = 10000,  // for the requests before a frame that was refused
+    ENVELOPE_BYTES_MAX = 32,      // of a message up to its id
     HEAD_BYTES_MAX = 512,         // of a message without its views: numbers, names, uuids
     OUTPUT_BYTES_LOW = 64 * 1024, // less than this waits: more is asked for
     SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND,
@@ -41,7 +41,7 @@ struct native {
     struct session *session;
     const char *peer_name; // may be NULL
     const char *refusal;   // NULL: welcome
-    const char *no_place; // likewise
+    const char *no_place;  // likewise
     struct output output;
     uint64_t sent;  // bytes of it
     bool has_clock; // the first tick has told the time
@@ -51,9 +51,9 @@ struct native {
     bool had_access;       // at its hello, and native_tick has not yet seen it denied
     struct instant half_since;
     size_t half_length; // of what is here
-    bool is_ending; // a frame was refused: nothing more is taken
+    bool is_ending;     // a frame was refused: nothing more is taken
     struct instant ends_by;
-    int failure;        // the connection ends with it
+    int failure; // the connection ends with it
 };
 
 static struct native *native_of(struct frontend *frontend)
@@ -403,8 +403,8 @@ static int native_refuse(struct frontend *frontend, struct bytes begun, const ch
     size_t length = begun.length > FRAME_HEADER_LENGTH ? begun.length - FRAME_HEADER_LENGTH : 0;
     length = length < ENVELOPE_BYTES_MAX ? length : ENVELOPE_BYTES_MAX;
     // Decoding fails, but only after the id.
-    if (length == 0 ||
-        request_decode(bytes_of(begun.data + FRAME_HEADER_LENGTH, length), &request, &reason) == 0) {
+    if (length == 0 || request_decode(bytes_of(begun.data + FRAME_HEADER_LENGTH, length), &request,
+                                      &reason) == 0) {
         request.id = 0;
     }
     if (!native->has_hello || request.id == 0 ||
@@ -439,7 +439,8 @@ static struct instant native_deadline(const struct frontend *frontend)
         return (struct instant){.ns = INT64_MIN}; // a tick at once
     }
     if (native->is_ending) {
-        return session_is_idle(native->session) ? (struct instant){.ns = INT64_MIN} : native->ends_by;
+        return session_is_idle(native->session) ? (struct instant){.ns = INT64_MIN}
+                                                : native->ends_by;
     }
     if (!native->has_hello || session_denial(native->session)) {
         deadline = instant_add(native->opened, duration_ms(HELLO_DEADLINE_MS));

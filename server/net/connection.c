@@ -50,7 +50,8 @@ static void on_timer(struct ev_loop *ev, ev_timer *watcher, int events)
     connection_on_timer(container_of(watcher, struct connection, timer));
 }
 
-static struct connection *make(struct loop *loop, int fd, const char *peer_name, enum connection_place place)
+static struct connection *make(struct loop *loop, int fd, const char *peer_name,
+                               enum connection_place place)
 {
     struct connection *connection = calloc(1, sizeof *connection);
     if (connection == NULL) {
@@ -313,7 +314,8 @@ static void tick_frontend(struct connection *connection)
     struct frontend *frontend = connection->frontend;
     int err = frontend->ops->tick(frontend, connection->loop->now);
     if (err < 0) {
-        bool is_done = err == ERR_CLOSED && !connection->is_peer && frontend->ops->is_idle(frontend);
+        bool is_done =
+            err == ERR_CLOSED && !connection->is_peer && frontend->ops->is_idle(frontend);
         connection_end(connection, !is_done);
     }
 }
@@ -480,7 +482,8 @@ void connection_free(struct connection *connection)
         loop->net->peers_count--;
         loop->net->peers_come_in_count -= connection->dial == 0;
     } else {
-        atomic_fetch_sub_explicit(&loop->net->places_taken[connection->place], 1, memory_order_relaxed);
+        atomic_fetch_sub_explicit(&loop->net->places_taken[connection->place], 1,
+                                  memory_order_relaxed);
     }
     drop_inbox(connection);
     tls_free(connection->tls);

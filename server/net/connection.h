@@ -20,8 +20,8 @@ enum {
     RECEIVE_BYTES_GREETING = 16 * 1024, // before it is known what a connection speaks
     TURN_BYTES = 1024 * 1024,           // received or sent per connection before others follow
     SEND_PIECES = 64,
-    PEER_CONNECTIONS_MAX = 64,  // peers that came in or were dialled
-    PEERS_COME_IN_MAX = 32,     // of those: strangers that only greet must not keep out dials
+    PEER_CONNECTIONS_MAX = 64, // peers that came in or were dialled
+    PEERS_COME_IN_MAX = 32,    // of those: strangers that only greet must not keep out dials
 };
 
 // Which limit a connection counts against, until it becomes a peer.
@@ -42,8 +42,8 @@ enum connection_state {
 };
 
 struct connection {
-    struct list_node node;    // in loop->connections, or on the way to another loop
-    struct list_node work;    // in loop->flush, ->later or ->dead
+    struct list_node node; // in loop->connections, or on the way to another loop
+    struct list_node work; // in loop->flush, ->later or ->dead
     struct loop *loop;
     const struct frontend_ops *ops; // NULL while greeting
     struct frontend *frontend;      // NULL while greeting
@@ -52,9 +52,9 @@ struct connection {
     ev_io readable;
     ev_io writable;
     ev_timer timer;
-    struct instant armed;   // when timer fires; may be earlier than what is due
-    struct instant look_at; // whether the other machine is there
-    struct instant end_by;  // GREETING, SECURING, ENDING, LINGERING: dies then
+    struct instant armed;       // when timer fires; may be earlier than what is due
+    struct instant look_at;     // whether the other machine is there
+    struct instant end_by;      // GREETING, SECURING, ENDING, LINGERING: dies then
     struct instant spare_since; // PLACE_SPARE: when it was accepted
     struct inbox inbox;
     struct upload upload;

@@ -56,9 +56,8 @@ static size_t feed_some(struct connection *connection, struct bytes bytes, size_
             // Why a link with a peer ends is said by those who end it, and net_refuse_client has
             // said that there is no place.
             bool is_said = connection->is_peer || connection->place == PLACE_SPARE;
-            loop_log(connection->loop, is_said ? LOG_DEBUG : LOG_INFO,
-                     "%s: connection ended: %s", connection->peer_name,
-                     frontend->why ? frontend->why : err_text(err));
+            loop_log(connection->loop, is_said ? LOG_DEBUG : LOG_INFO, "%s: connection ended: %s",
+                     connection->peer_name, frontend->why ? frontend->why : err_text(err));
             connection_end(connection, true);
             return bytes.length;
         }
@@ -214,8 +213,7 @@ static size_t receive_once(struct connection *connection, bool *is_more_out)
     }
     if (completes) {
         pieces[count].iov_base = loop->receive;
-        pieces[count++].iov_len =
-            uploads_are_scarce(loop) ? RECEIVE_BYTES_SCARCE : RECEIVE_BYTES;
+        pieces[count++].iov_len = uploads_are_scarce(loop) ? RECEIVE_BYTES_SCARCE : RECEIVE_BYTES;
     }
     size_t asked = pieces[0].iov_len + (count == 2 ? pieces[1].iov_len : 0);
     ssize_t got = readv(connection->fd, pieces, count);

@@ -207,7 +207,8 @@ static double speed_of(const struct connection *connection)
     const struct upload *upload = &connection->upload;
     size_t length = connection->inbox.length;
     if (is_waiting(connection)) {
-        return 0.75 * (double)length * 1e9 / (double)(upload->waits_since.ns - upload->began.ns + 1);
+        return 0.75 * (double)length * 1e9 /
+               (double)(upload->waits_since.ns - upload->began.ns + 1);
     }
     double seconds = (double)(connection->loop->now.ns - upload->began.ns + 1) / 1e9;
     double measured = PATIENCE_TICKS * TICK_MS / 1e3;

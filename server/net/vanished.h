@@ -1,4 +1,4 @@
-// Whether the machine at the other end of a TCP connection is gone without a word.
+// What the kernel knows about the other end of a TCP connection.
 #pragma once
 
 #include <stdbool.h>

@@ -18,6 +18,7 @@ integration_tests = {
   'cluster': 180,
   'cluster_cli': 60,
   'consistency': 120,
+  'crowding': 120,
   'damage': 180,
   'directory': 180,
   'example': 180,
@@ -69,7 +70,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'examples', 'groups_cluster', 'http_produce', 'kill', 'lifecycle', 'restart', 'session', 'slow', 'subscriptions']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'kill', 'lifecycle', 'restart', 'session', 'slow', 'subscriptions']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

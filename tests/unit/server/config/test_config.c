@@ -454,7 +454,9 @@ START_TEST(auto_follows_the_machine)
     ck_assert_uint_eq(config_number(&config, CONFIG_READ_THREADS, &small), 2);
     ck_assert_uint_eq(config_number(&config, CONFIG_READ_THREADS, &large), 4);
     ck_assert_uint_eq(config_number(&config, CONFIG_CONNECTIONS_MAX, &small), 768);
-    ck_assert_uint_eq(config_number(&config, CONFIG_CONNECTIONS_MAX, &large), 8192);
+    ck_assert_uint_eq(config_number(&config, CONFIG_CONNECTIONS_MAX, &large), 16384);
+    config.tls_certificate_file[0] = 'c';
+    ck_assert_uint_ge(config_number(&config, CONFIG_CONNECTIONS_MAX, &large), 10000);
     config.connections_max = 5000;
     ck_assert_uint_eq(config_number(&config, CONFIG_CONNECTIONS_MAX, &small), 768);
     ck_assert_uint_eq(config_number(&config, CONFIG_CONNECTIONS_MAX, &large), 5000);

@@ -5,6 +5,7 @@
 //   "subscribe" answers nothing; is not idle until the service shuts down, then sends "end"
 //   "soon"      sets a deadline in 20 ms, at which "soon" is sent
 //   "late"      the same, but the connection ends then, after "late" was sent
+//   "done"      the connection ends in good order once everything is sent, as with HTTP
 //   "refuse"    answers "refused" and gives up
 // When more than ECHO_OUT_MAX bytes wait to be sent, the session is saturated.
 //
@@ -82,6 +83,9 @@ void echo_expect_gone(int fd);                   // or a reset: what was sent ma
 bool echo_wait(bool (*is_so)(void *context), void *context);
 // For echo_wait, with a connection to the Unix socket: the server has read what was sent.
 bool echo_is_read(void *fd);
+
+// Lets a minute pass for a server with one loop, after it has done what it can.
+void echo_pass_a_minute(const struct echo_server *server);
 
 // Moves the server's clock forward. It looks at it when something comes in.
 void echo_advance_clock(int64_t ms);

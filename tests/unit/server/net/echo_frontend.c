@@ -39,6 +39,7 @@ struct echo {
     size_t sent;
     struct instant due;
     bool ends_when_due;
+    bool is_done;
     bool is_saturated;
     bool is_subscribed;
     bool is_local;
@@ -111,6 +112,8 @@ static int take(struct echo *echo, struct bytes payload, struct instant now)
         answer(echo, bytes_of(&loop, 1));
     } else if (is_command(payload, "later")) {
         list_append(&echo->service->later, &echo->later);
+    } else if (is_command(payload, "done")) {
+        echo->is_done = true;
     } else if (is_command(payload, "subscribe")) {
         echo->is_subscribed = true;
     } else if (is_command(payload, "soon") || is_command(payload, "late")) {
@@ -220,12 +223,16 @@ static bool echo_is_idle(const struct frontend *frontend)
 
 static struct instant echo_deadline(const struct frontend *frontend)
 {
-    return ((const struct echo *)frontend)->due;
+    const struct echo *echo = (const struct echo *)frontend;
+    return echo->is_done && waiting(echo) == 0 ? (struct instant){0} : echo->due;
 }
 
 static int echo_tick(struct frontend *frontend, struct instant now)
 {
     struct echo *echo = (struct echo *)frontend;
+    if (echo->is_done) {
+        return ERR_CLOSED;
+    }
     ck_assert(instant_reached(echo->due, now));
     answer(echo, bytes_of_text(echo->ends_when_due ? "late" : "soon"));
     echo->due = INSTANT_NEVER;

@@ -188,3 +188,14 @@ bool echo_is_read(void *fd)
     ck_assert_int_eq(ioctl(*(int *)fd, SIOCOUTQ, &unread), 0);
     return unread == 0;
 }
+
+void echo_pass_a_minute(const struct echo_server *server)
+{
+    int fd = echo_connect(server);
+    for (int i = 0; i < 40; i++) {
+        echo_send_text(fd, "turn");
+        echo_expect_text(fd, "turn");
+        echo_advance_clock(i < 20 ? 0 : 3000);
+    }
+    close(fd);
+}

@@ -48,6 +48,20 @@ START_TEST(room_grows_with_what_has_come)
 }
 END_TEST
 
+START_TEST(a_sender_that_pauses_keeps_little_room)
+{
+    struct inbox inbox = {0};
+    ck_assert_int_eq(inbox_append(&inbox, bytes_of_text("ab1234")), 0);
+    inbox_consume(&inbox, 2);
+    inbox.wanted = 64 << 20;
+    ck_assert_int_eq(inbox_make_room(&inbox), 0);
+    inbox_trim(&inbox);
+    ck_assert_uint_le(inbox.capacity, 8 << 10);
+    ck_assert(bytes_equal(inbox_bytes(&inbox), bytes_of_text("1234")));
+    inbox_deinit(&inbox);
+}
+END_TEST
+
 START_TEST(a_small_claim_gets_exactly_its_room)
 {
     struct inbox inbox = {0};
@@ -70,6 +84,7 @@ int main(void)
     suite_add(suite, what_is_appended_is_consumed_in_order);
     suite_add(suite, an_empty_one_owns_no_memory);
     suite_add(suite, room_grows_with_what_has_come);
+    suite_add(suite, a_sender_that_pauses_keeps_little_room);
     suite_add(suite, a_small_claim_gets_exactly_its_room);
     return check_main(suite);
 }

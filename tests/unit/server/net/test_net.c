@@ -154,8 +154,6 @@ START_TEST(large_frames_share_little_memory)
 }
 END_TEST
 
-// One that claims a large frame and stalls is closed by its front end's deadline in earnest; here
-// it goes, and the one in line gets its memory.
 START_TEST(a_large_frame_that_never_comes_leaves_its_memory_to_others)
 {
     enum { LENGTH = 3 << 20 };
@@ -170,19 +168,11 @@ START_TEST(a_large_frame_that_never_comes_leaves_its_memory_to_others)
     echo_expect_text(stalled, "first");
     echo_send(stalled, bytes, 1000);
     int other = echo_connect_unix(&server);
-    echo_send(other, bytes, 4);
-    ck_assert(echo_wait(echo_is_read, &other)); // it waits for memory now
-    struct transfer transfer = {.fd = other, .bytes = bytes + 4, .length = length - 4};
-    pthread_t thread;
-    ck_assert_int_eq(pthread_create(&thread, NULL, send_cut, &transfer), 0);
-    close(stalled);
-    uint8_t *back = malloc(length);
-    echo_receive(other, back, length);
-    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    check_echo(other, bytes, length, 0);
     close(other);
+    close(stalled);
     ck_assert(echo_server_stop(&server));
     free(bytes);
-    free(back);
 }
 END_TEST
 

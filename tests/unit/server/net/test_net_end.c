@@ -82,6 +82,43 @@ START_TEST(one_that_only_reads_gets_everything)
 }
 END_TEST
 
+START_TEST(one_that_has_said_all_may_pause_before_it_reads)
+{
+    enum { LENGTH = 1 << 20 };
+    static uint8_t bytes[4 + LENGTH];
+    struct echo_server server;
+    echo_server_start(&server, (struct echo_options){0});
+    int fd = echo_connect_unix(&server);
+    echo_send_frame(fd, bytes, LENGTH);
+    ck_assert_int_eq(shutdown(fd, SHUT_WR), 0);
+    echo_pass_a_minute(&server);
+    echo_receive(fd, bytes, sizeof bytes);
+    echo_expect_end(fd);
+    close(fd);
+    ck_assert(echo_server_stop(&server));
+}
+END_TEST
+
+// The kernel answers bytes for a closed socket with a reset, and drops what it has not sent.
+START_TEST(the_end_of_an_answer_survives_a_pause_and_a_late_request)
+{
+    enum { LENGTH = 512 << 10 };
+    static uint8_t bytes[4 + LENGTH];
+    struct echo_server server;
+    echo_server_start(&server, (struct echo_options){0});
+    int fd = echo_connect(&server);
+    echo_send_frame(fd, bytes, LENGTH);
+    echo_send_text(fd, "done");
+    echo_receive(fd, bytes, 4);
+    echo_pass_a_minute(&server);
+    echo_send_text(fd, "too late");
+    echo_receive(fd, bytes, LENGTH);
+    echo_expect_end(fd);
+    close(fd);
+    ck_assert(echo_server_stop(&server));
+}
+END_TEST
+
 START_TEST(a_service_that_is_never_idle_does_not_keep_the_loop)
 {
     struct echo_server server;
@@ -170,6 +207,8 @@ int main(void)
     suite_add(suite, a_stop_tells_subscribers_and_closes);
     suite_add(suite, a_stop_does_not_wait_for_one_that_never_reads);
     suite_add(suite, one_that_only_reads_gets_everything);
+    suite_add(suite, one_that_has_said_all_may_pause_before_it_reads);
+    suite_add(suite, the_end_of_an_answer_survives_a_pause_and_a_late_request);
     suite_add(suite, a_service_that_is_never_idle_does_not_keep_the_loop);
     suite_add(suite, a_fatal_service_is_reported);
     suite_add(suite, pings_are_answered);

@@ -294,6 +294,37 @@ START_TEST(an_end_behind_requests_that_wait_loses_none)
 }
 END_TEST
 
+// One of these answers fills its socket with the last record, which the server has to keep.
+START_TEST(a_reader_may_pause_before_the_last_record)
+{
+    enum { CLIENTS = 32, STEP = 12 * 1024 };
+    static uint8_t frame[CLIENTS * STEP];
+    struct secure_server server;
+    SSL *clients[CLIENTS];
+    size_t got;
+    start_server(&server, 1);
+    for (size_t i = 0; i < CLIENTS; i++) {
+        clients[i] = SSL_new(server.client);
+        ck_assert_int_eq(SSL_set_fd(clients[i], echo_connect_unix(&server.echo)), 1);
+        ck_assert_int_eq(SSL_connect(clients[i]), 1);
+        store_be32(frame, (uint32_t)((i + 1) * STEP - 4));
+        for (size_t at = 0; at < (i + 1) * STEP; at += got) {
+            ck_assert_int_eq(SSL_write_ex(clients[i], frame + at, (i + 1) * STEP - at, &got), 1);
+        }
+        send_tls(clients[i], "done");
+    }
+    echo_pass_a_minute(&server.echo);
+    for (size_t i = 0; i < CLIENTS; i++) {
+        for (size_t at = 0; at < (i + 1) * STEP; at += got) {
+            ck_assert_int_eq(SSL_read_ex(clients[i], frame, sizeof frame, &got), 1);
+        }
+        expect_orderly_end(clients[i]);
+        disconnect_tls(clients[i]);
+    }
+    stop_server(&server);
+}
+END_TEST
+
 START_TEST(the_server_ends_in_an_orderly_way)
 {
     struct secure_server server;
@@ -504,6 +535,7 @@ int main(void)
     suite_add(suite, handshakes_are_not_done_in_the_first_loop);
     suite_add(suite, a_client_that_has_said_all_still_gets_its_answers);
     suite_add(suite, an_end_behind_requests_that_wait_loses_none);
+    suite_add(suite, a_reader_may_pause_before_the_last_record);
     suite_add(suite, the_server_ends_in_an_orderly_way);
     suite_add(suite, what_is_no_handshake_ends_and_delays_nobody);
     suite_add(suite, a_member_is_not_taken_with_tls);

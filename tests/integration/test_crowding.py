@@ -1,0 +1,189 @@
+#!/usr/bin/env python3
+"""Clients compete for memory and connections: none delays or locks out another, and a client that
+is refused is told why."""
+
+import contextlib
+import json
+import resource
+import ssl
+
+import wire
+from certificates import Authority
+from raw_http import answers_in, open_tails, read_to_end, request
+from weir_test import REDUCED, Server, Skip
+from weir_test import expect, expect_equal, main, run_weir, test, wait_until
+
+MIB = 1 << 20
+LINE = json.dumps({"data": "x" * 9987}).encode() + b"\n"  # 10,000 bytes
+
+
+def post_lines(count):
+    return request("POST /events/a", "Content-Type: application/x-ndjson", body=LINE * count)
+
+
+def produce_frame(number, count):
+    events = wire.event("/a", b"x" * 10000) * count
+    message = wire.pack([wire.PRODUCE, number, None, count, events])
+    return len(message).to_bytes(4, "big") + message
+
+
+def begin(connection, data):
+    """Sends the beginning of a request, and waits until the node has read it."""
+    connection.sendall(data)
+    ends = {f"{connection.getsockname()[1]:04X}", f"{connection.getpeername()[1]:04X}"}
+
+    def is_read():
+        with open("/proc/net/tcp", encoding="ascii") as table:
+            rows = [line.split() for line in table]
+        ours = [row for row in rows if {row[1][-4:], row[2][-4:]} == ends]
+        return all(int(row[4].replace(":", ""), 16) == 0 for row in ours)
+
+    wait_until(is_read, "the node to read")
+    return connection
+
+
+def status_of(connection):
+    return int(connection.recv(1 << 16).split()[1])
+
+
+def ask(server, data):
+    with server.connect() as connection:
+        connection.sendall(data)
+        return status_of(connection)
+
+
+def expect_produced(server, count):
+    with wire.Connection(server) as connection:
+        connection.send_bytes(produce_frame(7, count))
+        expect_equal(connection.receive()[0], wire.R_PRODUCED, "the answer to a produce")
+
+
+@test
+def announced_bytes_cost_nothing(folder):
+    server = Server(folder)
+    post, frame = post_lines(1500), produce_frame(7, 1500)
+    posts = [begin(server.connect(), post[:200]) for _ in range(20)]
+    natives = [wire.Connection(server) for _ in range(20)]
+    for native in natives:
+        begin(native.socket, frame[:20])
+    for count in (10, 100, 900):
+        expect_equal(ask(server, post_lines(count)), 201, "status")
+        expect_produced(server, count)
+    posts[0].sendall(post[200:])
+    expect_equal(status_of(posts[0]), 201, "the status of a request that had paused")
+    natives[0].send_bytes(frame[20:])
+    expect_equal(natives[0].receive()[0], wire.R_PRODUCED, "the answer to one that had paused")
+
+
+@test
+def a_slow_upload_beyond_the_budget_and_ordinary_ones_all_succeed(folder):
+    server = Server(folder)
+    post = post_lines(900)
+    slow = begin(server.connect(), post[: 8 * MIB])
+    for count in (10, 100):
+        expect_equal(ask(server, post_lines(count)), 201, "status")
+        expect_produced(server, count)
+    slow.sendall(post[8 * MIB :])
+    expect_equal(status_of(slow), 201, "the status of the slow upload")
+
+
+@test
+def the_slowest_upload_gets_503_when_memory_runs_out(folder):
+    server = Server(folder)
+    post = post_lines(900)
+    slow = begin(server.connect(), post[: 8 * MIB])
+    expect_equal(ask(server, post), 201, "the status of the fast upload")
+    slow.sendall(post[8 * MIB :])  # as a client does that reads only afterwards
+    [(status, body)] = answers_in(read_to_end(slow))
+    expect_equal((status, json.loads(body)["type"]), (503, "urn:weir:busy"), "the answer")
+    expect(b"slowest" in body, "the cause is not named", body)
+    expect_equal(server.status()["events"], 900, "events")
+
+
+@test
+def the_slowest_produce_gets_busy_and_none_overtakes_it(folder):
+    server = Server(folder)
+    frame = produce_frame(8, 900)
+    slow = wire.Connection(server)
+    slow.produce(wire.event("/a"))
+    begin(slow.socket, frame[: 8 * MIB])
+    expect_produced(server, 900)
+    refusal = slow.expect_error(slow.receive(), wire.BUSY)
+    expect_equal(refusal[1], 8, "the id of the refused request")
+    with contextlib.suppress(wire.Closed):
+        slow.send_bytes(frame[8 * MIB :] + produce_frame(9, 1))
+    expect_equal([reply[1] for reply in slow.expect_closed()], [0], "ids of later answers")
+    expect_equal(server.status()["events"], 901, "events")
+
+
+def expect_full(server, *options):
+    for probe in ("GET /livez", "GET /readyz"):
+        with server.connect() as connection:
+            connection.sendall(request(probe))
+            expect_equal(answers_in(read_to_end(connection)), [(200, b"ok\n")], probe)
+    with server.connect() as connection:
+        connection.sendall(request("POST /events/a", body=b"x"))
+        [(status, body)] = answers_in(read_to_end(connection))
+    expect(status == 503 and b"connections_max" in body, "HTTP is not told why", status, body)
+    result = server.weir(*options, "produce", "-n", "/a", "-d", "x", status=3)
+    expect("connections_max" in result.stderr, "the command does not say why", result)
+    result = run_weir("--socket", f"{server.data}/socket", "status", "--output", "json")
+    expect_equal(json.loads(result.stdout)["events"], 0, "events")
+
+
+@test
+def a_full_node_says_so_and_serves_probes_and_its_socket(folder):
+    server = Server(folder, env={"WEIR_CONNECTIONS_MAX": "5"})
+    tails = open_tails(server, 5)
+    expect_full(server)
+    with server.connect() as connection:
+        connection.sendall(request("GET /events?follow", "Accept: text/event-stream"))
+        [(status, body)] = answers_in(read_to_end(connection))
+    expect(status == 200 and body.startswith(b"retry:"), "an EventSource would give up", body)
+    silent = [server.connect() for _ in range(200)]  # more than there are spare places
+    expect_full(server)
+    for connection in tails + silent:
+        connection.close()
+    wait_until(lambda: ask(server, request("GET /status")) == 200, "a free place")
+
+
+@test
+def a_full_node_says_so_with_tls(folder):
+    authority = Authority(f"{folder}/authority")
+    certificate, key = authority.sign("node", "IP:127.0.0.1")
+    options = ("--tls-certificate", certificate, "--tls-key", key)
+    server = Server(folder, *options, env={"WEIR_CONNECTIONS_MAX": "5"})
+    trusted, plain = ssl.create_default_context(cafile=authority.file), server.connect
+    server.connect = lambda: trusted.wrap_socket(plain(), server_hostname="127.0.0.1")
+    tails = open_tails(server, 5)
+    expect_full(server, "--ca", authority.file)
+    for tail in tails:
+        tail.close()
+
+
+@test
+def ten_thousand_tails_fit_by_default(folder):
+    files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    if REDUCED or files_max < 12000:
+        raise Skip("needs 12,000 open files and a build without sanitizers")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    server = Server(folder, memory=512)
+    tails = []
+    for _ in range(20):
+        batch = [server.connect() for _ in range(500)]
+        for tail in batch:
+            tail.sendall(request("GET /events?follow&from=end"))
+        expect_equal({status_of(tail) for tail in batch}, {200}, "statuses")
+        tails += batch
+    server.produce("/a", "wake up")
+    for tail in tails:
+        received = b""
+        while b"wake up" not in received:
+            piece = tail.recv(1 << 16)
+            expect(piece, "a tail was closed")
+            received += piece
+        tail.close()
+
+
+if __name__ == "__main__":
+    main()
