@@ -86,7 +86,8 @@ static const struct argp_option option_table[] = {
      4},
     {"connect-timeout", OPTION_CONNECT_TIMEOUT, "DURATION", 0,
      "Give up, with exit status 3, if no node can be reached for this long. 0s: do not reconnect "
-     "(default: 0s; with --lines or --json 1m at the start, and no limit later)",
+     "(default: 0s; with several nodes 5s once one has answered; with --lines or --json 1m at the "
+     "start, and no limit later)",
      4},
     {"in-flight", OPTION_IN_FLIGHT, "N", 0,
      "With --lines or --json: send at most N events ahead of their acknowledgement (default: 4096)",
@@ -466,6 +467,8 @@ static int produce_all(const struct cli *cli, const struct options *options,
     return status;
 }
 
+enum { NEXT_NODE_TIMEOUT_MS = 5000 };
+
 static void set_patience(struct options *options)
 {
     struct producer_options *produce = &options->produce;
@@ -475,6 +478,13 @@ static void set_patience(struct options *options)
     if (!options->has_connect_timeout && produce->is_stream) {
         produce->start_timeout_ms = START_TIMEOUT_MS;
         produce->lost_timeout_ms = UINT64_MAX;
+        return;
+    }
+    // With several nodes, events that one has refused go to the next.
+    struct connection_addresses addresses;
+    connection_options_addresses(options->connection, &addresses);
+    if (!options->has_connect_timeout && addresses.count > 1) {
+        produce->lost_timeout_ms = NEXT_NODE_TIMEOUT_MS;
     }
 }
 

@@ -282,6 +282,12 @@ static void fail(struct requests *requests, struct asked *asked, int err, struct
     asked->result.text = asked->reason.text[0] ? asked->reason.text : err_text(err);
 }
 
+void requests_send_again(struct requests *requests, struct asked *asked)
+{
+    unsend(requests, asked);
+    wait_again(requests, asked);
+}
+
 void requests_answered(struct requests *requests, struct asked *asked, const struct notice *notice)
 {
     const struct reply *reply = &notice->reply;

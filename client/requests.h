@@ -3,6 +3,7 @@
 
 #include "client/core.h"
 #include "client/definition.h"
+#include "client/roster.h"
 #include "client/weir.h"
 #include "proto/base/list.h"
 #include "proto/model/rights.h"
@@ -20,6 +21,7 @@ struct asked {
     struct weir_result result; // ticket, kind and context from the beginning
     bool is_once;              // changes something: is given to one connection only
     bool is_here;              // and is for the node that was connected when it was asked
+    struct refusals refusals;
     struct request request;
     struct kept *kept;            // texts
     struct definition definition; // SUBSCRIPTIONS: the same
@@ -87,6 +89,9 @@ int requests_add(struct requests *requests, struct asked *asked, uint64_t *ticke
 // bytes ends at `stream_end` with it.
 struct asked *requests_waiting(struct requests *requests);
 void requests_sent(struct requests *requests, struct asked *asked, uint64_t stream_end);
+
+// The node has not done it, and it goes to the next connection.
+void requests_send_again(struct requests *requests, struct asked *asked);
 
 // The node has answered, or stops: then a question that can be repeated waits again.
 void requests_answered(struct requests *requests, struct asked *asked, const struct notice *notice);

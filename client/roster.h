@@ -17,6 +17,12 @@ struct roster {
     struct backoff backoff;
 };
 
+// How often nodes have said that they cannot serve a request yet; zeroed at first.
+struct refusals {
+    uint32_t count;
+    struct instant until; // the request is sent again until then
+};
+
 // Copies the addresses; `is_ordered`: they are tried in this order, else in a random one.
 // ERR_MEMORY, or ERR_INVALID with a reason. Deinit in either case.
 int roster_init(struct roster *roster, const char *const *addresses, uint32_t count,

@@ -4,6 +4,7 @@
 
 #include "client/attachment.h"
 #include "client/core.h"
+#include "client/roster.h"
 #include "client/weir.h"
 #include "proto/base/list.h"
 
@@ -25,6 +26,7 @@ struct standing {
     uint64_t limit;        // 0: none
     bool is_stopping;      // the program wants no more
     bool is_over;          // its end was handed out, or needs to be
+    struct refusals refusals;
     struct weir_end end;
     struct reason reason; // of the end
 };

@@ -113,6 +113,7 @@ int weir_new(const struct weir_options *options, int64_t now_ns, struct weir **w
     }
     weir->now.ns = now_ns;
     weir->until = weir->now;
+    weir->redirects_until = weir->now;
     weir->data_bytes_max = EVENT_DATA_BYTES_DEFAULT;
     list_init(&weir->draining);
     list_init(&weir->standings);
@@ -214,6 +215,26 @@ void weir_check_leaving(struct weir *weir)
     }
 }
 
+bool weir_try_next_node(struct weir *weir, struct refusals *refusals, bool waits, struct bytes text)
+{
+    if (weir->reconnect == WEIR_RECONNECT_NEVER && weir->is_good) {
+        return false; // the program relies on having all answers from one node
+    }
+    if (refusals->count++ == 0) {
+        refusals->until = instant_add(weir->now, duration_ms(waits ? weir->connect_timeout_ms : 0));
+    }
+    if (refusals->count >= weir->roster.count && instant_reached(refusals->until, weir->now)) {
+        return false;
+    }
+    struct reason why;
+    reason_set(&why, 0, "%.*s", (int)text.length, (const char *)text.data);
+    weir->is_refused = true;
+    weir->is_redirected = true;
+    weir->redirects_until = refusals->until;
+    weir_begin_leaving(weir, why.text);
+    return true;
+}
+
 void weir_leave(struct weir *weir, int64_t now_ns)
 {
     weir->now.ns = now_ns;
@@ -260,6 +281,7 @@ int weir_connected(struct weir *weir, int64_t now_ns)
     weir->is_ready = false;
     weir->is_good = false;
     weir->is_leaving = false;
+    weir->is_redirected = false;
     weir->stream_sent = 0;
     return 0;
 }
@@ -313,9 +335,19 @@ static uint64_t end_connection(struct weir *weir, int err)
 // Whether it is not to connect again.
 static bool gives_up(struct weir *weir, bool is_useless)
 {
+    if (is_useless && roster_give_up(&weir->roster)) {
+        return true;
+    }
+    if (weir->is_redirected) {
+        weir->is_redirected = false;
+        weir->was_ready = weir->reconnect != WEIR_RECONNECT_NEVER; // else as if it was not reached
+        return false;
+    }
+    if (!weir->was_ready && !instant_reached(weir->redirects_until, weir->now)) {
+        return false;
+    }
     bool has_tried_all = !weir->was_ready && weir->roster.failures + 1 >= weir->roster.count;
-    return (is_useless && roster_give_up(&weir->roster)) ||
-           (weir->reconnect != WEIR_RECONNECT_ALWAYS && has_tried_all) ||
+    return (weir->reconnect != WEIR_RECONNECT_ALWAYS && has_tried_all) ||
            (weir->reconnect == WEIR_RECONNECT_NEVER && weir->was_ready);
 }
 
@@ -419,11 +451,6 @@ void weir_pump(struct weir *weir)
         }
     }
     notice_failure(weir);
-}
-
-bool weir_is_serving(const struct weir *weir)
-{
-    return weir->is_ready && !weir->is_leaving && weir->want == WEIR_WANT_BYTES;
 }
 
 enum { OUTPUT_AHEAD = 256 * 1024 };

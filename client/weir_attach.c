@@ -337,9 +337,15 @@ static void on_refused(struct weir *weir, struct standing *standing, const struc
     if (err == ERR_CLOSED) {
         weir_begin_leaving(weir, "the node is shutting down");
         weir_check_leaving(weir);
-    } else if (reply->error.code == WIRE_REFUSED) { // by a node that cannot forward it
+    } else if (reply->error.code == WIRE_REFUSED) { // it cannot forward it, or is not ready
+        struct reason why;
+        reason_set(&why, 0, "%.*s", (int)reply->error.text.length,
+                   (const char *)reply->error.text.data);
         weir->is_refused = true; // lest two attachments send it to and fro without a pause
-        weir_begin_leaving(weir, "another node coordinates the durable subscription");
+        weir_begin_leaving(weir, why.text);
+        weir_check_leaving(weir);
+    } else if (reply->error.code == WIRE_NOT_MEMBER &&
+               weir_try_next_node(weir, &standing->refusals, true, reply->error.text)) {
         weir_check_leaving(weir);
     } else if (attachment_retries(attachment, (enum wire_error)reply->error.code, weir->now)) {
         weir->retry_at = instant_earlier(weir->retry_at, attachment->retry_at);

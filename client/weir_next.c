@@ -62,6 +62,17 @@ void weir_on_ready(struct weir *weir, const struct reply_hello *hello)
     weir_resume(weir);
 }
 
+// Whether the node has done nothing because it is not ready, and the request goes to the next one.
+// Requests for a node's own state do not wait: they are how people find out why it is not ready.
+static bool redirect_request(struct weir *weir, struct asked *asked, const struct reply *reply)
+{
+    bool is_not_ready = reply->kind == REPLY_ERROR &&
+                        (reply->error.code == WIRE_BUSY || reply->error.code == WIRE_NOT_MEMBER);
+    bool waits = asked->request.kind != REQUEST_STATUS && asked->request.kind != REQUEST_CLUSTER;
+    return is_not_ready && !asked->is_here &&
+           weir_try_next_node(weir, &asked->refusals, waits, reply->error.text);
+}
+
 void weir_on_answer(struct weir *weir, const struct notice *notice)
 {
     const struct reply *reply = &notice->reply;
@@ -74,6 +85,8 @@ void weir_on_answer(struct weir *weir, const struct notice *notice)
         is_queued = produces_answered(&weir->produces, asked, reply);
     } else if (notice->request == REQUEST_ACK || notice->request == REQUEST_NACK) {
         weir_on_acked(weir, notice);
+    } else if (redirect_request(weir, asked, reply)) {
+        requests_send_again(&weir->requests, asked);
     } else {
         requests_answered(&weir->requests, asked, notice);
     }
@@ -215,6 +228,17 @@ static int on_subscribed(struct weir *weir, const struct standing *standing, str
     return 0;
 }
 
+// Whether a subscription that a busy node has ended is tried again. A program that reads up to an
+// end expects to finish, so its wait for a first node is bounded, unless it always reconnects.
+static bool outlasts_busy(struct weir *weir, struct standing *standing, struct bytes text)
+{
+    bool is_bounded =
+        weir->reconnect == WEIR_RECONNECT_NEVER ||
+        (weir->reconnect == WEIR_RECONNECT_LATER && standing->request.end != END_NEVER);
+    return standing->has_begun || !is_bounded ||
+           weir_try_next_node(weir, &standing->refusals, true, text);
+}
+
 // A subscription that its connection has ended: it goes on elsewhere, or is over.
 static int on_end(struct weir *weir, struct standing *standing, const struct notice *notice)
 {
@@ -226,6 +250,9 @@ static int on_end(struct weir *weir, struct standing *standing, const struct not
     bool is_current = weir->connection && weir->connection->core == standing->core;
     if (standing_leave(standing) != 0) {
         return reason_set(&weir->reason, ERR_MEMORY, "no memory to keep a cursor");
+    }
+    if (err == ERR_BUSY && is_current) {
+        goes_on = outlasts_busy(weir, standing, reply->error.text);
     }
     if (goes_on) {
         weir_note_ends(weir, standing);

@@ -48,8 +48,10 @@ struct weir {
     bool is_ready;  // the node has answered hello
     bool was_ready; // some node has, once
     struct instant ready_at;
-    bool is_good;    // events or results came over it
-    bool is_refused; // the node had no room for a subscription
+    bool is_good;                   // events or results came over it
+    bool is_refused;                // the node had no room for a subscription
+    bool is_redirected;             // the node cannot serve a request yet: see weir_try_next_node
+    struct instant redirects_until; // the client connects again until then, in any mode
     bool is_leaving; // it is closed when what was sent is answered, or at leave_until
     struct instant leave_until;
     uint64_t stream_sent; // bytes taken from this connection's output
@@ -104,6 +106,12 @@ void weir_drop(struct weir *weir, int err, const char *text);
 void weir_begin_leaving(struct weir *weir, const char *text);
 void weir_check_leaving(struct weir *weir);
 
+// The node cannot serve a request yet, for the reason `text`. Leaves it, unless the request has
+// been refused once per address and, if it `waits`, for the connect timeout. Whether the request is
+// to be sent again.
+bool weir_try_next_node(struct weir *weir, struct refusals *refusals, bool waits,
+                        struct bytes text);
+
 // Takes what the core has of hello and answers to produces, past all else.
 void weir_pump(struct weir *weir);
 
@@ -111,7 +119,10 @@ void weir_pump(struct weir *weir);
 int weir_refused(struct weir *weir, int err, const struct reason *reason);
 
 // Whether a node is connected, and takes requests.
-bool weir_is_serving(const struct weir *weir);
+static inline bool weir_is_serving(const struct weir *weir)
+{
+    return weir->is_ready && !weir->is_leaving && weir->want == WEIR_WANT_BYTES;
+}
 
 // Whether one more subscription or attachment may be: 0, ERR_LIMIT, or why the client has ended.
 int weir_may_stand(struct weir *weir);

@@ -177,8 +177,51 @@ START_TEST(reads_are_asked_again_at_the_next_node)
         expect_result(&cluster, tickets[i], WEIR_RESULT_EVENTS, 0);
     }
     request = cluster_take(&cluster, REQUEST_STATUS);
-    cluster_error(&cluster, request.id, WIRE_BUSY);
-    expect_result(&cluster, tickets[2], WEIR_RESULT_STATUS, WEIR_ERR_BUSY);
+    cluster_error(&cluster, request.id, WIRE_DENIED);
+    expect_result(&cluster, tickets[2], WEIR_RESULT_STATUS, WEIR_ERR_DENIED);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+// The connected node refuses the request as busy, and the client goes to `next`.
+static void refuse_and_move(struct scripted_cluster *cluster, enum request_kind kind,
+                            const char *next)
+{
+    cluster_error(cluster, cluster_take(cluster, kind).id, WIRE_BUSY);
+    cluster_expect_nothing(cluster);
+    ck_assert_int_eq(weir_want(cluster->weir), WEIR_WANT_CLOSE);
+    cluster_lose(cluster);
+    cluster_expect(cluster, WEIR_NOTICE_DISCONNECTED);
+    cluster_greet(cluster, next);
+}
+
+START_TEST(nodes_that_are_not_ready_are_tried_for_a_bounded_time)
+{
+    struct scripted_cluster cluster;
+    struct weir_options options = {.size = sizeof options, .reconnect = WEIR_RECONNECT_NEVER};
+    uint64_t ticket;
+    cluster_init(&cluster, &options);
+    cluster_greet(&cluster, "a:1");
+    ck_assert_int_eq(weir_status(cluster.weir, NULL, &ticket), 0); // one round, no waiting
+    refuse_and_move(&cluster, REQUEST_STATUS, "b:2");
+    cluster_error(&cluster, cluster_take(&cluster, REQUEST_STATUS).id, WIRE_BUSY);
+    expect_result(&cluster, ticket, WEIR_RESULT_STATUS, WEIR_ERR_BUSY);
+
+    ck_assert_int_eq(weir_get(cluster.weir, id_5, NULL, &ticket), 0);
+    refuse_and_move(&cluster, REQUEST_GET, "a:1");
+    refuse_and_move(&cluster, REQUEST_GET, "b:2");
+    refuse_and_move(&cluster, REQUEST_GET, "a:1");
+    cluster.now += INT64_C(5000000000);
+    cluster_error(&cluster, cluster_take(&cluster, REQUEST_GET).id, WIRE_BUSY);
+    expect_result(&cluster, ticket, WEIR_RESULT_EVENTS, WEIR_ERR_BUSY);
+
+    // After an answer, a client that never reconnects stays with its node.
+    ck_assert_int_eq(weir_get(cluster.weir, id_5, NULL, &ticket), 0);
+    answer_events(&cluster, cluster_take(&cluster, REQUEST_GET).id, 5, 1);
+    expect_result(&cluster, ticket, WEIR_RESULT_EVENTS, 0);
+    ck_assert_int_eq(weir_get(cluster.weir, id_5, NULL, &ticket), 0);
+    cluster_error(&cluster, cluster_take(&cluster, REQUEST_GET).id, WIRE_BUSY);
+    expect_result(&cluster, ticket, WEIR_RESULT_EVENTS, WEIR_ERR_BUSY);
     cluster_deinit(&cluster);
 }
 END_TEST
@@ -382,6 +425,7 @@ int main(void)
     suite_add(suite, the_options_travel);
     suite_add(suite, what_is_no_request_is_refused_at_once);
     suite_add(suite, reads_are_asked_again_at_the_next_node);
+    suite_add(suite, nodes_that_are_not_ready_are_tried_for_a_bounded_time);
     suite_add(suite, an_action_is_never_repeated);
     suite_add(suite, namespaces_come_row_by_row);
     suite_add(suite, chunks_come_as_they_are);

@@ -156,7 +156,7 @@ START_TEST(each_is_shown_created_reset_and_deleted)
     request = taken(&cluster, &id);
     ck_assert_int_eq(request.which, SUBSCRIPTIONS_RESET);
     ck_assert(bytes_equal(request.start.cursor, bytes_of("\x81\x01\x07", 3)));
-    cluster_error(&cluster, id, WIRE_NOT_MEMBER);
+    cluster_error(&cluster, id, WIRE_DENIED);
     ck_assert_int_eq(expect_result(&cluster)->err, WEIR_ERR_DENIED);
     ck_assert_int_eq(weir_subscriptions_delete(cluster.weir, "one", NULL, NULL), 0);
     ck_assert_int_eq(taken(&cluster, &id).which, SUBSCRIPTIONS_DELETE);
