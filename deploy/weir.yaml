@@ -110,6 +110,11 @@ bootstrap: false
 # lost some. [--start-wait TIME, for example 5s; WEIR_START_WAIT_MS]
 start_wait_ms: 5000
 
+# How long the node goes on serving after SIGTERM while /readyz fails, in milliseconds: 0 to 600000.
+# Set it to the time that your load balancer needs to notice. [--stop-delay TIME, for example 5s;
+# WEIR_STOP_DELAY_MS]
+stop_delay_ms: 0
+
 # --- Memory and threads ------------------------------------------------------------------------
 
 # Memory for caches and buffers in MiB, 1 to 16777216; a value below 64 is raised to 64.

@@ -155,6 +155,20 @@ bool replica_may_produce(const struct replica *replica, struct reason *why)
            starting_may_produce(replica, why) && forking_may_produce(replica, why);
 }
 
+const char *replica_refusal_summary(const struct replica *replica)
+{
+    if (!retiring_may_produce(replica, NULL)) {
+        return "is retired or is leaving its cluster, and accepts no new events";
+    }
+    if (!joining_is_member(replica)) {
+        return "is not a member of a cluster yet";
+    }
+    if (replica->starting.phase != STARTING_DONE && !starting_is_copy(replica)) {
+        return "has started and is comparing its events with the other members";
+    }
+    return "does not accept new events";
+}
+
 // --- The admission -----------------------------------------------------------------------------
 
 static void close_admission(struct replica *replica)

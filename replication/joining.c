@@ -29,6 +29,7 @@ void joining_record(struct replica *replica, struct bytes key, struct bytes valu
     if (!bytes_equal(key, bytes_of_text(JOINING_KEY))) {
         known_record(replica, key, value);
         anew_record(replica, key, value);
+        catch_up_record(replica, key);
         admitting_record(replica, key, value);
         return;
     }
@@ -80,6 +81,7 @@ void joining_link_up(struct replica *replica, struct link *link, const struct pe
         // the table holds this node alone; from now on it is filled with the members there
         membership_deinit(&replica->members);
         runs_forget(replica);
+        state->catch_up.is_pending = true;
         state->phase = JOINING_ASKING;
         push_report(replica, SEVERITY_INFO,
                     "the cluster that this node founded is still empty: joining the cluster of "
@@ -93,6 +95,7 @@ void joining_link_up(struct replica *replica, struct link *link, const struct pe
 
 void joining_link_down(struct replica *replica)
 {
+    catch_up_forget_target(replica);
     think_now(replica); // another member can be asked
 }
 
@@ -485,6 +488,9 @@ static void joining_settle(struct replica *replica)
     if (!IS_PLANTED(PLANTED_NEWCOMER_PRODUCES_EARLY) && !is_settled) {
         return;
     }
+    if (!catch_up_save(replica)) {
+        return; // tried again at the next tick
+    }
     forget_joining(replica);
     replica->limits_changed = true;
     promises_membership_changed(replica);
@@ -507,7 +513,7 @@ void joining_member_event(struct replica *replica, const struct member_event *ev
 
 // --- Time --------------------------------------------------------------------------------------
 
-void joining_start(struct replica *replica)
+static void find_phase(struct replica *replica)
 {
     struct joining_state *state = &replica->joining;
     think_now(replica);
@@ -551,6 +557,12 @@ void joining_start(struct replica *replica)
     }
 }
 
+void joining_start(struct replica *replica)
+{
+    find_phase(replica);
+    catch_up_start(replica);
+}
+
 static void joining_describe(struct replica *replica)
 {
     struct joining_state *state = &replica->joining;
@@ -562,9 +574,12 @@ static void joining_describe(struct replica *replica)
             return;
         }
         (void)snprintf(text, size, "%s",
-                       joining_knows_members(replica)
-                           ? "member"
-                           : "member, fetching lost events about the other members again");
+                       !joining_knows_members(replica)
+                           ? "member, fetching lost events about the other members again"
+                       : state->catch_up.is_pending
+                           ? "member, fetching the events from before it joined: it serves reads "
+                             "once it has them from another member"
+                           : "member");
         return;
     case JOINING_ASKING:
         message_format(text, size, "asking to be admitted as a new actor%s%s",
@@ -616,7 +631,8 @@ void joining_tick(struct replica *replica)
     if (joining_is_settling(replica)) {
         joining_settle(replica);
     }
-    if (!joining_is_member(replica) || state->admission.is_open) {
+    catch_up_tick(replica);
+    if (!joining_is_member(replica) || state->admission.is_open || state->catch_up.is_pending) {
         state->due = instant_add(replica->now, duration_ms(TICK_MS));
     }
     admitting_tick(replica);

@@ -48,6 +48,14 @@ struct joining_home {
     struct instant asked;
 };
 
+// See joining_catch_up.c.
+struct joining_catch_up {
+    bool is_pending;  // this node is new, and lacks events from before it joined
+    bool is_recorded; // the disk says so
+    bool has_target;
+    struct version_vector target;
+};
+
 struct joining_state {
     // becoming a member
     enum joining_phase phase;
@@ -75,6 +83,7 @@ struct joining_state {
     uint32_t anew_next; // the first actor of which that was not asked
 
     struct joining_home home;
+    struct joining_catch_up catch_up;
 
     // admitting others
     struct consent *consents;
@@ -100,6 +109,16 @@ void anew_record(struct replica *replica, struct bytes key, struct bytes value);
 // Completes what this node is to become, the founder of a cluster. False: no memory.
 bool anew_found(struct replica *replica, struct replica_become *become);
 void anew_tick(struct replica *replica);
+
+// --- joining_catch_up.c ------------------------------------------------------------------------
+
+void catch_up_record(struct replica *replica, struct bytes key);
+void catch_up_start(struct replica *replica); // after joining_start has found the phase
+void catch_up_forget_target(struct replica *replica);
+// Call before this node becomes a member, so that a restart does not end the wait. False: no
+// memory.
+bool catch_up_save(struct replica *replica);
+void catch_up_tick(struct replica *replica);
 
 // --- joining_home.c ----------------------------------------------------------------------------
 

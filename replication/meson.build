@@ -5,6 +5,7 @@ replication_sources = files(
   'forking.c',
   'joining.c',
   'joining_anew.c',
+  'joining_catch_up.c',
   'joining_home.c',
   'joining_known.c',
   'joining_state.c',

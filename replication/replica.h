@@ -320,6 +320,15 @@ bool replica_is_founder(const struct replica *replica);
 // Whether this node may accept produce; if not, why and what to do.
 bool replica_may_produce(const struct replica *replica, struct reason *why);
 
+// Why it may not, as a constant text without addresses that follows "this node".
+const char *replica_refusal_summary(const struct replica *replica);
+
+// Whether this node has founded its cluster, or has joined it and fetched the events from before.
+bool replica_has_caught_up(const struct replica *replica);
+
+// Whether this node has just started and still waits for the other members to answer.
+bool replica_is_comparing(const struct replica *replica);
+
 // Everything up to here, in canonical order, is held and nothing can come in between.
 uint64_t replica_frontier(const struct replica *replica);
 

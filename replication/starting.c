@@ -315,6 +315,11 @@ bool starting_pulls_own(const struct replica *replica)
     return state->phase != STARTING_DONE || state->is_copy;
 }
 
+bool replica_is_comparing(const struct replica *replica)
+{
+    return replica->starting.phase == STARTING_COMPARING;
+}
+
 bool starting_is_copy(const struct replica *replica)
 {
     return replica->starting.is_copy;

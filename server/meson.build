@@ -105,6 +105,7 @@ node_sources = files(
   'session/node.c',
   'session/produce.c',
   'session/query.c',
+  'session/readiness.c',
   'session/selection.c',
   'session/service.c',
   'session/session.c',

@@ -375,7 +375,7 @@ static int start(struct server *server, struct reason *reason)
 }
 
 // A node without others is ready when it accepts events: that takes a moment after its start. One
-// that waits for others can be read from meanwhile.
+// that waits for others is running, and /readyz says what it serves meanwhile.
 static void wait_alone(struct server *server)
 {
     enum { WAIT_MS = 2000, STEP_MS = 2 };
@@ -395,9 +395,11 @@ static void say_phase(struct server *server)
         return;
     }
     cluster_why_not(server->node, &why);
-    logger_write(server->logger, LOG_INFO, "server",
-                 "ready to read; not accepting new events yet: %s", why.text);
-    sd_notifyf(0, "READY=1\nSTATUS=ready to read; not accepting new events yet: %s", why.text);
+    const char *state = atomic_load(&server->node->view.is_catching_up)
+                            ? "not serving reads or accepting new events yet"
+                            : "ready to read; not accepting new events yet";
+    logger_write(server->logger, LOG_INFO, "server", "%s: %s", state, why.text);
+    sd_notifyf(0, "READY=1\nSTATUS=%s: %s", state, why.text);
 }
 
 static void say_ready(struct server *server)
@@ -475,6 +477,7 @@ int run(const struct config *config, const struct machine *machine)
     server.supervisor.store = server.storage.store;
     server.supervisor.threads = server.threads;
     server.supervisor.logger = server.logger;
+    server.supervisor.stop_delay_ms = (int64_t)config->stop_delay_ms;
     if (supervisor_run(&server.supervisor) == SUPERVISOR_FATAL) {
         _exit(1);
     }

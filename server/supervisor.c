@@ -36,7 +36,9 @@ enum {
     PERIOD_MS_DEFAULT = 10000,
     PERIOD_MS_MIN = 200,
     FATAL_ANSWER_MS = 200, // for producers to be told that the outcome is unknown
-    STOP_MS_MAX = 4800,
+    STOP_MS_MAX = 4800,    // after the configured delay
+    DRAIN_MS_MAX = 1000,   // of that, for HTTP requests under way
+    DRAIN_STEP_MS = 5,
 };
 
 struct watch {
@@ -132,26 +134,41 @@ static void on_alarm(int number)
     _exit(0);
 }
 
+// /readyz fails from here on, while the node still serves: for the configured delay, so that load
+// balancers notice, and then until the requests that had begun are answered.
+static void drain(struct supervisor *supervisor)
+{
+    int64_t earliest_ms = now_ms() + supervisor->stop_delay_ms;
+    struct reason fatal;
+    while (now_ms() < earliest_ms + DRAIN_MS_MAX && !net_is_fatal(supervisor->net, &fatal) &&
+           (now_ms() < earliest_ms || node_requests_under_way(supervisor->node) > 0)) {
+        (void)poll(NULL, 0, DRAIN_STEP_MS);
+    }
+}
+
 static void stop(struct supervisor *supervisor, struct watch *watch, const char *signal_name)
 {
     struct sigaction second = {.sa_handler = on_second_signal};
     struct sigaction over = {.sa_handler = on_alarm};
+    int64_t left_ms = supervisor->stop_delay_ms + STOP_MS_MAX;
     struct itimerval time_left = {
-        .it_value = {.tv_sec = STOP_MS_MAX / 1000, .tv_usec = STOP_MS_MAX % 1000 * 1000},
+        .it_value = {.tv_sec = left_ms / 1000, .tv_usec = left_ms % 1000 * 1000},
     };
     sigset_t signals;
     watch->is_stopping = true;
+    atomic_store(&supervisor->node->is_draining, true);
     logger_write(supervisor->logger, LOG_INFO, "server", "%s: stopping", signal_name);
     sd_notify(0, "STOPPING=1\nSTATUS=finishing accepted requests");
     sigaction(SIGTERM, &second, NULL);
     sigaction(SIGINT, &second, NULL);
     sigaction(SIGALRM, &over, NULL);
     setitimer(ITIMER_REAL, &time_left, NULL);
-    net_shut_down(supervisor->net);
     sigemptyset(&signals);
     sigaddset(&signals, SIGTERM);
     sigaddset(&signals, SIGINT);
     pthread_sigmask(SIG_UNBLOCK, &signals, NULL);
+    drain(supervisor);
+    net_shut_down(supervisor->net);
 }
 
 static void reopen_log(struct supervisor *supervisor)

@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 struct certificate_watch;
 struct logger;
@@ -19,6 +20,7 @@ struct supervisor {
     struct store *store;
     struct store_threads *threads;
     struct logger *logger;
+    int64_t stop_delay_ms; // how long the node goes on serving after the signal to stop
     int signal_fd;
     int started_fd; // tells the thread `start` that the start is over
     bool is_starting;

@@ -220,14 +220,14 @@ static enum wire_error check_token(const struct cluster *cluster,
 static enum wire_error check_change(const struct cluster *cluster,
                                     const struct request_access *request, struct reason *reason)
 {
-    enum wire_error wrong = request->which == ACCESS_ON    ? check_members(cluster, reason)
-                            : request->which == ACCESS_OFF ? 0
-                                                           : check_token(cluster, request, reason);
-    if (!wrong && !atomic_load(&cluster->node->view.may_produce)) {
+    // First, because a node that is still starting may not know the token that the request names.
+    if (!atomic_load(&cluster->node->view.may_produce)) {
         cluster_why_not(cluster->node, reason);
-        wrong = WIRE_NOT_MEMBER;
+        return WIRE_NOT_MEMBER;
     }
-    return wrong;
+    return request->which == ACCESS_ON    ? check_members(cluster, reason)
+           : request->which == ACCESS_OFF ? 0
+                                          : check_token(cluster, request, reason);
 }
 
 // --- Events ------------------------------------------------------------------------------------

@@ -66,6 +66,8 @@ static void publish_why_not(struct cluster *cluster)
     }
     bool may_produce = atomic_load(&cluster->node->view.may_produce);
     if (strcmp(known.text, why.text) != 0 || may_produce != (why.text[0] == '\0')) {
+        atomic_store(&cluster->node->view.refusal_summary,
+                     replica_refusal_summary(cluster->replica));
         cluster_set_why_not(cluster->node, why.text);
     }
 }
@@ -116,6 +118,25 @@ static void wake_services(struct node *node)
         if (node->services[i]) {
             service_wake(node->services[i]);
         }
+    }
+}
+
+// A node has caught up only once its tokens and subscriptions are read from the new events, too.
+static void publish_catching_up(struct cluster *cluster)
+{
+    struct cluster_view *view = &cluster->node->view;
+    bool was_catching_up = atomic_load(&view->is_catching_up);
+    bool is_catching_up = !replica_has_caught_up(cluster->replica) ||
+                          (was_catching_up && !cluster_has_all_news(cluster));
+    bool may_lack_tokens = is_catching_up || replica_is_comparing(cluster->replica);
+    if (may_lack_tokens != atomic_load(&view->may_lack_tokens)) {
+        atomic_store(&view->may_lack_tokens, may_lack_tokens);
+        cluster->access.is_stale = true;
+        cluster_access_turn(cluster);
+    }
+    if (is_catching_up != was_catching_up) {
+        atomic_store(&view->is_catching_up, is_catching_up);
+        wake_services(cluster->node);
     }
 }
 
@@ -359,6 +380,7 @@ void cluster_turn(struct cluster *cluster)
         peer_return_credit(peer);
     }
     if (!cluster->is_over) {
+        publish_catching_up(cluster);
         publish_why_not(cluster);
         publish_view(cluster);
         arm(cluster);
@@ -502,6 +524,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
     struct replica_event event = {.kind = REPLICA_START};
     cluster_tell_surely(cluster, &event);
     atomic_store(&cluster->node->view.has_cluster, true);
+    publish_catching_up(cluster);
     publish_why_not(cluster);
     publish_view(cluster);
     if (timer_set(&service->timers, &cluster->timer, service->now)) {

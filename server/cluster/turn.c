@@ -174,6 +174,7 @@ void service_turn(struct service *service, struct instant now)
     service->now = now;
     service_adopt_access(service);
     frontier_latch(service);
+    service->is_catching_up = atomic_load(&service->node->view.is_catching_up);
     if (service->cluster) {
         mailbox_latch(service->node);
     }

@@ -44,6 +44,7 @@ enum config_key {
     CONFIG_CLUSTER_TLS,
     CONFIG_BOOTSTRAP,
     CONFIG_START_WAIT_MS,
+    CONFIG_STOP_DELAY_MS,
     CONFIG_MAX_MEMORY_MB,
     CONFIG_RECENT_CACHE_MB,
     CONFIG_IO_THREADS,
@@ -113,6 +114,7 @@ struct config {
     uint64_t cluster_tls;                                // 1: links must be encrypted
     uint64_t bootstrap;                                  // 0 or 1
     uint64_t start_wait_ms;
+    uint64_t stop_delay_ms;
     uint64_t max_memory_mb;
     uint64_t recent_cache_mb; // or CONFIG_AUTO
     uint64_t io_threads;      // or CONFIG_AUTO

@@ -20,6 +20,7 @@ enum {
     FLAG_CLUSTER_NAME,
     FLAG_BOOTSTRAP,
     FLAG_START_WAIT,
+    FLAG_STOP_DELAY,
     FLAG_CONFIG,
     FLAG_CHECK_CONFIG,
     FLAG_DROP_TORN_LOG,
@@ -62,6 +63,9 @@ static const struct argp_option OPTIONS[] = {
      3},
     {"start-wait", FLAG_START_WAIT, "TIME", 0,
      "How long to wait at startup for members that do not answer: 500ms, 5s, 2m (5s)", 3},
+    {"st", FLAG_START_WAIT, "TIME", OPTION_HIDDEN, NULL, 3}, // short for it in 0.2.0
+    {"stop-delay", FLAG_STOP_DELAY, "TIME", 0,
+     "How long to go on serving after SIGTERM while /readyz fails (0s)", 3},
     {"log", 'L', "[PART=]LEVEL", 0,
      "Log level, for everything or for one part: error, warning, info, debug, trace; repeatable "
      "(info)",
@@ -152,6 +156,8 @@ static enum config_key key_of(int flag, const char *text)
         return CONFIG_BOOTSTRAP;
     case FLAG_START_WAIT:
         return CONFIG_START_WAIT_MS;
+    case FLAG_STOP_DELAY:
+        return CONFIG_STOP_DELAY_MS;
     default:
         return CONFIG_KEYS;
     }
@@ -167,7 +173,7 @@ static int value_of_flag(enum config_key key, const char *text, char *out, size_
         snprintf(out, size, "true");
         return 0;
     }
-    if (key != CONFIG_START_WAIT_MS) {
+    if (key != CONFIG_START_WAIT_MS && key != CONFIG_STOP_DELAY_MS) {
         snprintf(out, size, "%s", text);
         return 0;
     }

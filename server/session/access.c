@@ -39,7 +39,8 @@ struct access {
     atomic_uint references;
     bool is_on;
     bool is_closed;
-    struct buffer texts; // to which the tokens point
+    bool may_lack_tokens; // an unknown token may be valid
+    struct buffer texts;  // to which the tokens point
     size_t count;
     struct access_token tokens[]; // by hash
 };
@@ -103,6 +104,7 @@ int node_set_access(struct node *node, const struct access_fold *fold, bool is_o
     }
     access->is_on = is_on;
     access->is_closed = is_closed;
+    access->may_lack_tokens = atomic_load(&node->view.may_lack_tokens);
     pthread_mutex_lock(&node->why_lock);
     struct access *before = node->access;
     node->access = access;
@@ -145,7 +147,7 @@ static void judge(struct session *session)
         session->is_admin = token->rights.is_admin;
         session->rights = token->rights.is_admin ? NULL : &token->rights;
     } else if (session->has_token) {
-        session->denied = &UNKNOWN_TOKEN;
+        session->denied = access && access->may_lack_tokens ? &ACCESS_CLOSED : &UNKNOWN_TOKEN;
     } else if (!service_is_open(session->service)) {
         session->denied = &NEEDS_TOKEN;
     }
@@ -192,6 +194,11 @@ void session_set_administrator(struct session *session)
 {
     session->is_from_socket = true;
     (void)session_look_up(session);
+}
+
+bool access_is_closed(const struct access *access)
+{
+    return access && access->is_closed;
 }
 
 bool service_is_open(const struct service *service)

@@ -23,7 +23,8 @@ int node_set_access(struct node *node, const struct access_fold *fold, bool is_o
 // --- For the service ---------------------------------------------------------------------------
 
 struct access;
-void access_unref(struct access *access); // NULL is fine
+void access_unref(struct access *access);           // NULL is fine
+bool access_is_closed(const struct access *access); // see node_set_access; NULL: it is not
 
 // The service has the node's access from now on. Returns the one before, to be unreferenced once
 // its sessions have been looked up; may be NULL.

@@ -12,7 +12,10 @@ struct node;
 struct cluster_view {
     atomic_bool has_cluster; // false: a node without a driver, as in tests: what it holds is stable
     atomic_bool may_produce;
-    atomic_bool compress; // every member reads LZ4
+    _Atomic(const char *) refusal_summary; // see replica_refusal_summary
+    atomic_bool is_catching_up;            // a new node that lacks events from before it joined
+    atomic_bool may_lack_tokens; // it is catching up, or has just started and heard from nobody
+    atomic_bool compress;        // every member reads LZ4
     atomic_uint_fast64_t frontier;
     atomic_uint waits_for;                          // actor, 0: none
     atomic_uint_fast64_t held_by[REPLICAS_MAX + 1]; // [n]: own counter that n nodes hold, from 1 on

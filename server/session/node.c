@@ -33,6 +33,7 @@ int node_new(const struct node_config *config, struct node **node_out)
     node->services_max = config->services_max;
     pthread_mutex_init(&node->why_lock, NULL);
     atomic_init(&node->view.may_produce, true);
+    atomic_init(&node->view.refusal_summary, "does not accept new events");
     atomic_init(&node->view.compress, config->compress);
     atomic_init(&node->view.frontier, COUNTER_MAX);
     atomic_init(&node->view.members, 1);
@@ -137,6 +138,15 @@ uint64_t node_subscriptions(const struct node *node)
     uint64_t sum = 0;
     for (uint32_t i = 0; i < node->services_max; i++) {
         sum += atomic_load_explicit(&node->counters[i].subscriptions, memory_order_relaxed);
+    }
+    return sum;
+}
+
+uint64_t node_requests_under_way(const struct node *node)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < node->services_max; i++) {
+        sum += atomic_load_explicit(&node->counters[i].requests, memory_order_relaxed);
     }
     return sum;
 }

@@ -19,8 +19,9 @@ struct store;
 struct node_counters {
     atomic_uint connections;
     atomic_uint subscriptions;
+    atomic_uint requests; // see readiness_count_request
     bool is_used;
-    uint8_t padding[52]; // two loops never write to one cache line
+    uint8_t padding[48]; // two loops never write to one cache line
 };
 
 // Who the node is, as of some moment. Never changed once it is published.
@@ -40,6 +41,7 @@ struct node {
     uint64_t seed;
     struct instant started;
     struct cluster_view view;
+    atomic_bool is_draining; // told to stop: not ready any more, but still serving
     pthread_mutex_t why_lock;
     struct reason why_not;        // under why_lock
     struct reason alarm;          // under why_lock: of the node's own; empty: none
@@ -78,6 +80,7 @@ void node_return_counters(struct node_counters *counters);
 
 uint64_t node_connections(const struct node *node);
 uint64_t node_subscriptions(const struct node *node);
+uint64_t node_requests_under_way(const struct node *node);
 
 // An alarm that stays until the next call; "": none. Any thread.
 void node_set_alarm(struct node *node, const char *text);

@@ -170,10 +170,10 @@ static bool events_validate(struct session *session, const struct request *reque
 // A refusal that may have passed by the time the next request is looked at. What the client had
 // sent behind it before it knew must not be stored without it, so the session goes on refusing for
 // longer than an answer is on its way.
-static void session_refuses(struct session *session)
+void produces_refuse_next(struct session *session)
 {
     struct instant now = session->service->now;
-    if (instant_reached(session->refuses_until, now)) {
+    if (!session->is_unpipelined && instant_reached(session->refuses_until, now)) {
         session->refuses_until = instant_add(now, duration_ms(REFUSES_MS));
     }
 }
@@ -189,7 +189,7 @@ static bool node_may_produce(struct session *session, uint64_t id)
         bool is_for_good = store_refusal(session->service->node->store, NULL) == ERR_DENIED;
         session_answer_error(session, id, is_for_good ? WIRE_REFUSED : WIRE_NOT_MEMBER, "%s",
                              why.text);
-        session_refuses(session);
+        produces_refuse_next(session);
         return false;
     }
     if (!instant_reached(session->refuses_until, session->service->now)) {
@@ -440,7 +440,7 @@ static void answer_refused(struct produce *produce)
 {
     struct reason why = {0};
     int err = store_refusal(produce->session->service->node->store, &why);
-    session_refuses(produce->session);
+    produces_refuse_next(produce->session);
     session_answer_error(produce->session, produce->id,
                          err == 0 || err == ERR_FULL ? WIRE_DISK_FULL : WIRE_NOT_MEMBER,
                          "nothing was stored: %s",
@@ -658,7 +658,7 @@ void produces_deny(struct session *session)
     while ((link = list_first(&session->produces)) != NULL) {
         produce_refuse(container_of(link, struct produce, link), error,
                        "nothing was stored: what this token may do has changed; send it again");
-        session_refuses(session);
+        produces_refuse_next(session);
     }
 }
 

@@ -19,6 +19,9 @@ void produce_completed(struct append *append);
 struct service;
 void replica_waits_check(struct service *service);
 
+// A produce was refused for a reason that may pass: refuses those pipelined after it, too.
+void produces_refuse_next(struct session *session);
+
 // What the session may do has changed: refuses what is not in the store yet.
 void produces_deny(struct session *session);
 

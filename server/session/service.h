@@ -98,6 +98,10 @@ int session_set_token(struct session *session, struct bytes token) MUST_CHECK;
 // The client is on this machine, and may ask for the node's own socket.
 void session_set_local(struct session *session);
 
+// The client's produces are independent: it sends each after the answer to the one before, so a
+// refusal does not extend to the next.
+void session_set_unpipelined(struct session *session);
+
 // The client came through the node's own socket, and may do everything.
 void session_set_administrator(struct session *session);
 

@@ -21,6 +21,7 @@
 #include "server/session/node.h"
 #include "server/session/produce.h"
 #include "server/session/query.h"
+#include "server/session/readiness.h"
 #include "server/session/service_state.h"
 #include "server/session/status.h"
 #include "server/session/subscription.h"
@@ -131,6 +132,11 @@ void session_set_client(struct session *session, const char *text)
 void session_set_features(struct session *session, uint32_t features)
 {
     session->features = features;
+}
+
+void session_set_unpipelined(struct session *session)
+{
+    session->is_unpipelined = true;
 }
 
 void session_mark_ready(struct session *session)
@@ -429,12 +435,31 @@ static void submit_about_subscription(struct session *session, const struct requ
     }
 }
 
+// Answers the request if the client may not make it, or the node cannot answer it yet.
+static bool deny(struct session *session, const struct request *request)
+{
+    const struct denial *denial = access_refuses(session, request);
+    if (!denial) {
+        denial = readiness_refuses(session, request);
+    }
+    if (!denial) {
+        return false;
+    }
+    // To an ATTACH, BUSY means that the subscription is full; REFUSED sends clients to another
+    // node.
+    bool is_redirected = request->kind == REQUEST_ATTACH && denial->code == WIRE_BUSY;
+    session_answer_error(session, request->id, is_redirected ? WIRE_REFUSED : denial->code, "%s",
+                         denial->text);
+    if (request->kind == REQUEST_PRODUCE && denial->code == WIRE_BUSY) {
+        produces_refuse_next(session);
+    }
+    return true;
+}
+
 static void submit_admitted(struct session *session, const struct request *request)
 {
     struct answer answer = {.id = request->id};
-    const struct denial *denial = access_refuses(session, request);
-    if (denial) {
-        session_answer_error(session, request->id, denial->code, "%s", denial->text);
+    if (deny(session, request)) {
         return;
     }
     switch (request->kind) {

@@ -50,6 +50,7 @@ struct session {
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
     bool is_closed;
     bool is_saturated;
+    bool is_unpipelined;
 
     // what it may do (access.c)
     const struct rights *rights; // as long as the service's access; NULL: everything

@@ -30,6 +30,10 @@ static void alarms_fill(struct service *service, const struct store_status *stor
     if (store_refusal(service->node->store, &text) != 0) {
         alarm_add(alarms, text.text);
     }
+    if (atomic_load(&service->node->view.is_catching_up)) {
+        alarm_add(alarms, "this node has not joined its cluster and caught up yet, so it serves no "
+                          "reads: see `weir cluster status`");
+    }
     if (store->damaged_chunks > 0) {
         reason_set(&text, 0, "reads have found damaged data %u times since the start, last: %s",
                    store->corrupt_chunks, store->last_corruption.text);

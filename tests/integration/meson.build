@@ -51,6 +51,7 @@ integration_tests = {
   'released_members': 120,
   'produce': 180,
   'read_only': 120,
+  'readiness': 120,
   'released_tests': 300,
   'renewal': 120,
   'replication': 300,

@@ -46,6 +46,10 @@ static void check_is_available(const struct machine *machine)
         world_violation(world, "availability", "m%u takes no events: %.300s", machine->index,
                         why.text);
     }
+    if (node && atomic_load(&node->view.is_catching_up)) {
+        world_violation(world, "availability", "m%u serves no reads: it has not caught up",
+                        machine->index);
+    }
     struct bytes alarms = node ? buffer_bytes(&node->cluster_alarms) : bytes_of(NULL, 0);
     for (size_t i = 0; i < alarms_count && alarms.length > 0; i++) {
         if (memmem(alarms.data, alarms.length, ALARMS[i], strlen(ALARMS[i]))) {

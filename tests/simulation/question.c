@@ -5,6 +5,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "server/session/node.h"
+#include "server/session/service_state.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 
@@ -15,6 +17,12 @@ enum {
     AFTER_MS_MAX = 1500,
     CREDIT_SMALL_MAX = 4000,
 };
+
+static bool is_catching_up(const struct machine *machine)
+{
+    return machine->is_up &&
+           (machine->service->is_catching_up || atomic_load(&machine->node->view.is_catching_up));
+}
 
 void machine_holding(const struct machine *machine, struct version_vector *out)
 {
@@ -190,6 +198,7 @@ void question_choose(struct question *question, struct world *world, struct mach
         .life = machine->life,
         .id = id,
         .asked_at = world->schedule.now,
+        .was_catching_up = is_catching_up(machine),
     };
     struct request *request = &question->request;
     request->id = id;
@@ -261,6 +270,10 @@ static bool is_excused(const struct question *question, uint32_t code)
     if (code == WIRE_INTERNAL && question->request.kind == REQUEST_NAMESPACES &&
         options->full_disks) {
         return true; // the index had no room
+    }
+    if (code == WIRE_BUSY) {
+        return question->after.count == 0 &&
+               (question->was_catching_up || is_catching_up(question->machine));
     }
     return code == WIRE_SHUTTING_DOWN || ((code == WIRE_CORRUPT || code == WIRE_INTERNAL) &&
                                           (options->damage || options->disk_faults));

@@ -21,6 +21,7 @@ struct question {
     struct request request; // its views point into the question
     struct wanted wanted;
     struct instant asked_at;
+    bool was_catching_up;        // the node, when it was asked
     struct version_vector floor; // it holds all of this when it answers
     struct version_vector after; // and this, or refuses after so long
     uint32_t after_ms;

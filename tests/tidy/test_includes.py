@@ -37,8 +37,13 @@ TABLE = {
     ],
     "server/frontend": PROTO
     + TEXT
-    + ["server/cluster/peer.h", "server/session/access.h", "server/session/service.h"]
-    + ["server/session/token_log.h"],
+    + [
+        "server/cluster/peer.h",
+        "server/session/access.h",
+        "server/session/readiness.h",
+        "server/session/service.h",
+        "server/session/token_log.h",
+    ],
     "server/net": BASE
     + [
         "proto/tls/",

@@ -9,6 +9,7 @@
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http_settings.h"
+#include "server/session/readiness.h"
 
 enum {
     RETRY_MS_MIN = 1000,
@@ -54,6 +55,7 @@ int http_use_token(struct http *http, struct bytes token)
         http->session = NULL;
         return err;
     }
+    session_set_unpipelined(http->session);
     if (config->is_local) {
         session_set_local(http->session);
     }
@@ -78,6 +80,15 @@ static int http_open(const struct frontend_config *config, struct frontend **fro
     return 0;
 }
 
+// A node that stops waits for a request from its first byte until its answer begins.
+static void count_request(struct http *http, bool is_under_way)
+{
+    if (http->is_counted != is_under_way) {
+        http->is_counted = is_under_way;
+        readiness_count_request(http->config.service, is_under_way ? 1 : -1);
+    }
+}
+
 // What was kept for the request is not needed any more.
 static void end_route(struct http *http)
 {
@@ -91,6 +102,7 @@ static void end_route(struct http *http)
 static void http_close(struct frontend *frontend)
 {
     struct http *http = http_of(frontend);
+    count_request(http, false);
     end_route(http);
     close_session(http);
     buffer_deinit(&http->headers);
@@ -142,11 +154,18 @@ static size_t http_peek(struct frontend *frontend, struct iovec *out, size_t max
     if (http->out_sent == http->out.length) {
         buffer_clear(&http->out);
         http->out_sent = 0;
+        bool awaits_body = http->is_receiving && http->receiver.has_head;
+        if (awaits_body && readiness_is_shutting_down(http->config.service)) {
+            http_answer_error(http, WIRE_SHUTTING_DOWN, bytes_of_text(TEXT_NODE_STOPPING));
+        }
         while (http->out.length < HTTP_OUT_BYTES && make_some(http)) {
         }
         if (http->failure != 0 && !http->is_over) {
             http_finish(http); // there is no more, and no end either
         }
+    }
+    if (http->has_begun) {
+        count_request(http, false);
     }
     if (http->out.length == http->out_sent || max == 0) {
         buffer_deinit(&http->out); // an idle connection holds none
@@ -259,7 +278,7 @@ static int ask_route(struct http *http, struct http_request *request)
 {
     struct bytes path = request->target.raw_path;
     const char *verbs = http_route_verbs(path);
-    http->keeps_alive = request->head.keeps_alive;
+    http->keeps_alive = request->head.keeps_alive && !readiness_is_stopping(http->config.service);
     if (verbs == NULL) {
         return http_answer_problem(
             http, &HTTP_NOT_FOUND,
@@ -329,6 +348,7 @@ static int http_feed(struct frontend *frontend, struct bytes bytes, struct insta
         return 0; // one request after the other
     }
     if (!http->is_receiving) {
+        count_request(http, !readiness_is_stopping(http->config.service));
         http->is_receiving = true;
         http->since = now;
         http->has_begun = false;

@@ -61,6 +61,7 @@ struct http {
     struct instant since; // when the request began to come, or the last one was answered
     bool is_receiving;
     bool is_waiting; // for the session, which did not take the request
+    bool is_counted; // as a request under way, for which a node that stops waits
 
     // The request that is being answered.
     const struct http_route *route; // NULL: none

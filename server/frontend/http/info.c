@@ -1,11 +1,13 @@
 // What a node says of itself: /livez, /readyz, /namespaces, /status, /cluster.
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "server/frontend/http/info_json.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
+#include "server/session/readiness.h"
 
 // --- Alive, ready ------------------------------------------------------------------------------
 
@@ -15,21 +17,18 @@ int http_alive(struct http *http, struct http_request *asked)
     return 0;
 }
 
+// Other parameters are ignored: probes add their own.
 int http_ready(struct http *http, struct http_request *asked)
 {
-    const struct request ping = {.kind = REQUEST_PING, .id = http->request_id};
-    return session_submit(http->session, &ping, asked->now);
-}
-
-// A node that stops says so to everybody; any other answer shows that it works.
-void http_ready_take(struct http *http, struct session_item *item)
-{
-    const struct reply *reply = &item->head;
+    const struct service *service = http->config.service;
     struct reason why;
-    bool is_stopping = reply->kind == REPLY_ERROR && reply->error.code == WIRE_SHUTTING_DOWN;
-    bool is_ready = !is_stopping && !service_is_fatal(http->config.service, &why);
-    http_answer(http, is_ready ? 200 : 503, "text/plain",
-                bytes_of_text(is_ready ? "ok\n" : "stopping\n"));
+    char line[sizeof why.text + 1];
+    bool is_ready = http_parameter_find(&asked->target, "read") != NULL
+                        ? readiness_to_read(service, &why)
+                        : readiness_to_produce(service, &why);
+    snprintf(line, sizeof line, "%s\n", is_ready ? "ok" : why.text);
+    http_answer(http, is_ready ? 200 : 503, "text/plain", bytes_of_text(line));
+    return 0;
 }
 
 // --- Status ------------------------------------------------------------------------------------

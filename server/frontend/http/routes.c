@@ -15,7 +15,7 @@ static const struct http_route routes[] = {
     {"/status", HTTP_VERB_GET, http_status, http_status_take},
     {"/cluster", HTTP_VERB_GET, http_cluster, http_cluster_take},
     {"/livez", HTTP_VERB_GET, http_alive},
-    {"/readyz", HTTP_VERB_GET, http_ready, http_ready_take},
+    {"/readyz", HTTP_VERB_GET, http_ready},
 };
 
 const struct http_route *http_route_find(enum http_verb verb, struct bytes path,

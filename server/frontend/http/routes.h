@@ -22,7 +22,6 @@ void http_event_end(struct http *http);
 // info.c: GET /livez, /readyz, /status, /cluster, /namespaces
 int http_alive(struct http *http, struct http_request *request);
 int http_ready(struct http *http, struct http_request *request);
-void http_ready_take(struct http *http, struct session_item *item);
 int http_status(struct http *http, struct http_request *request);
 void http_status_take(struct http *http, struct session_item *item);
 int http_cluster(struct http *http, struct http_request *request);

@@ -643,6 +643,73 @@ START_TEST(promises_of_a_founder_that_gave_way_bind_nobody)
 }
 END_TEST
 
+static bool third_has_caught_up(struct network *network)
+{
+    return replica_has_caught_up(network->nodes[2].replica);
+}
+
+static void retire(struct network *network, int node, uint16_t actor)
+{
+    struct replica_event event = {.kind = REPLICA_COMMAND};
+    event.command = (struct replica_command){.token = 7, .kind = COMMAND_RETIRE, .actor = actor};
+    network_step(network, node, &event);
+    network_run(network, JOIN_MS);
+    ck_assert_msg(network->nodes[node].has_answer && network->nodes[node].answer == 0, "%s",
+                  network->nodes[node].answer_text.text);
+}
+
+// The third node becomes a member while the events of the retired second one cannot reach it.
+static struct network *network_with_lagging_member(void)
+{
+    struct network *network = network_new(3, test_seed(), false);
+    network->nodes[0].bootstrap = true;
+    network_start(network, 0);
+    network_run(network, SOON_MS);
+    ck_assert(replica_has_caught_up(network->nodes[0].replica));
+    network_start(network, 1);
+    ck_assert(network_run_until(network, all_produce, JOIN_MS));
+    network_produce(network, 1, NULL);
+    ck_assert(network_run_until(network, network_is_level, JOIN_MS));
+    network_stop(network, 1);
+    retire(network, 0, network->nodes[1].actor);
+    network->is_dark_actor[network->nodes[1].actor] = true;
+    network_start(network, 2);
+    ck_assert(!third_has_caught_up(network));
+    ck_assert(network_run_until(network, all_produce, JOIN_MS));
+    ck_assert(!network_run_until(network, third_has_caught_up, SOON_MS));
+    return network;
+}
+
+START_TEST(new_member_catches_up_once_even_across_restarts)
+{
+    struct network *network = network_with_lagging_member();
+    network_stop(network, 0);
+    network_stop(network, 2);
+    network_start(network, 2);
+    ck_assert(!network_run_until(network, third_has_caught_up, JOIN_MS));
+    network->is_dark_actor[network->nodes[1].actor] = false;
+    network_start(network, 0);
+    ck_assert(network_run_until(network, third_has_caught_up, JOIN_MS));
+    ck_assert_uint_gt(network_held(network, 2, network->nodes[1].actor), 0);
+    network_stop(network, 0);
+    network_stop(network, 2);
+    network_start(network, 2);
+    ck_assert(third_has_caught_up(network));
+    network_free(network);
+}
+END_TEST
+
+START_TEST(new_member_stops_waiting_when_no_other_is_left)
+{
+    struct network *network = network_with_lagging_member();
+    network_stop(network, 0);
+    network_run(network, JOIN_MS);
+    retire(network, 2, network->nodes[0].actor);
+    ck_assert(third_has_caught_up(network));
+    network_free(network);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("joining");
@@ -668,5 +735,7 @@ int main(void)
     suite_add(suite, strand_of_a_lost_actor_is_not_taken_for_the_own);
     suite_add(suite, newcomer_that_is_a_copy_gets_another_actor);
     suite_add(suite, promises_of_a_founder_that_gave_way_bind_nobody);
+    suite_add(suite, new_member_catches_up_once_even_across_restarts);
+    suite_add(suite, new_member_stops_waiting_when_no_other_is_left);
     return check_main(suite);
 }

@@ -240,6 +240,21 @@ bool replica_may_produce(const struct replica *replica, struct reason *why)
     return true;
 }
 
+const char *replica_refusal_summary(const struct replica *replica)
+{
+    return "";
+}
+
+bool replica_has_caught_up(const struct replica *replica)
+{
+    return true;
+}
+
+bool replica_is_comparing(const struct replica *replica)
+{
+    return false;
+}
+
 uint64_t replica_frontier(const struct replica *replica)
 {
     return 0;

@@ -427,6 +427,9 @@ START_TEST(tells_only_readers_to_come_later)
     service_shut_down(fixture.service);
     say(&client, "GET /events HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n");
     expect(&client, "HTTP/1.1 200 OK\r\n", "\r\n\r\nretry: ");
+    ck_assert(has_ended(&client));
+    close_client(&client);
+    open_client(&client, &fixture);
     say(&client, "POST /events/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n"
                  "Accept: application/json, text/event-stream\r\n\r\na");
     expect(&client, "HTTP/1.1 503 Service Unavailable\r\n", "shutting_down");

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 
 #include "proto/base/random.h"
+#include "server/session/cluster_view.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/native_fixture.h"
 
@@ -136,10 +137,29 @@ START_TEST(is_not_ready_when_it_stops)
 {
     begin(NULL);
     ask(no_body, "200", "GET /readyz");
-    service_shut_down(fixture.service);
-    ask(no_body, "503", "GET /readyz");
-    ask(no_body, "200", "GET /livez");
+    end();
+    static const char *const cases[][2] = {
+        {"503", "GET /readyz"}, {"200", "GET /livez"}, {"503", "POST /events/a"}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        begin(NULL);
+        service_shut_down(fixture.service);
+        const char *answer = ask(no_body, cases[i][0], "%s", cases[i][1]);
+        ck_assert_ptr_nonnull(strstr(answer, "Connection: close"));
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_refusal_does_not_extend_to_the_next_request)
+{
+    begin(NULL);
+    cluster_set_why_not(fixture.node, "it has just started");
     ask(no_body, "503", "POST /events/a");
+    ask(no_body, "503", "GET /readyz");
+    ask(no_body, "200", "GET /readyz?read");
+    cluster_set_why_not(fixture.node, "");
+    ask(no_body, "200", "GET /readyz");
+    ask(no_body, "201", "POST /events/a");
     end();
 }
 END_TEST
@@ -151,5 +171,6 @@ int main(void)
     suite_add(suite, keeps_little_of_large_events_in_memory);
     suite_add(suite, reads_headers_of_cloud_events);
     suite_add(suite, is_not_ready_when_it_stops);
+    suite_add(suite, a_refusal_does_not_extend_to_the_next_request);
     return check_main(suite);
 }

@@ -1,0 +1,116 @@
+// Whether a node is ready, derived from the same state that makes it refuse requests. Conditions
+// that only slow a node down, such as an index that is behind, do not count: under load they would
+// take all nodes out of a load balancer at once.
+
+#include "server/session/readiness.h"
+
+#include "server/session/access.h"
+#include "server/session/node.h"
+#include "server/session/service_state.h"
+#include "server/session/session.h"
+
+static const struct denial NOT_JOINED = {
+    WIRE_BUSY, "this node has not joined its cluster and caught up yet: use another node, or "
+               "wait. `weir cluster status` on this node says what it is waiting for"};
+
+static bool has_caught_up(const struct service *service)
+{
+    return !service->is_catching_up && !atomic_load(&service->node->view.is_catching_up);
+}
+
+// Whether the answer would present this node's log as the cluster's. A request with `after` names
+// the events that it needs, and waits for them.
+static bool needs_whole_log(const struct request *request)
+{
+    switch (request->kind) {
+    case REQUEST_SUBSCRIBE:
+        return request->subscribe.after.cursor.length == 0;
+    case REQUEST_GET:
+        return request->get.after.cursor.length == 0;
+    case REQUEST_LAST:
+        return request->last.after.cursor.length == 0;
+    case REQUEST_NEIGHBOR:
+        return request->neighbor.after.cursor.length == 0;
+    case REQUEST_NAMESPACES:
+        return request->namespaces.after.cursor.length == 0;
+    case REQUEST_ATTACH:
+        return request->attach.after.cursor.length == 0;
+    case REQUEST_SUBSCRIPTIONS:
+        return request->subscriptions.after.cursor.length == 0;
+    case REQUEST_ACCESS:
+        return request->access.which != ACCESS_SOCKET;
+    case REQUEST_STRAND:
+        return true;
+    case REQUEST_HELLO:
+    case REQUEST_PING:
+    case REQUEST_PRODUCE:
+    case REQUEST_CREDIT:
+    case REQUEST_STOP:
+    case REQUEST_STATUS:
+    case REQUEST_CLUSTER:
+    case REQUEST_ACK:
+    case REQUEST_NACK:
+    case REQUEST_EXTEND:
+        break;
+    }
+    return false;
+}
+
+const struct denial *readiness_refuses(const struct session *session, const struct request *request)
+{
+    bool is_refused =
+        !has_caught_up(session->service) && !session->is_inside && needs_whole_log(request);
+    return is_refused ? &NOT_JOINED : NULL;
+}
+
+bool readiness_to_read(const struct service *service, struct reason *why_out)
+{
+    struct reason fatal;
+    if (readiness_is_stopping(service) || service_is_fatal(service, &fatal)) {
+        reason_set(why_out, 0, "stopping");
+        return false;
+    }
+    if (!has_caught_up(service)) {
+        reason_set(why_out, 0, "%s", NOT_JOINED.text);
+        return false;
+    }
+    if (access_is_closed(service->access)) {
+        reason_set(why_out, 0,
+                   "this node does not know all tokens yet: connect it to the other members");
+        return false;
+    }
+    return true;
+}
+
+bool readiness_to_produce(const struct service *service, struct reason *why_out)
+{
+    const struct cluster_view *view = &service->node->view;
+    if (!readiness_to_read(service, why_out)) {
+        return false;
+    }
+    int refusal = store_refusal(service->node->store, why_out);
+    if (refusal != 0) {
+        return refusal == ERR_DENIED; // --read-only is what the operator asked for
+    }
+    if (!atomic_load(&view->may_produce)) {
+        reason_set(why_out, 0, "this node %s; see `weir cluster status`",
+                   atomic_load(&view->refusal_summary));
+        return false;
+    }
+    return true;
+}
+
+bool readiness_is_stopping(const struct service *service)
+{
+    return service->is_shutting_down || atomic_load(&service->node->is_draining);
+}
+
+bool readiness_is_shutting_down(const struct service *service)
+{
+    return service->is_shutting_down;
+}
+
+void readiness_count_request(struct service *service, int change)
+{
+    atomic_fetch_add_explicit(&service->counters->requests, (unsigned)change, memory_order_relaxed);
+}

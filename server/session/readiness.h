@@ -1,0 +1,27 @@
+// Whether a node can serve clients now: what /readyz reports, and what a new node refuses.
+#pragma once
+
+#include <stdbool.h>
+
+struct denial;
+struct reason;
+struct request;
+struct service;
+struct session;
+
+// Why this node cannot answer the request before it has caught up with its cluster; NULL: it can.
+const struct denial *readiness_refuses(const struct session *session,
+                                       const struct request *request);
+
+// Whether the node serves reads, and whether it also accepts events (or was started read-only). If
+// not, `why_out` has the reason, without addresses or paths: anybody may see it.
+bool readiness_to_read(const struct service *service, struct reason *why_out);
+bool readiness_to_produce(const struct service *service, struct reason *why_out);
+
+// A node stops in two steps. From the signal on it is stopping: it is not ready, but still serves.
+// Then it shuts down, and refuses new requests.
+bool readiness_is_stopping(const struct service *service);
+bool readiness_is_shutting_down(const struct service *service);
+
+// Counts the requests under way (`change` is 1 or -1), for which the first step waits.
+void readiness_count_request(struct service *service, int change);
