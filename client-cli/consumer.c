@@ -9,6 +9,7 @@
 #include <limits.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -26,6 +27,8 @@ enum {
 
 enum {
     CURSOR_FILE_PERIOD_MS = 100,
+    PIPE_SMALL_BYTES = PIPE_BUF * 3 / 4, // leaves room for the event that exceeds it
+    PIPE_LARGE_BYTES = 48 * 1024,        // the same, of the usual capacity of 64 KiB
     EXPORT_MARK_PERIOD_MS = 1000,
     CLUSTER_TIMEOUT_MS = 1000,
     START_TIMEOUT_MS = 1000,
@@ -48,7 +51,8 @@ struct consumer {
     uint64_t marked;         // events in front of the last cursor of an export
     struct instant mark_due; // when the next one is to be written
     struct buffer cursor;    // as text, ended by a NUL that does not count; with a file alone
-    bool tracks_pipe;        // there is a cursor file, and standard output is a pipe or socket
+    bool tracks_pipe;        // there is a cursor file, and standard output is a pipe
+    bool is_pipe_empty;      // as seen since the last flush
     bool has_caught_up;
     bool has_written_end; // of an export
     bool has_said_reads;
@@ -171,6 +175,7 @@ static enum step flush(struct consumer *consumer)
         mark_export(consumer, EXPORT_MARK_CURSOR) != STEP_ON) {
         return STEP_DONE;
     }
+    consumer->is_pipe_empty = false;
     int outcome = output_flush(&consumer->output);
     if (outcome == OUTPUT_CLOSED) {
         return done(consumer, STATUS_OK);
@@ -185,6 +190,21 @@ static enum step flush(struct consumer *consumer)
     return note_cursor(consumer);
 }
 
+// With a cursor file, a write should not block halfway: the cursor could not follow what was
+// printed. A pipe takes a small write all at once, and a large one if it is empty.
+static bool is_time_to_flush(struct consumer *consumer)
+{
+    if (!consumer->tracks_pipe) {
+        return output_is_full(&consumer->output);
+    }
+    size_t length = consumer->output.buffer.length;
+    if (length >= PIPE_SMALL_BYTES && !consumer->is_pipe_empty) {
+        int unread;
+        consumer->is_pipe_empty = ioctl(STDOUT_FILENO, FIONREAD, &unread) == 0 && unread == 0;
+    }
+    return length >= (consumer->is_pipe_empty ? PIPE_LARGE_BYTES : PIPE_SMALL_BYTES);
+}
+
 static enum step print(struct consumer *consumer, const struct weir_event *event)
 {
     consumer->waits_for = 0;
@@ -196,10 +216,7 @@ static enum step print(struct consumer *consumer, const struct weir_event *event
         return done(consumer, STATUS_FAILURE);
     }
     consumer->printed++;
-    // A pipe takes up to PIPE_BUF bytes all at once, so the cursor can follow what was printed.
-    bool is_full = consumer->tracks_pipe ? consumer->output.buffer.length >= PIPE_BUF * 3 / 4
-                                         : output_is_full(&consumer->output);
-    return is_full ? flush(consumer) : STEP_ON;
+    return is_time_to_flush(consumer) ? flush(consumer) : STEP_ON;
 }
 
 static void say_cursor(struct consumer *consumer, const char *what)
@@ -617,8 +634,8 @@ int consumer_run(const struct cli *cli, const struct consumer_options *options)
         .cli = cli, .options = options, .file_due = INSTANT_NEVER, .rest_due = INSTANT_NEVER};
     struct reason reason = {0};
     struct stat output;
-    consumer.tracks_pipe = options->cursor_file && fstat(STDOUT_FILENO, &output) == 0 &&
-                           (S_ISFIFO(output.st_mode) || S_ISSOCK(output.st_mode));
+    consumer.tracks_pipe =
+        options->cursor_file && fstat(STDOUT_FILENO, &output) == 0 && S_ISFIFO(output.st_mode);
     output_init(&consumer.output, cli->signal);
     progress_init(&consumer.progress, cli->connection.is_quiet || consumer.output.is_terminal,
                   clock_now());
