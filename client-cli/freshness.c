@@ -12,6 +12,7 @@
 #include "client-cli/cluster_print.h"
 #include "client-cli/status_text.h"
 #include "proto/base/limits.h"
+#include "proto/base/message.h"
 #include "proto/model/version_vector.h"
 
 enum { CATCH_UP_MS = 5000, PROBLEMS_NAMED_MAX = 8, PROBLEM_TEXT_SIZE = 120 };
@@ -24,7 +25,7 @@ static PRINTF_LIKE(2, 3) void add_problem(struct freshness_report *report, const
         return;
     }
     va_start(arguments, format);
-    vsnprintf(problem, sizeof problem, format, arguments);
+    message_format_list(problem, sizeof problem, format, arguments);
     va_end(arguments);
     size_t length = strlen(report->text);
     snprintf(report->text + length, sizeof report->text - length, "%s%s", length ? "; " : "",
