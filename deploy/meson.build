@@ -17,6 +17,22 @@ foreach unit : ['weir-server.service', 'weir-server@.service']
   )
 endforeach
 
+install_data(
+  'systemd/keep-instance-directories',
+  install_dir: get_option('datadir') / 'weir',
+  install_mode: 'rwxr-xr-x',
+  install_tag: 'runtime',
+)
+# Only root's installation has units that systemd uses.
+meson.add_install_script(
+  'sh',
+  '-c',
+  'test "$(id -u)" != 0 || "$1" "$DESTDIR"',
+  'sh',
+  meson.current_source_dir() / 'systemd/keep-instance-directories',
+  install_tag: 'runtime',
+)
+
 # A configuration that is there already stays as it is.
 meson.add_install_script(
   'sh',

@@ -55,8 +55,25 @@ sh -c "$HEALTH" # of deploy/Containerfile
 stop
 if sh -c "$HEALTH"; then exit 1; fi
 
+# An upgrade, with a systemctl that only takes notes. Node a is as version 0.2.0 left it.
+mkdir -p /run/systemd/system /var/lib/private/weir/a/weir-data
+ln -s ../private/weir/a /var/lib/weir/a
+rm -f /usr/sbin/policy-rc.d
+cat > /usr/bin/systemctl <<'END'
+#!/bin/sh
+echo "$*" >> /run/calls
+test "$1" != list-units || printf 'weir-server@%s.service loaded active running weir\\n' a b
+END
+dpkg --install /run/packages/weir-server_*.deb
+test "$(grep try-restart /run/calls | xargs)" = \\
+    "try-restart weir-server@a.service try-restart weir-server@b.service"
+test "$(ls -d /etc/systemd/system/weir-server@*)" = /etc/systemd/system/weir-server@a.service.d
+dpkg-query -W -f '${Depends}' weir-server | grep -qw procps # for ExecReload
+dpkg-query -W -f '${Depends}' weir | grep -qw ca-certificates
+
 dpkg --purge weir-server weir libweir-dev libweir-json0 libweir0
-test -z "$(ls -d /etc/weir /usr/bin/weir* 2>/dev/null)"
+test -z "$(ls -d /etc/weir /usr/bin/weir* /etc/systemd/system/weir-server@* 2>/dev/null)"
+grep -qxF "stop weir-server@*.service" /run/calls
 
 dpkg --install /run/packages/*.deb
 serve
@@ -126,6 +143,45 @@ def packages_are_installed_used_and_removed_and_the_events_stay(folder):
     env = {**ENVIRONMENT, "HEALTH": health}
     output = call(*alone, "sh", "-euc", VIEW, "sh", view, USE, *files, env=env)
     expect(output.endswith("all is well\n"), "the commands did not end", output)
+
+
+def unit_settings(*paths):
+    """The lists in a unit and its drop-ins, for the instance a."""
+    settings = {}
+    for path in paths:
+        with open(path, encoding="utf-8") as file:
+            for key, value in re.findall(r"^(\w+)=(.*)$", file.read().replace("%i", "a"), re.M):
+                settings[key] = [*settings.get(key, []), value] if value else []
+    return settings
+
+
+@test
+def new_instances_have_directories_of_their_own_and_old_ones_keep_theirs(folder):
+    units = os.path.join(ROOT, "deploy", "systemd")
+    template = os.path.join(units, "weir-server@.service")
+    plain, new = unit_settings(os.path.join(units, "weir-server.service")), unit_settings(template)
+    for key in ("StateDirectory", "RuntimeDirectory"):
+        expect(new[key][0].split("/")[0] != plain[key][0], f"{key} is in that of the plain unit")
+    expect("!/var/lib/private/weir/a" in new["AssertDirectoryNotEmpty"], "old data is ignored")
+
+    def drop_ins():
+        call(os.path.join(units, "keep-instance-directories"), folder)
+        return glob.glob(folder + "/etc/systemd/system/*/*")
+
+    # The plain unit has run, and the instance has failed after it made its directory.
+    os.makedirs(folder + "/var/lib/private/weir/a")
+    os.symlink("private/weir", folder + "/var/lib/weir")
+    expect_equal(drop_ins(), [], "drop-ins")
+    # The instance has run.
+    os.remove(folder + "/var/lib/weir")
+    os.mkdir(folder + "/var/lib/weir")
+    os.symlink("../private/weir/a", folder + "/var/lib/weir/a")
+    (drop_in,) = drop_ins()
+    expect("/weir-server@a.service.d/" in drop_in, "place of the drop-in", drop_in)
+    old = unit_settings(template, drop_in)
+    expect_equal((old["StateDirectory"], old["RuntimeDirectory"]), (["weir/a"], ["weir/a"]))
+    expect_equal(old["WorkingDirectory"][-1], "/var/lib/weir/a")
+    expect_equal(old["AssertDirectoryNotEmpty"], [])
 
 
 if __name__ == "__main__":
