@@ -25,6 +25,7 @@
 #include "storage/disk_rocksdb.h"
 #include "storage/stamp.h"
 #include "storage/store.h"
+#include "storage/unused_node.h"
 #include "storage/write_log.h"
 
 // At least twice the write-ahead log that may be lost (disk_budget.c: 96 MiB), in chunks.
@@ -129,6 +130,28 @@ static void say_identity(const struct identity *identity, struct logger *logger)
     }
 }
 
+// A package starts a node before anybody could configure it.
+static int replace_unused(struct node_storage *storage, const struct config *config,
+                          struct logger *logger, struct reason *reason)
+{
+    const struct identity *identity = &storage->identity;
+    bool is_other_actor = config->actor_id != CONFIG_AUTO && config->actor_id != identity->actor;
+    bool is_other_name = config->sources[CONFIG_CLUSTER_NAME].origin != CONFIG_FROM_DEFAULT &&
+                         strcmp(config->cluster_name, identity->cluster_name) != 0;
+    if (identity->actor == 0 || !(is_other_actor || is_other_name) ||
+        !unused_node_is_in(storage->dir)) {
+        return 0;
+    }
+    logger_write(logger, LOG_INFO, "server",
+                 "the node in %s (actor %u of cluster %s) never had events or other members: "
+                 "replacing it with a new node, because %s differs",
+                 config->data_dir, identity->actor, identity->cluster_name,
+                 is_other_actor ? "actor_id" : "cluster_name");
+    storage->is_restored = false;
+    int err = unused_node_remove(storage->dir, reason);
+    return err != 0 ? err : IDENTITY_FRESH;
+}
+
 static int open_identity(struct node_storage *storage, const struct config *config,
                          struct logger *logger, struct reason *reason)
 {
@@ -140,6 +163,9 @@ static int open_identity(struct node_storage *storage, const struct config *conf
     int err = identity_read(storage->dir, identity, reason);
     if (storage->is_read_only) {
         return err;
+    }
+    if (err == 0) {
+        err = replace_unused(storage, config, logger, reason);
     }
     bool is_fresh = err == IDENTITY_FRESH;
     if (is_fresh) {

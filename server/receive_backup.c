@@ -22,6 +22,7 @@
 #include "storage/disk_rocksdb.h"
 #include "storage/store.h"
 #include "storage/store_threads.h"
+#include "storage/unused_node.h"
 #include "storage/write_log.h"
 
 struct receiver {
@@ -55,7 +56,7 @@ static int remove_rest(const struct data_dir *dir, struct reason *reason)
     return err ? err : disk_rocksdb_destroy(data_dir_index_path(dir), reason);
 }
 
-// Takes a directory without a node.
+// Takes a directory without a node, or with one that was never used.
 static int take_directory(struct receiver *receiver, const struct config *config,
                           struct reason *reason)
 {
@@ -65,7 +66,9 @@ static int take_directory(struct receiver *receiver, const struct config *config
         return err;
     }
     err = identity_read(receiver->storage.dir, &identity, reason);
-    if (err == 0 || err == ERR_CORRUPT || err == ERR_VERSION) {
+    if (err == 0 && unused_node_is_in(receiver->storage.dir)) {
+        err = unused_node_remove(receiver->storage.dir, reason);
+    } else if (err == 0 || err == ERR_CORRUPT || err == ERR_VERSION) {
         return reason_set(reason, ERR_FOREIGN,
                           "%s has the events of a node: choose an empty or a new directory",
                           receiver->path);

@@ -318,6 +318,14 @@ int data_dir_fd(const struct data_dir *dir)
     return dir->directory_fd;
 }
 
+void data_dir_forget_log(struct data_dir *dir)
+{
+    if (dir->log_fd >= 0) {
+        close(dir->log_fd);
+        dir->log_fd = -1;
+    }
+}
+
 // --- Reading the identity
 
 // Where parsing is, for the messages.

@@ -43,6 +43,8 @@ uint64_t data_dir_total_bytes(const struct data_dir *dir);
 // through the open directory: what is mounted over its path later changes nothing. Any thread.
 bool data_dir_is_there(const struct data_dir *dir);
 int data_dir_fd(const struct data_dir *dir); // of the directory itself
+// The directory of the log was moved away: identity_write makes and locks a new one.
+void data_dir_forget_log(struct data_dir *dir);
 
 // Positive outcomes: a fresh directory, no identity yet; one into which a backup is being restored,
 // or was until that was interrupted: the reason says what to do.

@@ -60,6 +60,7 @@ storage_sources = files(
   'strand_ends.c',
   'uuid.c',
   'versioned_map.c',
+  'unused_node.c',
   'write_log.c',
 )
 storage_library = static_library(
