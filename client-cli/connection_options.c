@@ -129,14 +129,22 @@ static void add_hosts(struct connection_options *connection, const char *list,
     }
 }
 
+// NULL: not set. Kubernetes sets WEIR_PORT=tcp://ADDRESS:PORT in all pods if a service is called
+// weir.
+static const char *port_of_environment(void)
+{
+    const char *port = getenv("WEIR_PORT");
+    return port && *port && strncmp(port, "tcp://", 6) != 0 ? port : NULL;
+}
+
 static void check_environment(const struct connection_options *connection, struct argp_state *state)
 {
     const char *host = getenv("WEIR_HOST");
-    const char *port = getenv("WEIR_PORT");
+    const char *port = port_of_environment();
     if (connection->hosts_count == 0 && host && *host) {
         check_count(state, check_hosts(state, host, "WEIR_HOST"), "WEIR_HOST");
     }
-    if (!connection->port && port && *port) {
+    if (!connection->port && port) {
         check_port(state, port, "WEIR_PORT");
     }
     const char *tls = getenv("WEIR_TLS");
@@ -290,7 +298,8 @@ void connection_options_addresses(const struct connection_options *connection,
     const char *path = is_tcp && !connection->socket_path
                            ? NULL
                            : first_of(connection->socket_path, "WEIR_SOCKET", NULL);
-    const char *port = first_of(connection->port, "WEIR_PORT", "3000");
+    const char *port = connection->port ? connection->port : port_of_environment();
+    port = port ? port : "3000";
     addresses->count = 0;
     if (path) {
         snprintf(addresses->texts[0], CONNECTION_ADDRESS_SIZE, path[0] == '/' ? "%s" : "./%s",

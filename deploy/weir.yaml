@@ -10,17 +10,19 @@
 # --- This node ---------------------------------------------------------------------------------
 
 # The directory for the events. It is created if it is missing, but its parent must exist. A relative
-# path starts at the working directory of the server; for the systemd units that is /var/lib/weir.
+# path starts at the working directory of the server; with systemd that is /var/lib/weir,
+# and /var/lib/weir-NAME for weir-server@NAME.
 # [-d, --data-dir; WEIR_DATA_DIR]
 data_dir: ./weir-data
 
-# The name for a new cluster, 1 to 128 bytes. An existing cluster keeps its name.
+# The name for a new cluster, 1 to 128 bytes. A cluster with events or several members keeps its name.
 # [--cluster-name; WEIR_CLUSTER_NAME]
 cluster_name: weir
 
 # The number of this node, which is part of the id of every event that it accepts: 1 to 65535, and
 # different for each node of a cluster. auto: the cluster gives a new node a free number; the first
-# node gets 1. A data directory keeps its number, so a number given here must match it.
+# node gets 1. A data directory keeps its number, so a number given here must match it, unless
+# its node never had events or other members: that node is replaced with a new one.
 # [-A, --actor-id; WEIR_ACTOR_ID]
 actor_id: auto
 
@@ -48,6 +50,18 @@ socket: ''
 # or the file `socket` in data_dir, which every node has. false: they need a token like others.
 # [WEIR_SOCKET_ADMIN]
 socket_admin: true
+
+# The file with the token of an administrator, readable only by its owner; '' for none. With it, clients
+# need a token from the first start on (weir access on). A later weir access off or remove stays in force.
+# To make one: echo weir_$(head -c 32 /dev/urandom | basenc --base64url | tr -d =) > FILE
+# [WEIR_ADMIN_TOKEN_FILE]
+admin_token_file: ''
+
+# Whether a connection that comes from the address that it goes to counts as one from this machine, which
+# may use HTTP without a token, plain text instead of TLS, and join without the secret. Set it to false
+# where ports are forwarded from that address, as in rootless containers: then only loopback and Unix
+# sockets count. [WEIR_OWN_ADDRESS_IS_LOCAL]
+own_address_is_local: true
 
 # The files, in PEM format, with the certificate that clients check when they connect with TLS, followed
 # by those of the authorities between it and the one that they trust, and with its key, which must not
@@ -118,8 +132,9 @@ stop_delay_ms: 0
 # --- Memory and threads ------------------------------------------------------------------------
 
 # Memory for caches and buffers in MiB, 1 to 16777216; a value below 64 is raised to 64.
+# auto: 512, but at most half of the memory limit of the container or service (its cgroup).
 # --check-config shows how it is divided. [-M, --max-memory; WEIR_MAX_MEMORY_MB]
-max_memory_mb: 512
+max_memory_mb: auto
 
 # The part of that memory that holds the newest events, in MiB: consumers that are not further behind
 # than this are served from memory. 1 to half of max_memory_mb. auto: an eighth of it, at most 512.

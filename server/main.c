@@ -8,6 +8,8 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "server/admin_token.h"
+#include "server/config/cgroup.h"
 #include "server/config/config.h"
 #include "server/net/tls.h"
 #include "server/receive_backup.h"
@@ -62,6 +64,10 @@ static int check_files(const struct config *config, struct reason *reason)
         return ERR_INVALID;
     }
     tls_context_free(tls);
+    uint8_t hash[HMAC_LENGTH];
+    if (config->admin_token_file[0] != '\0' && admin_token_read(config, hash, reason) != 0) {
+        return ERR_INVALID;
+    }
     uint8_t secret[CONFIG_SECRET_BYTES_MAX];
     size_t length;
     int err = config_read_secret(config, secret, &length, reason);
@@ -94,6 +100,7 @@ int main(int argc, char **argv)
         }
         return EXIT_USAGE;
     }
+    config_fit_memory(&config, cgroup_memory_limit_bytes(""));
     if (config.receives_backup) {
         return receive_backup(&config);
     }

@@ -5,6 +5,7 @@ systemd = dependency('libsystemd')
 config_library = static_library(
   'weir-server-config',
   files(
+    'config/cgroup.c',
     'config/config.c',
     'config/config_address.c',
     'config/config_cluster.c',
@@ -62,6 +63,7 @@ group = declare_dependency(link_with: group_library, dependencies: [model, base]
 node_sources = files(
   'cluster/access.c',
   'cluster/access_requests.c',
+  'cluster/access_seed.c',
   'cluster/channel_table.c',
   'cluster/cluster.c',
   'cluster/cluster_hollow.c',
@@ -166,7 +168,7 @@ intake_sources = files('backup_intake.c')
 run_library = static_library(
   'weir-server-run',
   intake_sources,
-  files('certificate_watch.c', 'node_storage.c', 'receive_backup.c', 'run.c', 'supervisor.c'),
+  files('admin_token.c', 'certificate_watch.c', 'node_storage.c', 'receive_backup.c', 'run.c', 'supervisor.c'),
   dependencies: [model, text, base, systemd],
 )
 

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "proto/base/instant.h"
+#include "server/admin_token.h"
 #include "server/certificate_watch.h"
 #include "server/cluster/access.h"
 #include "server/cluster/cluster.h"
@@ -133,6 +134,7 @@ static int open_net(struct server *server, struct reason *reason)
         .loops_count = server->loops_count,
         .connections_max = config_number(config, CONFIG_CONNECTIONS_MAX, server->machine),
         .receive_bytes_max = server->budget.connections_bytes / 2,
+        .is_own_address_remote = config->own_address_is_local == 0,
         .has_administrators = config->socket_admin != 0,
         .log = logger_write_list,
         .log_context = server->logger,
@@ -275,10 +277,15 @@ static int open_cluster(struct server *server, struct reason *reason)
     const struct config *config = server->config;
     struct uuid access_on = node_storage_access(&server->storage);
     struct reason why = {0};
+    uint8_t hash[HMAC_LENGTH];
+    const uint8_t *admin_token_hash = config->admin_token_file[0] != '\0' ? hash : NULL;
+    if (admin_token_hash != NULL && admin_token_read(config, hash, reason) != 0) {
+        return ERR_INVALID;
+    }
     if (config->read_only) {
         (void)store_refusal(server->storage.store, &why);
         cluster_set_why_not(server->node, why.text);
-        int err = access_read_stored(server->services[0], access_on);
+        int err = access_read_stored(server->services[0], access_on, admin_token_hash);
         return err ? reason_set(reason, err, "cannot read from the log who may do what: %s",
                                 err_text(err))
                    : 0;
@@ -301,6 +308,7 @@ static int open_cluster(struct server *server, struct reason *reason)
         .own_directory = node_storage_own,
         .save_access = node_storage_save_access,
         .access_on = access_on,
+        .admin_token_hash = admin_token_hash,
         .address = find_open_address(server, false),
         .plain_address = find_open_address(server, true),
         .socket = server->own_socket,

@@ -34,8 +34,9 @@ static void renew(struct cluster_access *access)
     struct service *service = access->service;
     uint64_t now_ms = service->env.wall_ms(service->env.context);
     uint64_t until_ms = now_ms + LOOK_MS_MAX;
-    access->is_stale = node_set_access(service->node, &access->fold, access->is_on,
-                                       access->is_closed, now_ms, &until_ms) != 0;
+    bool needs_token = access->is_on || cluster_access_is_forced(access);
+    access->is_stale = node_set_access(service->node, &access->fold, needs_token, access->is_closed,
+                                       now_ms, &until_ms) != 0;
     if (!access->is_heard_saved) {
         save_heard(access);
     }
@@ -193,6 +194,7 @@ void cluster_access_turn(struct cluster *cluster)
         look(&cluster->access);
     }
     cluster_access_answer_due(cluster);
+    cluster_access_store_seed(cluster);
 }
 
 // --- Alarms ------------------------------------------------------------------------------------
@@ -200,7 +202,8 @@ void cluster_access_turn(struct cluster *cluster)
 int cluster_access_append_alarms(const struct cluster *cluster, struct buffer *out)
 {
     const struct cluster_access *access = &cluster->access;
-    const char *address = access->is_on ? cluster->config.plain_address : cluster->config.address;
+    bool needs_token = access->is_on || cluster_access_is_forced(access);
+    const char *address = needs_token ? cluster->config.plain_address : cluster->config.address;
     struct reason text;
     if (access->is_closed) {
         return line_append(out, "access_closed",
@@ -210,7 +213,7 @@ int cluster_access_append_alarms(const struct cluster *cluster, struct buffer *o
     if (!address || address[0] == '\0') {
         return 0;
     }
-    if (access->is_on) {
+    if (needs_token) {
         reason_set(
             &text, 0,
             "anyone who can listen to the network can read the events and tokens that go over "
@@ -247,7 +250,7 @@ void cluster_access_deinit(struct cluster_access *access)
     access_fold_deinit(&access->fold);
 }
 
-int access_read_stored(struct service *service, struct uuid heard)
+int access_read_stored(struct service *service, struct uuid heard, const uint8_t *admin_token_hash)
 {
     struct cluster_access *access = malloc(sizeof *access);
     if (!access) {
@@ -255,6 +258,9 @@ int access_read_stored(struct service *service, struct uuid heard)
     }
     cluster_access_init(access, service, NULL, heard);
     service->access_reader = access;
+    if (admin_token_hash && cluster_access_seed(access, admin_token_hash) != 0) {
+        return ERR_MEMORY;
+    }
     int err = store_system_events(service->node->store, ACCESS_NAMESPACE, cluster_access_take_event,
                                   access);
     look(access);

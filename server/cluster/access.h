@@ -27,6 +27,8 @@ struct cluster_access {
     bool is_closed;
     bool is_stale;            // what was published is not what the fold says
     struct timer timer;       // a token expires, or something is tried again
+    struct uuid seeded_token; // the one in admin_token_file; zeros: none
+    struct instant seed_at;   // the earliest time to store its events (again)
     struct list_node changes; // requests that are being written, or wait for members to know it
 };
 
@@ -51,12 +53,30 @@ void cluster_access_turn(struct cluster *cluster);
 int cluster_access_append_alarms(const struct cluster *cluster, struct buffer *out) MUST_CHECK;
 
 // For a node that only reads, and has no cluster: publishes what its log says, as tokens expire.
-int access_read_stored(struct service *service, struct uuid heard) MUST_CHECK;
+int access_read_stored(struct service *service, struct uuid heard,
+                       const uint8_t *admin_token_hash) MUST_CHECK;
 void access_reader_free(struct service *service); // may be missing
+
+// --- access_seed.c -----------------------------------------------------------------------------
+
+extern const struct uuid ACCESS_SEEDED_ON; // the ON that admin_token_file stands for
+
+// Makes the token of admin_token_file an administrator's, and requires tokens, unless the log says
+// that either was ended. Before the log is read. ERR_MEMORY.
+int cluster_access_seed(struct cluster_access *access, const uint8_t hash[HMAC_LENGTH]) MUST_CHECK;
+// Whether that token is not in the log yet. Views into the fold.
+bool cluster_access_has_unstored_token(const struct cluster_access *access,
+                                       struct access_event *event_out);
+// Whether this node requires tokens because that ON is not in the log yet.
+bool cluster_access_is_forced(const struct cluster_access *access);
+// Logs a warning if the log has ended the token or the ON.
+void cluster_access_warn_of_seed(const struct cluster_access *access);
 
 // --- access_requests.c -------------------------------------------------------------------------
 
 void cluster_access_take_request(struct cluster *cluster, struct letter *letter); // takes it over
+// Stores the events of admin_token_file that the log lacks, as soon as the cluster allows it.
+void cluster_access_store_seed(struct cluster *cluster);
 void cluster_access_appended(struct append *append);
 // Answers those whose changes are known; once the cluster is over, all that are durable.
 void cluster_access_answer_due(struct cluster *cluster);

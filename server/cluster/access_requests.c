@@ -14,13 +14,14 @@
 
 enum {
     MEMBERS_WAIT_MS = 2000,
+    SEED_AGAIN_MS = 10000,         // after a failure
     EVENTS_MAX = CHUNK_EVENTS_MAX, // of one change
 };
 
 struct access_change {
     struct list_node link;
     struct cluster *cluster;
-    struct letter *letter;
+    struct letter *letter; // NULL: the change is of admin_token_file
     struct buffer events;
     uint32_t events_count;
     struct append append;
@@ -39,7 +40,8 @@ static void answer_letter(struct cluster *cluster, struct letter *letter, enum w
     letter->error = error;
     reason_set(&letter->reason, 0, "%s", text);
     letter->access.text = buffer_bytes(&letter->consumers);
-    letter->access.is_on = cluster->access.is_on || cluster->access.is_closed;
+    letter->access.is_on = cluster->access.is_on || cluster->access.is_closed ||
+                           cluster_access_is_forced(&cluster->access);
     letter_reply(cluster->node, letter);
 }
 
@@ -298,6 +300,9 @@ static int add_events(struct access_change *change)
     if (err == 0 && is_switch(request) && !access_fold_knows(&access->fold, &access->heard)) {
         err = add_end(change, &access->heard); // it may be lost
     }
+    if (err == 0 && request->which == ACCESS_OFF && cluster_access_is_forced(access)) {
+        err = add_end(change, &ACCESS_SEEDED_ON);
+    }
     while (err == 0 && change->events_count < EVENTS_MAX &&
            next_named(change->cluster, request, &next, &event)) {
         if (request->which == ACCESS_CHANGE) {
@@ -328,6 +333,11 @@ static void change_done(struct access_change *change)
         [ACCESS_OFF] = "access is off",
     };
     struct letter *letter = change->letter;
+    if (!letter) {
+        change->cluster->access.seed_at = change->cluster->service->now;
+        change_free(change);
+        return;
+    }
     const struct request_access *request = &letter->request.access;
     say_more(&letter->consumers, "%s%.*s", done[request->which], (int)request->name.length,
              (const char *)request->name.data);
@@ -342,25 +352,74 @@ static void waited_enough(struct timer *timer)
     change_done(container_of(timer, struct access_change, timer));
 }
 
-static void change_begin(struct cluster *cluster, struct letter *letter)
+// NULL: no memory.
+static struct access_change *change_new(struct cluster *cluster, struct letter *letter)
 {
     struct access_change *change = calloc(1, sizeof *change);
     if (!change) {
-        answer_letter(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
-        return;
+        return NULL;
     }
     list_init(&change->link);
     change->cluster = cluster;
     change->letter = letter;
     change->timer.expired = waited_enough;
+    return change;
+}
+
+static void change_store(struct access_change *change)
+{
+    list_append(&change->cluster->access.changes, &change->link);
+    service_append_events(change->cluster->service, &change->append, &change->run,
+                          buffer_bytes(&change->events), change->events_count, APPEND_OF_ACCESS);
+}
+
+static void change_begin(struct cluster *cluster, struct letter *letter)
+{
+    struct access_change *change = change_new(cluster, letter);
+    if (!change) {
+        answer_letter(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        return;
+    }
     if (add_events(change)) {
         answer_letter(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
         change_free(change);
         return;
     }
-    list_append(&cluster->access.changes, &change->link);
-    service_append_events(cluster->service, &change->append, &change->run,
-                          buffer_bytes(&change->events), change->events_count, APPEND_OF_ACCESS);
+    change_store(change);
+}
+
+void cluster_access_store_seed(struct cluster *cluster)
+{
+    struct cluster_access *access = &cluster->access;
+    const struct cluster_view *view = &cluster->node->view;
+    if (uuid_is_zero(&access->seeded_token) || access->is_closed || cluster->is_over ||
+        !list_is_empty(&access->changes) || !atomic_load(&view->has_cluster) ||
+        !atomic_load(&view->may_produce) ||
+        !instant_reached(access->seed_at, cluster->service->now)) {
+        return;
+    }
+    struct access_event token;
+    bool stores_token = cluster_access_has_unstored_token(access, &token);
+    bool stores_on = cluster_access_is_forced(access) && check_members(cluster, NULL) == 0;
+    if (!stores_token && !stores_on) {
+        // Most turns end here: do not search the fold in each of them.
+        if (!cluster_access_is_forced(access)) {
+            access->seed_at = INSTANT_NEVER;
+        }
+        return;
+    }
+    access->seed_at = instant_add(cluster->service->now, duration_ms(SEED_AGAIN_MS));
+    struct access_change *change = change_new(cluster, NULL);
+    if (!change) {
+        return;
+    }
+    token.cluster = node_identity(cluster->node)->cluster;
+    if ((stores_token && add_event(change, &token) != 0) ||
+        (stores_on && add_on(change, &(struct access_event){.about = ACCESS_SEEDED_ON}) != 0)) {
+        change_free(change);
+        return;
+    }
+    change_store(change);
 }
 
 void cluster_access_appended(struct append *append)
@@ -368,6 +427,13 @@ void cluster_access_appended(struct append *append)
     struct access_change *change = container_of(append, struct access_change, append);
     struct service *service = change->cluster->service;
     int err = append->result;
+    if (err && !change->letter) {
+        service_log(service, LOG_WARNING,
+                    "cannot store the events of admin_token_file: %s: trying again",
+                    err_text(err < 0 ? err : ERR_UNKNOWN));
+        change_free(change);
+        return;
+    }
     if (err) {
         answer_letter(change->cluster, change->letter,
                       err == ERR_FULL ? WIRE_DISK_FULL : WIRE_UNKNOWN_OUTCOME,
@@ -431,7 +497,8 @@ void cluster_access_take_request(struct cluster *cluster, struct letter *letter)
         reason_set(&reason, 0, TEXT_NO_MEMORY);
     } else if (request->which == ACCESS_ON && access->is_on && !access->is_closed) {
         say_more(text, "access is on already");
-    } else if (request->which == ACCESS_OFF && uuid_is_zero(&access->heard)) {
+    } else if (request->which == ACCESS_OFF && uuid_is_zero(&access->heard) &&
+               !cluster_access_is_forced(access)) {
         say_more(text, "access is off already");
     } else {
         wrong = check_change(cluster, request, &reason);

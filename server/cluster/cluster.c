@@ -472,6 +472,7 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     cluster->node = service->node;
     cluster->config = *config;
     cluster->config.peers = NULL;
+    cluster->config.admin_token_hash = NULL;
     cluster->retry_at = INSTANT_NEVER;
     cluster->due = INSTANT_NEVER;
     cluster->timer.expired = timer_expired;
@@ -500,6 +501,9 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
     }
     service->cluster = cluster;
     int err = make_replica(cluster, config);
+    if (err == 0 && config->admin_token_hash) {
+        err = cluster_access_seed(&cluster->access, config->admin_token_hash);
+    }
     err = err ? err : groups_new(service, &cluster->groups);
     err = err ? err : attachments_new(cluster, &cluster->attachments);
     err = err ? err : mailbox_new(service->node); // the last: cluster_free closes it
@@ -521,6 +525,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
         cluster_free(service);
         return reason_set(reason, ERR_MEMORY, "out of memory: cannot read who may do what");
     }
+    cluster_access_warn_of_seed(&cluster->access);
     struct replica_event event = {.kind = REPLICA_START};
     cluster_tell_surely(cluster, &event);
     atomic_store(&cluster->node->view.has_cluster, true);

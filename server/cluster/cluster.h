@@ -42,6 +42,8 @@ struct cluster_config {
     // be; none: removes it. Synced; blocks for a moment.
     int (*save_access)(void *context, const struct uuid *on);
     struct uuid access_on; // what was kept; none: nothing
+    // Of the token in admin_token_file, read by cluster_new; NULL: none.
+    const uint8_t *admin_token_hash;
     void *save_context;
     // Where clients on other machines can connect, and where they need no TLS; empty or NULL:
     // nowhere.

@@ -205,7 +205,8 @@ static bool checks_tokens(struct peer *peer, const struct peer_hello *hello)
 
 void peer_must_check_tokens(struct peer *peer)
 {
-    bool is_access_on = !uuid_is_zero(&peer->cluster->access.heard);
+    bool is_access_on = !uuid_is_zero(&peer->cluster->access.heard) ||
+                        cluster_access_is_forced(&peer->cluster->access);
     if (is_access_on && peer->hello && peer->state != PEER_ENDED) {
         (void)checks_tokens(peer, &peer->hello->message.hello);
     }
@@ -219,7 +220,8 @@ static void take_hello(struct peer *peer, const struct peer_message *message, st
                "no common version of the peer protocol: upgrade the older node");
         return;
     }
-    bool is_access_on = !uuid_is_zero(&peer->cluster->access.heard);
+    bool is_access_on = !uuid_is_zero(&peer->cluster->access.heard) ||
+                        cluster_access_is_forced(&peer->cluster->access);
     if (is_access_on && !checks_tokens(peer, hello)) {
         return;
     }

@@ -102,6 +102,18 @@ static const struct setting SETTINGS[CONFIG_KEYS] = {
                              .choices = TRUTHS,
                              .initial = "true",
                              AT(socket_admin)},
+    [CONFIG_ADMIN_TOKEN_FILE] = {.name = "admin_token_file",
+                                 .environment = "WEIR_ADMIN_TOKEN_FILE",
+                                 .kind = KIND_TEXT,
+                                 .initial = "",
+                                 .max = CONFIG_PATH_BYTES_MAX,
+                                 AT(admin_token_file)},
+    [CONFIG_OWN_ADDRESS_IS_LOCAL] = {.name = "own_address_is_local",
+                                     .environment = "WEIR_OWN_ADDRESS_IS_LOCAL",
+                                     .kind = KIND_CHOICE,
+                                     .choices = TRUTHS,
+                                     .initial = "true",
+                                     AT(own_address_is_local)},
     [CONFIG_TLS_CERTIFICATE_FILE] = {.name = "tls_certificate_file",
                                      .environment = "WEIR_TLS_CERTIFICATE_FILE",
                                      .flag = "--tls-certificate",
@@ -192,7 +204,8 @@ static const struct setting SETTINGS[CONFIG_KEYS] = {
                               .environment = "WEIR_MAX_MEMORY_MB",
                               .flag = "-M, --max-memory",
                               .kind = KIND_NUMBER,
-                              .initial = "512",
+                              .initial = "auto",
+                              .may_be_auto = true,
                               .min = 1,
                               .max = 16777216,
                               AT(max_memory_mb)},
@@ -497,6 +510,10 @@ int config_set(struct config *config, enum config_key key, struct config_source 
     if (err != 0 || !is_kept) {
         return err;
     }
+    if (key == CONFIG_MAX_MEMORY_MB) { // other values are derived from it, so it is always a number
+        config->is_memory_auto = number == CONFIG_AUTO;
+        number = config->is_memory_auto ? CONFIG_MEMORY_MB_AUTO : number;
+    }
     if (setting->kind == KIND_NUMBER || setting->kind == KIND_CHOICE) {
         *(uint64_t *)value_of(config, key) = number;
     }
@@ -557,6 +574,37 @@ static int check_tls(const struct config *config, struct reason *reason)
     return 0;
 }
 
+static void fit_recent_cache(struct config *config)
+{
+    if (config->recent_cache_mb != CONFIG_AUTO &&
+        config->recent_cache_mb > config->max_memory_mb / 2) {
+        config_warn(config, "recent_cache_mb %llu is more than half of max_memory_mb, using %llu",
+                    (unsigned long long)config->recent_cache_mb,
+                    (unsigned long long)(config->max_memory_mb / 2));
+        config->recent_cache_mb = config->max_memory_mb / 2;
+    }
+}
+
+// The other half is for what is not in the budget, and for the files that the kernel caches.
+void config_fit_memory(struct config *config, uint64_t limit_bytes)
+{
+    if (limit_bytes == 0) {
+        return;
+    }
+    uint64_t half_bytes = limit_bytes / 2 > MEMORY_BYTES_MIN ? limit_bytes / 2 : MEMORY_BYTES_MIN;
+    if (config->is_memory_auto && half_bytes / MIB < config->max_memory_mb) {
+        config->max_memory_mb = half_bytes / MIB;
+        fit_recent_cache(config);
+    }
+    if (config->max_memory_mb * MIB >= limit_bytes) {
+        config_warn(config,
+                    "max_memory_mb is %llu, but the cgroup of this process allows only %llu MiB, "
+                    "so the system may kill it: raise that limit to twice max_memory_mb",
+                    (unsigned long long)config->max_memory_mb,
+                    (unsigned long long)(limit_bytes / MIB));
+    }
+}
+
 int config_finish(struct config *config, struct reason *reason)
 {
     if (config->listen_count == 0 && config->socket[0] == '\0') {
@@ -569,13 +617,7 @@ int config_finish(struct config *config, struct reason *reason)
                     (unsigned long long)(MEMORY_BYTES_MIN / MIB));
         config->max_memory_mb = MEMORY_BYTES_MIN / MIB;
     }
-    if (config->recent_cache_mb != CONFIG_AUTO &&
-        config->recent_cache_mb > config->max_memory_mb / 2) {
-        config_warn(config, "recent_cache_mb %llu is more than half of max_memory_mb, using %llu",
-                    (unsigned long long)config->recent_cache_mb,
-                    (unsigned long long)(config->max_memory_mb / 2));
-        config->recent_cache_mb = config->max_memory_mb / 2;
-    }
+    fit_recent_cache(config);
     int err = check_tls(config, reason);
     return err != 0 ? err : config_check_cluster(config, reason);
 }

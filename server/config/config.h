@@ -21,6 +21,7 @@ enum {
     CONFIG_LOG_PARTS_MAX = 16,
     CONFIG_LOG_PART_BYTES_MAX = 15,
     CONFIG_WARNINGS_MAX = 8,
+    CONFIG_MEMORY_MB_AUTO = 512,
 };
 
 // The order of the example file and of what --check-config prints.
@@ -32,6 +33,8 @@ enum config_key {
     CONFIG_PORT,
     CONFIG_SOCKET,
     CONFIG_SOCKET_ADMIN,
+    CONFIG_ADMIN_TOKEN_FILE,
+    CONFIG_OWN_ADDRESS_IS_LOCAL,
     CONFIG_TLS_CERTIFICATE_FILE,
     CONFIG_TLS_KEY_FILE,
     CONFIG_CONNECTIONS_MAX,
@@ -99,6 +102,8 @@ struct config {
     uint64_t port;
     char socket[CONFIG_SOCKET_BYTES_MAX + 1];             // empty: none
     uint64_t socket_admin;                                // 0 or 1
+    char admin_token_file[CONFIG_PATH_BYTES_MAX + 1];     // empty: none
+    uint64_t own_address_is_local;                        // 0 or 1
     char tls_certificate_file[CONFIG_PATH_BYTES_MAX + 1]; // empty: none, and no key
     char tls_key_file[CONFIG_PATH_BYTES_MAX + 1];
     uint64_t connections_max; // or CONFIG_AUTO
@@ -116,6 +121,7 @@ struct config {
     uint64_t start_wait_ms;
     uint64_t stop_delay_ms;
     uint64_t max_memory_mb;
+    bool is_memory_auto;      // config_fit_memory may lower max_memory_mb
     uint64_t recent_cache_mb; // or CONFIG_AUTO
     uint64_t io_threads;      // or CONFIG_AUTO
     uint64_t read_threads;    // or CONFIG_AUTO
@@ -159,7 +165,11 @@ void config_init(struct config *config);
 int config_load(struct config *config, int argc, char **argv, char **environment,
                 struct reason *reason) MUST_CHECK;
 
-// Its parts, for tests.
+// After config_load: lowers an automatic max_memory_mb to half of the memory that this process may
+// use (0: no limit), and warns if max_memory_mb does not fit into it.
+void config_fit_memory(struct config *config, uint64_t limit_bytes);
+
+// The parts of config_load, for tests.
 int config_read_flags(struct config *config, int argc, char **argv,
                       struct reason *reason) MUST_CHECK;
 int config_read_file(struct config *config, const char *path, struct reason *reason) MUST_CHECK;
@@ -224,6 +234,11 @@ int config_peer_address(const struct config *config, unsigned peer, char *out,
 // peers that deserves a warning. `out` of CONFIG_ADDRESS_BYTES_MAX + 1 bytes. ERR_LIMIT.
 int config_advertise(const struct config *config, const char *const *listeners, unsigned count,
                      char *out, struct reason *reason) MUST_CHECK;
+
+// Reads up to `size` bytes of the file that `key` names, which other users must have no access to.
+// ERR_INVALID: the reason names the key, the file and the remedy.
+int config_read_private_file(enum config_key key, const char *path, void *out, size_t size,
+                             size_t *length_out, struct reason *reason) MUST_CHECK;
 
 // Reads the cluster secret; one newline at its end is no part of it. `out` of
 // CONFIG_SECRET_BYTES_MAX bytes, for the caller to wipe. ERR_INVALID: the reason names the file and

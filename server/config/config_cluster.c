@@ -3,8 +3,11 @@
 // read, never from the command line or the environment, which others can see.
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "server/config/config.h"
@@ -97,41 +100,84 @@ int config_check_cluster(const struct config *config, struct reason *reason)
                               config->listen[i]);
         }
     }
+    if (config->peers_count > 0 && config->admin_token_file[0] != '\0' &&
+        config->cluster_secret_file[0] == '\0') {
+        return reason_set(reason, ERR_INVALID,
+                          "admin_token_file: with peers, every node needs the same secret in "
+                          "cluster_secret_file, or anyone who can connect could become a member");
+    }
     return 0;
 }
 
-static int check_secret(const char *path, int fd, struct reason *reason)
+// Kubernetes and Docker mount secrets like this, readable by all, where only one container sees
+// them.
+static bool is_mounted_secret(int fd, const struct stat *status)
+{
+    struct statfs mount;
+    return status->st_uid == 0 && fstatfs(fd, &mount) == 0 && mount.f_type == TMPFS_MAGIC &&
+           (mount.f_flags & ST_RDONLY) != 0;
+}
+
+static int check_private(const char *key, const char *path, int fd, struct reason *reason)
 {
     struct stat status;
     if (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode)) {
-        return reason_set(reason, ERR_INVALID, "cluster_secret_file: %.150s is not a file", path);
+        return reason_set(reason, ERR_INVALID, "%s: %.150s is not a file", key, path);
     }
     // A file of root's may be for a group: so a supervisor of services hands it over.
     bool is_given = status.st_uid == 0 && geteuid() != 0;
-    if ((status.st_mode & (is_given ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO)) != 0) {
-        return reason_set(
-            reason, ERR_INVALID,
-            "cluster_secret_file: other users have access to %s (mode %03o): chmod 600 %s", path,
-            (unsigned)(status.st_mode & 0777), path);
+    if ((status.st_mode & (is_given ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO)) != 0 &&
+        !is_mounted_secret(fd, &status)) {
+        return reason_set(reason, ERR_INVALID,
+                          "%s: other users have access to %s (mode %03o): chmod 600 %s", key, path,
+                          (unsigned)(status.st_mode & 0777), path);
     }
     return 0;
 }
 
-static int read_secret(const char *path, int fd, uint8_t *out, size_t *length_out,
-                       struct reason *reason)
+static int cannot_read(const char *key, const char *path, struct reason *reason)
 {
-    uint8_t bytes[CONFIG_SECRET_BYTES_MAX + 2]; // a newline, and one to see that it is too long
+    return reason_set(reason, ERR_INVALID, "%s: cannot read %.150s: %s", key, path,
+                      strerror(errno));
+}
+
+int config_read_private_file(enum config_key key, const char *path, void *out, size_t size,
+                             size_t *length_out, struct reason *reason)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) {
+        return cannot_read(config_key_name(key), path, reason);
+    }
+    int err = check_private(config_key_name(key), path, fd, reason);
     size_t length = 0;
     ssize_t got = 1;
-    while (got > 0 && length < sizeof bytes) {
-        got = read(fd, bytes + length, sizeof bytes - length);
+    while (err == 0 && got > 0 && length < size) {
+        got = read(fd, (uint8_t *)out + length, size - length);
         length += got > 0 ? (size_t)got : 0;
     }
-    int err = 0;
     if (got < 0) {
-        err = reason_set(reason, ERR_INVALID, "cluster_secret_file: cannot read %.150s: %s", path,
-                         strerror(errno));
+        err = cannot_read(config_key_name(key), path, reason);
     }
+    close(fd);
+    if (err == 0) {
+        *length_out = length;
+    }
+    return err;
+}
+
+int config_read_secret(const struct config *config, uint8_t *out, size_t *length_out,
+                       struct reason *reason)
+{
+    const char *path = config->cluster_secret_file;
+    *length_out = 0;
+    if (path[0] == '\0') {
+        return 0;
+    }
+    uint8_t bytes[CONFIG_SECRET_BYTES_MAX + 2] = {
+        0}; // a newline, and one to see that it is too long
+    size_t length = 0;
+    int err = config_read_private_file(CONFIG_CLUSTER_SECRET_FILE, path, bytes, sizeof bytes,
+                                       &length, reason);
     length -= length > 0 && bytes[length - 1] == '\n' ? 1 : 0;
     if (err == 0 && (length < CONFIG_SECRET_BYTES_MIN || length > CONFIG_SECRET_BYTES_MAX)) {
         err = reason_set(reason, ERR_INVALID,
@@ -144,26 +190,5 @@ static int read_secret(const char *path, int fd, uint8_t *out, size_t *length_ou
         *length_out = length;
     }
     explicit_bzero(bytes, sizeof bytes);
-    return err;
-}
-
-int config_read_secret(const struct config *config, uint8_t *out, size_t *length_out,
-                       struct reason *reason)
-{
-    const char *path = config->cluster_secret_file;
-    *length_out = 0;
-    if (path[0] == '\0') {
-        return 0;
-    }
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0) {
-        return reason_set(reason, ERR_INVALID, "cluster_secret_file: cannot read %.150s: %s", path,
-                          strerror(errno));
-    }
-    int err = check_secret(path, fd, reason);
-    if (err == 0) {
-        err = read_secret(path, fd, out, length_out, reason);
-    }
-    close(fd);
     return err;
 }

@@ -24,13 +24,25 @@ static int set_list(struct config *config, enum config_key key, struct config_so
     return 0;
 }
 
+// Kubernetes describes every service to every pod. For one called weir or weir-0 that is WEIR_PORT
+// or WEIR_0_PORT=tcp://..., WEIR_SERVICE_HOST, WEIR_PORT_3000_TCP_ADDR and more.
+static bool is_of_kubernetes(const char *name, const char *text)
+{
+    const char *port = strstr(name, "_PORT");
+    if (port != NULL && strstr(text, "://") != NULL) {
+        return true;
+    }
+    if (port != NULL && (strstr(port, "_TCP_") != NULL || strstr(port, "_UDP_") != NULL)) {
+        return true;
+    }
+    return strstr(name, "_SERVICE_HOST") != NULL || strstr(name, "_SERVICE_PORT") != NULL;
+}
+
 static int set_variable(struct config *config, const char *name, const char *text,
                         struct reason *reason)
 {
     struct config_source source = {.origin = CONFIG_FROM_ENVIRONMENT};
-    if (strcmp(name, "WEIR_PORT") == 0 && strncmp(text, "tcp://", 6) == 0) {
-        config_warn(config, "environment variable WEIR_PORT is an address of Kubernetes, which "
-                            "sets it for a service called weir: ignored");
+    if (is_of_kubernetes(name, text)) {
         return 0;
     }
     for (enum config_key key = 0; key < CONFIG_KEYS; key++) {
@@ -49,7 +61,7 @@ static int set_variable(struct config *config, const char *name, const char *tex
         return 0;
     }
     if (strcmp(name, "WEIR_HOST") != 0 && strcmp(name, "WEIR_TLS") != 0 &&
-        strcmp(name, "WEIR_CA") != 0) {
+        strcmp(name, "WEIR_CA") != 0 && strcmp(name, "WEIR_TOKEN") != 0) {
         config_warn(config, "ignoring the unknown environment variable %.100s", name);
     }
     return 0;

@@ -36,7 +36,8 @@ enum { VALUE_BYTES_MAX = CONFIG_PATH_BYTES_MAX + 64 }; // and what is too long i
 static const struct argp_option OPTIONS[] = {
     {"data-dir", 'd', "DIR", 0, "Directory for the events; created if missing (./weir-data)", 1},
     {"actor-id", 'A', "ID", 0, "This node's number in its cluster, 1 to 65535 (a free one)", 1},
-    {"max-memory", 'M', "MB", 0, "Memory for caches and buffers, at least 64 (512)", 1},
+    {"max-memory", 'M', "MB", 0,
+     "Memory for caches and buffers, at least 64 (512, or half of a lower cgroup limit)", 1},
     {"io-threads", FLAG_IO_THREADS, "N", 0, "Threads that serve connections (cores - 1)", 1},
     {"port", 'p', "PORT", 0, "TCP port; 0 picks a free one (3000)", 2},
     {"listen", FLAG_LISTEN, "ADDR", 0,

@@ -59,6 +59,7 @@ static const char *text_of(const struct config *config, enum config_key key)
     return key == CONFIG_DATA_DIR               ? config->data_dir
            : key == CONFIG_CLUSTER_NAME         ? config->cluster_name
            : key == CONFIG_SOCKET               ? config->socket
+           : key == CONFIG_ADMIN_TOKEN_FILE     ? config->admin_token_file
            : key == CONFIG_TLS_CERTIFICATE_FILE ? config->tls_certificate_file
            : key == CONFIG_TLS_KEY_FILE         ? config->tls_key_file
            : key == CONFIG_ADVERTISE            ? config->advertise
@@ -81,6 +82,8 @@ static void format_value(const struct config *config, enum config_key key,
     } else if (key == CONFIG_BOOTSTRAP || key == CONFIG_SOCKET_ADMIN) {
         uint64_t value = key == CONFIG_BOOTSTRAP ? config->bootstrap : config->socket_admin;
         snprintf(out, size, "%s", value != 0 ? "true" : "false");
+    } else if (key == CONFIG_OWN_ADDRESS_IS_LOCAL) {
+        snprintf(out, size, "%s", config->own_address_is_local != 0 ? "true" : "false");
     } else if (key == CONFIG_HTTP) {
         static const char *const WORDS[] = {"local", "open", "off"};
         snprintf(out, size, "%s", WORDS[config->http]);

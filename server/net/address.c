@@ -70,7 +70,7 @@ static bool both_sides(int fd, union net_address *ours, union net_address *their
     return getpeername(fd, &theirs->any, &length) == 0;
 }
 
-bool net_address_is_local(int fd)
+bool net_address_is_local(int fd, bool is_own_address_remote)
 {
     union net_address ours = {0};
     union net_address theirs = {0};
@@ -81,7 +81,7 @@ bool net_address_is_local(int fd)
         return true;
     }
     return ours.any.sa_family == AF_INET || ours.any.sa_family == AF_INET6
-               ? is_loopback(&theirs) || is_same_host(&ours, &theirs)
+               ? is_loopback(&theirs) || (!is_own_address_remote && is_same_host(&ours, &theirs))
                : false;
 }
 

@@ -26,8 +26,9 @@ void net_address_set_port(union net_address *address, uint16_t port);
 void net_address_format(const union net_address *address, socklen_t length, char *out, size_t size);
 
 // Whether the other side of a connected socket is on this machine: a Unix socket, loopback, or
-// both sides have the same host.
-bool net_address_is_local(int fd);
+// both sides have the same host, unless `is_own_address_remote`: rootless containers get forwarded
+// connections from their own address.
+bool net_address_is_local(int fd, bool is_own_address_remote);
 
 // Whether the other side of a connected Unix socket is this process's own user, or root. Nobody's
 // user is not, even if this process runs as that: it stands for all that have no name here.

@@ -173,7 +173,7 @@ void connection_attach(struct connection *connection, struct loop *loop, struct 
         .peer_name = connection->peer_name,
         .owner = connection,
         .dial = connection->dial,
-        .is_local = net_address_is_local(connection->fd),
+        .is_local = net_address_is_local(connection->fd, loop->net->config.is_own_address_remote),
         .is_administrator =
             loop->net->config.has_administrators && net_address_is_owner(connection->fd),
         .has_tls = connection->is_peer && loop->net->config.tls_links != NULL,

@@ -168,7 +168,8 @@ const char *connection_refusal(const struct connection *connection)
     if (connection->accepts == NET_ACCEPTS_TLS) {
         return "this address accepts only TLS: use --tls";
     }
-    return config->tls == NULL || net_address_is_local(connection->fd)
+    return config->tls == NULL ||
+                   net_address_is_local(connection->fd, config->is_own_address_remote)
                ? NULL
                : "this node accepts only TLS from other machines: use --tls";
 }

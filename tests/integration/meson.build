@@ -18,6 +18,7 @@ integration_tests = {
   'cluster': 180,
   'cluster_cli': 60,
   'consistency': 120,
+  'containers': 120,
   'crowding': 120,
   'damage': 180,
   'directory': 180,
@@ -68,6 +69,7 @@ integration_tests = {
   'tls': 120,
   'tls_client': 120,
   'torture': 300,
+  'unused_node': 120,
   'wire': 30,
   'write_errors': 120,
 }

@@ -69,7 +69,7 @@ PUBLIC_HEADERS = ("client/weir.h", "client/weir/")
 SERVER_ROOT_FILES = {
     f"server/{name}.{ending}"
     for name in ("main", "run", "node_storage", "backup_intake", "receive_backup", "supervisor")
-    + ("certificate_watch",)
+    + ("admin_token", "certificate_watch")
     for ending in "ch"
 }
 

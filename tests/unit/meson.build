@@ -331,7 +331,7 @@ unit_tests += {
         compile_args: '-DCONFIG_EXAMPLE="' + meson.project_source_root() / 'deploy/weir.yaml"',
       ),
     ],
-    'names': ['abbreviations', 'config', 'config_cluster', 'config_errors', 'config_example', 'disk_budget', 'memory_budget'],
+    'names': ['abbreviations', 'cgroup', 'config', 'config_cluster', 'config_errors', 'config_example', 'disk_budget', 'memory_budget'],
     'sources': files('server/config/config_fixture.c'),
   },
   'server/log': {

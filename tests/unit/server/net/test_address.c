@@ -48,7 +48,7 @@ START_TEST(unix_sockets_and_loopback_are_this_machine)
 {
     int pair[2];
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair), 0);
-    ck_assert(net_address_is_local(pair[0]));
+    ck_assert(net_address_is_local(pair[0], true));
     ck_assert(!net_address_is_self(pair[0]));
     close(pair[0]);
     close(pair[1]);
@@ -60,9 +60,9 @@ START_TEST(unix_sockets_and_loopback_are_this_machine)
     ck_assert_int_eq(listen(listener, 1), 0);
     ck_assert_int_eq(getsockname(listener, &address.any, &length), 0);
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    ck_assert(!net_address_is_local(fd)); // not connected
+    ck_assert(!net_address_is_local(fd, false)); // not connected
     ck_assert_int_eq(connect(fd, &address.any, length), 0);
-    ck_assert(net_address_is_local(fd));
+    ck_assert(net_address_is_local(fd, true));
     ck_assert(!net_address_is_self(fd));
     close(fd);
     close(listener);

@@ -1,0 +1,35 @@
+// The same file serves the command line as --token-file, so both ignore space around the token.
+#include "server/admin_token.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "proto/model/token.h"
+#include "server/config/config.h"
+
+int admin_token_read(const struct config *config, uint8_t hash_out[HMAC_LENGTH],
+                     struct reason *reason)
+{
+    static const char SPACE[] = " \t\r\n";
+    const char *path = config->admin_token_file;
+    assert(path[0] != '\0');
+    char text[2 * TOKEN_TEXT_LENGTH] = "";
+    uint8_t token[TOKEN_LENGTH];
+    size_t length;
+    int err = config_read_private_file(CONFIG_ADMIN_TOKEN_FILE, path, text, sizeof text - 1,
+                                       &length, reason);
+    char *word = text + strspn(text, SPACE);
+    word[strcspn(word, SPACE)] = '\0';
+    if (err == 0 && token_parse(word, token, NULL) != 0) {
+        err = reason_set(reason, ERR_INVALID,
+                         "admin_token_file: %s does not contain a token: make one with "
+                         "echo weir_$(head -c 32 /dev/urandom | basenc --base64url | tr -d =)",
+                         path);
+    }
+    if (err == 0 && sha256(bytes_of(token, sizeof token), hash_out) != 0) {
+        err = reason_set(reason, ERR_MEMORY, "out of memory: cannot read admin_token_file");
+    }
+    explicit_bzero(text, sizeof text);
+    explicit_bzero(token, sizeof token);
+    return err;
+}
