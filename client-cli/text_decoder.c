@@ -95,7 +95,23 @@ static int decide(struct text_decoder *decoder, struct reason *reason)
     struct buffer input = decoder->input;
     int err = text_decoder_init(decoder, encoding, reason);
     decoder->input = input;
+    decoder->has_begun = true;
     return err;
+}
+
+// iconv passes the mark on when the name of the encoding gives the byte order, and for UTF-8.
+static void drop_byte_order_mark(struct text_decoder *decoder, struct buffer *out, size_t start)
+{
+    enum { MARK_BYTES = 3 };
+    if (decoder->has_begun || out->length == start) {
+        return;
+    }
+    decoder->has_begun = true;
+    uint8_t *text = out->data + start;
+    if (begins_with(bytes_of(text, out->length - start), "\xef\xbb\xbf", MARK_BYTES)) {
+        out->length -= MARK_BYTES;
+        memmove(text, text + MARK_BYTES, out->length - start);
+    }
 }
 
 static int convert(struct text_decoder *decoder, bool is_last, struct buffer *out,
@@ -104,6 +120,7 @@ static int convert(struct text_decoder *decoder, bool is_last, struct buffer *ou
     struct buffer *input = &decoder->input;
     char *in = (char *)input->data;
     size_t in_left = input->length;
+    size_t start = out->length;
     int why = in_left > 0 ? E2BIG : 0;
     while (why == E2BIG) {
         if (buffer_reserve(out, OUTPUT_BYTES) != 0) {
@@ -121,6 +138,7 @@ static int convert(struct text_decoder *decoder, bool is_last, struct buffer *ou
         (void)iconv(decoder->converter, NULL, NULL, &to, &out_left);
         out->length += OUTPUT_BYTES - out_left;
     }
+    drop_byte_order_mark(decoder, out, start);
     buffer_consume(input, input->length - in_left);
     if (why == EILSEQ || (why == EINVAL && is_last)) {
         return reason_set(reason, ERR_INVALID, "this is not %s; name the encoding with --encoding",

@@ -16,11 +16,13 @@ struct text_decoder {
     enum text_form form;
     iconv_t converter;
     const char *encoding; // that is converted
+    bool has_begun;       // a byte order mark can no longer come
     struct buffer input;  // append what was read, unless it is plain
 };
 
 // `encoding` is a name that iconv knows; "binary": every byte stays as it is; NULL: found by the
-// mark at the beginning, or by the zeros of UTF-16. ERR_INVALID with a reason. The name must stay.
+// mark at the beginning, or by the zeros of UTF-16. Only "binary" keeps a byte order mark.
+// ERR_INVALID with a reason. The name must stay.
 int text_decoder_init(struct text_decoder *decoder, const char *encoding,
                       struct reason *reason) MUST_CHECK;
 void text_decoder_deinit(struct text_decoder *decoder);

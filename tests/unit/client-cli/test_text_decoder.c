@@ -33,6 +33,8 @@ static const struct form forms[] = {
     FORM(NULL, "a\0b\0\n\0\xac\x20", "ab\n\xe2\x82\xac"),
     FORM(NULL, "\0a\0b\0\n\x20\xac", "ab\n\xe2\x82\xac"),
     FORM("windows-1252", "\x80\n", "\xe2\x82\xac\n"),
+    FORM("UTF-8", "\xef\xbb\xbfone\n\xef\xbb\xbf", "one\n\xef\xbb\xbf"),
+    FORM("UTF-16LE", "\xff\xfex\0\n\0", "x\n"),
     FORM("binary", "\xef\xbb\xbf", "\xef\xbb\xbf"),
 };
 
