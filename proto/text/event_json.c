@@ -104,12 +104,26 @@ static int read_value(struct event_json *event, json_t *value, struct attribute 
                       "an attribute is neither a string nor {\"base64\": ...} nor a list of these");
 }
 
+// Undoes escape_keys.
+static int keep_key(struct event_json *event, const char *key)
+{
+    if (!event->has_escaped_keys) {
+        return buffer_append(&event->text, bytes_of_text(key));
+    }
+    int err = 0;
+    for (; err == 0 && *key; key++) {
+        uint8_t byte = (uint8_t)(*key == '\1' ? *++key - '0' : *key);
+        err = buffer_append(&event->text, bytes_of(&byte, 1));
+    }
+    return err;
+}
+
 static int read_key(struct event_json *event, const char *key, json_t *values,
                     struct reason *reason)
 {
     size_t count = json_is_array(values) ? json_array_size(values) : 1;
     size_t before = event->text.length;
-    int err = buffer_append(&event->text, bytes_of_text(key));
+    int err = keep_key(event, key);
     struct bytes name = kept_since(event, before);
     if (strcmp(key, ATTRIBUTE_PARENT) == 0) {
         return reason_set(reason, ERR_INVALID, "the attribute p is the parent: use parent");
@@ -278,10 +292,72 @@ static bool has_many_values(struct bytes line)
     return count > VALUES_MAX;
 }
 
+static bool is_blank(uint8_t byte)
+{
+    return byte == ' ' || byte == '\t' || byte == '\r';
+}
+
 static json_t *load(struct bytes line, json_error_t *error)
 {
     return json_loadb((const char *)line.data, line.length, JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES,
                       error);
+}
+
+// Whether the string that begins with the quote at `at` is followed by a colon. `end_out`: the
+// place after its closing quote.
+static bool is_key(struct bytes line, size_t at, size_t *end_out)
+{
+    for (at++; at < line.length && line.data[at] != '"'; at++) {
+        at += line.data[at] == '\\';
+    }
+    at = at < line.length ? at + 1 : line.length;
+    *end_out = at;
+    while (at < line.length && is_blank(line.data[at])) {
+        at++;
+    }
+    return at < line.length && line.data[at] == ':';
+}
+
+// An attribute's key may contain NUL, which jansson refuses. So in keys, U+0000 becomes U+0001 and
+// "0", and U+0001 becomes U+0001 and "1". JSON has only one spelling for each of them.
+static int escape_keys(struct bytes line, struct buffer *out)
+{
+    enum { ESCAPE_LENGTH = 6 };
+    size_t copied = 0;
+    size_t end;
+    for (size_t at = 0; at < line.length; at = end) {
+        end = at + 1;
+        if (line.data[at] != '"' || !is_key(line, at, &end)) {
+            continue;
+        }
+        for (; at + ESCAPE_LENGTH < end; at += line.data[at] == '\\' ? 2 : 1) {
+            uint8_t digit = line.data[at + ESCAPE_LENGTH - 1];
+            if (memcmp(line.data + at, "\\u000", ESCAPE_LENGTH - 1) != 0 ||
+                (digit != '0' && digit != '1')) {
+                continue;
+            }
+            if (buffer_append(out, bytes_of(line.data + copied, at - copied)) != 0 ||
+                buffer_append(out, bytes_of_text(digit == '0' ? "\\u00010" : "\\u00011")) != 0) {
+                return ERR_MEMORY;
+            }
+            copied = at + ESCAPE_LENGTH;
+        }
+    }
+    return buffer_append(out, bytes_of(line.data + copied, line.length - copied));
+}
+
+// Parses the line, also if its keys contain NUL.
+static json_t *load_any_keys(struct event_json *event, struct bytes line, json_error_t *error)
+{
+    json_t *object = load(line, error);
+    event->has_escaped_keys = !object && json_error_code(error) == json_error_null_byte_in_key;
+    if (!event->has_escaped_keys) {
+        return object;
+    }
+    struct buffer escaped = {0};
+    object = escape_keys(line, &escaped) == 0 ? load(buffer_bytes(&escaped), error) : NULL;
+    buffer_deinit(&escaped);
+    return object;
 }
 
 // A spreadsheet puts quotes around a cell, and doubles those in it. NULL: not quoted.
@@ -301,11 +377,6 @@ static json_t *load_cell(struct bytes line)
     json_t *object = has_many_values(unquoted) ? NULL : load(unquoted, &error);
     buffer_deinit(&text);
     return object;
-}
-
-static bool is_blank(uint8_t byte)
-{
-    return byte == ' ' || byte == '\t' || byte == '\r';
 }
 
 static struct bytes trim(struct bytes line)
@@ -336,7 +407,7 @@ static int read_line(struct event_json *event, struct bytes line, struct reason 
                                 "too many values for an event: its data is one string; "
                                 "jq -c '.data |= tostring' makes it one");
     }
-    json_t *object = load(line, &error);
+    json_t *object = load_any_keys(event, line, &error);
     object = object ? object : load_cell(line);
     if (!object) {
         return refuse(line, &error, reason);

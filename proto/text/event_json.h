@@ -16,6 +16,7 @@ struct event_json {
     struct bytes timestamp;             // as it was written; empty: not said
     const struct attribute *attributes; // `own`, or the defaults
     size_t attributes_count;
+    bool has_escaped_keys; // internal: the keys of this line were rewritten for the parser
     struct attribute own[ATTRIBUTES_MAX];
 };
 
@@ -28,7 +29,7 @@ enum { EVENT_JSON_NONE = 1 };
 // Reads a line. Keys may be in any case. What it does not say is taken from the defaults: parent
 // (none: {0}) and attributes, which must stay. Whether a node would take it is not looked at.
 // ERR_INVALID, ERR_MEMORY; the reason is plain text. The line may be from anybody: reading it takes
-// at most three times its length of memory, and 2 MiB.
+// at most three times its length of memory (five with NUL in a key), and 2 MiB.
 int event_json_read(struct event_json *event, struct bytes line, struct event_id parent_default,
                     const struct attribute *attributes_default, size_t attributes_count,
                     struct reason *reason) MUST_CHECK;

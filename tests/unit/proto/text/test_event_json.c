@@ -215,6 +215,21 @@ START_TEST(what_a_line_does_not_say_is_taken_from_the_options)
 }
 END_TEST
 
+START_TEST(keys_of_attributes_may_contain_nul)
+{
+    struct event_json read = {0};
+    struct bytes line = bytes_of_text("{\"attributes\":{\"p\\u0000\" :\"\\u0000\\u0001\","
+                                      "\"\\u00010\\\\u0000\":\"\"},\"data\":\"\\u0001\"}");
+    ck_assert_int_eq(event_json_read(&read, line, (struct event_id){0}, NULL, 0, NULL), 0);
+    ck_assert_uint_eq(read.attributes_count, 2);
+    ck_assert(bytes_equal(read.attributes[0].key, bytes_of("p\0", 2)));
+    ck_assert(bytes_equal(read.attributes[0].value, bytes_of("\0\1", 2)));
+    ck_assert(bytes_equal(read.attributes[1].key, bytes_of_text("\0010\\u0000")));
+    ck_assert(bytes_equal(read.data, bytes_of_text("\1")));
+    event_json_deinit(&read);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("proto/text/event_json");
@@ -224,5 +239,6 @@ int main(void)
     suite_add(suite, a_line_of_very_many_values_is_not_even_parsed);
     suite_add(suite, reasons_are_plain_text);
     suite_add(suite, what_a_line_does_not_say_is_taken_from_the_options);
+    suite_add(suite, keys_of_attributes_may_contain_nul);
     return check_main(suite);
 }
