@@ -1,4 +1,5 @@
-// They are read as they are written, byte for byte: `jq -c' writes them so, too.
+// They are read as they are written, byte for byte: `jq -c' writes them so, too. Only blanks around
+// a line are ignored.
 
 #include "client-cli/export_marks.h"
 
@@ -13,8 +14,30 @@ static const char *const heads[] = {
 
 #define TAIL "\"}"
 
+static bool is_blank(uint8_t byte)
+{
+    return byte == ' ' || byte == '\t' || byte == '\r';
+}
+
+static struct bytes trim_blanks(struct bytes line)
+{
+    while (line.length > 0 && is_blank(line.data[line.length - 1])) {
+        line.length--;
+    }
+    while (line.length > 0 && is_blank(line.data[0])) {
+        line = bytes_of(line.data + 1, line.length - 1);
+    }
+    return line;
+}
+
+bool export_line_is_blank(struct bytes line)
+{
+    return trim_blanks(line).length == 0;
+}
+
 enum export_mark_kind export_mark_read(struct bytes line, struct bytes *value_out)
 {
+    line = trim_blanks(line);
     for (enum export_mark_kind kind = EXPORT_MARK_BEGIN; kind <= EXPORT_MARK_END; kind++) {
         size_t head = strlen(heads[kind]);
         size_t around = head + strlen(TAIL);
@@ -27,12 +50,14 @@ enum export_mark_kind export_mark_read(struct bytes line, struct bytes *value_ou
     return EXPORT_MARK_NONE;
 }
 
-int export_mark_follow(struct bytes line, const char *cluster, bool *is_end_out,
+int export_mark_follow(struct bytes line, const char *cluster, bool *is_whole,
                        struct reason *reason)
 {
     struct bytes value;
     enum export_mark_kind kind = export_mark_read(line, &value);
-    *is_end_out = kind == EXPORT_MARK_END;
+    if (!export_line_is_blank(line)) {
+        *is_whole = kind == EXPORT_MARK_END;
+    }
     return kind == EXPORT_MARK_BEGIN && !bytes_equal(value, bytes_of_text(cluster))
                ? reason_set(reason, ERR_INVALID,
                             "the export of another cluster begins here: import it on its own")

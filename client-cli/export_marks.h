@@ -21,9 +21,12 @@ enum export_mark_kind {
 // cursor; a view of the line.
 enum export_mark_kind export_mark_read(struct bytes line, struct bytes *value_out);
 
-// For a line of an export of this cluster: whether it is the end. ERR_INVALID: the export of
-// another cluster begins there, as where files were joined.
-int export_mark_follow(struct bytes line, const char *cluster, bool *is_end_out,
+// Whether the line is empty or has only white space. Readers ignore such lines.
+bool export_line_is_blank(struct bytes line);
+
+// Sets *is_whole to whether this line of the cluster's export is an end mark; a blank line leaves
+// it unchanged. ERR_INVALID: the export of another cluster begins there, as in joined files.
+int export_mark_follow(struct bytes line, const char *cluster, bool *is_whole,
                        struct reason *reason) MUST_CHECK;
 
 // Appends the line. ERR_MEMORY.

@@ -1,26 +1,27 @@
-// Each copy says of which event it is one, so an import begins by reading the copies that are
-// there: what was interrupted goes on, and what was imported before is passed over. A lost
-// connection is an interruption like others.
+// An import begins by reading the events of the target, so that it can skip those that are there:
+// what was interrupted goes on, and so does an import whose connection was lost. Nothing can lock
+// a cluster against a second import, so it ends by reading what was stored meanwhile.
 
 #include <inttypes.h>
 
 #include "client-cli/export_marks.h"
 #include "client-cli/format_options.h"
 #include "client-cli/import_data.h"
+#include "client-cli/import_target.h"
 #include "client-cli/produce_input.h"
-#include "client-cli/views.h"
 
 enum {
     OPTION_DATA_DIR = 0x200,
+    OPTION_FORCE,
     LINE_BYTES_MAX = 65536, // of the first
     IN_FLIGHT_MAX = 4096,
     START_TIMEOUT_MS = 60000,
-    SETTLE_MS = 500,
 };
 
 struct options {
     struct format_options common;
     char *data_dir; // of a new node; NULL: into a cluster
+    bool is_forced;
 };
 
 struct import {
@@ -29,13 +30,18 @@ struct import {
     struct line_source source;
     char cluster[EXPORT_CLUSTER_SIZE]; // that the events are from
     uint64_t imported;
-    bool has_said_reads;
+    struct copies copies;
+    struct import_target target;
 };
 
 static const struct argp_option option_table[] = {
     {"data-dir", OPTION_DATA_DIR, "DIR", 0,
      "Make the data directory of a new node, in which events keep their ids and times. It must be "
      "empty or missing",
+     0},
+    {"force", OPTION_FORCE, NULL, 0,
+     "Import although a member cannot be reached, or the token may not read the namespaces. Events "
+     "that are there but cannot be seen are stored again",
      0},
     {0},
 };
@@ -46,6 +52,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case OPTION_DATA_DIR:
         options->data_dir = argument;
+        return 0;
+    case OPTION_FORCE:
+        options->is_forced = true;
         return 0;
     default:
         return format_options_parse(key, argument, state);
@@ -58,8 +67,10 @@ static const struct argp import_argp = {
     .args_doc = "FILE|-",
     .doc = "Store the events of another cluster, from a file that `weir export' has written.\v"
            "Events get new ids and times, also as parents. The attributes original-cluster, "
-           "original-id and original-time keep the old ones. Events that were imported before are "
-           "not stored again, so the same command continues an import that was interrupted.\n"
+           "original-id and original-time keep the old ones. Events that the cluster has already, "
+           "from any import or restore, are not stored again, so the same command continues an "
+           "import that was interrupted. Exit status 8: events were skipped because the cluster "
+           "may have them; 9: a member that did not answer may have copies too.\n"
            "\n"
            "Examples:\n"
            "  weir import events.json\n"
@@ -78,11 +89,19 @@ static int open_source(struct import *import)
     int err = line_source_open(source, import->path, LINE_BYTES_MAX, &reason);
     err = err != 0 ? err : text_decoder_init(&source->text, NULL, &reason);
     source->is_text = true;
-    while (err == 0 && line_source_peek(source, &line) == LINE_NONE) {
+    while (err == 0) {
+        int outcome = line_source_peek(source, &line);
         if (*import->cli->signal) {
             return cli_status_of_signal(import->cli);
         }
-        err = line_source_read(source, &reason);
+        if (outcome == LINE_NONE) {
+            err = line_source_read(source, &reason);
+        } else if (outcome == 0 && export_line_is_blank(line)) {
+            line_source_take(source);
+            line = (struct bytes){0};
+        } else {
+            break;
+        }
     }
     if (err != 0) {
         cli_say("%s", reason.text);
@@ -100,90 +119,6 @@ static int open_source(struct import *import)
     return 0;
 }
 
-static int check_cluster(const struct import *import, struct weir *weir)
-{
-    uint64_t ticket = 0;
-    const struct weir_result *result;
-    int err = weir_status(weir, NULL, &ticket);
-    int status = cli_result(import->cli, weir, err, ticket, &result);
-    if (status == 0 && strcmp(result->status->cluster, import->cluster) == 0) {
-        cli_say("these events were exported from this cluster, which has them");
-        return STATUS_FAILURE;
-    }
-    return status;
-}
-
-static int note_present(struct copies *copies, const struct weir_event *event, const char *id_key)
-{
-    struct weir_attribute attribute;
-    struct event_id old;
-    struct reason reason;
-    int outcome = weir_event_find(event, id_key, &attribute);
-    return outcome == 0 && event_id_parse(bytes_from(attribute.value), &old, &reason) == 0
-               ? copies_note(copies, id_to(old), event->id)
-               : 0;
-}
-
-// What the token may not read is not found here.
-static void say_reads(struct import *import, const char *reads)
-{
-    if (reads && !import->has_said_reads) {
-        import->has_said_reads = true;
-        cli_remark(import->cli, "your token may not read everything: what it has imported to "
-                                "namespaces that it may not read would be stored again");
-    }
-}
-
-// Finds the copies that the node has. What an import has sent that was killed a moment ago may
-// still be on its way into the store: there is nothing more once it is quiet. 0 or the exit status.
-static int find_present(struct import *import, struct producer *producer, const char *cluster_key,
-                        const char *id_key)
-{
-    const struct weir_attribute is_copy = {
-        .key = weir_text(cluster_key),
-        .value = weir_text(import->cluster),
-        .is_text = true,
-    };
-    const struct weir_subscribe_options options = {
-        .size = sizeof options,
-        .attributes = &is_copy,
-        .attributes_count = 1,
-    };
-    bool has_caught_up = false;
-    uint64_t subscription;
-    int err = weir_subscribe(producer->weir, &options, &subscription);
-    while (err == 0) {
-        const struct weir_notice *notice;
-        int outcome = weir_wait_next(producer->weir, has_caught_up ? SETTLE_MS : -1, &notice);
-        if (outcome == WEIR_WOKEN || *import->cli->signal) {
-            return cli_status_of_signal(import->cli);
-        }
-        if (outcome == WEIR_LATE) {
-            err = weir_unsubscribe(producer->weir, subscription);
-            return err ? cli_failed(producer->weir, err) : 0;
-        }
-        if (outcome != 0) {
-            err = outcome;
-        } else if (notice->subscription != 0 && notice->subscription != subscription) {
-            continue; // late, for the search before this one: its ids are others
-        } else if (notice->kind == WEIR_NOTICE_EVENT) {
-            err = note_present(producer->copies, notice->event, id_key);
-        } else if (notice->kind == WEIR_NOTICE_SUBSCRIBED) {
-            say_reads(import, notice->reads);
-        } else if (notice->kind == WEIR_NOTICE_MARK) {
-            has_caught_up |= notice->mark->kind == WEIR_MARK_CAUGHT_UP;
-        } else if (notice->kind == WEIR_NOTICE_DISCONNECTED) {
-            producer->is_lost = true;
-            cli_say("%s", notice->connection->text);
-            return STATUS_CANNOT_CONNECT;
-        } else if (notice->kind == WEIR_NOTICE_END) { // it has no other end than an error
-            cli_say("%s", notice->end->text);
-            return cli_status(notice->end->err);
-        }
-    }
-    return cli_failed(producer->weir, err);
-}
-
 static int send_lines(struct import *import, struct producer *producer)
 {
     struct buffer name = {0};
@@ -191,12 +126,32 @@ static int send_lines(struct import *import, struct producer *producer)
     struct produce_input input = {
         .source = &import->source,
         .is_json = true,
-        .copies = producer->copies,
+        .copies = &import->copies,
         .in_flight_max = IN_FLIGHT_MAX,
+        .check_name = import_target_check_name,
+        .context = &import->target,
     };
     int status = produce_input_run(&input, producer, &name, &names_several);
     buffer_deinit(&name);
     return status;
+}
+
+static int store_events(struct import *import, struct producer *producer)
+{
+    struct copies *copies = &import->copies;
+    int status = import_target_read(&import->target, producer);
+    if (status != 0) {
+        return status;
+    }
+    copies_restart(copies);
+    status = send_lines(import, producer);
+    // What this command stored on earlier connections was not "there already".
+    copies->present -= copies->present < import->imported ? copies->present : import->imported;
+    import->imported += producer->acknowledged;
+    if (status != 0 || import->imported == 0) {
+        return status;
+    }
+    return import_target_read_rest(&import->target, producer);
 }
 
 // Until the end, or until the connection is lost.
@@ -209,53 +164,72 @@ static int import_once(struct import *import, bool *is_lost_out)
         .lost_timeout_ms = UINT64_MAX,
         .batch_events_max = produce_input_batch_max(IN_FLIGHT_MAX),
     };
-    struct copies copies = {.cluster = import->cluster};
     struct producer producer = {0};
     int status = open_source(import);
     if (status == 0) {
         status = producer_open(&producer, import->cli, &options);
-        producer.copies = &copies;
-        status = status != 0 ? status : check_cluster(import, producer.weir);
-        status = status != 0 ? status
-                             : find_present(import, &producer, ATTRIBUTE_COPIED_CLUSTER,
-                                            ATTRIBUTE_COPIED_ID);
-        status = status != 0 ? status
-                             : find_present(import, &producer, ATTRIBUTE_ORIGINAL_CLUSTER,
-                                            ATTRIBUTE_ORIGINAL_ID);
-        status = status != 0 ? status : send_lines(import, &producer);
-        uint64_t before = import->imported;
-        copies.present -= copies.present < before ? copies.present : before;
-        import->imported += producer.acknowledged;
+        status = status != 0 ? status : store_events(import, &producer);
         *is_lost_out = producer.is_lost;
         producer_close(&producer);
     }
     line_source_close(&import->source);
-    if (status == 0) {
-        cli_remark(import->cli, "%" PRIu64 " event%s imported, %" PRIu64 " were there already",
-                   import->imported, import->imported == 1 ? "" : "s", copies.present);
-        if (!copies.is_whole) {
-            cli_say("the export is not complete: it was interrupted. Continue it, and import it "
-                    "again");
-            status = STATUS_FAILURE;
-        }
-    }
-    copies_deinit(&copies);
     return status;
 }
 
-static int import_to_cluster(const struct cli *cli, struct import *import)
+// After the last line. Returns the exit status, that of the worst thing that is said.
+static int say_result(const struct import *import)
+{
+    const struct copies *copies = &import->copies;
+    int status = STATUS_OK;
+    cli_remark(import->cli, "%" PRIu64 " event%s imported, %" PRIu64 " were there already",
+               import->imported, import->imported == 1 ? "" : "s", copies->present);
+    if (copies->doubtful > 0) {
+        cli_say("%" PRIu64 " event%s skipped because the cluster may have them: it has events with "
+                "the same content and no room to say where they are from, or copies with the same "
+                "original id and other content. `weir produce --json --copy' stores chosen lines",
+                copies->doubtful, copies->doubtful == 1 ? " was" : "s were");
+        status = STATUS_SKIPPED;
+    }
+    if (import->target.is_unconfirmed) {
+        cli_say("not every member has answered: if a missing one has imported these events too, "
+                "they are now stored twice. `weir cluster status' shows which is missing");
+        status = STATUS_NOT_CURRENT;
+    }
+    if (!copies->is_whole) {
+        cli_say("the export is not complete: it was interrupted. Continue it, and import it again");
+        status = STATUS_FAILURE;
+    }
+    return status;
+}
+
+static int import_to_cluster(const struct cli *cli, struct import *import, bool is_forced)
 {
     bool is_lost = false;
+    import->copies.cluster = import->cluster;
+    import->target =
+        (struct import_target){.cli = cli, .copies = &import->copies, .is_forced = is_forced};
     int status = import_once(import, &is_lost);
     while (is_lost && !*cli->signal && strcmp(import->path, "-") != 0) {
         cli_remark(cli, "connecting again");
         is_lost = false;
         status = import_once(import, &is_lost);
     }
-    if (status != 0 && import->imported > 0) {
+    if (status == 0) {
+        status = say_result(import);
+    } else if (import->imported > 0) {
         cli_remark(cli, "%" PRIu64 " event%s imported; the same command continues",
                    import->imported, import->imported == 1 ? " was" : "s were");
     }
+    uint64_t doubled = import->copies.doubled;
+    if (doubled > 0) {
+        cli_say("%" PRIu64
+                " event%s now stored twice: another import stored them at the same time. "
+                "Consumers can recognise them by original-id. Run one import at a time",
+                doubled, doubled == 1 ? " is" : "s are");
+        status = status >= STATUS_SIGNAL ? status : STATUS_FAILURE;
+    }
+    import_target_deinit(&import->target);
+    copies_deinit(&import->copies);
     return status;
 }
 
@@ -275,7 +249,7 @@ static int run(struct cli *cli, int argc, char **argv)
     argp_parse(&import_argp, argc, argv, 0, NULL, &options);
     struct import import = {.cli = cli, .path = options.common.argument};
     return options.data_dir ? import_to_directory(cli, &import, options.data_dir)
-                            : import_to_cluster(cli, &import);
+                            : import_to_cluster(cli, &import, options.is_forced);
 }
 
 const struct command command_import = {

@@ -13,8 +13,10 @@
 #include "client-cli/backup_writer.h"
 #include "client-cli/clock.h"
 #include "client-cli/export_marks.h"
+#include "client-cli/identity_table.h"
 #include "client-cli/progress.h"
 #include "client-cli/restore.h"
+#include "client-cli/views.h"
 #include "proto/base/compress.h"
 #include "proto/model/chunk.h"
 #include "proto/text/calendar.h"
@@ -42,7 +44,9 @@ struct making {
     struct buffer chunk;
     void *compress_state;
     uint64_t events;
-    bool is_whole; // the last line says so
+    struct identity_table identities;
+    uint64_t doubled; // events that the export has under two ids
+    bool is_whole;    // the last line says so
 };
 
 static int finish_chunk(struct making *making, uint16_t actor, struct reason *reason)
@@ -76,25 +80,6 @@ static int finish_chunk(struct making *making, uint16_t actor, struct reason *re
                : backup_writer_append(&making->writer, buffer_bytes(&making->chunk), reason);
 }
 
-static bool read_time(struct bytes text, uint64_t *ms_out)
-{
-    char copy[TIMESTAMP_TEXT_LENGTH + 1] = "";
-    struct calendar time = {0};
-    unsigned ms = 0;
-    int length = 0;
-    if (text.length != TIMESTAMP_TEXT_LENGTH) {
-        return false;
-    }
-    memcpy(copy, text.data, text.length);
-    int count = sscanf(copy, "%4u-%2u-%2uT%2u:%2u:%2u.%3uZ%n", &time.year, &time.month, &time.day,
-                       &time.hour, &time.minute, &time.second, &ms, &length);
-    if (count != 7 || length != TIMESTAMP_TEXT_LENGTH || !calendar_is_valid(&time)) {
-        return false;
-    }
-    *ms_out = (uint64_t)calendar_seconds(&time) * 1000 + ms;
-    return true;
-}
-
 // Encodes what was read, and checks it as a node would.
 static int encode_event(struct making *making, struct reason *reason)
 {
@@ -117,12 +102,33 @@ static int encode_event(struct making *making, struct reason *reason)
     return event_validate(&event, EVENT_DATA_BYTES_CEILING, false, reason);
 }
 
+// Both are kept, because other events may name either id as their parent.
+static int count_if_doubled(struct making *making, uint64_t timestamp_ms, struct reason *reason)
+{
+    const struct event_json *json = &making->json;
+    struct weir_attribute attributes[ATTRIBUTES_MAX];
+    for (size_t i = 0; i < json->attributes_count; i++) {
+        attributes[i] = attribute_to(&json->attributes[i]);
+    }
+    const struct weir_event event = {.id = id_to(json->id),
+                                     .timestamp_ms = timestamp_ms,
+                                     .name = bytes_to(json->name),
+                                     .data = bytes_to(json->data)};
+    struct event_identity identity = event_identity_of(&event, attributes, json->attributes_count);
+    if (identity_table_find(&making->identities, &identity)) {
+        making->doubled++;
+        return 0;
+    }
+    return identity_table_add(&making->identities, &identity, event.id, true, reason);
+}
+
 static int add_event(struct making *making, struct reason *reason)
 {
     const struct event_json *json = &making->json;
     uint64_t timestamp_ms;
     struct event_id id = json->id;
-    if (event_id_is_none(id) || !json->name.data || !read_time(json->timestamp, &timestamp_ms)) {
+    if (event_id_is_none(id) || !json->name.data ||
+        !timestamp_parse(json->timestamp, &timestamp_ms)) {
         return reason_set(reason, ERR_INVALID, "an exported event has an id, namespace and time");
     }
     struct strand *strand = &making->strands[id.actor];
@@ -130,6 +136,7 @@ static int add_event(struct making *making, struct reason *reason)
         return reason_set(reason, ERR_INVALID, "the lines are not in the order of the export");
     }
     int err = encode_event(making, reason);
+    err = err ? err : count_if_doubled(making, timestamp_ms, reason);
     bool fits = id.counter == strand->last + 1 && timestamp_ms == strand->timestamp_ms &&
                 strand->count < CHUNK_EVENTS_MAX &&
                 strand->body.length + making->event.length <= CHUNK_BODY_BYTES_CLOSE;
@@ -215,6 +222,7 @@ static void making_deinit(struct making *making)
     buffer_deinit(&making->event);
     buffer_deinit(&making->chunk);
     event_json_deinit(&making->json);
+    identity_table_deinit(&making->identities);
 }
 
 // The backup stands beside the new directory, where there must be room for that anyway.
@@ -255,6 +263,11 @@ int import_data(const struct cli *cli, struct line_source *source, const char *c
         cli_say("%s", reason.text);
     }
     status = status ? status : restore_backup(cli, path, data_dir);
+    if (status == 0 && making.doubled > 0) {
+        cli_say("%" PRIu64 " event%s twice in the export, under different ids, and so in the new "
+                "node. An import without --data-dir stores each once",
+                making.doubled, making.doubled == 1 ? " is" : "s are");
+    }
     if (is_made) {
         backup_dir_remove(path);
     }

@@ -83,6 +83,18 @@ static struct weir_draft draft_of(const struct stream *stream, struct bytes line
     };
 }
 
+static int add_copy(struct stream *stream, struct weir_draft *draft, struct reason *reason)
+{
+    struct copies *copies = stream->input->copies;
+    struct weir_id old = id_to(stream->json.id);
+    int outcome = copies_prepare(copies, old, bytes_to(stream->json.timestamp), draft, reason);
+    if (outcome != 0) {
+        return outcome == COPIES_WAIT ? ERR_BUSY : outcome == COPIES_SKIP ? 0 : outcome;
+    }
+    int err = add(stream, draft, 1, reason);
+    return err != 0 ? err : copies_sent(copies, old, reason);
+}
+
 static int add_json(struct stream *stream, struct bytes line, struct reason *reason)
 {
     const struct produce_input *input = stream->input;
@@ -110,13 +122,10 @@ static int add_json(struct stream *stream, struct bytes line, struct reason *rea
         draft.attributes = stream->attributes;
         draft.attributes_count = json->attributes_count;
     }
-    struct weir_id old = id_to(json->id);
-    int outcome = copies ? copies_prepare(copies, old, bytes_to(json->timestamp), &draft) : 0;
-    if (outcome != 0) {
-        return outcome == COPIES_WAIT ? ERR_BUSY : 0;
+    if (input->check_name && input->check_name(input->context, draft.name, reason) != 0) {
+        return ERR_INVALID;
     }
-    err = add(stream, &draft, 1, reason);
-    return err == 0 && copies ? copies_sent(copies, old) : err;
+    return copies ? add_copy(stream, &draft, reason) : add(stream, &draft, 1, reason);
 }
 
 static void end_with(struct stream *stream, const char *text)
@@ -309,11 +318,12 @@ static int say_what_is_missing(const struct stream *stream, int status)
     const struct copies *copies = stream->input->copies;
     if (copies && copies->incomplete > 0) {
         cli_say("%" PRIu64 " event%s no room for all attributes that say where a copy is from: an "
-                "event has at most %d",
-                copies->incomplete, copies->incomplete == 1 ? " has" : "s have", ATTRIBUTES_MAX);
+                "event has at most %d, of %d KiB together",
+                copies->incomplete, copies->incomplete == 1 ? " has" : "s have", ATTRIBUTES_MAX,
+                (int)(ATTRIBUTES_BYTES_MAX / KIB));
     }
     if (copies && copies->unmarked > 0) {
-        cli_say("%" PRIu64 " of them will be stored again if you repeat the import",
+        cli_say("%" PRIu64 " of them can only be recognised by content if you repeat the import",
                 copies->unmarked);
     }
     if (stream->skipped == 0) {

@@ -16,6 +16,9 @@ struct produce_input {
     const struct weir_attribute *attributes;
     size_t attributes_count;
     uint64_t in_flight_max; // events
+    // Makes a line of JSON a bad one by returning an error with a reason. NULL: all names are fine.
+    int (*check_name)(void *context, const char *name, struct reason *reason);
+    void *context;
 };
 
 // How many events to put into a request, when so many may be in flight.

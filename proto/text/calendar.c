@@ -61,3 +61,30 @@ void timestamp_format(uint64_t ms, char out[TIMESTAMP_TEXT_LENGTH + 1])
     put_digits(out + 17, of_day % 60, 2);
     put_digits(out + 20, (unsigned)(ms % 1000), 3);
 }
+
+bool timestamp_parse(struct bytes text, uint64_t *ms_out)
+{
+    static const char form[] = "0000-00-00T00:00:00.000Z";
+    unsigned fields[7] = {0};
+    size_t field = 0;
+    if (text.length != TIMESTAMP_TEXT_LENGTH) {
+        return false;
+    }
+    for (size_t i = 0; i < text.length; i++) {
+        unsigned digit = text.data[i] - (unsigned)'0';
+        if (form[i] == '0' && digit <= 9) {
+            fields[field] = 10 * fields[field] + digit;
+        } else if (text.data[i] == form[i]) {
+            field++;
+        } else {
+            return false;
+        }
+    }
+    struct calendar time = {fields[0], fields[1], fields[2], fields[3], fields[4], fields[5]};
+    if (time.year < 1970 || time.hour > 23 || time.minute > 59 || time.second > 59 ||
+        !calendar_is_valid(&time)) {
+        return false;
+    }
+    *ms_out = (uint64_t)calendar_seconds(&time) * 1000 + fields[6];
+    return true;
+}

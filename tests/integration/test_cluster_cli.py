@@ -11,9 +11,9 @@ import struct
 import threading
 
 from weir_test import CLI, Failure, Process, expect, expect_equal, main, run_weir, test
-from wire import ACCESS, CAUGHT_UP, CREDIT, D_END, D_MARK, D_SLICES, HELLO, PING, PRODUCE, R_ERROR
+from wire import ACCESS, CAUGHT_UP, CREDIT, D_END, D_MARK, HELLO, PING, PRODUCE, R_ERROR
 from wire import R_HELLO, R_PONG, R_PRODUCED, R_STATUS, R_SUBSCRIBED, STATUS, STOP, SUBSCRIBE
-from wire import TIMEOUT, UNKNOWN_MESSAGE, event, pack, unpack
+from wire import TIMEOUT, UNKNOWN_MESSAGE, pack, unpack
 
 CLUSTER, R_CLUSTER = 12, 73
 FRONTIER, WAITING = 4, 5
@@ -250,20 +250,19 @@ def a_single_event_waits_for_a_node_that_joins(_):
 
 
 @test
-def an_import_takes_late_copies_for_what_they_are(folder):
-    """The import asks twice what is there. An event comes when it has stopped the first question,
-    and its original-id, of another cluster, is the id of an event that is to be imported."""
-    copy = event("/a", b"x", ["copied-id", "9.1", "original-id", "7.1"])
-    late = struct.pack(">HHIQQ", 1, 1, len(copy), 5, 0) + copy
+def an_import_says_if_a_member_may_have_stored_the_events_too(folder):
+    """The token may not ask about members, and the frontier does not reach the imported event."""
 
     def script(message):
         if message[0] == STATUS:
             ids = [bytes(16), bytes(16)]  # of the cluster and the node
             return [[R_STATUS, {}, "weir", 1, "kitchen", *ids, 1, *[0] * 9, ""]]
+        if message[0] == CLUSTER:
+            return [[R_ERROR, {}, REFUSED, "only administrators"]]
         if message[0] == SUBSCRIBE:
             return [[R_SUBSCRIBED, {}], [D_MARK, {}, CAUGHT_UP, 0]]
         if message[0] == STOP:
-            return [[D_SLICES, None, late], [D_END, {}, 2, 0]]
+            return [[D_END, {}, 2, 0]]
         produced = [[R_PRODUCED, {}, struct.pack(">QH", 6, 1), 1, 1, 0]]
         return produced if message[0] == PRODUCE else []
 
@@ -271,8 +270,9 @@ def an_import_takes_late_copies_for_what_they_are(folder):
     with open(path, "w", encoding="utf-8") as file:
         file.write('{"mark":"export","cluster":"00000000-0000-0000-0000-000000000001"}\n')
         file.write('{"id":"7.1","namespace":"/a","data":"new"}\n{"mark":"end","cursor":"@7.1"}\n')
-    result = Node(script).weir("import", path)
+    result = Node(script).weir("import", path, status=9)
     expect("1 event imported, 0 were there" in result.stderr, "what was stored", result)
+    expect("not every member has answered" in result.stderr, "what is not known", result)
 
 
 def marks(message):

@@ -108,7 +108,7 @@ def a_copy_of_a_copy_keeps_its_origin(folder):
     paths = [os.path.join(folder, name) for name in ("first", "second")]
     source.weir("export", paths[0])
     said = target.weir("import", paths[0]).stderr
-    expect("\nweir: 1 of them will be stored again" in said, "what has no room", said)
+    expect("weir: 1 event has no room for all attributes" in said, "what has no room", said)
     target.weir("export", paths[1], "-n", "/a")
     for imported in (1, 0):
         said = third.weir("import", paths[1]).stderr

@@ -28,6 +28,9 @@ CORRECTED["6bf7308"] = {
     "a command says what was done or why not": "the same",
     "a terminal is asked first": "the same",
 }
+CORRECTED["b3eeece"] = {
+    "an import takes late copies for what they are": "its node does not say who the members are",
+}
 
 
 def failures(version, tests, name):

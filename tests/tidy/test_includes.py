@@ -57,6 +57,7 @@ TABLE = {
     "client-cli": BASE  # a program like others
     + TEXT
     + ["client/weir.h", "client/weir_json.h"]
+    + ["proto/model/glob.h"]  # an import checks that its token may read what it stores
     + ["proto/model/chunk.h", "proto/model/version_vector.h"],  # what backups are made of
     "examples": [],  # they use the library as it is installed: <weir.h>
     "tests": [""],

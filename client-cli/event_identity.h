@@ -1,0 +1,36 @@
+// What stays the same when an event is exported, imported, restored or stored again: its content,
+// and the id and time that it had first. The cluster is not part of it, because a restore founds a
+// new cluster with the same events. The id alone is not enough, because clusters count alike.
+#pragma once
+
+#include "client/weir.h"
+
+// The attributes that say where a copy is from: the first cluster that had the event, and for a
+// copy of a copy also the last.
+#define ATTRIBUTE_ORIGINAL_CLUSTER "original-cluster"
+#define ATTRIBUTE_ORIGINAL_ID "original-id"
+#define ATTRIBUTE_ORIGINAL_PARENT "original-parent"
+#define ATTRIBUTE_ORIGINAL_TIME "original-time"
+#define ATTRIBUTE_COPIED_CLUSTER "copied-cluster"
+#define ATTRIBUTE_COPIED_ID "copied-id"
+
+struct event_identity {
+    uint64_t content;  // hash of the namespace, the data and the application's attributes
+    struct weir_id id; // the first that the event had
+    uint64_t time_ms;  // the first that the event had; 0: not known
+    bool is_copy;      // its attribute original-id was set by an import or `produce --copy'
+    bool is_crowded;   // it may have no room for an old id: its copies may look like new events
+};
+
+// Uses the event's id, timestamp (0: not known), name and data. `attributes` are its attributes
+// without the parent.
+struct event_identity event_identity_of(const struct weir_event *event,
+                                        const struct weir_attribute *attributes, size_t count);
+
+// The id that the copy with these attributes had in that cluster; zeros if they do not name one.
+struct weir_id event_id_in_cluster(const struct weir_attribute *attributes, size_t count,
+                                   const char *cluster);
+
+// Whether an event with these attributes can take one more. Errs by a few bytes towards "no".
+bool event_attributes_have_room(const struct weir_attribute *attributes, size_t count,
+                                bool has_parent, const char *key, size_t value_length);
