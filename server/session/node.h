@@ -36,7 +36,9 @@ struct node {
     uint64_t data_bytes_max;
     uint64_t append_bytes_max;
     bool compress;
-    atomic_uint_fast64_t append_bytes; // of produces of all sessions that are not answered
+    // Of produces of all sessions that are not answered. Those that may wait for a cursor or for
+    // other nodes, [true], have a budget of their own, so that they hold up no others.
+    atomic_uint_fast64_t append_bytes[2];
     uint32_t after_timeout_ms;
     uint64_t seed;
     struct instant started;

@@ -47,6 +47,7 @@ struct produce {
     struct produce_wait *wait;
     uint64_t id;
     size_t memory_bytes; // what its session and the node are charged
+    bool may_wait;       // which of node->append_bytes it is charged to
     uint32_t remarks;
 };
 
@@ -278,6 +279,12 @@ static size_t copy_runs(struct service *service, struct append_run *runs, uint32
 }
 
 // One allocation: the object, its runs, its bytes.
+static bool may_wait(const struct session *session, const struct request *request)
+{
+    return request->produce.after.cursor.length > 0 || request->produce.replicas > 1 ||
+           !list_is_empty(&session->produces);
+}
+
 static struct produce *produce_new(struct session *session, const struct request *request,
                                    uint32_t runs_count)
 {
@@ -305,6 +312,7 @@ static struct produce *produce_new(struct session *session, const struct request
         .session = session,
         .id = request->id,
         .memory_bytes = events.length,
+        .may_wait = may_wait(session, request),
         .replicas = request->produce.replicas,
         .replicas_timeout_ms = request->produce.replicas_timeout_ms,
     };
@@ -318,8 +326,8 @@ static void produce_end(struct produce *produce)
 {
     struct session *session = produce->session;
     session->append_bytes -= produce->memory_bytes;
-    atomic_fetch_sub_explicit(&session->service->node->append_bytes, produce->memory_bytes,
-                              memory_order_relaxed);
+    atomic_fetch_sub_explicit(&session->service->node->append_bytes[produce->may_wait],
+                              produce->memory_bytes, memory_order_relaxed);
     list_remove(&produce->link);
     produce_free(produce);
     session_relieve(session);
@@ -567,34 +575,39 @@ static int produce_add_wait(struct produce *produce, const struct request *reque
 // --- Requests ----------------------------------------------------------------------------------
 
 // Whether the node as a whole has as much of produces in memory as it may: those of all sessions.
-static bool node_is_loaded(const struct node *node, size_t more)
+static bool node_is_loaded(const struct node *node, bool is_waiting, size_t more)
 {
-    uint64_t bytes = atomic_load_explicit(&node->append_bytes, memory_order_relaxed);
+    uint64_t bytes = atomic_load_explicit(&node->append_bytes[is_waiting], memory_order_relaxed);
     return bytes > 0 && bytes + more > node->append_bytes_max;
 }
 
 static void congestion_expired(struct timer *timer)
 {
     struct service *service = container_of(timer, struct service, congestion);
-    bool is_congested =
-        store_is_congested(service->node->store) || node_is_loaded(service->node, 0);
-    if (is_congested &&
-        timer_set(&service->timers, timer,
-                  instant_add(service->now, duration_ms(CONGESTION_POLL_MS))) == 0) {
-        return;
+    bool is_congested = store_is_congested(service->node->store);
+    // Without a timer nobody would ask again, so then all sessions go on.
+    bool asks_again = timer_set(&service->timers, timer,
+                                instant_add(service->now, duration_ms(CONGESTION_POLL_MS))) == 0;
+    LIST_FOR_EACH(&service->congested, link)
+    {
+        struct session *session = container_of(link, struct session, congested_link);
+        if (!asks_again ||
+            (!is_congested && !node_is_loaded(service->node, session->congested_may_wait, 0))) {
+            list_remove(link);
+            session_relieve(session);
+        }
     }
-    struct list_node *link;
-    while ((link = list_first(&service->congested)) != NULL) {
-        list_remove(link);
-        session_relieve(container_of(link, struct session, congested_link));
+    if (list_is_empty(&service->congested)) {
+        timer_clear(&service->timers, timer);
     }
 }
 
 // Whether the indexer is too far behind, or memory for produces is used up: asked again by a timer.
-static bool waits_for_node(struct session *session, size_t length)
+static bool waits_for_node(struct session *session, bool is_waiting, size_t length)
 {
     struct service *service = session->service;
-    if (!store_is_congested(service->node->store) && !node_is_loaded(service->node, length)) {
+    if (!store_is_congested(service->node->store) &&
+        !node_is_loaded(service->node, is_waiting, length)) {
         return false;
     }
     if (!timer_is_set(&service->congestion)) {
@@ -604,6 +617,7 @@ static bool waits_for_node(struct session *session, size_t length)
             return false;
         }
     }
+    session->congested_may_wait = is_waiting;
     if (list_is_empty(&session->congested_link)) {
         list_append(&service->congested, &session->congested_link);
     }
@@ -616,7 +630,7 @@ bool produce_must_wait(struct session *session, const struct request *request)
     if (session->append_bytes > 0 && session->append_bytes + length > SESSION_APPEND_BYTES_MAX) {
         return true;
     }
-    return waits_for_node(session, length);
+    return waits_for_node(session, may_wait(session, request), length);
 }
 
 void produce_submit(struct session *session, const struct request *request)
@@ -634,8 +648,8 @@ void produce_submit(struct session *session, const struct request *request)
         return;
     }
     session->append_bytes += produce->memory_bytes;
-    atomic_fetch_add_explicit(&service->node->append_bytes, produce->memory_bytes,
-                              memory_order_relaxed);
+    atomic_fetch_add_explicit(&service->node->append_bytes[produce->may_wait],
+                              produce->memory_bytes, memory_order_relaxed);
     produce->remarks = draft.has_orphans ? REMARK_NOT_AFTER_PARENT : 0;
     int err = produce_add_wait(produce, request, &draft);
     if (err == ERR_INVALID) {

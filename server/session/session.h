@@ -46,6 +46,7 @@ struct session {
     struct list_node patient_link; // of those that have only answers to acknowledgements
     struct instant patient_until;
     struct list_node congested_link;
+    bool congested_may_wait; // which of node->append_bytes has no room for its produce
     uint32_t features;
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
     bool is_closed;

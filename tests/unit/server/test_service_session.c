@@ -106,6 +106,32 @@ START_TEST(produce_of_all_sessions_is_bounded_together)
 }
 END_TEST
 
+START_TEST(produces_that_wait_for_a_cursor_hold_up_no_others)
+{
+    struct buffer events = {0};
+    struct client second;
+    struct client other;
+    begin();
+    client_open(&second, &fixture);
+    client_open(&other, &fixture);
+    struct request request = produce_of(&events, 1, 60000, 100);
+    struct request waiting = request;
+    waiting.produce.after.cursor = bytes_of("\x81\x01\x7f", 3); // @127.1, which never comes
+    waiting.produce.after.timeout_ms = 60000;
+    while (submit(&client, &waiting) == 0 || submit(&second, &waiting) == 0) {
+        waiting.id++;
+        ck_assert_uint_le((waiting.id - 1) * events.length, NODE_APPEND_BYTES_MAX);
+    }
+    ck_assert_int_eq(submit(&other, &request), 0);
+    client_run(&other);
+    ck_assert_uint_eq(other.answers[0].kind, REPLY_PRODUCED);
+    client_close(&second);
+    client_close(&other);
+    buffer_deinit(&events);
+    end();
+}
+END_TEST
+
 START_TEST(one_large_event_is_always_taken)
 {
     struct buffer events = {0};
@@ -465,6 +491,7 @@ int main(void)
     Suite *suite = suite_create("server/service_session");
     suite_add(suite, produce_is_not_taken_beyond_what_may_be_outstanding);
     suite_add(suite, produce_of_all_sessions_is_bounded_together);
+    suite_add(suite, produces_that_wait_for_a_cursor_hold_up_no_others);
     suite_add(suite, one_large_event_is_always_taken);
     suite_add(suite, replies_that_are_not_taken_saturate);
     suite_add(suite, refusals_that_are_not_taken_saturate);
