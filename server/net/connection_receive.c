@@ -67,7 +67,7 @@ static size_t feed_some(struct connection *connection, struct bytes bytes, size_
     return done;
 }
 
-static void consume(struct connection *connection, size_t length)
+static void consume_inbox(struct connection *connection, size_t length)
 {
     inbox_consume(&connection->inbox, length);
     if (length > 0) {
@@ -87,7 +87,7 @@ static void show_progress(struct connection *connection)
     int err = connection->frontend->ops->feed(connection->frontend, inbox_bytes(&connection->inbox),
                                               connection->loop->now, &taken, &wanted);
     if (taken > 0) {
-        consume(connection, taken);
+        consume_inbox(connection, taken);
     }
     if (err < 0) {
         connection_end(connection, true);
@@ -103,7 +103,7 @@ static bool feed_inbox(struct connection *connection, struct bytes *fresh)
         size_t wanted = 0;
         if (inbox->length >= inbox->wanted) {
             size_t taken = feed_some(connection, inbox_bytes(inbox), &wanted);
-            consume(connection, taken);
+            consume_inbox(connection, taken);
             if (inbox->length == 0) {
                 break;
             }

@@ -170,7 +170,7 @@ static struct connection *oldest_waiting(const struct uploads *uploads)
     return huge->upload.waits_since.ns < ordinary->upload.waits_since.ns ? huge : ordinary;
 }
 
-static void resume(struct connection *connection)
+static void read_again(struct connection *connection)
 {
     struct upload *upload = &connection->upload;
     assert(connection->state == CONNECTION_OPEN);
@@ -188,11 +188,11 @@ void uploads_resume(struct loop *loop)
     }
     if (uploads->leader == NULL) {
         set_leader(uploads, connection);
-        resume(connection);
+        read_again(connection);
     }
     for (enum upload_size size = 0; size < UPLOAD_SIZES; size++) {
         while ((connection = first_waiting(uploads, size)) != NULL && has_room(loop, size)) {
-            resume(connection);
+            read_again(connection);
         }
     }
 }
@@ -247,7 +247,7 @@ static struct connection *find_slowest(struct uploads *uploads)
     return slowest;
 }
 
-static void refuse(struct connection *connection)
+static void refuse_upload(struct connection *connection)
 {
     struct loop *loop = connection->loop;
     struct frontend *frontend = connection->frontend;
@@ -285,7 +285,7 @@ static void refuse_slowest(struct loop *loop)
     }
     struct connection *slowest;
     while (is_blocked(loop) && (slowest = find_slowest(&loop->uploads)) != NULL) {
-        refuse(slowest);
+        refuse_upload(slowest);
     }
 }
 
@@ -299,7 +299,7 @@ static void begin_measurement(struct uploads *uploads)
 }
 
 // Patience is counted in ticks, so a machine that stands still for a while blames no client.
-static void tick(struct loop *loop)
+static void count_tick(struct loop *loop)
 {
     struct uploads *uploads = &loop->uploads;
     if (!uploads->has_waited && oldest_waiting(uploads) == NULL) {
@@ -319,7 +319,7 @@ static void tick(struct loop *loop)
 
 static void on_timer(struct ev_loop *ev, ev_timer *watcher, int events)
 {
-    tick(container_of(watcher, struct loop, uploads.timer));
+    count_tick(container_of(watcher, struct loop, uploads.timer));
 }
 
 void uploads_init(struct uploads *uploads, size_t share_bytes)
