@@ -194,7 +194,6 @@ void cluster_access_turn(struct cluster *cluster)
         look(&cluster->access);
     }
     cluster_access_answer_due(cluster);
-    cluster_access_store_seed(cluster);
 }
 
 // --- Alarms ------------------------------------------------------------------------------------

@@ -76,6 +76,7 @@ void cluster_access_warn_of_seed(const struct cluster_access *access);
 
 void cluster_access_take_request(struct cluster *cluster, struct letter *letter); // takes it over
 // Stores the events of admin_token_file that the log lacks, as soon as the cluster allows it.
+// Each turn, but not at the start: view.may_produce is not valid before the first turn.
 void cluster_access_store_seed(struct cluster *cluster);
 void cluster_access_appended(struct append *append);
 // Answers those whose changes are known; once the cluster is over, all that are durable.

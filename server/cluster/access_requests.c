@@ -393,7 +393,7 @@ void cluster_access_store_seed(struct cluster *cluster)
     struct cluster_access *access = &cluster->access;
     const struct cluster_view *view = &cluster->node->view;
     if (uuid_is_zero(&access->seeded_token) || access->is_closed || cluster->is_over ||
-        !list_is_empty(&access->changes) || !atomic_load(&view->has_cluster) ||
+        !list_is_empty(&access->changes) || atomic_load(&view->may_lack_tokens) ||
         !atomic_load(&view->may_produce) ||
         !instant_reached(access->seed_at, cluster->service->now)) {
         return;

@@ -358,6 +358,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_take_heads(cluster);
     cluster_fill_sealed(cluster);
     cluster_access_turn(cluster);
+    cluster_access_store_seed(cluster);
     attachments_take_letters(cluster->attachments); // behind the news, which `after` may name
     tell_wants(cluster);
     cluster_repair(cluster);

@@ -81,6 +81,7 @@ def a_node_starts_with_access_on_and_stores_that_once(folder):
     server.weir("produce", "-n", "/a", "-d", "x", env=admin)
     server.weir("access", "add", "shop", "--consume", "/a", env=admin)
     wait_for_access_on(server)
+    expect("warning" not in server.process.stderr.text(), "a warning in the log")
     events = server.status()["events"]
     for server.env in (node, {}):
         server.restart()
