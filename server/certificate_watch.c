@@ -30,7 +30,7 @@ struct certificate_watch {
     struct reason alarm;        // as it was last raised
 };
 
-static void reload(struct certificate_watch *watch, const char *cause)
+static void reload_certificate(struct certificate_watch *watch, const char *cause)
 {
     struct reason why = {0};
     if (tls_context_reload(watch->tls, &why) != 0) {
@@ -66,12 +66,12 @@ static void check_files(struct certificate_watch *watch)
     case TLS_FILES_CHANGING:
         break;
     case TLS_FILES_CHANGED:
-        reload(watch, "the files have changed");
+        reload_certificate(watch, "the files have changed");
         break;
     }
 }
 
-static void *run(void *context)
+static void *watch_files(void *context)
 {
     struct certificate_watch *watch = context;
     for (;;) {
@@ -82,7 +82,7 @@ static void *run(void *context)
             return NULL;
         }
         if (is_asked) {
-            reload(watch, "SIGHUP");
+            reload_certificate(watch, "SIGHUP");
         } else {
             check_files(watch);
         }
@@ -101,7 +101,7 @@ int certificate_watch_open(struct tls_context *tls, struct node *node, struct lo
     *watch = (struct certificate_watch){
         .tls = tls, .node = node, .logger = logger, .wake_fd = eventfd(0, EFD_CLOEXEC)};
     update_alarm(watch);
-    if (watch->wake_fd < 0 || pthread_create(&watch->thread, NULL, run, watch) != 0) {
+    if (watch->wake_fd < 0 || pthread_create(&watch->thread, NULL, watch_files, watch) != 0) {
         if (watch->wake_fd >= 0) {
             close(watch->wake_fd);
         }

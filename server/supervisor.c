@@ -136,7 +136,7 @@ static void on_alarm(int number)
 
 // /readyz fails from here on, while the node still serves: for the configured delay, so that load
 // balancers notice, and then until the requests that had begun are answered.
-static void drain(struct supervisor *supervisor)
+static void drain_requests(struct supervisor *supervisor)
 {
     int64_t earliest_ms = now_ms() + supervisor->stop_delay_ms;
     struct reason fatal;
@@ -167,7 +167,7 @@ static void stop(struct supervisor *supervisor, struct watch *watch, const char 
     sigaddset(&signals, SIGTERM);
     sigaddset(&signals, SIGINT);
     pthread_sigmask(SIG_UNBLOCK, &signals, NULL);
-    drain(supervisor);
+    drain_requests(supervisor);
     net_shut_down(supervisor->net);
 }
 

@@ -50,8 +50,8 @@ static void on_timer(struct ev_loop *ev, ev_timer *watcher, int events)
     connection_on_timer(container_of(watcher, struct connection, timer));
 }
 
-static struct connection *make(struct loop *loop, int fd, const char *peer_name,
-                               enum connection_place place)
+static struct connection *connection_alloc(struct loop *loop, int fd, const char *peer_name,
+                                           enum connection_place place)
 {
     struct connection *connection = calloc(1, sizeof *connection);
     if (connection == NULL) {
@@ -78,7 +78,7 @@ static struct connection *make(struct loop *loop, int fd, const char *peer_name,
 struct connection *connection_new(struct loop *loop, int fd, const char *peer_name,
                                   enum net_accepts accepts, enum connection_place place)
 {
-    struct connection *connection = make(loop, fd, peer_name, place);
+    struct connection *connection = connection_alloc(loop, fd, peer_name, place);
     if (connection == NULL) {
         return NULL;
     }
@@ -97,7 +97,7 @@ struct connection *connection_new(struct loop *loop, int fd, const char *peer_na
 struct connection *connection_new_dialed(struct loop *loop, int fd, const char *peer_name,
                                          uint64_t dial)
 {
-    struct connection *connection = make(loop, fd, peer_name, PLACE_CLIENT);
+    struct connection *connection = connection_alloc(loop, fd, peer_name, PLACE_CLIENT);
     if (connection == NULL) {
         return NULL;
     }

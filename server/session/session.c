@@ -436,7 +436,7 @@ static void submit_about_subscription(struct session *session, const struct requ
 }
 
 // Answers the request if the client may not make it, or the node cannot answer it yet.
-static bool deny(struct session *session, const struct request *request)
+static bool deny_request(struct session *session, const struct request *request)
 {
     const struct denial *denial = access_refuses(session, request);
     if (!denial) {
@@ -459,7 +459,7 @@ static bool deny(struct session *session, const struct request *request)
 static void submit_admitted(struct session *session, const struct request *request)
 {
     struct answer answer = {.id = request->id};
-    if (deny(session, request)) {
+    if (deny_request(session, request)) {
         return;
     }
     switch (request->kind) {
