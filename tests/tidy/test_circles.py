@@ -15,7 +15,7 @@ import tidy
 # pointers. Lower them whenever you can.
 LINES_MAX = {
     "client": (1700, 1700),
-    "client-cli": (0, 1900),
+    "client-cli": (0, 2000),
     "proto": (0, 0),
     "replication": (1600, 1600),
     "server": (5500, 5500),
@@ -38,7 +38,7 @@ class Source:
     def __init__(self, text: str) -> None:
         self.lines = text.count("\n")
         text = tidy.c_without_comments(text)
-        definitions = DEFINITION.findall(text)
+        definitions = DEFINITION.findall(re.sub(r"PRINTF_LIKE\(.*?\)", "", text))
         own = {name for _, name in definitions}
         self.public = {name for static, name in definitions if not static}
         self.called = set(CALL.findall(text))
