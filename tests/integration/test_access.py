@@ -9,7 +9,7 @@ from certificates import Authority
 from cluster import Cluster, secret_env
 from machines import Network
 from pages import examples
-from released import Programs, each_version
+from released import Programs
 from weir_test import CLI, ENVIRONMENT, SLOWNESS, Server
 from weir_test import expect, expect_equal, main, run_weir, test, wait_until
 
@@ -192,10 +192,10 @@ def no_other_node_is_taken_for_the_one_that_was_named(folder):
 # --- Clients ---------------------------------------------------------------------------------
 
 
-@each_version
-def released_clients_are_told_what_to_do(folder, version):
+@test
+def clients_without_tokens_are_told_to_upgrade(folder):
     server = Server(folder)
-    released = {"program": Programs(version).weir}
+    released = {"program": Programs("6bf7308").weir}
     server.weir("access", "add", "shop", *ORDERS)
     server.weir("produce", "-n", "/orders/7", "-d", "paid", **released)
     server.weir("access", "on")
@@ -264,10 +264,10 @@ def people_and_scripts_see_whether_access_is_on(folder):
             expect(f"\nAccess:        {access}: " in server.weir("status", env=env).stdout, access)
 
 
-@each_version
-def released_nodes_have_a_status_without_access(folder, version):
+@test
+def nodes_without_tokens_have_a_status_without_access(folder):
     server = Server(folder, start=False)
-    server.program = Programs(version).server
+    server.program = Programs("6bf7308").server
     server.start()
     expect("access" not in server.status(), "a released node says whether access is on")
     expect("Access:" not in server.weir("status").stdout, "it says so to people")

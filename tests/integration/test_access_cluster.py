@@ -10,7 +10,7 @@ import struct
 
 from cluster import Cluster
 from data_files import copy_data, revert
-from released import Programs, each_version
+from released import Programs
 from weir_test import (
     SLOWNESS,
     Server,
@@ -404,20 +404,20 @@ def access_is_not_turned_on_without_a_secret(folder):
         expect("cluster_secret_file" in refused[4], "the remedy", refused)
 
 
-@each_version
-def a_released_member_cannot_check_tokens(folder, version):
+@test
+def a_member_without_tokens_prevents_access_on(folder):
     with secured(folder, 2) as cluster:
-        cluster[2].program = Programs(version).server
+        cluster[2].program = Programs("6bf7308").server
         cluster.start()
         refused = access(cluster[1], ON)
         expect_equal(refused[3], REFUSED, "error")
         expect("actor 2" in refused[4] and "upgrade" in refused[4], "which one", refused)
 
 
-@each_version
-def a_released_member_is_found_where_not_all_are_linked(folder, version):
+@test
+def a_member_without_tokens_is_found_where_not_all_are_linked(folder):
     with secured(folder, 9) as cluster:
-        cluster[9].program = Programs(version).server
+        cluster[9].program = Programs("6bf7308").server
         cluster.start()
         refused = []
         wait_until(

@@ -12,7 +12,7 @@ import time
 
 from certificates import Authority
 from cluster import Cluster, Node, secret_env
-from released import Programs, each_version
+from released import Programs
 from weir_test import SERVER, SLOWNESS, Server, expect, expect_equal, main, test, wait_until
 from wire import Closed, Connection, pack, unpack
 
@@ -69,9 +69,9 @@ class Member(Server):
     cluster_status = Node.cluster_status
 
 
-@each_version
-def links_with_released_members_stay_plain(folder, version):
-    released = Programs(version).server
+@test
+def links_with_members_without_tls_stay_plain(folder):
+    released = Programs("6bf7308").server
     for name, dialled, dialler in (("to", released, SERVER), ("from", SERVER, released)):
         with (
             Member(folder, f"{name}-1", program=dialled) as first,
