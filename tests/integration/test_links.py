@@ -192,7 +192,7 @@ def nobody_gets_between_two_members(folder):
             first.produce("/a", TEXT)
             wait_until(lambda m=middle: m.count >= 3, f"{name}: several attempts", 30)
             expect_equal(links(first) + links(second), [], f"{name}: links")
-            expect_equal(second.events(), [], f"{name}: events")
+            expect_equal(second.status()["events"], 0, f"{name}: events")
             first.process.stderr.wait_line(complaint)
 
 
