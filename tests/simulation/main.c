@@ -26,7 +26,6 @@ struct command {
     bool is_apart;
     struct event_id event; // whose way is told; or none
     const char *find;
-    const char *replay;
 };
 
 static void usage(FILE *out)
@@ -34,7 +33,7 @@ static void usage(FILE *out)
     fputs(
         "usage: simulation [--seed N | --seeds A..B] [--hours H] [--nodes N] [--trace] "
         "[--trace-id ID]\n"
-        "                  [--plant NAME] [--find NAME] [--replay FILE] [--list-plants]\n\n"
+        "                  [--plant NAME] [--find NAME] [--list-plants]\n\n"
         "Runs simulated clusters; the seed decides everything that happens.\n\n"
         "  --seed N        one seed\n"
         "  --seeds A..B    one after the other, up to the first violation\n"
@@ -47,10 +46,7 @@ static void usage(FILE *out)
         "  --trace-id ID   print the way of one event (ID: as 120.3), and what happened to the\n"
         "                  cluster meanwhile; a single seed that fails does that by itself\n"
         "  --plant NAME    with this bug planted\n"
-        "  --replay FILE   lines of NAME SEED CHECK [NODES]: each finds its bug, and passes\n"
-        "                  without it\n"
-        "  --find NAME     print such a line of this bug; with --replay the one in that file, if\n"
-        "                  it still holds\n"
+        "  --find NAME     from the seed on, search one that finds this planted bug\n"
         "  --list-plants   print the names of all bugs\n",
         out);
 }
@@ -203,7 +199,6 @@ static const struct option OPTIONS[] = {
     {"trace", no_argument, NULL, 't'},
     {"plant", required_argument, NULL, 'p'},
     {"find", required_argument, NULL, 'f'},
-    {"replay", required_argument, NULL, 'r'},
     {"list-plants", no_argument, NULL, 'l'},
     {"help", no_argument, NULL, 'h'},
     {"trace-id", required_argument, NULL, 'i'},
@@ -247,9 +242,6 @@ static bool take_option(struct command *command, int option, const char *argumen
     case 'f':
         command->find = argument;
         return plant_of_name(argument) != PLANTED_NONE;
-    case 'r':
-        command->replay = argument;
-        return true;
     default:
         return false;
     }
@@ -279,7 +271,7 @@ int main(int argc, char **argv)
         command.last = command.first + REDUCED;
     }
     if (command.find) {
-        return seeds_find(command.find, command.first, command.nodes, command.replay);
+        return seeds_find(command.find, command.first, command.nodes);
     }
-    return command.replay ? seeds_replay(command.replay) : run_seeds(&command);
+    return run_seeds(&command);
 }

@@ -93,11 +93,11 @@ foreach name, seeds : simulated_seeds
   test(name, simulation, args: ['--seeds', seeds], suite: 'simulation', timeout: 900)
 endforeach
 
-# Each finds its planted bug, by the check that is named, and passes without it.
+# The checkers can fail: many seeds find these bugs. tests/simulation/long searches for all others.
 test(
   'planted',
-  simulation,
-  args: ['--replay', files('planted_seeds')],
+  files('find_planted'),
+  args: [simulation, 'SKIP_SYNC', 'DROP_LATE_LOW', 'PROMISE_WITHOUT_HEAD', 'CHECKPOINT_AHEAD', 'FLOOD'],
   suite: ['simulation', 'planted'],
   timeout: 900,
 )

@@ -135,7 +135,7 @@ static void choose_many(struct options *options)
     }
 }
 
-// Every eleventh seed, so that those of planted_seeds stay as they are. Members need a secret.
+// Every eleventh seed. Members need a secret.
 static void choose_access(struct options *options)
 {
     options->access = options->seed % 11 == 10 && !founds_from_backup(options);
