@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from released import VERSIONS, Programs, each_version
 from weir_test import BUILD, expect, main
+from wire import ACCESS
 
 FILES = ("cli", "cli_subscriptions", "cluster_cli", "filters", "session", "subscriptions", "wire")
 
@@ -19,18 +20,33 @@ CORRECTED["6bf7308"] = {
     "a reset gives another start": "a consumer says no more that its subscription was there",
     "keys and concurrency are kept": "the same",
     "what was printed does not come again": "the same",
-    "marks are lines of json or said": "its node does not know the ping that asks for the end",
     "subscriptions are listed and shown": "lag counts the events that are wanted, not all others",
-    # `weir cluster` asks first whether it needs the node's own socket
-    "verify asks again until all are equal": "its node answers a ping with another kind",
-    "verify names where members diverged": "the same",
-    "status succeeds whatever it has to say": "the same",
-    "a command says what was done or why not": "the same",
-    "a terminal is asked first": "the same",
 }
 CORRECTED["b3eeece"] = {
     "an import takes late copies for what they are": "its node does not say who the members are",
 }
+
+# The scripted node in test_cluster_cli.py of 6bf7308 knows only the requests that the command sent
+# then. These lines make it answer the others as a real node of that version does.
+OTHER_REQUESTS = f"""\
+            elif message[0] == wire.PING:
+                answers = [[wire.R_PONG, {{}}]]
+            elif message[0] == {ACCESS}:
+                answers = [[R_ERROR, {{}}, wire.UNKNOWN_MESSAGE, "unknown message"]]
+"""
+
+
+def adapt_scripted_node(tests):
+    path = os.path.join(tests, "test_cluster_cli.py")
+    with open(path, encoding="utf-8") as file:
+        text = file.read()
+    if "R_PONG" not in text:
+        place = "            else:\n                self.taken.append(message)\n"
+        expect(text.count(place) == 1, "the scripted node was not understood")
+        text = text.replace(place, OTHER_REQUESTS + place)
+        text = text.replace('"waits for actor 3"', '"waiting for actor 3"')  # said to people
+        with open(path, "w", encoding="utf-8") as file:
+            file.write(text.replace("import threading\n", "import threading\nimport wire\n"))
 
 
 def failures(version, tests, name):
@@ -51,6 +67,7 @@ def failures(version, tests, name):
 @each_version
 def the_tests_of_that_day_pass(_, version):
     tests = os.path.join(Programs(version).source, "tests", "integration")
+    adapt_scripted_node(tests)
     with ThreadPoolExecutor(3) as pool:  # they mostly wait
         found = pool.map(lambda name: list(failures(version, tests, name)), FILES)
         what = "\n".join(failure for failed in found for failure in failed)
