@@ -3,6 +3,7 @@ tidy_tests = [
   'alarms',
   'calls',
   'circles',
+  'count',
   'format',
   'headers',
   'includes',
