@@ -9,7 +9,7 @@ import shutil
 import subprocess
 import tarfile
 
-from weir_test import BUILD, ENVIRONMENT, ROOT, Failure, Skip, test
+from weir_test import BUILD, ENVIRONMENT, ROOT, Failure, Skip, slow_test
 
 DATA = os.path.join(ROOT, "tests", "data", "released")
 VERSIONS = sorted(os.listdir(DATA))
@@ -25,7 +25,7 @@ def each_version(check):
             check(folder, version)
 
         one.__name__ = f"{check.__name__}_{version}"
-        test(one)
+        slow_test(one)
     return check
 
 
@@ -52,6 +52,7 @@ class Programs:
     """The programs of a version, built once below the build directory."""
 
     def __init__(self, version):
+        assert os.environ.get("WEIR_TESTS") != "quick", "building a version needs @slow_test"
         self.source = os.path.join(BUILD, "released", version)
         self.build = os.path.join(self.source, "build")
         os.makedirs(os.path.dirname(self.source), exist_ok=True)

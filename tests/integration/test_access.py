@@ -11,7 +11,7 @@ from machines import Network
 from pages import examples
 from released import Programs
 from weir_test import CLI, ENVIRONMENT, SLOWNESS, Server
-from weir_test import expect, expect_equal, main, run_weir, test, wait_until
+from weir_test import expect, expect_equal, main, run_weir, slow_test, test, wait_until
 
 FAILED, NOT_FOUND = 1, 5
 ORDERS = ("--produce", "/orders/**", "--consume", "/orders/**")
@@ -192,7 +192,7 @@ def no_other_node_is_taken_for_the_one_that_was_named(folder):
 # --- Clients ---------------------------------------------------------------------------------
 
 
-@test
+@slow_test
 def clients_without_tokens_are_told_to_upgrade(folder):
     server = Server(folder)
     released = {"program": Programs("6bf7308").weir}
@@ -264,7 +264,7 @@ def people_and_scripts_see_whether_access_is_on(folder):
             expect(f"\nAccess:        {access}: " in server.weir("status", env=env).stdout, access)
 
 
-@test
+@slow_test
 def nodes_without_tokens_have_a_status_without_access(folder):
     server = Server(folder, start=False)
     server.program = Programs("6bf7308").server

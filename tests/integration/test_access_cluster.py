@@ -19,6 +19,7 @@ from weir_test import (
     expect_equal,
     main,
     run_weir,
+    slow_test,
     test,
     wait_until,
 )
@@ -404,7 +405,7 @@ def access_is_not_turned_on_without_a_secret(folder):
         expect("cluster_secret_file" in refused[4], "the remedy", refused)
 
 
-@test
+@slow_test
 def a_member_without_tokens_prevents_access_on(folder):
     with secured(folder, 2) as cluster:
         cluster[2].program = Programs("6bf7308").server
@@ -414,7 +415,7 @@ def a_member_without_tokens_prevents_access_on(folder):
         expect("actor 2" in refused[4] and "upgrade" in refused[4], "which one", refused)
 
 
-@test
+@slow_test
 def a_member_without_tokens_is_found_where_not_all_are_linked(folder):
     with secured(folder, 9) as cluster:
         cluster[9].program = Programs("6bf7308").server

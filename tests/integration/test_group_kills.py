@@ -2,7 +2,7 @@
 """Nodes and consumers are killed for a while; tests/integration/group_kill_loop goes on longer."""
 
 from group_killer import GroupKiller
-from weir_test import main, test, test_seed
+from weir_test import main, slow_test, test_seed
 
 SEED = test_seed(4)
 SECONDS = 15  # of faults
@@ -12,7 +12,7 @@ def say(text):
     print(f"# {text}", flush=True)
 
 
-@test
+@slow_test
 def every_event_is_handled_whoever_is_killed(folder):
     say(f"seed {SEED}")
     killer = GroupKiller(folder, SEED, 3, say)

@@ -9,7 +9,8 @@ import signal
 import subprocess
 import urllib.request
 
-from weir_test import SLOWNESS, Process, Server, expect, expect_equal, free_port, main, test
+from weir_test import SLOWNESS, Process, Server
+from weir_test import expect, expect_equal, free_port, main, slow_test, test
 
 
 def url_of(server, path=""):
@@ -352,7 +353,7 @@ def resume(folder, server, nginx, source):
         expect_equal(events_seen(page), list(range(4000)), "events")
 
 
-@test
+@slow_test
 def a_page_from_elsewhere_resumes_when_its_node_was_killed(folder):
     origin_port = free_port()
     server = Server(folder, env={"WEIR_HTTP_ORIGINS": f"http://localhost:{origin_port}"})
@@ -360,7 +361,7 @@ def a_page_from_elsewhere_resumes_when_its_node_was_killed(folder):
     resume(folder, server, nginx, url_of(server, "/events?namespace=/orders/*&follow&from=end"))
 
 
-@test
+@slow_test
 def a_page_resumes_behind_nginx_when_the_node_was_killed(folder):
     server, nginx = behind_nginx(folder, for_streams=True)
     resume(folder, server, nginx, "/events?namespace=/orders/*&follow&from=end")

@@ -8,7 +8,7 @@ import subprocess
 
 from pages import examples
 from weir_test import CLI, ENVIRONMENT, ROOT, SLOWNESS, Process, Server
-from weir_test import expect, expect_equal, free_port, main, run_weir, test
+from weir_test import expect, expect_equal, free_port, main, run_weir, slow_test, test
 
 WHERE = "localhost:3000"  # in the page
 
@@ -125,7 +125,7 @@ new MutationObserver(() => console.log("shown: " + document.querySelector("ul").
 </script>"""
 
 
-@test
+@slow_test
 def the_web_page_shows_orders_and_survives_a_restart_behind_nginx(folder):
     port = free_port()
     env = {"WEIR_HTTP_ORIGINS": f"http://127.0.0.1:{port}", "WEIR_HTTP": "open"}

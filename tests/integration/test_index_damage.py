@@ -6,12 +6,12 @@ import shutil
 
 from index_damage import IndexDamage
 from released import extract
-from weir_test import Server, expect, expect_equal, main, test, wait_until
+from weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
 
 AGAIN = "the index is being rebuilt"
 
 
-@test
+@slow_test
 def answers_stay_right_whatever_happens_to_the_index(folder):
     loop = IndexDamage(folder, 7)
     for number in range(10):

@@ -4,12 +4,12 @@
 import os
 
 from kill import KillLoop
-from weir_test import REDUCED, main, test, test_seed
+from weir_test import REDUCED, main, slow_test, test_seed
 
 ROUNDS = int(os.environ.get("WEIR_KILL_ROUNDS", "2" if REDUCED else "8"))
 
 
-@test
+@slow_test
 def no_acknowledged_event_is_lost_and_no_id_issued_twice(folder):
     loop = KillLoop(folder, seed=test_seed(1))
     for number in range(ROUNDS):

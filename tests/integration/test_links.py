@@ -13,7 +13,8 @@ import time
 from certificates import Authority
 from cluster import Cluster, Node, secret_env
 from released import Programs
-from weir_test import SERVER, SLOWNESS, Server, expect, expect_equal, main, test, wait_until
+from weir_test import SERVER, SLOWNESS, Server
+from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 from wire import Closed, Connection, pack, unpack
 
 P_HELLO, P_PROOF = 96, 97
@@ -69,7 +70,7 @@ class Member(Server):
     cluster_status = Node.cluster_status
 
 
-@test
+@slow_test
 def links_with_members_without_tls_stay_plain(folder):
     released = Programs("6bf7308").server
     for name, dialled, dialler in (("to", released, SERVER), ("from", SERVER, released)):

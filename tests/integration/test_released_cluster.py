@@ -11,7 +11,8 @@ import threading
 
 from cluster import Cluster, damage_tables, reads_all, secret_env
 from released import Programs, each_version, extract, produce_of_everything
-from weir_test import CLI, SERVER, Failure, Process, expect, expect_equal, main, test, wait_until
+from weir_test import CLI, SERVER, Failure, Process
+from weir_test import expect, expect_equal, main, slow_test, wait_until
 
 SUBSCRIPTION = "jobs"
 
@@ -166,7 +167,7 @@ def a_node_goes_back_to_the_old_version_and_forward_again(folder, version):
         expect_equal(sorted(done), sorted(numbers), "work done")
 
 
-@test
+@slow_test
 def nodes_that_need_tokens_refuse_one_that_goes_back_to_a_version_without_them(folder):
     with cluster_of(folder, *[SERVER] * 3) as cluster:
         cluster[2].weir("access", "on")

@@ -53,7 +53,7 @@ def failures(version, tests, name):
     """What fails in one file of tests."""
     ended = subprocess.run(
         [sys.executable, os.path.join(tests, f"test_{name}.py")],
-        env={**os.environ, "WEIR_BUILD": BUILD}, stdin=subprocess.DEVNULL,
+        env={**os.environ, "WEIR_BUILD": BUILD, "WEIR_TESTS": "quick"}, stdin=subprocess.DEVNULL,
         capture_output=True, text=True, errors="replace", timeout=180, check=False,
     )  # fmt: skip
     results = re.split(r"^(?=ok |not ok )", ended.stdout, flags=re.MULTILINE)

@@ -16,7 +16,7 @@ from certificates import Authority
 from cluster import Cluster, secret_env
 from released import Programs
 from weir_test import CLI, ENVIRONMENT, ROOT, SLOWNESS, Server
-from weir_test import expect, expect_equal, main, test, wait_until
+from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 
 ORDERS = ("--produce", "/orders/**", "--consume", "/orders/**")
 NAMES = ("DNS:localhost", "IP:127.0.0.1")
@@ -263,7 +263,7 @@ def commands_survive_a_new_cluster_secret(folder):
         clients.expect_working()
 
 
-@test
+@slow_test
 def released_nodes_and_clients_accept_key_updates(folder):
     programs = Programs("b3eeece")  # the first version with TLS
     count = RECORDS_PER_KEY // 61 + 8  # an event of 1 MB takes over 61 records

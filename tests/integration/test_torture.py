@@ -2,7 +2,7 @@
 """The cluster's torture for half a minute; tests/integration/torture goes on for longer."""
 
 from torturer import Torturer
-from weir_test import REDUCED, main, test, test_seed
+from weir_test import REDUCED, main, slow_test, test_seed
 
 SEED = test_seed(1)
 SECONDS = 12 if REDUCED else 20
@@ -12,7 +12,7 @@ def say(text):
     print(f"# {text}", flush=True)
 
 
-@test
+@slow_test
 def cluster_under_load_and_faults_loses_and_repeats_nothing(folder):
     say(f"seed {SEED}")
     torturer = Torturer(folder, SEED, 3, say, freeze_seconds_max=4)

@@ -379,6 +379,18 @@ def test(function):
     return function
 
 
+def slow_test(function):
+    """Decorator: a test for `tests/run --all`: browsers, kill loops, released programs."""
+    function.is_slow = True
+    return test(function)
+
+
+def is_selected(function):
+    """WEIR_TESTS=quick or slow selects these tests; without it, all run."""
+    speed = "slow" if hasattr(function, "is_slow") else "quick"
+    return os.environ.get("WEIR_TESTS", speed) == speed
+
+
 class Skip(Exception):
     """The test cannot run here, and why."""
 
@@ -422,7 +434,8 @@ def main():
     """Runs the tests of this file, or those whose name holds one of the arguments."""
     words = sys.argv[1:]
     signal.signal(signal.SIGHUP, signal.SIG_DFL)  # what we start would ignore it under nohup
-    chosen = [f for f in tests if not words or any(word in f.__name__ for word in words)]
+    named = [f for f in tests if not words or any(word in f.__name__ for word in words)]
+    chosen = list(filter(is_selected, named))
     print(f"1..{len(chosen)}", flush=True)
     failed = 0
     for number, function in enumerate(chosen, 1):

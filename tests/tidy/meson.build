@@ -34,7 +34,7 @@ test(
   python,
   args: [files('test_purity.py'), meson.project_build_root()],
   protocol: 'tap',
-  suite: 'tidy',
+  suite: 'purity',
   timeout: 120,
 )
 
@@ -44,6 +44,6 @@ test(
   python,
   args: [files('test_clang_tidy.py'), meson.project_build_root()],
   protocol: 'tap',
-  suite: 'tidy',
+  suite: 'lint',
   timeout: 600,
 )

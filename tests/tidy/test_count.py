@@ -28,6 +28,7 @@ CASES = [
     ("a crash between subtests counts", [GOOD, ("a", "ERROR", GOOD[2])], "2 passed, 1 failed"),
     ("subtests with one title count each", [("a", "OK", "ok 1 x\nok 2 x\n")], "2 passed, 0 failed"),
     ("a skipped test does not pass", [GOOD, ("b", "OK", "ok 1 x # SKIP\n")], "2 passed, 0 failed"),
+    ("a file without tests is no test", [GOOD, ("b", "OK", "1..0\n")], "2 passed, 0 failed"),
     ("a test without TAP counts", [("a", "OK", ""), ("b", "TIMEOUT", "")], "1 passed, 1 failed"),
 ]
 
