@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client-cli/command.h"
+#include "client-cli/common/command.h"
+#include "client-cli/common/format_options.h"
+#include "client-cli/common/print_event.h"
 #include "client-cli/completion_names.h"
-#include "client-cli/format_options.h"
-#include "client-cli/print_event.h"
 #include "proto/text/json.h"
 
 enum { OPTION_OUTPUT = 0x200 };

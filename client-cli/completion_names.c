@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client-cli/output.h"
+#include "client-cli/common/output.h"
 
 enum { NAMES_MAX = 200, TIMEOUT_SECONDS = 1 };
 

@@ -1,7 +1,7 @@
 // Names that a node knows, for the shell to complete a word with.
 #pragma once
 
-#include "client-cli/command.h"
+#include "client-cli/common/command.h"
 
 enum completion_kind { COMPLETION_NAMESPACES, COMPLETION_SUBSCRIPTIONS };
 

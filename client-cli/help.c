@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client-cli/command.h"
+#include "client-cli/common/command.h"
 
 struct options {
     const struct cli *cli;

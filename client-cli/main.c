@@ -14,8 +14,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client-cli/command.h"
-#include "client-cli/output.h"
+#include "client-cli/common/command.h"
+#include "client-cli/common/output.h"
 
 static volatile sig_atomic_t signal_received;
 static int wake_fd = -1;

@@ -10,6 +10,8 @@ BASE = ["proto/base/"]
 MODEL = BASE + ["proto/model/"]
 PROTO = MODEL + ["proto/wire/"]
 TEXT = ["proto/text/"]
+PROGRAM = BASE + TEXT + ["client/weir.h", "client/weir_json.h"]  # as any user of libweir
+COMMAND = PROGRAM + ["client-cli/common/"]
 
 # folder -> what its files may include besides their own folder: folders (with a slash) or files.
 TABLE = {
@@ -54,10 +56,15 @@ TABLE = {
     ],
     "server": PROTO + TEXT + ["storage/", "replication/", "server/"],
     "client": PROTO + ["proto/tls/"],
-    "client-cli": BASE  # a program like others
-    + TEXT
-    + ["client/weir.h", "client/weir_json.h"]
-    + ["proto/model/glob.h"]  # an import checks that its token may read what it stores
+    "client-cli": PROGRAM + ["client-cli/"],
+    "client-cli/common": PROGRAM,
+    "client-cli/admin": COMMAND,
+    "client-cli/bench": COMMAND,
+    "client-cli/produce": COMMAND,
+    "client-cli/subscriptions": COMMAND,
+    "client-cli/consume": COMMAND + ["client-cli/subscriptions/"],
+    "client-cli/transfer": COMMAND
+    + ["client-cli/produce/", "client-cli/consume/", "client-cli/admin/cluster_print.h"]
     + ["proto/model/chunk.h", "proto/model/version_vector.h"],  # what backups are made of
     "examples": [],  # they use the library as it is installed: <weir.h>
     "tests": [""],
@@ -93,7 +100,7 @@ LIBRARIES = {
     "sys/socket.h": (("proto/tls/tls.c", "server/net/", "client/", "examples/"), None),
     "netinet/": (("server/net/", "client/"), None),
     "netdb.h": (("server/net/", "client/", "examples/"), None),
-    "sys/epoll.h": (("server/net/greeter.c", "client-cli/bench_loop.c", "client-cli/wakes.c"), 3),
+    "sys/epoll.h": (("server/net/greeter.c", "client-cli/bench/bench_loop.c", "client-cli/common/wakes.c"), 3),
 }
 
 INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*([<"])([^>"]+)[>"]', re.MULTILINE)
@@ -205,11 +212,11 @@ BAD = [
     ("a folder nobody knows", {"extra/a.c": "\n"}),
     (
         "the command line looking into the library",
-        {"client/core.h": "\n", "client-cli/ping.c": '#include "client/core.h"\n'},
+        {"client/core.h": "\n", "client-cli/admin/ping.c": '#include "client/core.h"\n'},
     ),
     (
         "the command line with the model",
-        {"proto/model/reply.h": "\n", "client-cli/ping.c": '#include "proto/model/reply.h"\n'},
+        {"proto/model/reply.h": "\n", "client-cli/admin/ping.c": '#include "proto/model/reply.h"\n'},
     ),
     (
         "the command line with a part of the public header",

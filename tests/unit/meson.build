@@ -1,6 +1,7 @@
-# One block per folder: the libraries its tests link, and the tests by name. The test 'noun' of
-# 'folder' is the one source <folder>/test_<noun>.c, a Check suite behind check_main.h. Optional:
-# 'suites' (such as 'threads'), 'sources' that every test of the folder shares (compiled once).
+# The folders mirror the source tree. A block has tests that link the same libraries. The test
+# 'sub/noun' of the block 'folder' is the one source <folder>/sub/test_<noun>.c, a Check suite behind
+# check_main.h. Optional: 'suites' (such as 'threads'), 'sources' that the block's tests share
+# (compiled once), and 'folder' if the block has another name.
 unit_tests = {}
 
 unit_tests += {
@@ -405,21 +406,21 @@ unit_tests += {
     'dependencies': [cli, model],
     'names': [
       'abbreviations',
-      'ack_line',
-      'backup',
-      'cluster_print',
-      'command_environment',
-      'connection_options',
-      'copies',
-      'cursor_file',
-      'definition_options',
-      'export_marks',
-      'histogram',
-      'job',
-      'line_source',
-      'parse_address',
-      'print_event',
-      'text_decoder',
+      'admin/cluster_print',
+      'bench/histogram',
+      'bench/parse_address',
+      'common/connection_options',
+      'common/export_marks',
+      'common/line_source',
+      'common/print_event',
+      'common/text_decoder',
+      'consume/cursor_file',
+      'produce/copies',
+      'subscriptions/ack_line',
+      'subscriptions/command_environment',
+      'subscriptions/definition_options',
+      'subscriptions/job',
+      'transfer/backup',
     ],
   },
 }
@@ -433,14 +434,15 @@ if json_dependency.found()
   }
 endif
 
+fs = import('fs')
 threaded_programs = []
 # With sanitizers, clang takes three times as long where it optimises: the tests do not need that.
 unit_options = get_option('b_sanitize') == 'none' ? [] : ['optimization=0']
-foreach folder, tests : unit_tests
+foreach block, tests : unit_tests
   shared = []
   if 'sources' in tests
     shared = static_library(
-      ('shared-' + folder).underscorify(),
+      ('shared-' + block).underscorify(),
       tests['sources'],
       dependencies: tests['dependencies'] + [check],
       include_directories: root_include,
@@ -449,16 +451,17 @@ foreach folder, tests : unit_tests
     )
   endif
   foreach name : tests['names']
+    path = tests.get('folder', block) / name
     program = executable(
-      ('test-' + folder / name).underscorify(),
-      folder / 'test_' + name + '.c',
+      ('test-' + path).underscorify(),
+      fs.parent(path) / 'test_' + fs.name(path) + '.c',
       dependencies: tests['dependencies'] + [check],
       include_directories: root_include,
       link_whole: shared,
       override_options: unit_options,
     )
     test(
-      folder / name,
+      path,
       program,
       protocol: 'tap',
       suite: ['unit'] + tests.get('suites', []),

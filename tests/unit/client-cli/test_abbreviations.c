@@ -1,6 +1,6 @@
 // Abbreviations of options that weir 0.2.0 took, recorded from that program.
 
-#include "client-cli/command.h"
+#include "client-cli/common/command.h"
 #include "tests/unit/abbreviations.h"
 
 static const char BEFORE_THE_COMMAND[] =

@@ -1,0 +1,365 @@
+// Tokens and their rights.
+
+#include <string.h>
+
+#include "client-cli/common/administrator.h"
+#include "client-cli/common/command.h"
+#include "client-cli/common/format_options.h"
+#include "client-cli/common/moment_option.h"
+#include "client-cli/common/status_text.h"
+#include "proto/text/calendar.h"
+#include "proto/text/json.h"
+#include "proto/text/moment.h"
+#include "proto/text/parse.h"
+
+enum {
+    OPTION_OUTPUT = 0x200,
+    OPTION_PRODUCE,
+    OPTION_CONSUME,
+    OPTION_ADMIN,
+    OPTION_EXPIRES,
+    OPTION_URL
+};
+enum { RIGHTS_MAX = 32 }; // what libweir takes
+
+struct options {
+    struct connection_options *connection;
+    struct weir_access_action action;
+    const char *produce[RIGHTS_MAX];
+    const char *consume[RIGHTS_MAX];
+    enum format format;
+    const char *word;  // the action's; NULL: not given
+    const char *given; // an option that only add and change take; NULL: none
+};
+
+static const struct argp_option option_table[] = {
+    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (one object per line) (default: human)",
+     0},
+
+    {NULL, 0, NULL, 0, "For add and change:", 1},
+    {"produce", OPTION_PRODUCE, "NAMES", 0,
+     "It may produce there: one namespace (/orders/7), a whole subtree ('/orders/**') or '**'; "
+     "repeatable",
+     1},
+    {"consume", OPTION_CONSUME, "NAMES", 0, "It may read the events there; repeatable", 1},
+    {"admin", OPTION_ADMIN, NULL, 0, "It may do everything, also change the cluster and tokens", 1},
+    {"expires", OPTION_EXPIRES, "WHEN", 0,
+     "After a time, such as 90d or 12h; on a day, such as 2027-01-31; or never (default: never)",
+     1},
+
+    {"url", OPTION_URL, NULL, 0,
+     "Web pages may send it in a URL (?token=), so it may only consume, and must expire", 1},
+
+    {NULL, 0, NULL, 0, "Connection:", 90},
+    {0},
+};
+
+static const char *const words[] = {
+    [WEIR_ACCESS_LIST] = "list",     [WEIR_ACCESS_ADD] = "add", [WEIR_ACCESS_CHANGE] = "change",
+    [WEIR_ACCESS_REMOVE] = "remove", [WEIR_ACCESS_ON] = "on",   [WEIR_ACCESS_OFF] = "off",
+};
+
+static bool has_name(const struct options *options)
+{
+    return options->action.kind == WEIR_ACCESS_ADD || options->action.kind == WEIR_ACCESS_CHANGE ||
+           options->action.kind == WEIR_ACCESS_REMOVE;
+}
+
+static void set_word(struct options *options, const char *text, struct argp_state *state)
+{
+    for (size_t i = 0; !options->word && i < sizeof words / sizeof words[0]; i++) {
+        if (strcmp(words[i], text) == 0) {
+            options->word = words[i];
+            options->action.kind = (enum weir_access_kind)i;
+            return;
+        }
+    }
+    if (!options->word) {
+        argp_error(state, "'%s' is not an action: list, add, change, remove, on or off", text);
+    } else if (has_name(options) && !options->action.name) {
+        options->action.name = text;
+    } else {
+        argp_error(state, "unexpected argument '%s'%s", text,
+                   strchr(text, '/') ? ": quote patterns, or the shell expands them" : "");
+    }
+}
+
+static void add_right(const char **rights, size_t *count, const char *text, const char *option,
+                      struct argp_state *state)
+{
+    if (*count == RIGHTS_MAX) {
+        argp_error(state, "%s: too many with '%s', at most %d", option, text, RIGHTS_MAX);
+    } else {
+        rights[(*count)++] = text;
+    }
+}
+
+static uint64_t expiry(const char *text, struct argp_state *state)
+{
+    uint64_t now_ms = moment_now_ms();
+    uint64_t ms = 0;
+    if (strcmp(text, "never") == 0) {
+        return 0;
+    }
+    if (parse_duration_ms(text, &ms) && ms < UINT64_MAX / 2) {
+        ms += now_ms;
+    } else if (!moment_parse(text, now_ms, &ms)) {
+        argp_error(state, "--expires: '%s' is not a time: use 90d, 12h, 2027-01-31 or never", text);
+    }
+    if (ms <= now_ms) {
+        argp_error(state, "--expires: '%s' is over already", text);
+    }
+    return ms;
+}
+
+static void check_together(const struct options *options, struct argp_state *state)
+{
+    const struct weir_access_action *action = &options->action;
+    bool takes_rights = action->kind == WEIR_ACCESS_ADD || action->kind == WEIR_ACCESS_CHANGE;
+    if (!options->word) {
+        return;
+    }
+    if (has_name(options) && !action->name) {
+        argp_error(state, "%s: missing name of the token", options->word);
+    }
+    if (!takes_rights && options->given) {
+        argp_error(state, "%s cannot be used with %s", options->given, options->word);
+    }
+    if (action->kind == WEIR_ACCESS_CHANGE && !options->given) {
+        argp_error(state, "change: missing new rights or a new expiry");
+    }
+    if (action->kind == WEIR_ACCESS_ADD && !action->is_admin &&
+        action->produce_count + action->consume_count == 0) {
+        argp_error(state, "add: missing rights: --produce, --consume or --admin");
+    }
+}
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct options *options = state->input;
+    struct weir_access_action *action = &options->action;
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = options->connection;
+        return 0;
+    case OPTION_OUTPUT:
+        options->format = format_of_option(argument, false, state);
+        return 0;
+    case OPTION_PRODUCE:
+        options->given = "--produce";
+        add_right(options->produce, &action->produce_count, argument, options->given, state);
+        return 0;
+    case OPTION_CONSUME:
+        options->given = "--consume";
+        add_right(options->consume, &action->consume_count, argument, options->given, state);
+        return 0;
+    case OPTION_ADMIN:
+        options->given = "--admin";
+        action->is_admin = true;
+        return 0;
+    case OPTION_EXPIRES:
+        options->given = "--expires";
+        action->expires_ms = expiry(argument, state);
+        return 0;
+    case OPTION_URL:
+        options->given = "--url";
+        action->is_for_url = true;
+        return 0;
+    case ARGP_KEY_ARG:
+        set_word(options, argument, state);
+        return 0;
+    case ARGP_KEY_NO_ARGS:
+        argp_error(state, "missing action: list, add, change, remove, on or off");
+        return 0;
+    case ARGP_KEY_END:
+        check_together(options, state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static const struct argp access_argp = {
+    .options = option_table,
+    .parser = parse,
+    .args_doc = "list\n"
+                "add NAME RIGHTS [--expires WHEN]\n"
+                "change NAME [RIGHTS] [--expires WHEN]\n"
+                "remove NAME\n"
+                "on|off",
+    .doc = "Say who may do what: make tokens for clients, and require them.\v"
+           "list    list the tokens and their rights\n"
+           "add     make a token, and print it, this once\n"
+           "change  replace its rights with those given, or its expiry, for all who use it\n"
+           "remove  no node accepts it any more; this cannot be undone\n"
+           "on      from now on, clients of all nodes need a token\n"
+           "off     from now on, everyone who can reach a node may do everything\n\n"
+           "This needs the token of an administrator, or the node's own machine and its user or "
+           "root.\n\n"
+           "Examples:\n"
+           "  weir access add shop --produce '/orders/**' --expires 90d\n"
+           "  weir access on\n"
+           "  WEIR_TOKEN=weir_... weir produce -n /orders/7 -d paid",
+    .children = connection_children,
+};
+
+// --- Output ------------------------------------------------------------------------------------
+
+static int print_rights(struct output *output, const char *head, const struct weir_bytes *names,
+                        size_t count)
+{
+    int err = count > 0 ? output_text(output, "  %s", head) : 0;
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        err = output_text(output, " ");
+        err = err != 0 ? err : status_append_plain(&output->buffer, names[i]);
+    }
+    return err;
+}
+
+static int print_token(struct output *output, const struct weir_token *token)
+{
+    char expires[TIMESTAMP_TEXT_LENGTH + 1] = "never";
+    if (token->expires_ms > 0) {
+        timestamp_format(token->expires_ms, expires);
+    }
+    size_t start = output->buffer.length;
+    int err = status_append_plain(&output->buffer, token->name);
+    size_t length = output->buffer.length - start;
+    err = err != 0 ? err
+                   : output_text(output, "%*s  %-*s", length < 16 ? (int)(16 - length) : 0, "",
+                                 TIMESTAMP_TEXT_LENGTH, expires);
+    if (err == 0 && token->expires_ms > 0 && token->expires_ms <= moment_now_ms()) {
+        err = output_text(output, "  expired");
+    }
+    err = err != 0 || !token->is_admin ? err : output_text(output, "  everything");
+    err = err != 0 ? err : print_rights(output, "produce", token->produce, token->produce_count);
+    err = err != 0 ? err : print_rights(output, "consume", token->consume, token->consume_count);
+    err = err != 0 || !token->is_for_url ? err : output_text(output, "  in URLs");
+    return err != 0 ? err : output_text(output, "\n");
+}
+
+static int append_names(struct buffer *out, const char *key, const struct weir_bytes *names,
+                        size_t count)
+{
+    int err = json_append(out, key);
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        err = i > 0 ? json_append(out, ",") : 0;
+        err = err != 0 ? err : status_append_text(out, names[i]);
+    }
+    return err != 0 ? err : json_append(out, "]");
+}
+
+static int print_token_json(struct output *output, const struct weir_token *token)
+{
+    struct buffer *out = &output->buffer;
+    char expires[TIMESTAMP_TEXT_LENGTH + 1];
+    int err = status_append_field(out, "{\"name\":", token->name);
+    err =
+        err != 0 ? err : append_names(out, ",\"produce\":[", token->produce, token->produce_count);
+    err =
+        err != 0 ? err : append_names(out, ",\"consume\":[", token->consume, token->consume_count);
+    err = err != 0 ? err
+                   : output_text(output, ",\"admin\":%s,\"url\":%s,\"expires\":",
+                                 token->is_admin ? "true" : "false",
+                                 token->is_for_url ? "true" : "false");
+    if (err == 0 && token->expires_ms > 0) {
+        timestamp_format(token->expires_ms, expires);
+        err = output_text(output, "\"%s\"", expires);
+    } else if (err == 0) {
+        err = json_append(out, "null");
+    }
+    return err != 0 ? err : json_append(out, "}\n");
+}
+
+static int print_list(const struct cli *cli, struct output *output, enum format format,
+                      const struct weir_result *result)
+{
+    const struct weir_token *token;
+    int outcome;
+    int err = format == FORMAT_JSON ? 0
+                                    : output_text(output, "%-16s  %-*s  %s\n", "NAME",
+                                                  TIMESTAMP_TEXT_LENGTH, "EXPIRES", "RIGHTS");
+    while (err == 0 && (outcome = weir_result_token(result, &token)) != WEIR_NOTHING) {
+        err = outcome != 0            ? outcome
+              : format == FORMAT_JSON ? print_token_json(output, token)
+                                      : print_token(output, token);
+    }
+    if (err == 0 && format != FORMAT_JSON) {
+        cli_remark(cli, result->access->is_on
+                            ? "access is on: clients need a token"
+                            : "access is off: everyone who can reach a node may do everything; to "
+                              "require tokens, use `weir access on'");
+    }
+    return err;
+}
+
+// What was done. The token is alone on standard output, so that a script can take it.
+static int print_done(const struct cli *cli, struct output *output, const struct options *options,
+                      const struct weir_result *result)
+{
+    const struct weir_access_answer *answer = result->access;
+    int length = (int)answer->text.length;
+    const char *text = answer->text.data;
+    if (options->format == FORMAT_JSON) {
+        struct buffer *out = &output->buffer;
+        int err = status_append_field(out, "{\"text\":", answer->text);
+        if (err == 0 && answer->token) {
+            err = output_text(output, ",\"token\":\"%s\"", answer->token);
+        }
+        return err != 0 ? err : json_append(out, "}\n");
+    }
+    if (!answer->token) {
+        return status_append_lines(&output->buffer, answer->text);
+    }
+    if (length > 0) {
+        cli_remark(cli, "%.*s", length, text);
+    }
+    return output_text(output, "%s\n", answer->token);
+}
+
+static int run(struct cli *cli, int argc, char **argv)
+{
+    struct options options = {
+        .connection = &cli->connection,
+        .action = {.size = sizeof options.action, .expires_ms = WEIR_SAME_EXPIRY}};
+    argp_parse(&access_argp, argc, argv, 0, NULL, &options);
+    struct weir_access_action *action = &options.action;
+    action->produce = options.produce;
+    action->consume = options.consume;
+    if (action->kind != WEIR_ACCESS_CHANGE && action->expires_ms == WEIR_SAME_EXPIRY) {
+        action->expires_ms = 0;
+    }
+    struct weir *weir = NULL;
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    const char *access;
+    int status = administrator_open(cli, true, &access, &weir);
+    if (status == 0) {
+        int err = weir_access(weir, action, NULL, &ticket);
+        status = cli_result(cli, weir, err, ticket, &result);
+    }
+    if (status == 0) {
+        struct output output;
+        output_init(&output, cli->signal);
+        int err = action->kind == WEIR_ACCESS_LIST
+                      ? print_list(cli, &output, options.format, result)
+                      : print_done(cli, &output, &options, result);
+        bool has_token = result->access->token != NULL;
+        status = has_token ? output_end_strictly(&output, err) : output_end(&output, err);
+        if (status != 0 && has_token) {
+            cli_say("the token was made, but cannot be shown again: run `weir access remove %s', "
+                    "then add it again",
+                    action->name);
+        }
+        output_deinit(&output);
+    }
+    weir_free(weir);
+    return status;
+}
+
+const struct command command_access = {
+    .name = "access",
+    .summary = "say who may do what: tokens and their rights",
+    .argp = &access_argp,
+    .run = run,
+};

@@ -1,0 +1,190 @@
+// How a node is: one request, printed for people or as one JSON object.
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "client-cli/common/administrator.h"
+#include "client-cli/common/format_options.h"
+#include "client-cli/common/status_text.h"
+
+static const struct argp status_argp = {
+    .options = format_option_table,
+    .parser = format_options_parse,
+    .doc = "Show the state of a node.\v"
+           "Examples:\n"
+           "  weir status\n"
+           "  weir status --output json | jq .cursor\n"
+           "  weir -H node1.example status",
+    .children = connection_children,
+};
+
+static int append_alarms(struct buffer *out, const struct weir_result *result)
+{
+    const struct weir_alarm *alarm;
+    int outcome = 0;
+    int err = json_append(out, ",\"alarms\":[");
+    for (bool is_first = true; err == 0; is_first = false) {
+        outcome = weir_result_alarm(result, &alarm);
+        if (outcome != 0) {
+            break;
+        }
+        err = is_first ? 0 : json_append(out, ",");
+        err = err != 0 ? err : status_append_text(out, alarm->line);
+    }
+    err = err == 0 && outcome < 0 ? outcome : err;
+    return err != 0 ? err : json_append(out, "]}\n");
+}
+
+static int print_json(struct output *output, const struct weir_result *result, const char *cursor,
+                      const char *access)
+{
+    const struct weir_node_status *status = result->status;
+    struct buffer *out = &output->buffer;
+    int err = status_append_field(out, "{\"version\":", status->version);
+    err = err != 0 ? err
+                   : output_text(output, ",\"uptime_seconds\":%" PRIu64 ".%03u",
+                                 status->uptime_ms / 1000, (unsigned)(status->uptime_ms % 1000));
+    err =
+        err != 0 ? err : status_append_field(out, ",\"cluster\":{\"name\":", status->cluster_name);
+    err = err != 0 ? err
+                   : output_text(output,
+                                 ",\"uuid\":\"%s\"},\"node\":{\"uuid\":\"%s\",\"actor\":%u}"
+                                 ",\"cursor\":\"%s\"",
+                                 status->cluster, status->node, status->actor, cursor);
+    err = err != 0
+              ? err
+              : output_text(output,
+                            ",\"events\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"namespaces\":%" PRIu64
+                            ",\"connections\":%" PRIu64 ",\"subscriptions\":%" PRIu64
+                            ",\"memory_bytes\":%" PRIu64 ",\"disk_used_bytes\":%" PRIu64
+                            ",\"disk_free_bytes\":%" PRIu64 ",\"index_behind\":%" PRIu64,
+                            status->events, status->bytes, status->namespaces, status->connections,
+                            status->subscriptions, status->memory_bytes, status->disk_used_bytes,
+                            status->disk_free_bytes, status->index_behind);
+    if (err == 0 && access) {
+        err = output_text(output, ",\"access\":\"%s\"", access);
+    }
+    return err != 0 ? err : append_alarms(out, result);
+}
+
+static void uptime_format(uint64_t ms, char out[64])
+{
+    uint64_t seconds = ms / 1000;
+    if (seconds >= 86400) {
+        snprintf(out, 64, "%" PRIu64 " d %" PRIu64 " h", seconds / 86400, seconds / 3600 % 24);
+    } else if (seconds >= 3600) {
+        snprintf(out, 64, "%" PRIu64 " h %" PRIu64 " min", seconds / 3600, seconds / 60 % 60);
+    } else if (seconds >= 60) {
+        snprintf(out, 64, "%" PRIu64 " min %" PRIu64 " s", seconds / 60, seconds % 60);
+    } else {
+        snprintf(out, 64, "%" PRIu64 " s", seconds);
+    }
+}
+
+static int print_alarms(struct output *output, const struct weir_result *result)
+{
+    const struct weir_alarm *alarm;
+    int outcome;
+    int err = 0;
+    while (err == 0 && (outcome = weir_result_alarm(result, &alarm)) != WEIR_NOTHING) {
+        if (outcome != 0) {
+            return outcome;
+        }
+        err = output_text(output, "%sALARM:%s         ", output_paint(output, PAINT_ALARM),
+                          output_paint(output, PAINT_NONE));
+        if (err == 0) {
+            err = status_append_lines(&output->buffer, alarm->line);
+        }
+    }
+    return err;
+}
+
+static int print_identity(struct output *output, const struct weir_node_status *status,
+                          const char *cursor)
+{
+    char uptime[64];
+    uptime_format(status->uptime_ms, uptime);
+    if (status_append_labelled(&output->buffer, "Version:       ", status->version) != 0 ||
+        output_text(output, "\nUptime:        %s\n", uptime) != 0 ||
+        status_append_labelled(&output->buffer, "Cluster:       ", status->cluster_name) != 0) {
+        return ERR_MEMORY;
+    }
+    return output_text(output, " (%s)\nNode:          actor %u (%s)\nCursor:        %s\n",
+                       status->cluster, status->actor, status->node, cursor);
+}
+
+static int print_human(struct output *output, const struct weir_result *result, const char *cursor,
+                       const char *access)
+{
+    const struct weir_node_status *status = result->status;
+    char bytes[BYTES_TEXT_SIZE];
+    char memory[BYTES_TEXT_SIZE];
+    char disk_used[BYTES_TEXT_SIZE];
+    char disk_free[BYTES_TEXT_SIZE];
+    bytes_format(status->bytes, bytes);
+    bytes_format(status->memory_bytes, memory);
+    bytes_format(status->disk_used_bytes, disk_used);
+    bytes_format(status->disk_free_bytes, disk_free);
+    int err = print_identity(output, status, cursor);
+    if (err == 0 && access) {
+        err = output_text(output, "Access:        %s\n",
+                          strcmp(access, "on") == 0
+                              ? "on: clients need a token"
+                              : "off: everyone who can reach a node may do everything");
+    }
+    if (err != 0 || status->memory_bytes == 0) { // the node tells only administrators more
+        return err;
+    }
+    err = output_text(
+        output,
+        "Events:        %" PRIu64 " (%s)\n"
+        "Namespaces:    %" PRIu64 "\nConnections:   %" PRIu64 "\nSubscriptions: %" PRIu64 "\n"
+        "Memory:        %s\nDisk:          %s used, %s free\nIndex behind:  %" PRIu64 " event%s\n",
+        status->events, bytes, status->namespaces, status->connections, status->subscriptions,
+        memory, disk_used, disk_free, status->index_behind, status->index_behind == 1 ? "" : "s");
+    return err != 0 ? err : print_alarms(output, result);
+}
+
+static int print(const struct format_options *options, struct output *output,
+                 const struct weir_result *result, const char *access)
+{
+    const char *cursor = "@";
+    int err = weir_result_cursor(result, &cursor);
+    if (err >= 0) {
+        err = options->format == FORMAT_JSON ? print_json(output, result, cursor, access)
+                                             : print_human(output, result, cursor, access);
+    }
+    return output_end(output, err);
+}
+
+static int run(struct cli *cli, int argc, char **argv)
+{
+    struct format_options options = {.connection = &cli->connection};
+    argp_parse(&status_argp, argc, argv, 0, NULL, &options);
+    struct weir *weir;
+    const char *access;
+    int status = administrator_open(cli, false, &access, &weir);
+    if (status != 0) {
+        return status;
+    }
+    struct output output;
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    output_init(&output, cli->signal);
+    int err = weir_status(weir, NULL, &ticket);
+    status = cli_result(cli, weir, err, ticket, &result);
+    if (status == 0) {
+        status = print(&options, &output, result, access);
+    }
+    output_deinit(&output);
+    weir_free(weir);
+    return status;
+}
+
+const struct command command_status = {
+    .name = "status",
+    .summary = "show the state of a node",
+    .argp = &status_argp,
+    .run = run,
+};

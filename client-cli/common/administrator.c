@@ -1,0 +1,59 @@
+// The node says where its socket is. It may be on another machine, or in a container: then the path
+// leads nowhere, or to another node. Then the client stays where it is, and what it asks is refused
+// with the remedy.
+
+#include "client-cli/common/administrator.h"
+
+#include <string.h>
+#include <unistd.h>
+
+enum { SOCKET_WAIT_MS = 2000 }; // a node that is stuck still tells its status
+
+// Empty: the node has none that can be used from here.
+static void find_socket(struct weir *weir, int64_t timeout_ms, const char **access_out,
+                        char path[CONNECTION_ADDRESS_SIZE])
+{
+    const struct weir_access_action action = {.size = sizeof action, .kind = WEIR_ACCESS_SOCKET};
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    path[0] = '\0';
+    *access_out = NULL;
+    if (weir_access(weir, &action, NULL, &ticket) == 0 &&
+        weir_wait_result(weir, ticket, timeout_ms, &result) == 0 && result->err == 0) {
+        struct weir_bytes text = result->access->text;
+        *access_out = result->access->is_on ? "on" : "off";
+        snprintf(path, CONNECTION_ADDRESS_SIZE, "%.*s", (int)text.length,
+                 text.length > 0 ? (const char *)text.data : "");
+        path[path[0] == '/' && access(path, W_OK) == 0 ? strlen(path) : 0] = '\0';
+    }
+}
+
+int administrator_open(const struct cli *cli, bool always, const char **access_out,
+                       struct weir **weir_out)
+{
+    char path[CONNECTION_ADDRESS_SIZE];
+    char node[WEIR_UUID_TEXT_SIZE];
+    char found[WEIR_UUID_TEXT_SIZE];
+    const char *addresses[] = {path};
+    struct weir_options named = {.reconnect = WEIR_RECONNECT_NEVER};
+    struct weir_options at_socket = {
+        .reconnect = WEIR_RECONNECT_NEVER, .addresses = addresses, .addresses_count = 1};
+    int status = cli_open_known(cli, &named, -1, weir_out, node);
+    if (status != 0) {
+        return status;
+    }
+    find_socket(*weir_out, always ? -1 : SOCKET_WAIT_MS, access_out, path);
+    bool needs_it = always || (*access_out && strcmp(*access_out, "on") == 0);
+    if (!needs_it || !path[0] || connection_options_has_token(&cli->connection)) {
+        return 0;
+    }
+    struct weir *other;
+    status = cli_open_known(cli, &at_socket, -1, &other, found);
+    if (status == 0 && strcmp(found, node) != 0) {
+        weir_free(other);
+        return 0;
+    }
+    weir_free(*weir_out);
+    *weir_out = status == 0 ? other : NULL;
+    return status;
+}

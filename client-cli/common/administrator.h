@@ -1,0 +1,10 @@
+// Connecting as an administrator.
+#pragma once
+
+#include "client-cli/common/command.h"
+
+// Without a token, the user of a node is an administrator at its socket: goes on there if clients
+// need a token, or `always`. *access_out: "on" or "off", as far as the node says; else NULL.
+// Returns 0, or says why not and returns the exit status.
+int administrator_open(const struct cli *cli, bool always, const char **access_out,
+                       struct weir **weir_out);

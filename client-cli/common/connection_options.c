@@ -1,0 +1,314 @@
+// A flag beats the environment, also across kinds: -H or -p beats WEIR_SOCKET.
+
+#include "client-cli/common/connection_options.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "proto/text/parse.h"
+
+enum { OPTION_SOCKET = 0x100, OPTION_TLS, OPTION_CA, OPTION_TOKEN_FILE, OPTION_INSECURE };
+
+static const struct argp_option options[] = {
+    {"host", 'H', "HOST[,...]", 0,
+     "Node to connect to, as HOST or HOST:PORT. With several nodes of one cluster: the first that "
+     "answers, and another one when it goes down (default: $WEIR_HOST or localhost)",
+     90},
+    {"port", 'p', "PORT", 0, "Port, where HOST does not name one (default: $WEIR_PORT or 3000)",
+     90},
+    {"socket", OPTION_SOCKET, "PATH", 0,
+     "Connect to this Unix socket instead (default: $WEIR_SOCKET)", 90},
+    {"s", OPTION_SOCKET, "PATH", OPTION_HIDDEN, NULL, 90}, // short for it in 0.1.0
+    {"tls", OPTION_TLS, NULL, 0, "Encrypt, and check the node's certificate (default: $WEIR_TLS)",
+     90},
+    {"ca", OPTION_CA, "FILE", 0,
+     "With TLS: trust these authorities (PEM) instead of the system's (default: $WEIR_CA, unless "
+     "WEIR_TLS=0)",
+     90},
+    {"token-file", OPTION_TOKEN_FILE, "FILE", 0,
+     "Identify with the token in this file, which is read again when a node refuses the token "
+     "(default: with $WEIR_TOKEN)",
+     90},
+    {"insecure", OPTION_INSECURE, NULL, 0,
+     "Send the token to other machines even without TLS, where everyone on the way can read "
+     "it",
+     90},
+    {"verbose", 'v', NULL, 0, "Say more on standard error", 90},
+    {"quiet", 'q', NULL, 0, "Print only errors and warnings on standard error", 90},
+    {0},
+};
+
+static void check_port(struct argp_state *state, const char *text, const char *where)
+{
+    uint64_t port;
+    if (!parse_number(text, 1, 65535, &port)) {
+        argp_error(state, "%s: '%s' is not a port (1 to 65535)", where, text);
+    }
+}
+
+static void check_socket_path(struct argp_state *state, const char *path)
+{
+    if (strlen(path) > CONNECTION_PATH_MAX || !*path) {
+        argp_error(state,
+                   "--socket: the path must have 1 to %d bytes (if it is longer, change to its "
+                   "directory): '%s'",
+                   CONNECTION_PATH_MAX, path);
+    }
+}
+
+// As an address of libweir; the length is at most CONNECTION_HOST_MAX.
+static void format_address(const char *text, size_t length, const char *port,
+                           char out[CONNECTION_ADDRESS_SIZE])
+{
+    const char *colon = memchr(text, ':', length);
+    bool is_ipv6 = colon && text[0] != '[' && memrchr(text, ':', length) != colon;
+    bool has_port = colon && !is_ipv6 && !(text[0] == '[' && text[length - 1] == ']');
+    snprintf(out, CONNECTION_ADDRESS_SIZE, "%s%.*s%s%s", is_ipv6 ? "[" : "", (int)length, text,
+             is_ipv6    ? "]:"
+             : has_port ? ""
+                        : ":",
+             has_port ? "" : port);
+}
+
+// The next of a list between commas, which may be empty. False: that was the last.
+static bool next_host(const char **rest, const char **text_out, size_t *length_out)
+{
+    if (!*rest) {
+        return false;
+    }
+    *text_out = *rest;
+    *length_out = strcspn(*rest, ",");
+    *rest = (*rest)[*length_out] ? *rest + *length_out + 1 : NULL;
+    return true;
+}
+
+// Returns how many there are.
+static size_t check_hosts(struct argp_state *state, const char *list, const char *where)
+{
+    const char *rest = list;
+    const char *text;
+    size_t length;
+    size_t count = 0;
+    for (; next_host(&rest, &text, &length); count++) {
+        char address[CONNECTION_ADDRESS_SIZE];
+        struct weir_address_parts parts;
+        struct weir_reason reason = {0};
+        if (length == 0) {
+            argp_error(state, "%s: empty host in '%s'", where, list);
+        } else if (length > CONNECTION_HOST_MAX) {
+            argp_error(state, "%s: longer than %d bytes", where, CONNECTION_HOST_MAX);
+        } else {
+            format_address(text, length, "3000", address);
+            if (weir_address_split(address, &parts, &reason) != 0) {
+                argp_error(state, "%s: %s", where, reason.text);
+            }
+        }
+    }
+    return count;
+}
+
+static void check_count(struct argp_state *state, size_t count, const char *where)
+{
+    if (count > CONNECTION_ADDRESSES_MAX) {
+        argp_error(state, "%s: more than %d addresses", where, CONNECTION_ADDRESSES_MAX);
+    }
+}
+
+static void add_hosts(struct connection_options *connection, const char *list,
+                      struct argp_state *state)
+{
+    connection->addresses_count += check_hosts(state, list, "-H");
+    check_count(state, connection->addresses_count, "-H");
+    if (connection->addresses_count <= CONNECTION_ADDRESSES_MAX) {
+        connection->hosts[connection->hosts_count++] = list;
+    }
+}
+
+// NULL: not set. Kubernetes sets WEIR_PORT=tcp://ADDRESS:PORT in all pods if a service is called
+// weir.
+static const char *port_of_environment(void)
+{
+    const char *port = getenv("WEIR_PORT");
+    return port && *port && strncmp(port, "tcp://", 6) != 0 ? port : NULL;
+}
+
+static void check_environment(const struct connection_options *connection, struct argp_state *state)
+{
+    const char *host = getenv("WEIR_HOST");
+    const char *port = port_of_environment();
+    if (connection->hosts_count == 0 && host && *host) {
+        check_count(state, check_hosts(state, host, "WEIR_HOST"), "WEIR_HOST");
+    }
+    if (!connection->port && port) {
+        check_port(state, port, "WEIR_PORT");
+    }
+    const char *tls = getenv("WEIR_TLS");
+    if (tls && *tls && strcmp(tls, "0") != 0 && strcmp(tls, "1") != 0) {
+        argp_error(state, "WEIR_TLS: '%s' is neither 1 (encrypt) nor 0", tls);
+    }
+}
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct connection_options *connection = state->input;
+    switch (key) {
+    case 'H':
+        add_hosts(connection, argument, state);
+        return 0;
+    case 'p':
+        check_port(state, argument, "-p");
+        connection->port = argument;
+        return 0;
+    case OPTION_SOCKET:
+        check_socket_path(state, argument);
+        connection->socket_path = argument;
+        return 0;
+    case OPTION_TLS:
+        connection->has_tls = true;
+        return 0;
+    case OPTION_CA:
+        connection->ca_file = argument;
+        return 0;
+    case OPTION_TOKEN_FILE:
+        connection->token_file = argument;
+        return 0;
+    case OPTION_INSECURE:
+        connection->is_insecure = true;
+        return 0;
+    case 'v':
+        connection->is_verbose = true;
+        return 0;
+    case 'q':
+        connection->is_quiet = true;
+        return 0;
+    case ARGP_KEY_END:
+        check_environment(connection, state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+const struct argp connection_options_argp = {.options = options, .parser = parse};
+
+const struct argp_child connection_children[] = {{&connection_options_argp, 0, NULL, 0}, {0}};
+
+static const char *first_of(const char *given, const char *variable, const char *otherwise)
+{
+    const char *value = given ? given : getenv(variable);
+    return value && *value ? value : otherwise;
+}
+
+bool connection_options_has_token(const struct connection_options *connection)
+{
+    return first_of(connection->token_file, "WEIR_TOKEN", NULL) != NULL;
+}
+
+// The first word, behind the byte order mark that some editors write. `path` NULL: of WEIR_TOKEN.
+static int read_token(const char *path, char out[CONNECTION_TOKEN_SIZE], struct reason *reason)
+{
+    char *own = getenv("WEIR_TOKEN");
+    FILE *file = path ? fopen(path, "re") : fmemopen(own, strlen(own), "r");
+    bool is_read = file && fscanf(file, "\xef\xbb\xbf") == 0 && fscanf(file, "%255s", out) == 1;
+    int error = !file || ferror(file) ? errno : 0;
+    if (file) {
+        fclose(file);
+    }
+    if (error == ENOENT && strncmp(path, "weir_", 5) == 0) {
+        return reason_set(reason, ERR_IO,
+                          "--token-file wants the name of a file, and this one does not exist: "
+                          "to give the token itself, set WEIR_TOKEN");
+    }
+    if (error != 0) {
+        return reason_set(reason, ERR_IO, "cannot read the token in %s: %s", path, strerror(error));
+    }
+    return is_read ? 0
+                   : reason_set(reason, ERR_INVALID, "there is no token in %s",
+                                path ? path : "WEIR_TOKEN");
+}
+
+int connection_options_secure(const struct connection_options *connection, struct weir_options *out,
+                              char token[CONNECTION_TOKEN_SIZE], struct reason *reason)
+{
+    const char *ca_file = first_of(connection->ca_file, "WEIR_CA", NULL);
+    const char *wish = first_of(NULL, "WEIR_TLS", ca_file ? "1" : "0");
+    out->tls = connection->has_tls || connection->ca_file || strcmp(wish, "0") != 0;
+    out->tls_ca_file = out->tls ? ca_file : NULL;
+    out->insecure = connection->is_insecure;
+    out->token = connection_options_has_token(connection) ? token : NULL;
+    return out->token ? read_token(connection->token_file, token, reason) : 0;
+}
+
+// `weir access add ... > FILE` leaves the file empty for a moment, so a file that was just changed
+// and has no token is waited for. A pipe is not read again: that could block for ever.
+static bool reread_token(void *path, char out[WEIR_TOKEN_TEXT_SIZE])
+{
+    enum { WAIT_SECONDS = 2, PAUSE_MS = 20 };
+    for (int waited_ms = 0; waited_ms < WAIT_SECONDS * 1000; waited_ms += PAUSE_MS) {
+        struct stat status;
+        struct reason ignored;
+        if (stat(path, &status) != 0 || !S_ISREG(status.st_mode)) {
+            return false;
+        }
+        int err = read_token(path, out, &ignored);
+        if (err != ERR_INVALID || time(NULL) - status.st_mtime > WAIT_SECONDS) {
+            return err == 0;
+        }
+        (void)poll(NULL, 0, PAUSE_MS);
+    }
+    return false;
+}
+
+void connection_options_follow_token(const struct connection_options *connection, struct weir *weir)
+{
+    if (connection->token_file) {
+        weir_set_token_source(weir, reread_token, (void *)connection->token_file);
+    }
+}
+
+void connection_address_format(const char *host, const char *port,
+                               char out[CONNECTION_ADDRESS_SIZE])
+{
+    bool is_ipv6 = strchr(host, ':') && host[0] != '[';
+    snprintf(out, CONNECTION_ADDRESS_SIZE, is_ipv6 ? "[%.*s]:%s" : "%.*s:%s", CONNECTION_HOST_MAX,
+             host, port);
+}
+
+static void add_addresses(struct connection_addresses *addresses, const char *list,
+                          const char *port)
+{
+    const char *text;
+    size_t length;
+    while (next_host(&list, &text, &length) && addresses->count < CONNECTION_ADDRESSES_MAX) {
+        char *out = addresses->texts[addresses->count];
+        addresses->list[addresses->count++] = out;
+        format_address(text, length, port, out);
+    }
+}
+
+void connection_options_addresses(const struct connection_options *connection,
+                                  struct connection_addresses *addresses)
+{
+    bool is_tcp = connection->hosts_count > 0 || connection->port;
+    const char *path = is_tcp && !connection->socket_path
+                           ? NULL
+                           : first_of(connection->socket_path, "WEIR_SOCKET", NULL);
+    const char *port = connection->port ? connection->port : port_of_environment();
+    port = port ? port : "3000";
+    addresses->count = 0;
+    if (path) {
+        snprintf(addresses->texts[0], CONNECTION_ADDRESS_SIZE, path[0] == '/' ? "%s" : "./%s",
+                 path);
+        addresses->list[addresses->count++] = addresses->texts[0];
+    } else if (connection->hosts_count == 0) {
+        add_addresses(addresses, first_of(NULL, "WEIR_HOST", "localhost"), port);
+    }
+    for (size_t i = 0; !path && i < connection->hosts_count; i++) {
+        add_addresses(addresses, connection->hosts[i], port);
+    }
+}

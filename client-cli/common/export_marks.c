@@ -1,0 +1,102 @@
+// They are read as they are written, byte for byte: `jq -c' writes them so, too. Only blanks around
+// a line are ignored.
+
+#include "client-cli/common/export_marks.h"
+
+#include "proto/text/json.h"
+
+static const char *const heads[] = {
+    [EXPORT_MARK_BEGIN] = "{\"mark\":\"export\",\"cluster\":\"",
+    [EXPORT_MARK_PATTERN] = "{\"mark\":\"pattern\",\"pattern\":\"",
+    [EXPORT_MARK_CURSOR] = "{\"mark\":\"cursor\",\"cursor\":\"",
+    [EXPORT_MARK_END] = "{\"mark\":\"end\",\"cursor\":\"",
+};
+
+#define TAIL "\"}"
+
+static bool is_blank(uint8_t byte)
+{
+    return byte == ' ' || byte == '\t' || byte == '\r';
+}
+
+static struct bytes trim_blanks(struct bytes line)
+{
+    while (line.length > 0 && is_blank(line.data[line.length - 1])) {
+        line.length--;
+    }
+    while (line.length > 0 && is_blank(line.data[0])) {
+        line = bytes_of(line.data + 1, line.length - 1);
+    }
+    return line;
+}
+
+bool export_line_is_blank(struct bytes line)
+{
+    return trim_blanks(line).length == 0;
+}
+
+enum export_mark_kind export_mark_read(struct bytes line, struct bytes *value_out)
+{
+    line = trim_blanks(line);
+    for (enum export_mark_kind kind = EXPORT_MARK_BEGIN; kind <= EXPORT_MARK_END; kind++) {
+        size_t head = strlen(heads[kind]);
+        size_t around = head + strlen(TAIL);
+        if (line.length > around && memcmp(line.data, heads[kind], head) == 0 &&
+            memcmp(line.data + line.length - strlen(TAIL), TAIL, strlen(TAIL)) == 0) {
+            *value_out = bytes_of(line.data + head, line.length - around);
+            return kind;
+        }
+    }
+    return EXPORT_MARK_NONE;
+}
+
+int export_mark_follow(struct bytes line, const char *cluster, bool *is_whole,
+                       struct reason *reason)
+{
+    struct bytes value;
+    enum export_mark_kind kind = export_mark_read(line, &value);
+    if (!export_line_is_blank(line)) {
+        *is_whole = kind == EXPORT_MARK_END;
+    }
+    return kind == EXPORT_MARK_BEGIN && !bytes_equal(value, bytes_of_text(cluster))
+               ? reason_set(reason, ERR_INVALID,
+                            "the export of another cluster begins here: import it on its own")
+               : 0;
+}
+
+int export_mark_append(struct buffer *out, enum export_mark_kind kind, const char *value)
+{
+    int err = buffer_append(out, bytes_of_text(heads[kind]));
+    err = err != 0 ? err : json_append_text(out, bytes_of_text(value));
+    return err != 0 ? err : buffer_append(out, bytes_of_text(TAIL "\n"));
+}
+
+size_t export_marks_patterns(struct bytes text)
+{
+    size_t length = 0;
+    const uint8_t *end;
+    struct bytes pattern;
+    while (length < text.length && (end = memchr(text.data + length, '\n', text.length - length)) &&
+           export_mark_read(bytes_of(text.data + length, (size_t)(end - text.data) - length),
+                            &pattern) == EXPORT_MARK_PATTERN) {
+        length = (size_t)(end - text.data) + 1;
+    }
+    return length;
+}
+
+size_t export_mark_last(struct bytes text, struct bytes *cursor_out)
+{
+    const uint8_t *end = memrchr(text.data, '\n', text.length);
+    while (end) {
+        size_t length = (size_t)(end - text.data);
+        const uint8_t *before = memrchr(text.data, '\n', length);
+        size_t start = before ? (size_t)(before - text.data) + 1 : 0;
+        enum export_mark_kind kind =
+            export_mark_read(bytes_of(text.data + start, length - start), cursor_out);
+        if (kind == EXPORT_MARK_CURSOR || kind == EXPORT_MARK_END) {
+            return length + 1;
+        }
+        end = before;
+    }
+    return 0;
+}

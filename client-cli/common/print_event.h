@@ -1,0 +1,16 @@
+// Events as they are printed: for people, as JSON, or their data alone.
+#pragma once
+
+#include "client-cli/common/output.h"
+#include "client/weir.h"
+
+enum format {
+    FORMAT_HUMAN,
+    FORMAT_JSON,
+    FORMAT_RAW,  // the data and a newline
+    FORMAT_DATA, // the data, byte for byte
+};
+
+// Appends the event to the output. ERR_MEMORY; ERR_CORRUPT when its attributes cannot be read.
+int print_event(struct output *output, enum format format,
+                const struct weir_event *event) MUST_CHECK;

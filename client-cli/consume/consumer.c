@@ -1,0 +1,666 @@
+// What counts is what has left this process: the cursor is noted each time standard output took
+// everything, and the cursor file follows it. So nothing is missed, and what was printed but not
+// noted (at most 100 ms of it, after a kill -9) is repeated. Over lost connections libweir hands
+// out each event once.
+
+#include "client-cli/consume/consumer.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client-cli/common/clock.h"
+#include "client-cli/common/export_marks.h"
+#include "client-cli/common/losses.h"
+#include "client-cli/common/progress.h"
+#include "client-cli/common/wakes.h"
+#include "client-cli/consume/cursor_file.h"
+
+enum {
+    TAG_SIGNAL,
+    TAG_READER, // of standard output, who has gone: perhaps on a day when nothing comes
+};
+
+enum {
+    CURSOR_FILE_PERIOD_MS = 100,
+    PIPE_SMALL_BYTES = PIPE_BUF * 3 / 4, // leaves room for the event that exceeds it
+    PIPE_LARGE_BYTES = 48 * 1024,        // the same, of the usual capacity of 64 KiB
+    EXPORT_MARK_PERIOD_MS = 1000,
+    CLUSTER_TIMEOUT_MS = 1000,
+    START_TIMEOUT_MS = 1000,
+    REST_MS = 20000, // a member that is started again may have the rest
+    SILENCE_MS_MIN = 2000,
+    SILENCE_MS_MAX = 20000
+};
+
+struct consumer {
+    const struct cli *cli;
+    const struct consumer_options *options;
+    struct weir *weir;
+    uint64_t subscription;
+    uint64_t printed; // events
+    struct output output;
+    struct wakes wakes;
+    struct progress progress;
+    struct cursor_file file;
+    struct instant file_due; // when the cursor is to be written; INSTANT_NEVER: it is
+    uint64_t marked;         // events in front of the last cursor of an export
+    struct instant mark_due; // when the next one is to be written
+    struct buffer cursor;    // as text, ended by a NUL that does not count; with a file alone
+    bool tracks_pipe;        // there is a cursor file, and standard output is a pipe
+    bool is_pipe_empty;      // as seen since the last flush
+    bool has_caught_up;
+    bool has_written_end; // of an export
+    bool has_said_reads;
+    bool is_lost;          // the connection, and that was said
+    struct losses losses;  // since then
+    uint64_t start_ticket; // asks whether the node holds the cursor that we start from; 0: no more
+    uint64_t match_ticket; // asks whether anything matches that is there already; 0: no more
+    struct instant rest_due; // when to ask whether anybody has what is missing; INSTANT_NEVER: not
+    uint64_t rest_ticket;    // asks that; 0: it does not
+    uint16_t waits_for;      // what -v said of stable order last; 0: nothing
+    int status;              // the exit status, once a step returns DONE
+};
+
+// What a step says: go on, or the end, with consumer->status.
+enum step {
+    STEP_ON,
+    STEP_DONE,
+};
+
+static enum step done(struct consumer *consumer, int status)
+{
+    consumer->status = status;
+    return STEP_DONE;
+}
+
+static enum step out_of_memory(struct consumer *consumer)
+{
+    cli_say("%s", err_text(ERR_MEMORY));
+    return done(consumer, STATUS_FAILURE);
+}
+
+// The node may have said hello before it had a cluster. Where it does not answer now, the next
+// cursor asks again.
+static int note_cluster(struct consumer *consumer, struct reason *reason)
+{
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    if (!consumer->file.path || consumer->file.cluster[0]) {
+        return 0;
+    }
+    bool is_known = weir_status(consumer->weir, NULL, &ticket) == 0 &&
+                    weir_wait_result(consumer->weir, ticket, CLUSTER_TIMEOUT_MS, &result) == 0 &&
+                    result->err == 0;
+    return is_known ? cursor_file_belongs(&consumer->file, result->status->cluster, reason) : 0;
+}
+
+static enum step write_cursor(struct consumer *consumer)
+{
+    struct reason reason = {0};
+    consumer->file_due = INSTANT_NEVER;
+    if (consumer->cursor.length == 0) {
+        return STEP_ON;
+    }
+    int err = note_cluster(consumer, &reason);
+    err = err != 0 ? err
+                   : cursor_file_write(&consumer->file, buffer_bytes(&consumer->cursor),
+                                       clock_now(), &reason);
+    if (err != 0) {
+        progress_clear(&consumer->progress);
+        cli_say("%s", reason.text);
+        buffer_clear(&consumer->cursor); // not tried again at the end
+        return done(consumer, STATUS_FAILURE);
+    }
+    return STEP_ON;
+}
+
+// Notes that everything taken so far is printed.
+static enum step note_cursor(struct consumer *consumer)
+{
+    const char *text;
+    if (!consumer->file.path) {
+        return STEP_ON;
+    }
+    int outcome = weir_cursor(consumer->weir, consumer->subscription, &text);
+    struct bytes cursor = outcome == 0 ? bytes_of_text(text) : (struct bytes){0};
+    if (outcome < 0) {
+        return out_of_memory(consumer);
+    }
+    if (outcome == 0 && !bytes_equal(cursor, buffer_bytes(&consumer->cursor))) {
+        buffer_clear(&consumer->cursor);
+        if (buffer_append(&consumer->cursor, bytes_of(text, cursor.length + 1)) != 0) {
+            return out_of_memory(consumer);
+        }
+        consumer->cursor.length--;
+        consumer->file_due =
+            instant_add(consumer->file.changed, duration_ms(CURSOR_FILE_PERIOD_MS));
+    }
+    return instant_reached(consumer->file_due, clock_now()) ? write_cursor(consumer) : STEP_ON;
+}
+
+// Everything that was handed out is in the output, or has left it.
+static enum step mark_export(struct consumer *consumer, enum export_mark_kind kind)
+{
+    const char *cursor;
+    int outcome = weir_cursor(consumer->weir, consumer->subscription, &cursor);
+    outcome = outcome != 0 ? outcome : export_mark_append(&consumer->output.buffer, kind, cursor);
+    consumer->marked = consumer->printed;
+    consumer->mark_due = instant_add(clock_now(), duration_ms(EXPORT_MARK_PERIOD_MS));
+    return outcome < 0 ? out_of_memory(consumer) : STEP_ON;
+}
+
+// A slow reader may block the next write for minutes. The cursor file must not wait for that.
+static enum step write_cursor_before_blocking(struct consumer *consumer)
+{
+    struct pollfd output = {.fd = STDOUT_FILENO, .events = POLLOUT};
+    int64_t timeout_ms = clock_timeout_ms(consumer->file_due);
+    if (!consumer->tracks_pipe || timeout_ms < 0 || consumer->output.buffer.length == 0) {
+        return STEP_ON;
+    }
+    return poll(&output, 1, (int)timeout_ms) > 0 ? STEP_ON : write_cursor(consumer);
+}
+
+static enum step flush(struct consumer *consumer)
+{
+    if (write_cursor_before_blocking(consumer) != STEP_ON) {
+        return STEP_DONE;
+    }
+    if (consumer->options->is_export && consumer->marked < consumer->printed &&
+        instant_reached(consumer->mark_due, clock_now()) &&
+        mark_export(consumer, EXPORT_MARK_CURSOR) != STEP_ON) {
+        return STEP_DONE;
+    }
+    consumer->is_pipe_empty = false;
+    int outcome = output_flush(&consumer->output);
+    if (outcome == OUTPUT_CLOSED) {
+        return done(consumer, STATUS_OK);
+    }
+    if (outcome == OUTPUT_INTERRUPTED) {
+        return done(consumer, cli_status_of_signal(consumer->cli));
+    }
+    if (outcome != 0) {
+        return done(consumer, STATUS_FAILURE);
+    }
+    progress_update(&consumer->progress, consumer->printed, clock_now());
+    return note_cursor(consumer);
+}
+
+// With a cursor file, a write should not block halfway: the cursor could not follow what was
+// printed. A pipe takes a small write all at once, and a large one if it is empty.
+static bool is_time_to_flush(struct consumer *consumer)
+{
+    if (!consumer->tracks_pipe) {
+        return output_is_full(&consumer->output);
+    }
+    size_t length = consumer->output.buffer.length;
+    if (length >= PIPE_SMALL_BYTES && !consumer->is_pipe_empty) {
+        int unread;
+        consumer->is_pipe_empty = ioctl(STDOUT_FILENO, FIONREAD, &unread) == 0 && unread == 0;
+    }
+    return length >= (consumer->is_pipe_empty ? PIPE_LARGE_BYTES : PIPE_SMALL_BYTES);
+}
+
+static enum step print(struct consumer *consumer, const struct weir_event *event)
+{
+    consumer->waits_for = 0;
+    int err = print_event(&consumer->output, consumer->options->format, event);
+    if (err != 0) {
+        char id[WEIR_ID_TEXT_SIZE];
+        weir_id_format(event->id, id);
+        cli_say("event %s: %s", id, err_text(err));
+        return done(consumer, STATUS_FAILURE);
+    }
+    consumer->printed++;
+    return is_time_to_flush(consumer) ? flush(consumer) : STEP_ON;
+}
+
+static void say_cursor(struct consumer *consumer, const char *what)
+{
+    const char *cursor;
+    if (weir_cursor(consumer->weir, consumer->subscription, &cursor) == 0) {
+        progress_clear(&consumer->progress);
+        cli_remark(consumer->cli, "%s %s", what, cursor);
+    }
+}
+
+// In stable order, with -v. The node says it again when it waits for another one.
+static void say_waiting(struct consumer *consumer, uint16_t actor)
+{
+    if (!consumer->cli->connection.is_verbose || actor == consumer->waits_for) {
+        return;
+    }
+    consumer->waits_for = actor;
+    progress_clear(&consumer->progress);
+    if (actor != 0) {
+        cli_say_verbose(consumer->cli,
+                        "stable order is waiting for actor %u; `weir cluster status' shows why",
+                        actor);
+    }
+}
+
+// In JSON a line between the events.
+static enum step print_frontier(struct consumer *consumer, struct weir_id at)
+{
+    char id[WEIR_ID_TEXT_SIZE];
+    weir_id_format(at, id);
+    if (consumer->options->format != FORMAT_JSON) {
+        progress_clear(&consumer->progress);
+        cli_remark(consumer->cli, "frontier %s", id);
+        return STEP_ON;
+    }
+    int err = output_text(&consumer->output, "{\"mark\":\"frontier\",\"at\":\"%s\"}\n", id);
+    return err != 0 ? out_of_memory(consumer) : STEP_ON;
+}
+
+// A tail that waits for its first event looks dead, all the more where the pattern is a slip.
+static void say_nothing_matches(struct consumer *consumer)
+{
+    const struct weir_subscribe_options *subscribe = &consumer->options->subscribe;
+    progress_clear(&consumer->progress);
+    if (subscribe->patterns_count == 1) {
+        cli_remark(consumer->cli, "nothing matches '%s' yet; waiting for new events",
+                   subscribe->patterns[0]);
+    } else {
+        cli_remark(consumer->cli, "nothing matches yet; waiting for new events");
+    }
+}
+
+// From the beginning on we have seen it; from elsewhere the node is asked.
+static enum step on_nothing_there(struct consumer *consumer)
+{
+    const struct weir_subscribe_options *subscribe = &consumer->options->subscribe;
+    const struct weir_request_options options = {
+        .size = sizeof options,
+        .patterns = subscribe->patterns,
+        .patterns_count = subscribe->patterns_count,
+    };
+    if (subscribe->start == WEIR_START_BEGINNING && consumer->cursor.length == 0) {
+        say_nothing_matches(consumer);
+    } else if (weir_last(consumer->weir, 1, &options, &consumer->match_ticket) != 0) {
+        return out_of_memory(consumer);
+    }
+    return STEP_ON;
+}
+
+static enum step on_mark(struct consumer *consumer, const struct weir_mark *mark)
+{
+    if (mark->kind == WEIR_MARK_HEARTBEAT && consumer->options->says_heartbeats) {
+        say_cursor(consumer, "heartbeat, cursor");
+    } else if (mark->kind == WEIR_MARK_CAUGHT_UP &&
+               consumer->options->subscribe.stop == WEIR_STOP_NOW) {
+        // Only of a node that took over, and holds less than the first did: otherwise this is the
+        // end.
+        progress_clear(&consumer->progress);
+        cli_remark(consumer->cli,
+                   "this node is behind the previous one: waiting for the missing events (`weir "
+                   "cluster status' shows who has them)");
+        consumer->rest_due = instant_add(clock_now(), duration_ms(REST_MS));
+    } else if (mark->kind == WEIR_MARK_CAUGHT_UP) {
+        bool is_first = !consumer->has_caught_up;
+        consumer->has_caught_up = true;
+        if (consumer->cli->connection.is_verbose) {
+            say_cursor(consumer, "caught up, cursor");
+        }
+        return is_first && consumer->printed == 0 ? on_nothing_there(consumer) : STEP_ON;
+    } else if (mark->kind == WEIR_MARK_FRONTIER) {
+        return print_frontier(consumer, mark->at);
+    } else if (mark->kind == WEIR_MARK_WAITING) {
+        say_waiting(consumer, mark->at.actor);
+    }
+    return STEP_ON;
+}
+
+static bool is_complete(const struct consumer *consumer)
+{
+    uint64_t limit = consumer->options->subscribe.limit;
+    return limit > 0 && consumer->printed >= limit;
+}
+
+static enum step on_disconnected(struct consumer *consumer,
+                                 const struct weir_connection *connection)
+{
+    enum step step = flush(consumer);
+    if (step != STEP_ON) {
+        return step;
+    }
+    if (is_complete(consumer)) {
+        return done(consumer, STATUS_OK);
+    }
+    if (consumer->options->reconnects && !consumer->is_lost) {
+        progress_clear(&consumer->progress);
+        cli_remark(consumer->cli, "%s; connecting again", connection->text);
+        consumer->is_lost = true;
+        consumer->losses = (struct losses){0};
+    } else if (consumer->is_lost && losses_is_news(&consumer->losses, connection)) {
+        cli_remark(consumer->cli, "%s", connection->text);
+    }
+    return STEP_ON;
+}
+
+// Who names nothing gets what his token may read. `reads` has one entry per line.
+static void say_what_is_read(const struct consumer *consumer, const char *reads)
+{
+    char text[512];
+    size_t length = 0;
+    for (; *reads && length + 3 < sizeof text; reads++) {
+        text[length++] = *reads == '\n' ? ',' : *reads;
+        if (*reads == '\n') {
+            text[length++] = ' ';
+        }
+    }
+    cli_remark(consumer->cli, "without -n, these are the events that your token may read: %.*s%s",
+               (int)length, text, *reads ? "..." : "");
+}
+
+static void on_subscribed(struct consumer *consumer, const char *reads)
+{
+    // After a new connection, the token in the file may be another one, with other rights.
+    if (reads && (!consumer->has_said_reads || consumer->cli->connection.token_file)) {
+        say_what_is_read(consumer, reads);
+        consumer->has_said_reads = true;
+    }
+    consumer->rest_due = INSTANT_NEVER; // this node says whether it has the rest
+    consumer->rest_ticket = 0;
+    if (consumer->is_lost) {
+        say_cursor(consumer, "connected again, continuing after");
+        consumer->is_lost = false;
+    } else if (consumer->cli->connection.is_verbose) {
+        say_cursor(consumer, "subscribed, starting after");
+    }
+}
+
+// A node that does not hold all of the cursor sends nothing that it has already, and so perhaps
+// nothing at all. Any question can wait for a cursor: this one asks for an event.
+static int ask_for_start(struct consumer *consumer, const struct weir_subscribe_options *subscribe)
+{
+    const struct weir_request_options options = {.size = sizeof options,
+                                                 .after = subscribe->start_cursor,
+                                                 .after_timeout_ms = START_TIMEOUT_MS};
+    const struct weir_id any = {.counter = 1, .actor = 1};
+    return subscribe->start == WEIR_START_CURSOR
+               ? weir_get(consumer->weir, any, &options, &consumer->start_ticket)
+               : 0;
+}
+
+static enum step ask_for_rest(struct consumer *consumer)
+{
+    const struct weir_cluster_action action = {.size = sizeof action, .kind = WEIR_CLUSTER_STATUS};
+    consumer->rest_due = INSTANT_NEVER;
+    int err = weir_cluster(consumer->weir, &action, NULL, &consumer->rest_ticket);
+    return err == 0 ? STEP_ON : done(consumer, cli_failed(consumer->weir, err));
+}
+
+// Nothing but what a member has that the node can reach will ever come.
+static enum step on_rest(struct consumer *consumer, const struct weir_result *result)
+{
+    const struct weir_member *row;
+    bool is_coming = result->err != 0 && result->err != WEIR_ERR_UNSUPPORTED; // it cannot say now
+    consumer->rest_ticket = 0;
+    while (weir_result_member(result, &row) == 0) {
+        is_coming |= row->claimed > row->held;
+    }
+    if (is_coming) {
+        consumer->rest_due = instant_add(clock_now(), duration_ms(REST_MS));
+        return STEP_ON;
+    }
+    enum step step = flush(consumer);
+    if (step == STEP_ON) {
+        progress_clear(&consumer->progress);
+        cli_say("events are missing: the node that is gone held more, and no member that can be "
+                "reached has the rest. Start the missing member again (`weir cluster status' names "
+                "it), or consume again to end with what is left");
+        step = done(consumer, STATUS_TIMED_OUT);
+    }
+    return step;
+}
+
+static void on_result(struct consumer *consumer, const struct weir_result *result)
+{
+    const struct weir_event *event;
+    if (result->ticket == consumer->match_ticket) {
+        consumer->match_ticket = 0;
+        if (result->err == 0 && weir_result_event(result, &event) == WEIR_NOTHING) {
+            say_nothing_matches(consumer);
+        }
+    }
+    if (result->ticket != consumer->start_ticket) {
+        return;
+    }
+    consumer->start_ticket = 0;
+    if (result->err == WEIR_ERR_TIMEOUT && consumer->printed == 0) {
+        progress_clear(&consumer->progress);
+        cli_say("no events yet: the cursor is ahead of this node, which has to catch up first. If "
+                "it never does, the cursor belongs to another cluster, or this one was restored "
+                "from a backup");
+    }
+}
+
+// A slip in a pattern looks like a day without events. Scripts know what they ask for.
+static void say_nothing_printed(const struct consumer *consumer)
+{
+    const struct weir_subscribe_options *subscribe = &consumer->options->subscribe;
+    bool is_whole = subscribe->start == WEIR_START_LAST ||
+                    (subscribe->start == WEIR_START_BEGINNING && consumer->cursor.length == 0);
+    if (consumer->options->format == FORMAT_JSON || !isatty(STDERR_FILENO)) {
+        return;
+    }
+    if (subscribe->patterns_count == 1) {
+        cli_remark(consumer->cli, "no events%s in namespaces that match '%s'%s",
+                   is_whole ? "" : " from there on", subscribe->patterns[0],
+                   strchr("/*", subscribe->patterns[0][0]) ? "" : ": most names begin with '/'");
+    } else {
+        cli_remark(consumer->cli, "no events%s%s", is_whole ? "" : " from there on",
+                   subscribe->patterns_count > 0 ? " match" : "");
+    }
+}
+
+static enum step on_end(struct consumer *consumer, const struct weir_end *end)
+{
+    bool is_whole = consumer->options->is_export && end->reason == WEIR_END_REACHED;
+    enum step step = is_whole ? mark_export(consumer, EXPORT_MARK_END) : STEP_ON;
+    step = step == STEP_ON ? flush(consumer) : step;
+    consumer->has_written_end = is_whole && step == STEP_ON;
+    const struct weir_result *result;
+    if (step == STEP_ON && consumer->printed == 0 && consumer->start_ticket != 0 &&
+        weir_wait_result(consumer->weir, consumer->start_ticket, 2 * START_TIMEOUT_MS, &result) ==
+            0) {
+        on_result(consumer, result);
+    }
+    if (step == STEP_ON && end->reason == WEIR_END_ERROR) {
+        progress_clear(&consumer->progress);
+        cli_say("%s", end->text);
+        return done(consumer, cli_status(end->err));
+    }
+    if (step == STEP_ON && consumer->printed == 0) {
+        say_nothing_printed(consumer);
+    }
+    return step == STEP_ON ? done(consumer, STATUS_OK) : step;
+}
+
+static enum step on_notice(struct consumer *consumer, const struct weir_notice *notice)
+{
+    if (notice->kind == WEIR_NOTICE_EVENT) {
+        return print(consumer, notice->event);
+    }
+    if (notice->kind == WEIR_NOTICE_MARK) {
+        return on_mark(consumer, notice->mark);
+    }
+    if (notice->kind == WEIR_NOTICE_END) {
+        return on_end(consumer, notice->end);
+    }
+    if (notice->kind == WEIR_NOTICE_DISCONNECTED) {
+        return on_disconnected(consumer, notice->connection);
+    }
+    if (notice->kind == WEIR_NOTICE_SUBSCRIBED) {
+        on_subscribed(consumer, notice->reads);
+    } else if (notice->kind == WEIR_NOTICE_RESULT) {
+        if (consumer->rest_ticket != 0 && notice->result->ticket == consumer->rest_ticket) {
+            return on_rest(consumer, notice->result);
+        }
+        on_result(consumer, notice->result);
+    }
+    return STEP_ON;
+}
+
+// What to do where the node's cluster is not that of the file.
+static void say_cluster(const struct cursor_file *file)
+{
+    if (file->cluster[0]) {
+        cli_say("the cursor in %s belongs to cluster %s; to start over in another cluster, delete "
+                "the file",
+                file->path, file->cluster);
+    }
+}
+
+static enum step on_error(struct consumer *consumer, int err)
+{
+    enum step step = flush(consumer);
+    if (step == STEP_ON) {
+        progress_clear(&consumer->progress);
+        step = done(consumer, cli_failed(consumer->weir, err));
+        if (err == WEIR_ERR_FOREIGN) {
+            say_cluster(&consumer->file);
+        }
+    }
+    return step;
+}
+
+static enum step on_woken(struct consumer *consumer)
+{
+    uint64_t tag;
+    if (*consumer->cli->signal) {
+        return done(consumer, cli_status_of_signal(consumer->cli));
+    }
+    bool has_tag = wakes_take(&consumer->wakes, &tag, 1) == 1;
+    return has_tag && tag == TAG_READER ? done(consumer, STATUS_OK) : STEP_ON;
+}
+
+static void follow(struct consumer *consumer)
+{
+    enum step step = STEP_ON;
+    while (step == STEP_ON) {
+        const struct weir_notice *notice;
+        int outcome = weir_next(consumer->weir, &notice);
+        if (outcome == WEIR_NOTHING) {
+            step = flush(consumer);
+            if (step != STEP_ON) {
+                return;
+            }
+            struct instant due = instant_earlier(consumer->file_due, consumer->rest_due);
+            outcome = weir_wait_next(consumer->weir, clock_timeout_ms(due), &notice);
+        }
+        if (outcome == 0) {
+            step = on_notice(consumer, notice);
+        } else if (outcome < 0) {
+            step = on_error(consumer, outcome);
+        }
+        if (step == STEP_ON && instant_reached(consumer->rest_due, clock_now())) {
+            step = ask_for_rest(consumer);
+        }
+        if (step == STEP_ON && (outcome == WEIR_WOKEN || *consumer->cli->signal)) {
+            step = on_woken(consumer);
+        }
+    }
+}
+
+static int consume(struct consumer *consumer)
+{
+    struct weir_subscribe_options options = consumer->options->subscribe;
+    options.size = sizeof options;
+    if (consumer->cursor.length > 0) {
+        options.start = WEIR_START_CURSOR;
+        options.start_cursor = (const char *)consumer->cursor.data;
+    }
+    int err = weir_subscribe(consumer->weir, &options, &consumer->subscription);
+    err = err != 0 ? err : ask_for_start(consumer, &options);
+    if (err != 0) {
+        return cli_failed(consumer->weir, err);
+    }
+    follow(consumer);
+    // A signal may have come with events not written yet. A second one does not wait for a reader.
+    int status = consumer->status;
+    progress_clear(&consumer->progress);
+    if (status > STATUS_SIGNAL && consumer->output.buffer.length > 0) {
+        (void)!flush(consumer);
+    }
+    return write_cursor(consumer) == STEP_ON ? status : consumer->status;
+}
+
+static uint32_t silence_ms(const struct consumer_options *options)
+{
+    uint64_t ms = 4 * (uint64_t)options->subscribe.heartbeat_ms;
+    if (ms == 0 || ms > SILENCE_MS_MAX) {
+        return SILENCE_MS_MAX;
+    }
+    return ms < SILENCE_MS_MIN ? SILENCE_MS_MIN : (uint32_t)ms;
+}
+
+static int open_wakes(struct consumer *consumer)
+{
+    if (wakes_open(&consumer->wakes) != 0 ||
+        wakes_add(&consumer->wakes, consumer->cli->wake_fd, false, TAG_SIGNAL) != 0 ||
+        wakes_add_reader(&consumer->wakes, TAG_READER) != 0) {
+        cli_say("cannot watch standard output: %s", strerror(errno));
+        return STATUS_FAILURE;
+    }
+    return 0;
+}
+
+static int open_weir(struct consumer *consumer)
+{
+    struct cli woken = *consumer->cli;
+    woken.wake_fd = consumer->wakes.fd;
+    struct weir_options options = {
+        .reconnect = consumer->options->reconnects ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
+        .silence_ms = silence_ms(consumer->options),
+        .cluster = consumer->file.cluster[0] ? consumer->file.cluster : consumer->options->cluster,
+    };
+    int status = cli_open_with(&woken, &options, &consumer->weir);
+    if (status == STATUS_FAILURE) {
+        say_cluster(&consumer->file);
+    }
+    bool has_reader = status < STATUS_SIGNAL || *consumer->cli->signal;
+    return has_reader ? status : STATUS_OK;
+}
+
+int consumer_run(const struct cli *cli, const struct consumer_options *options)
+{
+    struct consumer consumer = {
+        .cli = cli, .options = options, .file_due = INSTANT_NEVER, .rest_due = INSTANT_NEVER};
+    struct reason reason = {0};
+    struct stat output;
+    consumer.tracks_pipe =
+        options->cursor_file && fstat(STDOUT_FILENO, &output) == 0 && S_ISFIFO(output.st_mode);
+    output_init(&consumer.output, cli->signal);
+    progress_init(&consumer.progress, cli->connection.is_quiet || consumer.output.is_terminal,
+                  clock_now());
+    consumer.progress.expected = options->expected;
+    int status = open_wakes(&consumer);
+    int outcome = cursor_file_open(&consumer.file, options->cursor_file, &consumer.cursor, &reason);
+    if (outcome < 0) {
+        cli_say("%s", reason.text);
+        status = outcome == ERR_INVALID ? STATUS_USAGE : STATUS_FAILURE;
+    }
+    status = status != 0 ? status : open_weir(&consumer);
+    if (status == 0 && consumer.weir) {
+        status = consume(&consumer);
+    }
+    if (status == 0 && options->is_export && !consumer.has_written_end) {
+        cli_say("the export is not complete: the reader of standard output has gone");
+        status = STATUS_FAILURE;
+    }
+    if (options->printed_out) {
+        *options->printed_out = consumer.printed;
+    }
+    weir_free(consumer.weir);
+    wakes_close(&consumer.wakes);
+    cursor_file_close(&consumer.file);
+    buffer_deinit(&consumer.cursor);
+    output_deinit(&consumer.output);
+    return status;
+}

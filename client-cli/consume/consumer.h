@@ -1,0 +1,20 @@
+// Follows one subscription and prints its events: what `consume` and `last` do.
+#pragma once
+
+#include "client-cli/common/command.h"
+#include "client-cli/common/print_event.h"
+
+struct consumer_options {
+    struct weir_subscribe_options subscribe; // but for its size
+    const char *cursor_file;                 // NULL: none
+    enum format format;
+    bool reconnects;
+    bool says_heartbeats;
+    bool is_export;        // cursors stand between the events, see export_marks.h
+    const char *cluster;   // uuid of the only one that will do; NULL: any, or that of the file
+    uint64_t expected;     // events, for the progress; 0: not known
+    uint64_t *printed_out; // events; NULL: not asked
+};
+
+// Until its end, or forever. The exit status.
+int consumer_run(const struct cli *cli, const struct consumer_options *options);

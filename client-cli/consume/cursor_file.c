@@ -1,0 +1,162 @@
+// Written beside itself and renamed over the old one, which is atomic. Then, not before, it is
+// synced: a consumer that is killed as soon as it has printed must still have moved on, and a sync
+// takes milliseconds. A power failure in just these may, on a file system that renames before it
+// writes, leave an empty file, which is refused with what to do.
+//
+// A file without a cluster beside it counts in the one that it is used with next.
+
+#include "client-cli/consume/cursor_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "client-cli/common/whole_file.h"
+#include "client/weir.h"
+
+enum { CURSOR_FILE_BYTES_MAX = 4 * 1024 * 1024 };
+
+static int parse(const char *path, struct buffer *text, struct reason *reason)
+{
+    struct weir_reason why = {.text = "it contains a NUL"};
+    while (text->length > 0 && memchr(" \t\r\n", text->data[text->length - 1], 4)) {
+        text->length--;
+    }
+    if (buffer_reserve(text, 1) != 0) {
+        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    }
+    text->data[text->length] = '\0';
+    const char *cursor = (const char *)text->data;
+    if (strlen(cursor) != text->length || weir_cursor_check(cursor, &why) != 0) {
+        return reason_set(reason, ERR_INVALID,
+                          "cursor file %s does not contain a cursor: %s; delete it to start over",
+                          path, why.text);
+    }
+    return 0;
+}
+
+// Of a cursor that is there already.
+static int read_cluster(struct cursor_file *file, struct reason *reason)
+{
+    FILE *from = fopen(file->path_cluster, "re");
+    if (!from && errno == ENOENT) {
+        return 0;
+    }
+    size_t length = from ? fread(file->cluster, 1, sizeof file->cluster - 1, from) : 0;
+    if (from) {
+        fclose(from);
+    }
+    file->cluster[length] = '\0';
+    return length == sizeof file->cluster - 1
+               ? 0
+               : reason_set(reason, ERR_INVALID,
+                            "%s does not name a cluster: delete it if %s belongs to the cluster "
+                            "you use",
+                            file->path_cluster, file->path);
+}
+
+int cursor_file_open(struct cursor_file *file, const char *path, struct buffer *cursor_out,
+                     struct reason *reason)
+{
+    *file = (struct cursor_file){.path = path};
+    if (!path) {
+        return CURSOR_FILE_NEW;
+    }
+    bool has_paths = asprintf(&file->path_temporary, "%s.tmp", path) >= 0 &&
+                     asprintf(&file->path_cluster, "%s.cluster", path) >= 0;
+    if (!has_paths) {
+        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    }
+    int outcome = CURSOR_FILE_NEW;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 && errno != ENOENT) {
+        return reason_set(reason, ERR_IO, "cannot read cursor file %s: %s", path, strerror(errno));
+    }
+    if (fd >= 0) {
+        if (!read_whole(fd, CURSOR_FILE_BYTES_MAX, cursor_out)) {
+            outcome =
+                reason_set(reason, ERR_IO, "cannot read cursor file %s: %s", path, strerror(errno));
+        } else {
+            outcome = parse(path, cursor_out, reason);
+            outcome = outcome != 0 ? outcome : read_cluster(file, reason);
+        }
+        close(fd);
+    }
+    if (outcome < 0) {
+        return outcome;
+    }
+    fd = open(file->path_temporary, O_WRONLY | O_CREAT | O_CLOEXEC, 0666);
+    if (fd < 0) {
+        return reason_set(reason, ERR_IO, "cannot write cursor file %s: %s", path, strerror(errno));
+    }
+    close(fd);
+    unlink(file->path_temporary);
+    return outcome;
+}
+
+void cursor_file_close(struct cursor_file *file)
+{
+    free(file->path_temporary);
+    free(file->path_cluster);
+    buffer_deinit(&file->written);
+}
+
+static bool replace(const struct cursor_file *file, const char *path, struct bytes text)
+{
+    int fd = open(file->path_temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666);
+    if (fd < 0) {
+        return false;
+    }
+    bool is_written = write_whole(fd, text) && rename(file->path_temporary, path) == 0;
+    if (is_written && sync_if_supported(fd)) {
+        return close(fd) == 0;
+    }
+    int error = errno;
+    unlink(file->path_temporary);
+    close(fd);
+    errno = error;
+    return false;
+}
+
+int cursor_file_belongs(struct cursor_file *file, const char *cluster, struct reason *reason)
+{
+    char line[CURSOR_FILE_CLUSTER_SIZE + 1];
+    bool is_none = strspn(cluster, "0-") == strlen(cluster);
+    if (!file->path || file->cluster[0] || is_none) {
+        return 0;
+    }
+    int length = snprintf(line, sizeof line, "%s\n", cluster);
+    if (!replace(file, file->path_cluster, bytes_of(line, (size_t)length))) {
+        return reason_set(reason, ERR_IO, "cannot write %s: %s", file->path_cluster,
+                          strerror(errno));
+    }
+    snprintf(file->cluster, sizeof file->cluster, "%s", cluster);
+    return 0;
+}
+
+int cursor_file_write(struct cursor_file *file, struct bytes cursor, struct instant now,
+                      struct reason *reason)
+{
+    if (!file->path) {
+        return 0;
+    }
+    struct buffer text = {0};
+    int err = buffer_append(&text, cursor);
+    err = err != 0 ? err : buffer_append(&text, bytes_of("\n", 1));
+    if (err != 0) {
+        buffer_deinit(&text);
+        return reason_set(reason, err, "%s", err_text(err));
+    }
+    if (!bytes_equal(buffer_bytes(&text), buffer_bytes(&file->written)) &&
+        !replace(file, file->path, buffer_bytes(&text))) {
+        buffer_deinit(&text);
+        return reason_set(reason, ERR_IO, "cannot write cursor file %s: %s", file->path,
+                          strerror(errno));
+    }
+    buffer_deinit(&file->written);
+    file->written = text;
+    file->changed = now;
+    return 0;
+}

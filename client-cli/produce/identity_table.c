@@ -1,0 +1,129 @@
+// Open addressing with linear probing, at most three quarters full. Large tables are mapped from a
+// file, so that the kernel can page them out and an import needs no more memory for a large
+// cluster.
+
+#include "client-cli/produce/identity_table.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "proto/base/hash.h"
+#include "proto/base/limits.h"
+
+enum { CAPACITY_MIN = 1024, IN_MEMORY_BYTES_MAX = 32 * MIB };
+
+void identity_table_deinit(struct identity_table *table)
+{
+    if (table->slots) {
+        munmap(table->slots, table->capacity * sizeof *table->slots);
+    }
+    *table = (struct identity_table){0};
+}
+
+static uint64_t key_of(const struct event_identity *identity)
+{
+    const uint64_t words[] = {identity->content, identity->id.counter, identity->id.actor};
+    return hash64(bytes_of(words, sizeof words));
+}
+
+struct identity_entry *identity_table_find(const struct identity_table *table,
+                                           const struct event_identity *identity)
+{
+    struct identity_entry *found = NULL;
+    uint64_t key = key_of(identity);
+    size_t mask = table->capacity - 1;
+    for (size_t i = key & mask; table->slots && table->slots[i].actor != 0; i = (i + 1) & mask) {
+        struct identity_entry *entry = &table->slots[i];
+        if (entry->key == key && entry->time_ms == identity->time_ms) {
+            return entry;
+        }
+        if (entry->key == key && (entry->time_ms == 0 || identity->time_ms == 0)) {
+            found = entry;
+        }
+    }
+    return found;
+}
+
+static void put_entry(struct identity_table *table, const struct identity_entry *entry)
+{
+    size_t mask = table->capacity - 1;
+    size_t i = entry->key & mask;
+    while (table->slots[i].actor != 0) {
+        i = (i + 1) & mask;
+    }
+    table->slots[i] = *entry;
+    table->count++;
+}
+
+// The space is allocated at once: on a full disk, a write to the mapping would raise SIGBUS.
+static int open_temporary(size_t bytes, int *fd_out, struct reason *reason)
+{
+    char path[PATH_MAX];
+    const char *directory = getenv("TMPDIR");
+    directory = directory && directory[0] ? directory : "/var/tmp";
+    snprintf(path, sizeof path, "%s/weir-import-XXXXXX", directory);
+    int fd = mkostemp(path, O_CLOEXEC);
+    int why = fd < 0 || unlink(path) < 0 ? errno : posix_fallocate(fd, 0, (off_t)bytes);
+    if (why == 0) {
+        *fd_out = fd;
+        return 0;
+    }
+    if (fd >= 0) {
+        close(fd);
+    }
+    return reason_set(reason, ERR_IO,
+                      "cannot make a temporary file of %zu MiB in %s: %s; set TMPDIR to another "
+                      "directory",
+                      (size_t)(bytes / MIB), directory, strerror(why));
+}
+
+static int grow_table(struct identity_table *table, struct reason *reason)
+{
+    struct identity_table grown = {.capacity = table->slots ? 2 * table->capacity : CAPACITY_MIN};
+    size_t bytes = grown.capacity * sizeof *grown.slots;
+    int fd = -1;
+    int err = bytes > IN_MEMORY_BYTES_MAX ? open_temporary(bytes, &fd, reason) : 0;
+    if (err != 0) {
+        return err;
+    }
+    int flags = fd < 0 ? MAP_PRIVATE | MAP_ANONYMOUS : MAP_SHARED;
+    void *slots = mmap(NULL, bytes, PROT_READ | PROT_WRITE, flags, fd, 0);
+    if (fd >= 0) {
+        close(fd);
+    }
+    if (slots == MAP_FAILED) {
+        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    }
+    grown.slots = slots;
+    for (size_t i = 0; table->slots && i < table->capacity; i++) {
+        if (table->slots[i].actor != 0) {
+            put_entry(&grown, &table->slots[i]);
+        }
+    }
+    identity_table_deinit(table);
+    *table = grown;
+    return 0;
+}
+
+int identity_table_add(struct identity_table *table, const struct event_identity *identity,
+                       struct weir_id id, bool is_stored, struct reason *reason)
+{
+    assert(id.actor != 0);
+    int err = table->count >= table->capacity / 4 * 3 ? grow_table(table, reason) : 0;
+    if (err != 0) {
+        return err;
+    }
+    put_entry(table, &(struct identity_entry){.key = key_of(identity),
+                                              .time_ms = identity->time_ms,
+                                              .counter = id.counter,
+                                              .actor = id.actor,
+                                              .is_stored = is_stored,
+                                              .is_sent = !is_stored});
+    return 0;
+}

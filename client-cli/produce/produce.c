@@ -1,0 +1,527 @@
+// Turns options into events: those of -d as one atomic produce, those of lines and JSON as a
+// stream.
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "client-cli/common/after_options.h"
+#include "client-cli/common/format_options.h"
+#include "client-cli/common/status_text.h"
+#include "client-cli/common/text_decoder.h"
+#include "client-cli/common/views.h"
+#include "client-cli/produce/name_slips.h"
+#include "client-cli/produce/produce_file.h"
+#include "client-cli/produce/produce_input.h"
+#include "proto/base/limits.h"
+#include "proto/text/parse.h"
+
+enum {
+    OPTION_ATTRIBUTE = 0x200,
+    OPTION_FILE,
+    OPTION_LINES,
+    OPTION_JSON,
+    OPTION_ENCODING,
+    OPTION_SKIP_BAD_LINES,
+    OPTION_COPY,
+    OPTION_IN_FLIGHT,
+    OPTION_CONNECT_TIMEOUT,
+    OPTION_OUTPUT,
+    OPTION_REPLICAS,
+    OPTION_TIMEOUT,
+    IN_FLIGHT_DEFAULT = 4096,
+    START_TIMEOUT_MS = 60000, // of streams
+};
+
+struct options {
+    struct connection_options *connection;
+    const char *name;
+    const char **data; // argc of them at most
+    size_t data_count;
+    struct weir_attribute attributes[ATTRIBUTES_MAX];
+    size_t attributes_count;
+    struct weir_id parent;
+    const char *file;
+    const char *lines;
+    const char *json;
+    const char *encoding;
+    bool is_copy;
+    bool skips_bad_lines;
+    uint64_t in_flight_max;
+    uint64_t connect_timeout_ms;
+    bool has_connect_timeout;
+    struct after_options after;
+    struct producer_options produce;
+};
+
+static const struct argp_option option_table[] = {
+    {"namespace", 'n', "NS", 0, "Namespace for the events (with --json: for those without one)", 0},
+    {"data", 'd', "DATA", 0,
+     "The body of an event; repeatable: several are stored together or not at all (default: one "
+     "event without a body)",
+     1},
+    {"file", OPTION_FILE, "FILE|-", 0, "Make one event of a whole file; - is standard input", 1},
+    {"lines", OPTION_LINES, "FILE|-", 0, "Make an event of each line, as soon as it arrives", 1},
+    {"json", OPTION_JSON, "FILE|-", 0,
+     "Make an event of each line, a JSON object as printed by `weir consume --output json': "
+     "namespace, data or data_base64, parent, attributes",
+     1},
+    {"parent", 'P', "ID", 0, "The event that caused the new ones", 2},
+    {"attr", OPTION_ATTRIBUTE, "KEY=VALUE", 0, "An attribute; repeatable", 2},
+    {"quiet", 'q', NULL, 0, "Print nothing, not even ids, unless something goes wrong", 3},
+    {"output", OPTION_OUTPUT, "FORMAT", 0, "How to print the ids: human or json (default: human)",
+     3},
+    {"skip-bad-lines", OPTION_SKIP_BAD_LINES, NULL, 0,
+     "With --lines or --json: report lines that cannot be events, and continue. The exit status "
+     "is then 8",
+     4},
+    {"encoding", OPTION_ENCODING, "NAME", 0,
+     "With --lines or --json: the encoding of the text, such as windows-1252 (see `iconv -l'); "
+     "binary: change nothing, not even Windows line endings (default: UTF-8; UTF-16 is recognised)",
+     4},
+    {"copy", OPTION_COPY, NULL, 0,
+     "With --json: copy events from another cluster. They get new ids, also as parents of events "
+     "copied in the same run. The attributes original-id, original-time and original-parent keep "
+     "the old values",
+     4},
+    {"connect-timeout", OPTION_CONNECT_TIMEOUT, "DURATION", 0,
+     "Give up, with exit status 3, if no node can be reached for this long. 0s: do not reconnect "
+     "(default: 0s; with several nodes 5s once one has answered; with --lines or --json 1m at the "
+     "start, and no limit later)",
+     4},
+    {"in-flight", OPTION_IN_FLIGHT, "N", 0,
+     "With --lines or --json: send at most N events ahead of their acknowledgement (default: 4096)",
+     4},
+    {"i", OPTION_IN_FLIGHT, "N", OPTION_HIDDEN, NULL, 4}, // short for it in 0.1.0
+    {"in", OPTION_IN_FLIGHT, "N", OPTION_HIDDEN, NULL, 4},
+    {"replicas", OPTION_REPLICAS, "N", 0,
+     "Wait until N nodes, including this one, have stored the events (default: 1), or until "
+     "--timeout. If fewer have by then, the events are still stored, and the exit status is 4",
+     4},
+    {"timeout", OPTION_TIMEOUT, "DURATION", 0, "With --replicas: how long to wait (default: 5s)",
+     4},
+    {"t", OPTION_TIMEOUT, "DURATION", OPTION_HIDDEN, NULL, 4}, // short for it in 0.1.0
+    {0},
+};
+
+static void set_name(struct options *options, const char *text, struct argp_state *state)
+{
+    struct weir_reason reason;
+    if (weir_name_check(text, &reason) != 0) {
+        argp_error(state, "-n: not a namespace: %s", reason.text);
+    }
+    if (strncmp(text, "/$", 2) == 0) {
+        argp_error(state, "-n: '%s' is reserved: namespaces that begin with /$ belong to weir",
+                   text);
+    }
+    options->name = text;
+}
+
+static void add_attribute(struct options *options, const char *text, struct argp_state *state)
+{
+    const char *equals = strchr(text, '=');
+    if (!equals || equals == text) {
+        argp_error(state, "--attr: '%s' is not KEY=VALUE", text);
+        return;
+    }
+    if (options->attributes_count == ATTRIBUTES_MAX) {
+        argp_error(state, "--attr: too many, at most %d", ATTRIBUTES_MAX);
+        return;
+    }
+    struct bytes key = bytes_of(text, (size_t)(equals - text));
+    if (bytes_equal(key, bytes_of_text(ATTRIBUTE_PARENT))) {
+        argp_error(state, "--attr: '%s': p is the parent, use -P", text);
+    }
+    options->attributes[options->attributes_count++] = (struct weir_attribute){
+        .key = bytes_to(key),
+        .value = weir_text(equals + 1),
+        .is_text = true,
+    };
+}
+
+static void check_together(const struct options *options, struct argp_state *state)
+{
+    if (options->lines && options->json) {
+        argp_error(state, "--lines and --json cannot be combined");
+    }
+    const char *input = options->lines ? "--lines" : options->json ? "--json" : NULL;
+    if (options->file && input) {
+        argp_error(state, "--file and %s cannot be combined", input);
+    }
+    if (options->data_count > 0 && (input || options->file)) {
+        argp_error(state, "-d and %s cannot be combined", input ? input : "--file");
+    }
+    if (!input && (options->encoding || options->skips_bad_lines)) {
+        argp_error(state, "%s needs --lines or --json",
+                   options->encoding ? "--encoding" : "--skip-bad-lines");
+    }
+    if (options->is_copy && !options->json) {
+        argp_error(state, "--copy needs --json");
+    }
+    if (options->produce.replicas_timeout_ms > 0 && options->produce.replicas == 0) {
+        argp_error(state, "--timeout needs --replicas");
+    }
+    if (!options->name && !options->json) {
+        argp_error(state, "missing namespace: -n NS");
+    }
+}
+
+static void set_replicas(struct options *options, const char *text, struct argp_state *state)
+{
+    uint64_t replicas = 0;
+    if (!parse_number(text, 1, REPLICAS_MAX, &replicas)) {
+        argp_error(state, "--replicas: '%s' is not a number from 1 to %d", text, REPLICAS_MAX);
+    }
+    options->produce.replicas = (uint32_t)replicas;
+}
+
+static void set_timeout(struct options *options, const char *text, struct argp_state *state)
+{
+    uint64_t ms = 0;
+    if (!parse_duration_ms(text, &ms) || ms == 0 || ms > UINT32_MAX) {
+        argp_error(state, "--timeout: '%s' is not a duration (500ms, 5s, 1m)", text);
+    }
+    options->produce.replicas_timeout_ms = (uint32_t)ms;
+}
+
+static void set_in_flight(struct options *options, const char *text, struct argp_state *state)
+{
+    if (!parse_number(text, 1, PRODUCER_EVENTS_MAX, &options->in_flight_max)) {
+        argp_error(state, "--in-flight: '%s' is not a number from 1 to %d", text,
+                   PRODUCER_EVENTS_MAX);
+    }
+}
+
+static void set_connect_timeout(struct options *options, const char *text, struct argp_state *state)
+{
+    if (!parse_duration_ms(text, &options->connect_timeout_ms) ||
+        options->connect_timeout_ms > UINT32_MAX) {
+        argp_error(state, "--connect-timeout: '%s' is not a duration (30s, 10m, 24h)", text);
+    }
+    options->has_connect_timeout = true;
+}
+
+static void set_encoding(struct options *options, const char *name, struct argp_state *state)
+{
+    struct text_decoder decoder;
+    struct reason reason = {0};
+    if (text_decoder_init(&decoder, name, &reason) != 0) {
+        argp_error(state, "--encoding: %s", reason.text);
+    }
+    text_decoder_deinit(&decoder);
+    options->encoding = name;
+}
+
+static void set_file(const char **file, const char *option, const char *text,
+                     struct argp_state *state)
+{
+    if (*file) {
+        argp_error(state, "%s is given twice; use one file at a time", option);
+    }
+    *file = text;
+}
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct options *options = state->input;
+    struct weir_reason reason;
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = options->connection;
+        state->child_inputs[1] = &options->after;
+        return 0;
+    case 'n':
+        set_name(options, argument, state);
+        return 0;
+    case 'd':
+        options->data[options->data_count++] = argument;
+        return 0;
+    case 'P':
+        if (weir_id_parse(argument, &options->parent, &reason) != 0) {
+            argp_error(state, "-P: '%s' is not an id: %s", argument, reason.text);
+        }
+        return 0;
+    case OPTION_ATTRIBUTE:
+        add_attribute(options, argument, state);
+        return 0;
+    case OPTION_FILE:
+        set_file(&options->file, "--file", argument, state);
+        return 0;
+    case OPTION_LINES:
+        set_file(&options->lines, "--lines", argument, state);
+        return 0;
+    case OPTION_JSON:
+        set_file(&options->json, "--json", argument, state);
+        return 0;
+    case OPTION_ENCODING:
+        set_encoding(options, argument, state);
+        return 0;
+    case OPTION_SKIP_BAD_LINES:
+        options->skips_bad_lines = true;
+        return 0;
+    case OPTION_COPY:
+        options->is_copy = true;
+        return 0;
+    case OPTION_CONNECT_TIMEOUT:
+        set_connect_timeout(options, argument, state);
+        return 0;
+    case OPTION_IN_FLIGHT:
+        set_in_flight(options, argument, state);
+        return 0;
+    case OPTION_REPLICAS:
+        set_replicas(options, argument, state);
+        return 0;
+    case OPTION_TIMEOUT:
+        set_timeout(options, argument, state);
+        return 0;
+    case 'q':
+        options->connection->is_quiet = true;
+        return 0;
+    case OPTION_OUTPUT:
+        options->produce.format = format_of_option(argument, false, state);
+        return 0;
+    case ARGP_KEY_ARG:
+        argp_error(state, "unexpected argument '%s'; for data use -d", argument);
+        return 0;
+    case ARGP_KEY_END:
+        check_together(options, state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static const struct argp produce_argp = {
+    .options = option_table,
+    .parser = parse,
+    .doc = "Store events and print their ids, each as soon as it is durable.\v"
+           "Examples:\n"
+           "  weir produce -n /food/breakfast/eggs -d 'I made some eggs'\n"
+           "  weir produce -n /food/lunch/salad -P 1.1 --attr type=green\n"
+           "  weir produce -n /orders -d 'two eggs' --replicas 2 --timeout 2s\n"
+           "  weir produce -n /photos --file egg.jpg\n"
+           "  tail -F access.log | weir produce -n /web/access --lines - --quiet\n"
+           "  weir consume --output json | weir -H other.example produce --json - --copy\n"
+           "\n"
+           "If the connection is lost, --lines and --json reconnect and continue. Events that were "
+           "not acknowledged are sent again: a few may be stored twice, but none are lost.",
+    .children = after_children,
+};
+
+static void fill_drafts(const struct options *options, struct weir_draft *drafts, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        drafts[i] = (struct weir_draft){
+            .size = sizeof *drafts,
+            .name = options->name ? options->name : "/",
+            .data = weir_text(options->data_count > 0 ? options->data[i] : ""),
+            .parent = options->parent,
+            .attributes = options->attributes,
+            .attributes_count = options->attributes_count,
+        };
+    }
+}
+
+// Whether libweir takes them, before anything is connected. 0, or the exit status after saying what
+// is wrong.
+static int check_drafts(const struct weir_draft *drafts, size_t count)
+{
+    struct weir *weir;
+    int err = weir_new(NULL, 0, &weir, NULL);
+    if (err != 0) {
+        cli_say("%s", err_text(err));
+        return STATUS_FAILURE;
+    }
+    err = weir_produce(weir, drafts, count, NULL, NULL);
+    if (err == WEIR_ERR_LIMIT && count > 1) {
+        cli_say("too much for one produce: %s; use --lines", weir_reason_text(weir));
+    } else if (err != 0) {
+        cli_say("%s", weir_reason_text(weir));
+    }
+    weir_free(weir);
+    return err == 0 ? 0 : err == WEIR_ERR_MEMORY ? STATUS_FAILURE : STATUS_USAGE;
+}
+
+static void say_success(const struct producer *producer, struct bytes name, bool names_several)
+{
+    struct buffer to = {0};
+    if (producer->options->is_quiet) {
+        return;
+    }
+    (void)!status_append_shown(&to, names_several ? bytes_of_text("several namespaces") : name, "");
+    fprintf(stderr, "Successfully produced %" PRIu64 " event%s%s%.*s\n", producer->acknowledged,
+            producer->acknowledged == 1 ? "" : "s", to.length > 0 ? " to " : "", (int)to.length,
+            (const char *)to.data);
+    buffer_deinit(&to);
+}
+
+// What was asked of --replicas. The exit status.
+static int say_late(const struct producer *producer)
+{
+    if (producer->late == 0) {
+        return STATUS_OK;
+    }
+    cli_say("%" PRIu64
+            " event%s stored, but on only %u of the %u nodes asked for so far. The others "
+            "get them as soon as they can be reached: do not produce them again",
+            producer->late, producer->late == 1 ? " is" : "s are", producer->late_nodes,
+            producer->options->replicas);
+    return STATUS_FEWER_REPLICAS;
+}
+
+static int produce_drafts(struct producer *producer, const struct weir_draft *drafts, size_t count)
+{
+    uint64_t max = weir_data_bytes_max(producer->weir);
+    if (drafts[0].data.length > max) { // of a file: arguments are shorter
+        cli_say("the file has %zu bytes, but this node accepts at most %" PRIu64
+                " in one event (max_event_bytes); --lines makes an event of each line",
+                drafts[0].data.length, max);
+        return STATUS_FAILURE;
+    }
+    int err = producer_add(producer, drafts, count);
+    return err != 0 ? cli_failed(producer->weir, err) : producer_finish(producer);
+}
+
+static int produce_and_warn(struct producer *producer, const char *name,
+                            const struct weir_draft *drafts, size_t count)
+{
+    struct name_slips slips = {0};
+    struct reason slip;
+    bool is_slip =
+        !producer->options->is_quiet && name_slips_find(&slips, producer->weir, name, &slip);
+    name_slips_deinit(&slips);
+    int status = produce_drafts(producer, drafts, count);
+    if (status == 0 && is_slip) {
+        cli_say("%s", slip.text);
+    }
+    return status;
+}
+
+static int produce(const struct cli *cli, const struct options *options,
+                   const struct weir_draft *drafts, size_t count)
+{
+    struct buffer name = {0};
+    struct copies copies = {0};
+    bool names_several = false;
+    bool is_stream = options->produce.is_stream;
+    struct producer producer = {0};
+    int status = producer_open(&producer, cli, &options->produce);
+    if (status == 0 && is_stream) {
+        struct produce_input input = {
+            .path = options->json ? options->json : options->lines,
+            .is_json = options->json,
+            .encoding = options->encoding,
+            .copies = options->is_copy ? &copies : NULL,
+            .skips_bad_lines = options->skips_bad_lines,
+            .name = options->name,
+            .parent = options->parent,
+            .attributes = options->attributes,
+            .attributes_count = options->attributes_count,
+            .in_flight_max = options->in_flight_max,
+        };
+        status = produce_input_run(&input, &producer, &name, &names_several);
+    } else if (status == 0) {
+        status = produce_and_warn(&producer, options->name, drafts, count);
+    }
+    producer_close(&producer);
+    copies_deinit(&copies);
+    if (status == 0 || (status == STATUS_SKIPPED && producer.acknowledged > 0)) {
+        struct bytes given = options->name ? bytes_of_text(options->name) : buffer_bytes(&name);
+        say_success(&producer, name.length > 0 ? buffer_bytes(&name) : given, names_several);
+        int late = say_late(&producer);
+        status = status != 0 ? status : late;
+    } else if (producer.acknowledged > 0) {
+        cli_say("%" PRIu64 " event%s produced before that", producer.acknowledged,
+                producer.acknowledged == 1 ? " was" : "s were");
+    }
+    buffer_deinit(&name);
+    return status;
+}
+
+static void warn_of_unread_input(const struct options *options)
+{
+    if (options->data_count == 0 && !options->file && produce_file_is_waiting()) {
+        cli_say("the event is empty: standard input was not read. To store it, use --file - (one "
+                "event) or --lines - (one event per line). If it should be empty, use -d ''");
+    }
+}
+
+// One event of a file, or those of -d.
+static int produce_all(const struct cli *cli, const struct options *options,
+                       struct weir_draft *drafts, size_t count)
+{
+    struct buffer data = {0};
+    struct reason reason = {0};
+    int err = options->file ? produce_file_read(options->file, cli->signal, &data, &reason) : 0;
+    int status = err == ERR_CLOSED ? cli_status_of_signal(cli) : cli_status(err);
+    if (err == 0) {
+        drafts[0].data = options->file ? bytes_to(buffer_bytes(&data)) : drafts[0].data;
+        status = produce(cli, options, drafts, count);
+    } else if (err != ERR_CLOSED) {
+        cli_say("%s", reason.text);
+    }
+    if (status == 0 && !options->produce.is_quiet && !options->produce.is_stream) {
+        warn_of_unread_input(options);
+    }
+    buffer_deinit(&data);
+    return status;
+}
+
+enum { NEXT_NODE_TIMEOUT_MS = 5000 };
+
+static void set_patience(struct options *options)
+{
+    struct producer_options *produce = &options->produce;
+    produce->is_stream = options->lines || options->json;
+    produce->start_timeout_ms = options->connect_timeout_ms;
+    produce->lost_timeout_ms = options->connect_timeout_ms;
+    if (!options->has_connect_timeout && produce->is_stream) {
+        produce->start_timeout_ms = START_TIMEOUT_MS;
+        produce->lost_timeout_ms = UINT64_MAX;
+        return;
+    }
+    // With several nodes, events that one has refused go to the next.
+    struct connection_addresses addresses;
+    connection_options_addresses(options->connection, &addresses);
+    if (!options->has_connect_timeout && addresses.count > 1) {
+        produce->lost_timeout_ms = NEXT_NODE_TIMEOUT_MS;
+    }
+}
+
+static int run(struct cli *cli, int argc, char **argv)
+{
+    struct options options = {
+        .connection = &cli->connection,
+        .data = calloc((size_t)argc, sizeof *options.data),
+        .in_flight_max = IN_FLIGHT_DEFAULT,
+    };
+    struct weir_draft *drafts = calloc((size_t)argc, sizeof *drafts);
+    if (!options.data || !drafts) {
+        cli_say("%s", err_text(ERR_MEMORY));
+        free(options.data);
+        free(drafts);
+        return STATUS_FAILURE;
+    }
+    argp_parse(&produce_argp, argc, argv, 0, NULL, &options);
+    options.produce.is_quiet = cli->connection.is_quiet;
+    options.produce.after = options.after.cursor;
+    options.produce.after_timeout_ms = options.after.timeout_ms;
+    set_patience(&options);
+    options.produce.batch_events_max =
+        options.produce.is_stream ? produce_input_batch_max(options.in_flight_max) : 0;
+    // Also for a stream, whose lines would fail on these options one by one, and only then.
+    size_t count = options.data_count > 0 ? options.data_count : 1;
+    fill_drafts(&options, drafts, count);
+    int status = check_drafts(drafts, count);
+    status = status != 0 ? status : produce_all(cli, &options, drafts, count);
+    free(options.data);
+    free(drafts);
+    return status;
+}
+
+const struct command command_produce = {
+    .name = "produce",
+    .summary = "store events, from options, files, lines or JSON",
+    .argp = &produce_argp,
+    .run = run,
+};

@@ -1,0 +1,72 @@
+#include "client-cli/produce/produce_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "proto/base/limits.h"
+
+enum { READ_BYTES = 256 * 1024 };
+
+static int read_all(int fd, const char *name, const volatile sig_atomic_t *signal,
+                    struct buffer *out, struct reason *reason)
+{
+    for (;;) {
+        if (buffer_reserve(out, READ_BYTES) != 0) {
+            return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+        }
+        ssize_t count = read(fd, out->data + out->length, READ_BYTES);
+        if (count == 0) {
+            return 0;
+        }
+        if (*signal) {
+            return ERR_CLOSED;
+        }
+        if (count < 0 && errno == EAGAIN) { // somebody else has made it so
+            struct pollfd polled = {.fd = fd, .events = POLLIN};
+            (void)poll(&polled, 1, -1);
+        } else if (count < 0 && errno != EINTR) {
+            return reason_set(reason, ERR_IO, "cannot read %s: %s", name, strerror(errno));
+        }
+        out->length += count > 0 ? (size_t)count : 0;
+        if (out->length > EVENT_DATA_BYTES_CEILING) {
+            return reason_set(reason, ERR_LIMIT,
+                              "%s has more than %d bytes, the maximum for one event; "
+                              "--lines makes an event of each line",
+                              name, (int)EVENT_DATA_BYTES_CEILING);
+        }
+    }
+}
+
+int produce_file_read(const char *path, const volatile sig_atomic_t *signal, struct buffer *out,
+                      struct reason *reason)
+{
+    if (strcmp(path, "-") == 0) {
+        return read_all(STDIN_FILENO, "standard input", signal, out, reason);
+    }
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return reason_set(reason, ERR_IO, "cannot read %s: %s", path, strerror(errno));
+    }
+    int err = read_all(fd, path, signal, out, reason);
+    close(fd);
+    return err;
+}
+
+bool produce_file_is_waiting(void)
+{
+    struct stat status;
+    int waiting = 0;
+    if (fstat(STDIN_FILENO, &status) != 0) {
+        return false;
+    }
+    if (S_ISREG(status.st_mode)) {
+        return lseek(STDIN_FILENO, 0, SEEK_CUR) < status.st_size;
+    }
+    // Terminals and /dev/null do not count. At the end of a pipe nothing waits.
+    return (S_ISFIFO(status.st_mode) || S_ISSOCK(status.st_mode)) &&
+           ioctl(STDIN_FILENO, FIONREAD, &waiting) == 0 && waiting > 0;
+}

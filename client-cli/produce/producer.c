@@ -1,0 +1,394 @@
+// Results come in the order of the calls, so ids are printed in the order of the input. When the
+// connection is lost with events in flight, they may or may not have been stored. Those of a stream
+// are sent again, in their order, because a log had better have a line twice than not at all; how
+// many there were is said. A single event is not: its reader can look. What was not sent
+// goes to the next node, or to the same one when it is back.
+
+#include "client-cli/produce/producer.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <unistd.h>
+
+#include "client-cli/common/clock.h"
+#include "client-cli/common/views.h"
+#include "proto/base/limits.h"
+
+// A node that stood still stores what it was sent before, and an import that had given it up would
+// send that again. A node that has died is noticed anyway.
+enum { IMPORT_SILENCE_MS = 3600000 };
+
+static int wait_for_start(struct producer *producer, struct weir_options *connection)
+{
+    const struct producer_options *options = producer->options;
+    if (options->start_timeout_ms == 0) {
+        return cli_open_with(producer->cli, connection, &producer->weir);
+    }
+    if (!options->is_quiet) {
+        int status = cli_open_with(producer->cli, connection, &producer->weir);
+        if (status != STATUS_CANNOT_CONNECT) {
+            return status;
+        }
+        cli_say("trying again for up to %" PRIu64 " s (--connect-timeout)",
+                (options->start_timeout_ms + 999) / 1000);
+    }
+    connection->reconnect = WEIR_RECONNECT_ALWAYS;
+    int status = cli_open_within(producer->cli, connection, (int64_t)options->start_timeout_ms,
+                                 &producer->weir);
+    if (status == 0 && !options->is_quiet) {
+        cli_say("connected to %s", weir_address(producer->weir));
+    }
+    return status;
+}
+
+// Who has closed standard output does not want the ids.
+static bool prints_ids(const struct producer_options *options)
+{
+    return !options->is_quiet && !options->is_import &&
+           (fcntl(STDOUT_FILENO, F_GETFL) & O_ACCMODE) != O_RDONLY;
+}
+
+int producer_open(struct producer *producer, const struct cli *cli,
+                  const struct producer_options *options)
+{
+    struct connection_addresses addresses;
+    connection_options_addresses(&cli->connection, &addresses);
+    bool is_patient = options->lost_timeout_ms > 0;
+    struct weir_options connection = {
+        .addresses = addresses.list,
+        .addresses_count = addresses.count,
+        .begins_with_first = true,
+        .reconnect =
+            is_patient || addresses.count > 1 ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
+        .batch_events_max = options->batch_events_max,
+        .pending_events_max = PRODUCER_EVENTS_MAX + PRODUCE_EVENTS_MAX,
+        .repeats = options->is_stream && is_patient,
+        .retries = is_patient,
+        .silence_ms = options->is_import ? IMPORT_SILENCE_MS : 0,
+    };
+    *producer = (struct producer){
+        .cli = cli,
+        .options = options,
+        .prints_ids = prints_ids(options),
+        .reconnects = connection.reconnect != WEIR_RECONNECT_NEVER,
+        .lost_until = INSTANT_NEVER,
+    };
+    output_init(&producer->output, cli->signal);
+    bool would_disturb = producer->output.is_terminal && producer->prints_ids;
+    progress_init(&producer->progress, would_disturb || options->is_quiet, clock_now());
+    return wait_for_start(producer, &connection);
+}
+
+void producer_close(struct producer *producer)
+{
+    progress_clear(&producer->progress);
+    weir_free(producer->weir);
+    output_deinit(&producer->output);
+}
+
+int producer_add(struct producer *producer, const struct weir_draft *drafts, size_t count)
+{
+    const struct producer_options *options = producer->options;
+    struct weir_produce_options how = {
+        .size = sizeof how,
+        .after = options->after,
+        .after_timeout_ms = options->after_timeout_ms,
+        .replicas = options->replicas,
+        .replicas_timeout_ms = options->replicas_timeout_ms,
+    };
+    return weir_produce(producer->weir, drafts, count, &how, NULL);
+}
+
+static int print_id_json(struct producer *producer, const char *id, uint32_t nodes_durable)
+{
+    return producer->options->replicas > 0
+               ? output_text(&producer->output, "{\"id\":\"%.25s\",\"nodes\":%u}\n", id,
+                             nodes_durable)
+               : output_text(&producer->output, "{\"id\":\"%.25s\"}\n", id);
+}
+
+static int print_ids(struct producer *producer, const struct weir_produced *produced)
+{
+    struct weir_id id = produced->first;
+    bool is_json = producer->options->format == FORMAT_JSON;
+    for (uint32_t i = 0; i < produced->count && producer->prints_ids; i++, id.counter++) {
+        char text[WEIR_ID_TEXT_SIZE];
+        weir_id_format(id, text);
+        text[WEIR_ID_TEXT_SIZE - 1] = '\n';
+        int err = is_json ? print_id_json(producer, text, produced->nodes_durable)
+                          : buffer_append(&producer->output.buffer, bytes_of(text, sizeof text));
+        if (err != 0) {
+            return err;
+        }
+    }
+    return 0;
+}
+
+static void note_late(struct producer *producer, const struct weir_produced *produced)
+{
+    if (!produced->is_replicas_late) {
+        return;
+    }
+    if (producer->late == 0 || produced->nodes_durable < producer->late_nodes) {
+        producer->late_nodes = produced->nodes_durable;
+    }
+    producer->late += produced->count;
+}
+
+static int on_stored(struct producer *producer, const struct weir_produced *produced)
+{
+    producer->acknowledged += produced->count;
+    producer->is_stalled = false;
+    if (produced->is_not_after_parent && !producer->has_remarked) {
+        char id[WEIR_ID_TEXT_SIZE];
+        weir_id_format(produced->first, id);
+        progress_clear(&producer->progress);
+        cli_say("%s: not ordered after its parent, which did not arrive here in time", id);
+        producer->has_remarked = true;
+    }
+    note_late(producer, produced);
+    return print_ids(producer, produced);
+}
+
+// The events of one request are refused alike, one call after the other: it is said once.
+static void on_refused(struct producer *producer, const struct weir_produced *produced)
+{
+    struct reason said = producer->said;
+    reason_set(&producer->said, produced->err, "%s", produced->text);
+    if (strcmp(said.text, producer->said.text) != 0) {
+        progress_clear(&producer->progress);
+        cli_say("%s", produced->text);
+    }
+    producer->status = producer->status ? producer->status : cli_status(produced->err);
+}
+
+static int say_unread(void)
+{
+    cli_say("the reader of standard output has gone; use --quiet to print no ids");
+    return STATUS_FAILURE;
+}
+
+static int flush(struct producer *producer)
+{
+    int outcome = output_flush(&producer->output);
+    if (outcome == OUTPUT_INTERRUPTED) {
+        return cli_status_of_signal(producer->cli);
+    }
+    if (outcome != 0) {
+        return outcome == OUTPUT_CLOSED ? say_unread() : STATUS_FAILURE;
+    }
+    progress_update(&producer->progress, producer->acknowledged, clock_now());
+    return 0;
+}
+
+// `unknown`: what was sent and has no answer, and will not get one.
+static void say_unknown(uint64_t unknown)
+{
+    if (unknown > 0) {
+        cli_say("no answer came for %" PRIu64 " event%s: they may or may not be stored", unknown,
+                unknown == 1 ? "" : "s");
+    }
+}
+
+// The client has ended.
+static int on_error(struct producer *producer, int err)
+{
+    (void)!flush(producer);
+    progress_clear(&producer->progress);
+    int status = cli_failed(producer->weir, err);
+    say_unknown(producer->unknown);
+    uint64_t left = weir_pending(producer->weir);
+    if (left > 0) {
+        cli_say("%" PRIu64 " event%s not sent", left, left == 1 ? " was" : "s were");
+    }
+    return status;
+}
+
+static int on_produced(struct producer *producer, const struct weir_produced *produced)
+{
+    int err = producer->copies ? copies_stored(producer->copies, produced) : 0;
+    if (produced->err == 0 || err != 0) {
+        err = err != 0 ? err : on_stored(producer, produced);
+        if (err != 0) {
+            cli_say("%s", err_text(err));
+            return cli_status(err);
+        }
+    } else if (produced->err == WEIR_ERR_UNKNOWN) {
+        producer->unknown += produced->count;
+    } else {
+        on_refused(producer, produced);
+    }
+    return 0;
+}
+
+// Patience begins anew with every event that is acknowledged, not with every connection: a node may
+// be there and accept nothing.
+static void on_lost(struct producer *producer, const char *text)
+{
+    const struct producer_options *options = producer->options;
+    producer->is_silent = producer->is_stalled && strcmp(text, producer->lost_reason.text) == 0;
+    if (!producer->is_stalled) {
+        uint64_t patience_ms = options->is_stream && producer->acknowledged == 0
+                                   ? options->start_timeout_ms
+                                   : options->lost_timeout_ms;
+        bool is_limited = patience_ms > 0 && patience_ms != UINT64_MAX;
+        producer->is_stalled = true;
+        // Single events are only sent again if the node that was there did not accept them.
+        producer->is_refused = !options->is_stream && producer->acknowledged == 0;
+        producer->lost_until = is_limited
+                                   ? instant_add(clock_now(), duration_ms((int64_t)patience_ms))
+                                   : INSTANT_NEVER;
+    }
+    if (!producer->is_silent) {
+        reason_set(&producer->lost_reason, 0, "%s", text);
+        producer->losses = (struct losses){0};
+        progress_clear(&producer->progress);
+        cli_say("%s; connecting again", text);
+    }
+}
+
+static void on_connection(struct producer *producer, const struct weir_notice *notice)
+{
+    bool is_lost = notice->kind == WEIR_NOTICE_DISCONNECTED;
+    producer->repeated += is_lost ? notice->connection->repeated : 0;
+    producer->has_repeated = producer->has_repeated || producer->repeated > 0;
+    if (!producer->reconnects) {
+        return;
+    }
+    if (is_lost == producer->is_lost) {
+        if (is_lost && losses_is_news(&producer->losses, notice->connection)) {
+            cli_say("%s", notice->connection->text);
+        }
+        return;
+    }
+    producer->is_lost = is_lost;
+    if (is_lost) {
+        on_lost(producer, notice->connection->text);
+        return;
+    }
+    producer->is_refused = true; // until an event is acknowledged
+    producer->is_stalled = producer->is_stalled && weir_pending(producer->weir) > 0;
+    if (producer->is_silent) {
+        return;
+    }
+    progress_clear(&producer->progress);
+    cli_say("connected again, to %s", notice->connection->address);
+    if (producer->repeated > 0) {
+        cli_say("%" PRIu64 " event%s sent again, and may be stored twice", producer->repeated,
+                producer->repeated == 1 ? " was" : "s were");
+        producer->repeated = 0;
+    }
+}
+
+// Ends with events that have no answer.
+static int give_up(struct producer *producer, int status)
+{
+    uint64_t left = weir_pending(producer->weir);
+    progress_clear(&producer->progress);
+    if (producer->options->is_import) {
+        return status; // the next one finds out
+    }
+    if (!producer->is_lost || producer->has_repeated) {
+        say_unknown(left);
+    } else if (left > 0) {
+        cli_say("%" PRIu64 " event%s not stored", left, left == 1 ? " was" : "s were");
+    }
+    return status;
+}
+
+// What has no answer now will be looked for.
+static int end_import(struct producer *producer, const char *text)
+{
+    producer->is_lost = true;
+    progress_clear(&producer->progress);
+    cli_say("%s", text);
+    return STATUS_CANNOT_CONNECT;
+}
+
+// Everything that has come. 0 or the exit status.
+static int take(struct producer *producer)
+{
+    for (;;) {
+        const struct weir_notice *notice;
+        int outcome = weir_next(producer->weir, &notice);
+        if (outcome == WEIR_NOTHING) {
+            return 0;
+        }
+        if (outcome < 0) {
+            return on_error(producer, outcome);
+        }
+        int status =
+            notice->kind == WEIR_NOTICE_PRODUCED ? on_produced(producer, notice->produced) : 0;
+        if (status != 0) {
+            return status;
+        }
+        if (notice->kind == WEIR_NOTICE_DISCONNECTED && producer->options->is_import) {
+            return end_import(producer, notice->connection->text);
+        }
+        if (notice->kind == WEIR_NOTICE_CONNECTED || notice->kind == WEIR_NOTICE_DISCONNECTED) {
+            on_connection(producer, notice);
+        }
+    }
+}
+
+// Waits for the connection, `other`, a signal, or the time. True: nobody reads the ids any more.
+// That is only looked at on a quiet day: otherwise it shows when the next one is written.
+static bool wait_for(struct producer *producer, const struct pollfd *other)
+{
+    bool wants_output;
+    bool is_idle = producer->prints_ids && weir_pending(producer->weir) == 0;
+    struct pollfd polled[] = {
+        {.fd = weir_descriptor(producer->weir, &wants_output)},
+        {.fd = producer->cli->wake_fd, .events = POLLIN},
+        {.fd = is_idle ? STDOUT_FILENO : -1},
+        other ? *other : (struct pollfd){.fd = -1},
+    };
+    struct instant until = {.ns = weir_deadline(producer->weir)};
+    until = producer->is_lost ? instant_earlier(until, producer->lost_until) : until;
+    polled[0].events = (short)(POLLIN | (wants_output ? POLLOUT : 0));
+    if (producer->progress.is_wanted) {
+        until = instant_earlier(until, producer->progress.next);
+    }
+    int64_t timeout_ms = clock_timeout_ms(until);
+    int count = poll(polled, sizeof polled / sizeof polled[0],
+                     timeout_ms > INT32_MAX ? -1 : (int)timeout_ms);
+    return count > 0 && (polled[2].revents & (POLLERR | POLLHUP));
+}
+
+int producer_turn(struct producer *producer, const struct pollfd *other, bool waits)
+{
+    uint64_t pending = weir_pending(producer->weir);
+    int status = take(producer);
+    waits = waits && weir_pending(producer->weir) == pending; // or the caller can go on
+    status = status != 0 ? status : flush(producer);
+    if (status != 0 || (!other && weir_pending(producer->weir) == 0)) {
+        return status;
+    }
+    if (weir_turn(producer->weir) == WEIR_NOTHING && waits && wait_for(producer, other)) {
+        return say_unread();
+    }
+    if (*producer->cli->signal) {
+        return give_up(producer, cli_status_of_signal(producer->cli));
+    }
+    if (producer->is_lost && instant_reached(producer->lost_until, clock_now())) {
+        cli_say("no node %s in time (--connect-timeout)",
+                producer->is_refused ? "has accepted events" : "could be reached");
+        return give_up(producer, producer->is_refused ? STATUS_FAILURE : STATUS_CANNOT_CONNECT);
+    }
+    return 0;
+}
+
+int producer_finish(struct producer *producer)
+{
+    int status = 0;
+    while (status == 0 && weir_pending(producer->weir) > 0) {
+        status = producer_turn(producer, NULL, true);
+    }
+    status = status != 0 ? status : flush(producer);
+    progress_clear(&producer->progress);
+    if (status == 0 && producer->unknown > 0) {
+        say_unknown(producer->unknown);
+        status = STATUS_FAILURE;
+    }
+    return producer->status ? producer->status : status;
+}

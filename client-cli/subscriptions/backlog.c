@@ -1,0 +1,97 @@
+// The node says what it holds, as a cursor; then the subscription's position is asked for until it
+// covers that. There is no notice for it: so we ask, soon after an event and seldom when nothing
+// happens.
+
+#include "client-cli/subscriptions/backlog.h"
+
+#include "client-cli/common/clock.h"
+
+enum { PAUSE_MS_FIRST = 5, PAUSE_MS_MAX = 1000 };
+
+void backlog_init(struct backlog *backlog, const char *name)
+{
+    *backlog = (struct backlog){.name = name, .ask_at = clock_now(), .pause_ms = PAUSE_MS_FIRST};
+}
+
+void backlog_deinit(struct backlog *backlog)
+{
+    buffer_deinit(&backlog->end);
+}
+
+struct instant backlog_ask(struct backlog *backlog, struct weir *weir, int *err_out)
+{
+    *err_out = 0;
+    if (!backlog->name || backlog->ticket != 0) {
+        return INSTANT_NEVER;
+    }
+    if (!instant_reached(backlog->ask_at, clock_now())) {
+        return backlog->ask_at;
+    }
+    *err_out = backlog->end.length == 0
+                   ? weir_status(weir, NULL, &backlog->ticket)
+                   : weir_subscriptions_show(weir, backlog->name, NULL, &backlog->ticket);
+    return INSTANT_NEVER;
+}
+
+// The next of a cursor's ids: "@1042.1,998.2". False: no more ids.
+static bool next_id(const char **rest, struct weir_id *id_out)
+{
+    char text[WEIR_ID_TEXT_SIZE + 1];
+    const char *begin = *rest + strspn(*rest, "@,");
+    size_t length = strcspn(begin, ",");
+    *rest = begin + length;
+    if (length == 0 || length >= sizeof text) {
+        return false;
+    }
+    memcpy(text, begin, length);
+    text[length] = '\0';
+    return weir_id_parse(text, id_out, NULL) == 0;
+}
+
+static bool covers(const char *cursor, const char *other)
+{
+    struct weir_id wanted;
+    while (next_id(&other, &wanted)) {
+        const char *rest = cursor;
+        struct weir_id held = {0};
+        while (held.actor != wanted.actor && next_id(&rest, &held)) {
+        }
+        if (held.actor != wanted.actor || held.counter < wanted.counter) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void take(struct backlog *backlog, const struct weir_result *result)
+{
+    const struct weir_subscription_row *row;
+    const char *cursor;
+    if (result->err != 0) {
+        return; // asked again
+    }
+    if (backlog->end.length > 0) {
+        backlog->is_done = weir_result_subscription(result, &row) == 0 &&
+                           covers(row->cursor, (const char *)backlog->end.data);
+    } else if (weir_result_cursor(result, &cursor) == 0 &&
+               buffer_append(&backlog->end, bytes_of(cursor, strlen(cursor) + 1)) == 0) {
+        backlog->pause_ms = 0;
+    }
+}
+
+void backlog_notice(struct backlog *backlog, const struct weir_notice *notice)
+{
+    if (notice->kind == WEIR_NOTICE_EVENT) {
+        backlog->pause_ms = PAUSE_MS_FIRST;
+    }
+    if (notice->kind != WEIR_NOTICE_RESULT || backlog->ticket == 0 ||
+        notice->result->ticket != backlog->ticket) {
+        return;
+    }
+    backlog->ticket = 0;
+    take(backlog, notice->result);
+    backlog->ask_at = instant_add(clock_now(), duration_ms(backlog->pause_ms));
+    backlog->pause_ms = backlog->pause_ms == 0                 ? PAUSE_MS_FIRST
+                        : 2 * backlog->pause_ms < PAUSE_MS_MAX ? 2 * backlog->pause_ms
+                                                               : PAUSE_MS_MAX;
+}

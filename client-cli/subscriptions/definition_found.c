@@ -1,0 +1,163 @@
+// It is looked up in the list, for to show one takes as long as it takes to count what it is
+// behind.
+
+#include "client-cli/subscriptions/definition_found.h"
+
+#include <string.h>
+
+#include "proto/base/bytes.h"
+
+struct search {
+    const struct cli *cli;
+    struct weir *weir;
+    struct weir_bytes name;
+    definition_found *found;
+    void *context;
+};
+
+// A page of subscriptions behind that name, up to ours. 0 or the exit status; *last_out: where the
+// next page begins, or empty: it is decided.
+static int search_page(const struct search *search, struct weir_bytes after,
+                       struct buffer *last_out)
+{
+    struct weir_bytes name = search->name;
+    const struct weir_result *result;
+    const struct weir_subscription_row *row;
+    uint64_t ticket = 0;
+    int err = weir_subscriptions_list(search->weir, after, NULL, &ticket);
+    int status = cli_result(search->cli, search->weir, err, ticket, &result);
+    buffer_clear(last_out);
+    if (status != 0) {
+        return status;
+    }
+    while (weir_result_subscription(result, &row) == 0) {
+        size_t shorter = row->name.length < name.length ? row->name.length : name.length;
+        int order = memcmp(row->name.data, name.data, shorter);
+        buffer_clear(last_out);
+        if (order == 0 && row->name.length == name.length) {
+            search->found(search->context, row->definition);
+            return 0;
+        }
+        if (order > 0 || (order == 0 && row->name.length > name.length)) {
+            return 0;
+        }
+        if (buffer_append(last_out, bytes_of(row->name.data, row->name.length)) != 0) {
+            return cli_status(WEIR_ERR_MEMORY);
+        }
+    }
+    if (!result->has_more) {
+        buffer_clear(last_out);
+    }
+    return 0;
+}
+
+int definition_find(const struct cli *cli, struct weir *weir, const char *name,
+                    definition_found *found, void *context)
+{
+    struct search search = {cli, weir, weir_text(name), found, context};
+    struct weir_bytes after = search.name;
+    struct buffer last = {0};
+    do { // all but the last character
+        after.length -= after.length > 0;
+    } while (after.length > 0 && (((const uint8_t *)after.data)[after.length] & 0xC0) == 0x80);
+    int status = search_page(&search, after, &last);
+    while (status == 0 && last.length > 0) {
+        struct buffer next = {0};
+        status = search_page(&search, (struct weir_bytes){.data = last.data, .length = last.length},
+                             &next);
+        buffer_deinit(&last);
+        last = next;
+    }
+    buffer_deinit(&last);
+    return status;
+}
+
+// --- What differs ------------------------------------------------------------------------------
+
+static bool has_pattern(const struct weir_definition *definition, const char *pattern)
+{
+    for (size_t i = 0; i < definition->patterns_count; i++) {
+        if (strcmp(definition->patterns[i], pattern) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_attribute(const struct weir_definition *definition,
+                          const struct weir_attribute *wanted)
+{
+    for (size_t i = 0; i < definition->attributes_count; i++) {
+        const struct weir_attribute *attribute = &definition->attributes[i];
+        if (bytes_equal(bytes_of(attribute->key.data, attribute->key.length),
+                        bytes_of(wanted->key.data, wanted->key.length)) &&
+            bytes_equal(bytes_of(attribute->value.data, attribute->value.length),
+                        bytes_of(wanted->value.data, wanted->value.length))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool are_patterns_equal(const struct weir_definition *asked,
+                               const struct weir_definition *actual)
+{
+    bool are_equal = asked->patterns_count == actual->patterns_count;
+    for (size_t i = 0; i < asked->patterns_count && are_equal; i++) {
+        are_equal = has_pattern(actual, asked->patterns[i]);
+    }
+    return are_equal;
+}
+
+static bool are_attributes_equal(const struct weir_definition *asked,
+                                 const struct weir_definition *actual)
+{
+    bool are_equal = asked->attributes_count == actual->attributes_count;
+    for (size_t i = 0; i < asked->attributes_count && are_equal; i++) {
+        are_equal = has_attribute(actual, &asked->attributes[i]);
+    }
+    return are_equal;
+}
+
+static bool is_key_equal(const struct weir_definition *asked, const struct weir_definition *actual)
+{
+    return asked->key == actual->key &&
+           (asked->key != WEIR_KEY_COMPONENTS || asked->key_components == actual->key_components) &&
+           (asked->key != WEIR_KEY_ATTRIBUTE ||
+            strcmp(asked->key_attribute, actual->key_attribute) == 0);
+}
+
+const char *definition_difference(const struct weir_definition *asked,
+                                  const struct weir_definition *actual)
+{
+    const struct {
+        const char *option;
+        uint64_t asked; // 0: not asked for
+        uint64_t actual;
+    } numbers[] = {
+        {"--not-before", asked->time_min_ms, actual->time_min_ms},
+        {"--order", asked->order, actual->order},
+        {"--concurrency", asked->concurrency, actual->concurrency},
+        {"--attempts", asked->attempts, actual->attempts},
+        {"--ack-wait", asked->ack_wait_ms, actual->ack_wait_ms},
+        {"--checkpoint-every", asked->checkpoint_every, actual->checkpoint_every},
+        {"--checkpoint-after", asked->checkpoint_after_ms, actual->checkpoint_after_ms},
+        {"--queue", asked->queue, actual->queue},
+        {"--transient", asked->is_transient, actual->is_transient},
+    };
+    if (asked->patterns_count > 0 && !are_patterns_equal(asked, actual)) {
+        return "--namespace";
+    }
+    if (asked->attributes_count > 0 && !are_attributes_equal(asked, actual)) {
+        return "--attr";
+    }
+    if (asked->key != WEIR_KEY_NONE && !is_key_equal(asked, actual)) {
+        return "--group-key";
+    }
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        if (numbers[i].asked != 0 && numbers[i].asked != numbers[i].actual) {
+            return numbers[i].option;
+        }
+    }
+    return NULL;
+}

@@ -1,0 +1,24 @@
+// The options of `weir exec`.
+#pragma once
+
+#include "client-cli/common/connection_options.h"
+#include "client-cli/subscriptions/definition_options.h"
+
+enum { EXEC_JOBS_MAX = 1024 };
+
+struct exec_options {
+    struct connection_options *connection;
+    struct definition_options definition;
+    const char *subscription;
+    bool is_existing; // it is not created
+    uint64_t jobs;
+    uint64_t in_flight; // 0: jobs
+    uint64_t limit;     // 0: none
+    uint64_t retry_delay_ms;
+    uint64_t timeout_ms; // 0: none
+    bool stops_when_empty;
+    char **command; // NULL at the end; NULL: not given
+};
+
+// Its input is a struct exec_options, whose definition was set up.
+extern const struct argp exec_argp;

@@ -1,0 +1,43 @@
+// A node tells the generation when it attaches. Afterwards it only says that the group has moved;
+// then we ask. Of two creations the lower id holds; a reset, which is no news here, has a higher
+// one.
+
+#include "client-cli/subscriptions/generation.h"
+
+#include "client-cli/common/command.h"
+
+static void note(struct generation *generation, const char *name, struct weir_id id)
+{
+    bool is_known = generation->id.counter > 0;
+    if (is_known && weir_id_compare(id, generation->id) < 0) {
+        cli_say("another subscription \"%s\" was created earlier on a node that could not be "
+                "reached, and replaces this one: you now get its events (see `weir subscriptions "
+                "show %s'). To keep yours, use another name",
+                name, name);
+    }
+    generation->id = id;
+}
+
+static void take(struct generation *generation, const char *name, const struct weir_result *result)
+{
+    const struct weir_subscription_row *row;
+    generation->ticket = 0;
+    if (result->err == 0 && weir_result_subscription(result, &row) == 0) {
+        note(generation, name, row->generation);
+    }
+}
+
+void generation_notice(struct generation *generation, struct weir *weir, const char *name,
+                       const struct weir_notice *notice)
+{
+    if (notice->kind == WEIR_NOTICE_ATTACHED) {
+        note(generation, name, notice->attached->generation);
+    } else if (notice->kind == WEIR_NOTICE_MARK && notice->mark->kind == WEIR_MARK_MOVED) {
+        generation->is_due = true;
+    } else if (notice->kind == WEIR_NOTICE_RESULT && notice->result->ticket == generation->ticket) {
+        take(generation, name, notice->result);
+    }
+    if (generation->is_due && generation->ticket == 0) {
+        generation->is_due = weir_subscriptions_show(weir, name, NULL, &generation->ticket) != 0;
+    }
+}

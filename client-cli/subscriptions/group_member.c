@@ -1,0 +1,323 @@
+// What the library tells about an attachment, in words. Whatever happens to connections, events
+// that were not acknowledged come again: so nothing here is an error but what ends it.
+
+#include "client-cli/subscriptions/group_member.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "client-cli/subscriptions/definition_found.h"
+
+enum {
+    LEAVE_TIMEOUT_MS = 10000,
+    BUSY_TIMEOUT_MS = 10000,
+    BUSY_STEP_MS = 10,
+    SILENCE_MS_MIN = 2000,
+    SILENCE_MS_MAX = 20000
+};
+
+// With heartbeats a dead node is noticed sooner.
+static uint32_t silence_ms(uint32_t heartbeat_ms)
+{
+    uint64_t ms = 4 * (uint64_t)heartbeat_ms;
+    return ms == 0 || ms > SILENCE_MS_MAX ? SILENCE_MS_MAX
+           : ms < SILENCE_MS_MIN          ? SILENCE_MS_MIN
+                                          : (uint32_t)ms;
+}
+
+int group_member_open(struct group_member *member, const struct cli *cli, int signal_fd,
+                      bool reconnects, const struct weir_attach_options *options)
+{
+    *member = (struct group_member){.cli = cli, .name = options->name, .wakes = {.fd = -1}};
+    if (wakes_open(&member->wakes) != 0 ||
+        wakes_add(&member->wakes, signal_fd, false, GROUP_MEMBER_SIGNAL) != 0) {
+        cli_say("cannot set up: %s", strerror(errno));
+        return STATUS_FAILURE;
+    }
+    struct cli woken = *cli;
+    woken.wake_fd = member->wakes.fd;
+    int status = cli_open(&woken, reconnects ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
+                          silence_ms(options->heartbeat_ms), &member->weir);
+    return status;
+}
+
+int group_member_attach(struct group_member *member, const struct weir_attach_options *options)
+{
+    assert(member->places_count < GROUP_MEMBER_PLACES_MAX);
+    int err = weir_attach(member->weir, options, &member->places[member->places_count]);
+    member->places_count += err == 0;
+    return err != 0 ? cli_failed(member->weir, err) : 0;
+}
+
+void group_member_close(struct group_member *member)
+{
+    weir_free(member->weir);
+    wakes_close(&member->wakes);
+}
+
+static void compare(void *context, const struct weir_definition *actual)
+{
+    const struct group_member *member = context;
+    const char *option = definition_difference(member->asked, actual);
+    if (option) {
+        cli_say("subscription \"%s\" already exists with a different %s, which is kept; "
+                "`weir subscriptions show %s' shows it",
+                member->name, option, member->name);
+    }
+}
+
+// It was there. Whether it is what was asked for is worth a question only if something was.
+static void on_joined(struct group_member *member)
+{
+    const struct weir_definition nothing = {0};
+    if (member->asked && definition_difference(member->asked, &nothing)) {
+        (void)definition_find(member->cli, member->weir, member->name, compare, member);
+    }
+}
+
+static void on_attached(struct group_member *member, const struct weir_attached *attached)
+{
+    const struct cli *cli = member->cli;
+    bool is_first = !member->is_attached;
+    if (is_first && attached->is_created) {
+        member->has_created = true;
+        cli_remark(cli, "created subscription \"%s\"", member->name);
+    } else if (is_first) {
+        on_joined(member);
+    } else if (member->is_lost) {
+        cli_remark(cli, "connected again, continuing with subscription \"%s\"", member->name);
+    }
+    if (is_first || member->is_lost) {
+        cli_say_verbose(cli, "coordinated by node %s", attached->coordinator);
+    }
+    member->is_attached = true;
+    member->is_lost = false;
+}
+
+static void on_disconnected(struct group_member *member, const struct weir_connection *connection)
+{
+    if (!member->is_lost) {
+        cli_remark(member->cli, "%s; connecting again", connection->text);
+        member->is_lost = true;
+        member->losses = (struct losses){0};
+    } else if (losses_is_news(&member->losses, connection)) {
+        cli_remark(member->cli, "%s", connection->text);
+    }
+}
+
+static void leave_place(struct group_member *member, uint64_t place)
+{
+    for (size_t i = 0; i < member->places_count; i++) {
+        if (member->places[i] == place) {
+            member->places[i] = member->places[--member->places_count];
+        }
+    }
+    member->has_ended = member->places_count == 0;
+}
+
+static int end_status(const struct group_member *member, const struct weir_end *end)
+{
+    switch (end->reason) {
+    case WEIR_END_DELETED:
+        if (!member->has_said_end) {
+            cli_say("subscription \"%s\" was deleted", member->name);
+        }
+        return STATUS_NOT_FOUND;
+    case WEIR_END_ERROR:
+        if (!member->has_said_end) {
+            cli_say("%s", end->text ? end->text : weir_err_text(end->err));
+        }
+        return cli_status(end->err);
+    case WEIR_END_REACHED:
+    case WEIR_END_STOPPED:
+        break;
+    }
+    return STATUS_OK;
+}
+
+// False: it goes on with the places that it has.
+static bool on_end(struct group_member *member, uint64_t place, const struct weir_end *end,
+                   int *status_out)
+{
+    leave_place(member, place);
+    bool is_full = end->reason == WEIR_END_ERROR && end->err == WEIR_ERR_BUSY;
+    if (is_full && !member->has_ended) {
+        if (!member->is_full) {
+            cli_say("%s; continuing with fewer commands at a time",
+                    end->text ? end->text : weir_err_text(end->err));
+        }
+        member->is_full = true;
+        return false;
+    }
+    *status_out = end_status(member, end);
+    member->has_said_end = true;
+    return true;
+}
+
+static void on_acked(struct group_member *member, const struct weir_acked *acked)
+{
+    uint64_t missing = acked->events > acked->counted ? acked->events - acked->counted : 0;
+    if (missing == 0 || acked->is_repeated) {
+        return; // what is repeated was probably counted the first time
+    }
+    member->refused += missing;
+    if (acked->ranges_count > 0) {
+        char id[WEIR_ID_TEXT_SIZE];
+        const struct weir_id_range *range = &acked->ranges[0];
+        weir_id_format((struct weir_id){.counter = range->first, .actor = range->actor}, id);
+        const char *what = acked->is_nack ? "refusal" : "acknowledgement";
+        const char *why = acked->text ? acked->text : "no longer in flight here";
+        if (acked->events == 1) {
+            cli_say("the %s of event %s did not count: %s", what, id, why);
+        } else {
+            cli_say("%" PRIu64 " of %" PRIu64 " %ss, from event %s on, did not count: %s", missing,
+                    acked->events, what, id, why);
+        }
+    }
+}
+
+bool group_member_notice(struct group_member *member, const struct weir_notice *notice,
+                         int *status_out)
+{
+    generation_notice(&member->generation, member->weir, member->name, notice);
+    switch (notice->kind) {
+    case WEIR_NOTICE_ATTACHED:
+        on_attached(member, notice->attached);
+        return false;
+    case WEIR_NOTICE_DISCONNECTED:
+        on_disconnected(member, notice->connection);
+        return false;
+    case WEIR_NOTICE_ACKED:
+        on_acked(member, notice->acked);
+        return false;
+    case WEIR_NOTICE_MARK:
+        if (notice->mark->kind == WEIR_MARK_MOVED) {
+            cli_say_verbose(member->cli,
+                            "subscription \"%s\" is now coordinated by another node: events in "
+                            "flight may be delivered again",
+                            member->name);
+        } else if (notice->mark->kind == WEIR_MARK_CAUGHT_UP) {
+            cli_say_verbose(member->cli, "caught up");
+        }
+        return false;
+    case WEIR_NOTICE_END:
+        return on_end(member, notice->subscription, notice->end, status_out);
+    case WEIR_NOTICE_EVENT:
+    case WEIR_NOTICE_PRODUCED:
+    case WEIR_NOTICE_SUBSCRIBED:
+    case WEIR_NOTICE_CONNECTED:
+    case WEIR_NOTICE_RESULT:
+        break;
+    }
+    return false;
+}
+
+static uint64_t place_of(const struct group_member *member,
+                         const struct acknowledgement *acknowledgement)
+{
+    return acknowledgement->place ? acknowledgement->place : member->places[0];
+}
+
+static int acknowledge_once(struct group_member *member,
+                            const struct acknowledgement *acknowledgement)
+{
+    struct weir *weir = member->weir;
+    uint64_t number = place_of(member, acknowledgement);
+    switch (acknowledgement->kind) {
+    case ACK_ONE:
+        return weir_ack(weir, number, acknowledgement->id);
+    case ACK_UP_TO:
+        return weir_ack_up_to(weir, number, acknowledgement->id);
+    case ACK_NOT:
+        return weir_nack(weir, number, acknowledgement->id, acknowledgement->delay_ms,
+                         acknowledgement->reason);
+    case ACK_WORKING:
+        return weir_extend(weir, number, acknowledgement->id);
+    }
+    return WEIR_ERR_INVALID;
+}
+
+int group_member_acknowledge(struct group_member *member,
+                             const struct acknowledgement *acknowledgement)
+{
+    int64_t until_ns = weir_clock() + BUSY_TIMEOUT_MS * INT64_C(1000000);
+    int outcome = acknowledge_once(member, acknowledgement);
+    while (outcome == WEIR_ERR_BUSY && weir_clock() < until_ns) {
+        // Each call sends and receives what it can, also when something else wakes it.
+        int waited = weir_wait_acked(member->weir, place_of(member, acknowledgement), BUSY_STEP_MS);
+        outcome = waited < 0 ? waited : acknowledge_once(member, acknowledgement);
+    }
+    return outcome;
+}
+
+void group_member_finish(struct group_member *member)
+{
+    for (size_t i = 0; i < member->places_count; i++) {
+        (void)!weir_finish(member->weir, member->places[i]);
+    }
+}
+
+void group_member_unread(struct group_member *member, uint64_t place, struct weir_id id)
+{
+    if (member->places_count > 0) {
+        (void)!weir_unread(member->weir, place ? place : member->places[0], id);
+    }
+}
+
+static int64_t left_ms(int64_t until_ns)
+{
+    int64_t left_ns = until_ns - weir_clock();
+    return left_ns > 0 ? left_ns / 1000000 : 0;
+}
+
+// Sends what was acknowledged and wants no more. Outcomes of weir_wait_acked.
+static int detach(struct group_member *member, int64_t until_ns)
+{
+    int outcome = 0;
+    for (size_t i = 0; i < member->places_count && outcome >= 0; i++) {
+        outcome = weir_wait_acked(member->weir, member->places[i], left_ms(until_ns));
+    }
+    for (size_t i = 0; i < member->places_count && outcome >= 0; i++) {
+        outcome = weir_detach(member->weir, member->places[i]);
+    }
+    return outcome;
+}
+
+static bool has_pending(const struct group_member *member)
+{
+    uint64_t pending = 0;
+    for (size_t i = 0; i < member->places_count; i++) {
+        pending += weir_acks_pending(member->weir, member->places[i]);
+    }
+    return pending > 0;
+}
+
+void group_member_leave(struct group_member *member)
+{
+    struct weir *weir = member->weir;
+    if (!weir || !member->is_attached || member->has_ended) {
+        return;
+    }
+    wakes_clear(&member->wakes);
+    group_member_finish(member);
+    int64_t until_ns = weir_clock() + LEAVE_TIMEOUT_MS * INT64_C(1000000);
+    int outcome = detach(member, until_ns);
+    bool is_over = outcome < 0;
+    while (!is_over) {
+        const struct weir_notice *notice;
+        int status;
+        outcome = weir_wait_next(weir, left_ms(until_ns), &notice);
+        if (outcome == 0) {
+            (void)group_member_notice(member, notice, &status);
+        }
+        is_over = outcome != 0 || member->has_ended;
+    }
+    if (outcome < 0) {
+        (void)cli_failed(member->weir, outcome);
+    } else if (outcome == WEIR_LATE && has_pending(member)) {
+        cli_say(
+            "the last acknowledgements were not confirmed: their events may be delivered again");
+    }
+}

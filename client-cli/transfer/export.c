@@ -1,0 +1,267 @@
+// `weir consume --output json', into a file that says itself how far it goes: what was interrupted,
+// or has new events since, goes on behind the last cursor in it. What stands behind that one is
+// dropped, and comes again.
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client-cli/common/export_marks.h"
+#include "client-cli/common/format_options.h"
+#include "client-cli/common/patterns.h"
+#include "client-cli/common/whole_file.h"
+#include "client-cli/consume/consumer.h"
+#include "client-cli/transfer/freshness.h"
+
+struct options {
+    struct format_options common;
+    struct patterns patterns;
+};
+
+// What is there of the file, and where it goes on.
+struct place {
+    char cluster[EXPORT_CLUSTER_SIZE]; // "": it is empty
+    char *cursor;                      // NULL: from the beginning
+    struct buffer patterns;            // the marks of those that choose its namespaces
+    size_t kept;                       // bytes of the file that earlier runs have written
+    struct freshness freshness;        // of the node that is read
+};
+
+static const struct argp_option option_table[] = {
+    {"namespace", 'n', "PATTERN", 0, "Only events whose namespace matches; repeatable", 0},
+    {0},
+};
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct options *options = state->input;
+    switch (key) {
+    case 'n':
+        patterns_add(&options->patterns, argument, state);
+        return 0;
+    default:
+        return format_options_parse(key, argument, state);
+    }
+}
+
+static const struct argp export_argp = {
+    .options = option_table,
+    .parser = parse,
+    .args_doc = "FILE|-",
+    .doc = "Copy the events of a cluster to a file, for `weir import'.\v"
+           "Each event is a line of JSON with its id, time, parent and attributes. If FILE exists, "
+           "the export continues where the last one ended or was interrupted, with the same -n. "
+           "Exit status 9: the events of the node are exported, but another member cannot be "
+           "reached or is ahead, so newer events may be missing.\n"
+           "\n"
+           "Examples:\n"
+           "  weir export events.json\n"
+           "  weir export orders.json -n '/orders/**'\n"
+           "  weir export - | zstd > events.json.zst",
+    .children = connection_children,
+};
+
+static int say_errno(const char *what, const char *path)
+{
+    cli_say("cannot %s %s: %s", what, path, strerror(errno));
+    return STATUS_FAILURE;
+}
+
+// Reads what is there, and drops what the next run brings again.
+static int find_place(const char *path, struct bytes text, struct place *place)
+{
+    struct bytes value;
+    const uint8_t *end = memchr(text.data, '\n', text.length);
+    size_t length = end ? (size_t)(end - text.data) : 0;
+    if (export_mark_read(bytes_of(text.data, length), &value) != EXPORT_MARK_BEGIN ||
+        value.length >= sizeof place->cluster) {
+        cli_say("%s is there already, and is not an export; choose another name", path);
+        return STATUS_FAILURE;
+    }
+    memcpy(place->cluster, value.data, value.length);
+    struct bytes rest = bytes_of(text.data + length + 1, text.length - length - 1);
+    struct bytes patterns = bytes_of(rest.data, export_marks_patterns(rest));
+    if (!bytes_equal(patterns, buffer_bytes(&place->patterns))) {
+        cli_say("%s has other namespaces: repeat the -n options that began it, or choose another "
+                "name",
+                path);
+        return STATUS_FAILURE;
+    }
+    size_t kept = export_mark_last(text, &value);
+    if (kept > 0) {
+        place->cursor = strndup((const char *)value.data, value.length);
+        if (!place->cursor) {
+            cli_say("%s", err_text(ERR_MEMORY));
+            return STATUS_FAILURE;
+        }
+    }
+    kept = kept > 0 ? kept : length + 1 + patterns.length;
+    place->kept = kept;
+    return ftruncate(STDOUT_FILENO, (off_t)kept) == 0 ? 0 : say_errno("write", path);
+}
+
+// Makes the file standard output, where events go.
+static int open_file(const char *path, struct place *place)
+{
+    struct stat file;
+    int fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0666);
+    if (fd < 0 || dup2(fd, STDOUT_FILENO) < 0 || fstat(fd, &file) < 0) {
+        return say_errno("write", path);
+    }
+    close(fd);
+    output_name = path;
+    if (!S_ISREG(file.st_mode)) {
+        cli_say("%s is not a file: for pipes and devices, write to standard output (weir export -)",
+                path);
+        return STATUS_FAILURE;
+    }
+    if (flock(STDOUT_FILENO, LOCK_EX | LOCK_NB) < 0) {
+        if (errno != EWOULDBLOCK) {
+            cli_say("cannot lock %s: %s; choose a file system with locks, or write to standard "
+                    "output (weir export -)",
+                    path, strerror(errno));
+            return STATUS_FAILURE;
+        }
+        cli_say("another export writes %s", path);
+        return STATUS_FAILURE;
+    }
+    if (file.st_size == 0) {
+        return sync_parent(path) ? 0 : say_errno("create", path);
+    }
+    if (!sync_if_supported(STDOUT_FILENO)) {
+        cli_say("an earlier export did not reach the disk: %s: %s; export to a new file", path,
+                strerror(errno));
+        return STATUS_FAILURE;
+    }
+    size_t length = (size_t)file.st_size;
+    void *text = mmap(NULL, length, PROT_READ, MAP_PRIVATE, STDOUT_FILENO, 0);
+    if (text == MAP_FAILED) {
+        return say_errno("read", path);
+    }
+    int status = find_place(path, bytes_of(text, length), place);
+    munmap(text, length);
+    return status;
+}
+
+// After a failed sync the page cache has lines that the disk lacks: the next run must not continue
+// after them.
+static int sync_file(const char *path, const struct place *place)
+{
+    if (sync_if_supported(STDOUT_FILENO)) {
+        return 0;
+    }
+    int status = say_errno("write", path);
+    if (ftruncate(STDOUT_FILENO, (off_t)place->kept) < 0) {
+        cli_say("%s may be damaged: do not continue it, export to a new file", path);
+    }
+    return status;
+}
+
+// A new export begins with the cluster that its ids belong to.
+static int begin_export(const struct cli *cli, struct place *place, uint64_t *events_out)
+{
+    struct weir *weir;
+    struct output output;
+    uint64_t ticket = 0;
+    const struct weir_result *result;
+    struct weir_options options = {.reconnect = WEIR_RECONNECT_NEVER,
+                                   .cluster = place->cluster[0] ? place->cluster : NULL};
+    int status = cli_open_with(cli, &options, &weir);
+    if (status != 0) {
+        if (status == STATUS_FAILURE && place->cluster[0]) {
+            cli_say("the file is an export of cluster %s; choose another name for other clusters",
+                    place->cluster);
+        }
+        return status;
+    }
+    status = freshness_check(&place->freshness, cli, false, &weir);
+    if (status != 0) {
+        weir_free(weir);
+        return status;
+    }
+    int err = weir_status(weir, NULL, &ticket);
+    status = cli_result(cli, weir, err, ticket, &result);
+    if (status == 0 && !place->cluster[0]) {
+        snprintf(place->cluster, sizeof place->cluster, "%s", result->status->cluster);
+        output_init(&output, cli->signal);
+        err = export_mark_append(&output.buffer, EXPORT_MARK_BEGIN, place->cluster);
+        err = err != 0 ? err : buffer_append(&output.buffer, buffer_bytes(&place->patterns));
+        status = output_end_strictly(&output, err);
+        output_deinit(&output);
+    }
+    *events_out = status == 0 ? result->status->events : 0;
+    weir_free(weir);
+    return status;
+}
+
+static int export_events(const struct cli *cli, const struct options *options, struct place *place)
+{
+    uint64_t events = 0;
+    uint64_t printed = 0;
+    bool is_file = strcmp(options->common.argument, "-") != 0;
+    for (size_t i = 0; i < options->patterns.count; i++) {
+        if (export_mark_append(&place->patterns, EXPORT_MARK_PATTERN, options->patterns.texts[i])) {
+            cli_say("%s", err_text(ERR_MEMORY));
+            return STATUS_FAILURE;
+        }
+    }
+    int status = is_file ? open_file(options->common.argument, place) : 0;
+    status = status != 0 ? status : begin_export(cli, place, &events);
+    if (status != 0) {
+        return status;
+    }
+    const struct consumer_options consume = {
+        .subscribe =
+            {
+                .patterns = options->patterns.texts,
+                .patterns_count = options->patterns.count,
+                .start = place->cursor ? WEIR_START_CURSOR : WEIR_START_BEGINNING,
+                .start_cursor = place->cursor,
+                .stop = WEIR_STOP_NOW,
+            },
+        .format = FORMAT_JSON,
+        .reconnects = true,
+        .cluster = place->cluster,
+        .expected = options->patterns.count == 0 && !place->cursor ? events : 0,
+        .is_export = true,
+        .printed_out = &printed,
+    };
+    status = consumer_run(&place->freshness.cli, &consume);
+    if (is_file && sync_file(options->common.argument, place) != 0) {
+        status = STATUS_FAILURE;
+    }
+    if (status == 0) {
+        cli_remark(cli, "%" PRIu64 "%s event%s exported", printed, place->cursor ? " new" : "",
+                   printed == 1 ? "" : "s");
+        status = freshness_status(&place->freshness, "export");
+    } else if (is_file) {
+        cli_remark(cli, "the export is not complete: the same command continues it");
+    }
+    return status;
+}
+
+static int run(struct cli *cli, int argc, char **argv)
+{
+    struct options options = {.common = {.connection = &cli->connection,
+                                         .missing = "file: FILE, or - for standard output",
+                                         .only = "; to choose namespaces use -n"}};
+    struct place place = {0};
+    argp_parse(&export_argp, argc, argv, 0, NULL, &options);
+    int status = export_events(cli, &options, &place);
+    free(place.cursor);
+    buffer_deinit(&place.patterns);
+    return status;
+}
+
+const struct command command_export = {
+    .name = "export",
+    .summary = "copy events to a file, for import elsewhere",
+    .argp = &export_argp,
+    .run = run,
+};

@@ -1,0 +1,260 @@
+// An import begins by reading the events of the target, so that it can skip those that are there:
+// what was interrupted goes on, and so does an import whose connection was lost. Nothing can lock
+// a cluster against a second import, so it ends by reading what was stored meanwhile.
+
+#include <inttypes.h>
+
+#include "client-cli/common/export_marks.h"
+#include "client-cli/common/format_options.h"
+#include "client-cli/produce/produce_input.h"
+#include "client-cli/transfer/import_data.h"
+#include "client-cli/transfer/import_target.h"
+
+enum {
+    OPTION_DATA_DIR = 0x200,
+    OPTION_FORCE,
+    LINE_BYTES_MAX = 65536, // of the first
+    IN_FLIGHT_MAX = 4096,
+    START_TIMEOUT_MS = 60000,
+};
+
+struct options {
+    struct format_options common;
+    char *data_dir; // of a new node; NULL: into a cluster
+    bool is_forced;
+};
+
+struct import {
+    const struct cli *cli;
+    const char *path;
+    struct line_source source;
+    char cluster[EXPORT_CLUSTER_SIZE]; // that the events are from
+    uint64_t imported;
+    struct copies copies;
+    struct import_target target;
+};
+
+static const struct argp_option option_table[] = {
+    {"data-dir", OPTION_DATA_DIR, "DIR", 0,
+     "Make the data directory of a new node, in which events keep their ids and times. It must be "
+     "empty or missing",
+     0},
+    {"force", OPTION_FORCE, NULL, 0,
+     "Import although a member cannot be reached, or the token may not read the namespaces. Events "
+     "that are there but cannot be seen are stored again",
+     0},
+    {0},
+};
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct options *options = state->input;
+    switch (key) {
+    case OPTION_DATA_DIR:
+        options->data_dir = argument;
+        return 0;
+    case OPTION_FORCE:
+        options->is_forced = true;
+        return 0;
+    default:
+        return format_options_parse(key, argument, state);
+    }
+}
+
+static const struct argp import_argp = {
+    .options = option_table,
+    .parser = parse,
+    .args_doc = "FILE|-",
+    .doc = "Store the events of another cluster, from a file that `weir export' has written.\v"
+           "Events get new ids and times, also as parents. The attributes original-cluster, "
+           "original-id and original-time keep the old ones. Events that the cluster has already, "
+           "from any import or restore, are not stored again, so the same command continues an "
+           "import that was interrupted. Exit status 8: events were skipped because the cluster "
+           "may have them; 9: a member that did not answer may have copies too.\n"
+           "\n"
+           "Examples:\n"
+           "  weir import events.json\n"
+           "  zstd -dc events.json.zst | weir import -\n"
+           "  weir import events.json --data-dir /tmp/trial",
+    .children = connection_children,
+};
+
+// Reads up to the first line, which says where the events are from.
+static int open_source(struct import *import)
+{
+    struct reason reason = {0};
+    struct bytes line = {0};
+    struct bytes cluster;
+    struct line_source *source = &import->source;
+    int err = line_source_open(source, import->path, LINE_BYTES_MAX, &reason);
+    err = err != 0 ? err : text_decoder_init(&source->text, NULL, &reason);
+    source->is_text = true;
+    while (err == 0) {
+        int outcome = line_source_peek(source, &line);
+        if (*import->cli->signal) {
+            return cli_status_of_signal(import->cli);
+        }
+        if (outcome == LINE_NONE) {
+            err = line_source_read(source, &reason);
+        } else if (outcome == 0 && export_line_is_blank(line)) {
+            line_source_take(source);
+            line = (struct bytes){0};
+        } else {
+            break;
+        }
+    }
+    if (err != 0) {
+        cli_say("%s", reason.text);
+        return STATUS_FAILURE;
+    }
+    if (export_mark_read(line, &cluster) != EXPORT_MARK_BEGIN ||
+        cluster.length >= sizeof import->cluster) {
+        cli_say("%s was not written by `weir export'; `weir produce --json %s --copy' copies other "
+                "events",
+                strcmp(import->path, "-") == 0 ? "standard input" : import->path, import->path);
+        return STATUS_FAILURE;
+    }
+    memcpy(import->cluster, cluster.data, cluster.length);
+    import->cluster[cluster.length] = '\0';
+    return 0;
+}
+
+static int send_lines(struct import *import, struct producer *producer)
+{
+    struct buffer name = {0};
+    bool names_several;
+    struct produce_input input = {
+        .source = &import->source,
+        .is_json = true,
+        .copies = &import->copies,
+        .in_flight_max = IN_FLIGHT_MAX,
+        .check_name = import_target_check_name,
+        .context = &import->target,
+    };
+    int status = produce_input_run(&input, producer, &name, &names_several);
+    buffer_deinit(&name);
+    return status;
+}
+
+static int store_events(struct import *import, struct producer *producer)
+{
+    struct copies *copies = &import->copies;
+    int status = import_target_read(&import->target, producer);
+    if (status != 0) {
+        return status;
+    }
+    copies_restart(copies);
+    status = send_lines(import, producer);
+    // What this command stored on earlier connections was not "there already".
+    copies->present -= copies->present < import->imported ? copies->present : import->imported;
+    import->imported += producer->acknowledged;
+    if (status != 0 || import->imported == 0) {
+        return status;
+    }
+    return import_target_read_rest(&import->target, producer);
+}
+
+// Until the end, or until the connection is lost.
+static int import_once(struct import *import, bool *is_lost_out)
+{
+    const struct producer_options options = {
+        .is_import = true,
+        .is_quiet = import->cli->connection.is_quiet,
+        .start_timeout_ms = START_TIMEOUT_MS,
+        .lost_timeout_ms = UINT64_MAX,
+        .batch_events_max = produce_input_batch_max(IN_FLIGHT_MAX),
+    };
+    struct producer producer = {0};
+    int status = open_source(import);
+    if (status == 0) {
+        status = producer_open(&producer, import->cli, &options);
+        status = status != 0 ? status : store_events(import, &producer);
+        *is_lost_out = producer.is_lost;
+        producer_close(&producer);
+    }
+    line_source_close(&import->source);
+    return status;
+}
+
+// After the last line. Returns the exit status, that of the worst thing that is said.
+static int say_result(const struct import *import)
+{
+    const struct copies *copies = &import->copies;
+    int status = STATUS_OK;
+    cli_remark(import->cli, "%" PRIu64 " event%s imported, %" PRIu64 " were there already",
+               import->imported, import->imported == 1 ? "" : "s", copies->present);
+    if (copies->doubtful > 0) {
+        cli_say("%" PRIu64 " event%s skipped because the cluster may have them: it has events with "
+                "the same content and no room to say where they are from, or copies with the same "
+                "original id and other content. `weir produce --json --copy' stores chosen lines",
+                copies->doubtful, copies->doubtful == 1 ? " was" : "s were");
+        status = STATUS_SKIPPED;
+    }
+    if (import->target.is_unconfirmed) {
+        cli_say("not every member has answered: if a missing one has imported these events too, "
+                "they are now stored twice. `weir cluster status' shows which is missing");
+        status = STATUS_NOT_CURRENT;
+    }
+    if (!copies->is_whole) {
+        cli_say("the export is not complete: it was interrupted. Continue it, and import it again");
+        status = STATUS_FAILURE;
+    }
+    return status;
+}
+
+static int import_to_cluster(const struct cli *cli, struct import *import, bool is_forced)
+{
+    bool is_lost = false;
+    import->copies.cluster = import->cluster;
+    import->target =
+        (struct import_target){.cli = cli, .copies = &import->copies, .is_forced = is_forced};
+    int status = import_once(import, &is_lost);
+    while (is_lost && !*cli->signal && strcmp(import->path, "-") != 0) {
+        cli_remark(cli, "connecting again");
+        is_lost = false;
+        status = import_once(import, &is_lost);
+    }
+    if (status == 0) {
+        status = say_result(import);
+    } else if (import->imported > 0) {
+        cli_remark(cli, "%" PRIu64 " event%s imported; the same command continues",
+                   import->imported, import->imported == 1 ? " was" : "s were");
+    }
+    uint64_t doubled = import->copies.doubled;
+    if (doubled > 0) {
+        cli_say("%" PRIu64
+                " event%s now stored twice: another import stored them at the same time. "
+                "Consumers can recognise them by original-id. Run one import at a time",
+                doubled, doubled == 1 ? " is" : "s are");
+        status = status >= STATUS_SIGNAL ? status : STATUS_FAILURE;
+    }
+    import_target_deinit(&import->target);
+    copies_deinit(&import->copies);
+    return status;
+}
+
+static int import_to_directory(const struct cli *cli, struct import *import, char *data_dir)
+{
+    int status = open_source(import);
+    status = status ? status : import_data(cli, &import->source, import->cluster, data_dir);
+    line_source_close(&import->source);
+    return status;
+}
+
+static int run(struct cli *cli, int argc, char **argv)
+{
+    struct options options = {.common = {.connection = &cli->connection,
+                                         .missing = "file: FILE, or - for standard input",
+                                         .only = "; import one file at a time"}};
+    argp_parse(&import_argp, argc, argv, 0, NULL, &options);
+    struct import import = {.cli = cli, .path = options.common.argument};
+    return options.data_dir ? import_to_directory(cli, &import, options.data_dir)
+                            : import_to_cluster(cli, &import, options.is_forced);
+}
+
+const struct command command_import = {
+    .name = "import",
+    .summary = "store events that were exported from another cluster",
+    .argp = &import_argp,
+    .run = run,
+};

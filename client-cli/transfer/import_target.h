@@ -1,0 +1,31 @@
+// Reads the cluster that an import stores into, and reports each of its events to `copies` once.
+#pragma once
+
+#include "client-cli/produce/producer.h"
+
+// Set the first three members, and leave the others zero. It outlives connections.
+struct import_target {
+    const struct cli *cli;
+    struct copies *copies;
+    bool is_forced; // go on even if some events cannot be seen
+    char cluster[WEIR_UUID_TEXT_SIZE];
+    char *cursor;           // after the events that were read; NULL: none were
+    bool has_limited_reads; // the token may read only what `readable` matches
+    struct buffer readable; // of struct glob *
+    bool is_unconfirmed;    // a member that has not answered may have the same events
+};
+
+void import_target_deinit(struct import_target *target);
+
+// Before sending, on each connection: refuses a cluster that cannot be checked, and reads its
+// events. Returns 0, or the exit status after saying why. Sets producer->is_lost if the connection
+// is lost.
+int import_target_read(struct import_target *target, struct producer *producer);
+
+// After sending: reads the events that any member has stored meanwhile, or sets is_unconfirmed.
+// Returns as import_target_read.
+int import_target_read_rest(struct import_target *target, struct producer *producer);
+
+// ERR_INVALID with a reason if the events of this namespace could not be read. `context` is the
+// target.
+int import_target_check_name(void *context, const char *name, struct reason *reason) MUST_CHECK;
