@@ -2,7 +2,7 @@
 // batches of ranges, each of which is one request.
 #pragma once
 
-#include "client/core.h"
+#include "client/core/core.h"
 #include "client/weir.h"
 #include "proto/base/list.h"
 #include "proto/model/position.h"

@@ -1,7 +1,7 @@
 // A received event as programs see it.
 #pragma once
 
-#include "client/events.h"
+#include "client/core/events.h"
 #include "client/weir.h"
 
 static inline struct weir_bytes event_view_bytes(struct bytes bytes)

@@ -1,8 +1,8 @@
 // What is to be produced, from weir_produce to its result: batches, and the calls in them.
 #pragma once
 
-#include "client/batch.h"
-#include "client/core.h"
+#include "client/core/batch.h"
+#include "client/core/core.h"
 #include "client/weir.h"
 #include "proto/base/list.h"
 

@@ -1,7 +1,7 @@
 // What was asked of the nodes, from the question to its result: one struct asked each.
 #pragma once
 
-#include "client/core.h"
+#include "client/core/core.h"
 #include "client/definition.h"
 #include "client/roster.h"
 #include "client/weir.h"

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "client/attachment.h"
-#include "client/core.h"
+#include "client/core/core.h"
 #include "client/roster.h"
 #include "client/weir.h"
 #include "proto/base/list.h"

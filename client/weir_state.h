@@ -1,7 +1,7 @@
 // The inside of a struct weir, for the files that make it up.
 #pragma once
 
-#include "client/core.h"
+#include "client/core/core.h"
 #include "client/produces.h"
 #include "client/requests.h"
 #include "client/roster.h"

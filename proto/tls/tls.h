@@ -1,5 +1,5 @@
 // TLS over a socket that does not block, by OpenSSL: what clients and servers have in common. What
-// certificates they show and trust is said by each, in client/tls.c and server/net/tls.c.
+// certificates they show and trust is said by each, in client/blocking/tls.c and server/net/tls.c.
 #pragma once
 
 #include <stdbool.h>

@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-#include "client/core.h"
+#include "client/core/core.h"
 #include "tests/fuzz/fuzz_target.h"
 
 static void request(struct core *core, enum request_kind kind)

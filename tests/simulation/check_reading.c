@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "client/core.h"
+#include "client/core/core.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client/events.h"
+#include "client/core/events.h"
 #include "proto/model/glob.h"
 #include "proto/model/namespace_row.h"
 #include "tests/simulation/machine.h"

@@ -3,7 +3,7 @@
 // and its end when it comes.
 #include <inttypes.h>
 
-#include "client/events.h"
+#include "client/core/events.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/question.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client/events.h"
+#include "client/core/events.h"
 #include "proto/model/rights.h"
 #include "server/cluster/cluster_state.h"
 #include "tests/simulation/access_book.h"

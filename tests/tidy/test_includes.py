@@ -55,7 +55,9 @@ TABLE = {
         "server/session/service.h",
     ],
     "server": PROTO + TEXT + ["storage/", "replication/", "server/"],
-    "client": PROTO + ["proto/tls/"],
+    "client": PROTO + ["client/core/"],
+    "client/core": PROTO + ["client/weir.h", "client/weir/"],
+    "client/blocking": PROTO + ["proto/tls/", "client/"],
     "client-cli": PROGRAM + ["client-cli/"],
     "client-cli/common": PROGRAM,
     "client-cli/admin": COMMAND,
@@ -91,7 +93,7 @@ LIBRARIES = {
     "ev.h": (("server/net/", "examples/"), None),
     "xxhash.h": (("proto/base/hash.c",), 1),
     "lz4": (("proto/base/compress.c",), 1),
-    "openssl/": (("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/tls.c"), 4),
+    "openssl/": (("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c"), 4),
     "uthash.h": (("proto/base/",), 1),
     "utlist.h": (("proto/base/",), 1),
     "systemd/": (("server/",), 2),
@@ -212,7 +214,7 @@ BAD = [
     ("a folder nobody knows", {"extra/a.c": "\n"}),
     (
         "the command line looking into the library",
-        {"client/core.h": "\n", "client-cli/admin/ping.c": '#include "client/core.h"\n'},
+        {"client/core/core.h": "\n", "client-cli/admin/ping.c": '#include "client/core/core.h"\n'},
     ),
     (
         "the command line with the model",
@@ -224,7 +226,7 @@ BAD = [
     ),
     (
         "the public header looking into the library",
-        {"client/core.h": "\n", "client/weir/value.h": '#include "../core.h"\n'},
+        {"client/core/core.h": "\n", "client/weir/value.h": '#include "../core.h"\n'},
     ),
     (
         "the store looking into the index",

@@ -351,13 +351,13 @@ unit_tests += {
   'client': {
     'dependencies': [client_core],
     'names': [
-      'batch',
       'codec',
-      'core',
-      'core_cluster',
-      'core_subscription',
+      'core/batch',
+      'core/core',
+      'core/core_cluster',
+      'core/core_subscription',
+      'core/pending',
       'handed',
-      'pending',
       'weir_access',
       'weir_attach',
       'weir_connection',
@@ -382,17 +382,19 @@ unit_tests += {
     'sources': files('client/scripted_node.c'),
     'suites': ['faults'],
   },
-  'client/sockets': {
+  'client/blocking': {
     'dependencies': [libweir, wire, threads],
     'names': ['blocking', 'threads'],
     'suites': ['threads'],
   },
-  'client/sockets/names': {
+  'client/names': {
+    'folder': 'client/blocking',
     'dependencies': [client_core, declare_dependency(link_with: blocking_library), threads],
     'names': ['look_up'],
     'suites': ['threads'],
   },
   'client/tls': {
+    'folder': 'client/blocking',
     'dependencies': [
       client_core,
       declare_dependency(link_with: blocking_library),
@@ -428,6 +430,7 @@ unit_tests += {
 if json_dependency.found()
   unit_tests += {
     'client/json': {
+    'folder': 'client',
       'dependencies': [libweir_json],
       'names': ['weir_json'],
     },

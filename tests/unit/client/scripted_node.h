@@ -1,7 +1,7 @@
 // A node that does what a test says: it reads what a core sends and feeds it replies, no sockets.
 #pragma once
 
-#include "client/core.h"
+#include "client/core/core.h"
 #include "tests/unit/check_main.h"
 
 struct scripted_node {

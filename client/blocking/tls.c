@@ -1,4 +1,4 @@
-#include "client/tls.h"
+#include "client/blocking/tls.h"
 
 #include <errno.h>
 #include <openssl/err.h>

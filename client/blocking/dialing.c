@@ -1,7 +1,7 @@
 // The addresses of a name are tried one after the other; how long each and the whole may take is
 // the caller's affair.
 
-#include "client/dialing.h"
+#include "client/blocking/dialing.h"
 
 #include <errno.h>
 #include <netdb.h>
@@ -13,7 +13,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "client/look_up.h"
+#include "client/blocking/look_up.h"
 #include "client/weir.h"
 
 void dialing_stop(struct dialing *dialing)

@@ -3,7 +3,7 @@
 // header's own check, the body's hash) and decodes. Everything is checked although a node sent it:
 // a library must not crash on what the network brings.
 
-#include "client/events.h"
+#include "client/core/events.h"
 
 #include "proto/base/limits.h"
 #include "proto/model/chunk.h"

@@ -3,7 +3,7 @@
 // patience detaches it: libweir is never unloaded (meson.build), so the thread keeps its code. The
 // child of a fork has the look-ups without their threads.
 
-#include "client/look_up.h"
+#include "client/blocking/look_up.h"
 
 #include <netdb.h>
 #include <pthread.h>

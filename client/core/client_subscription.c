@@ -2,7 +2,7 @@
 // a stream never waits for a round trip, and a grant is rare. Credit comes back only for what the
 // program has taken: that is the back-pressure.
 
-#include "client/client_subscription.h"
+#include "client/core/client_subscription.h"
 
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 // TLS over a pair of sockets, with a node that the test plays: what is sent and received, and what
 // there is to wait for.
 
-#include "client/tls.h"
+#include "client/blocking/tls.h"
 
 #include <errno.h>
 #include <fcntl.h>

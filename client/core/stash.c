@@ -1,6 +1,6 @@
 // A list, because views of one message must stay where they are while others are added.
 
-#include "client/stash.h"
+#include "client/core/stash.h"
 
 #include <stdlib.h>
 

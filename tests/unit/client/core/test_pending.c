@@ -1,7 +1,7 @@
 // Pending requests are found by id in any order, and backed-off waits grow within their bounds.
 
 #include "client/backoff.h"
-#include "client/pending.h"
+#include "client/core/pending.h"
 #include "proto/base/random.h"
 #include "tests/unit/check_main.h"
 

@@ -1,11 +1,11 @@
 // The inside of a core, for the files that make it up.
 #pragma once
 
-#include "client/client_subscription.h"
-#include "client/core.h"
-#include "client/incoming.h"
-#include "client/pending.h"
-#include "client/stash.h"
+#include "client/core/client_subscription.h"
+#include "client/core/core.h"
+#include "client/core/incoming.h"
+#include "client/core/pending.h"
+#include "client/core/stash.h"
 
 struct core {
     struct incoming incoming;

@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "client/look_up.h"
+#include "client/blocking/look_up.h"
 #include "client/weir.h"
 #include "tests/unit/check_main.h"
 

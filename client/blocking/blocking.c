@@ -11,7 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/driver.h"
+#include "client/blocking/driver.h"
 #include "client/size.h"
 #include "client/weir_state.h"
 

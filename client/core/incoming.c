@@ -4,7 +4,7 @@
 // claims, so a lying length costs nothing. Where views must stay although more is received, the
 // piece of memory is left to them, and another one is begun.
 
-#include "client/incoming.h"
+#include "client/core/incoming.h"
 
 #include <assert.h>
 #include <stdlib.h>

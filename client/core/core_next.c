@@ -8,7 +8,7 @@
 
 #include <assert.h>
 
-#include "client/core_state.h"
+#include "client/core/core_state.h"
 #include "proto/base/limits.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"

@@ -1,7 +1,7 @@
 // Events are encoded once, here, in the form in which the node stores them. What a node refuses is
 // refused here first, because a node refuses the whole batch for one bad event.
 
-#include "client/batch.h"
+#include "client/core/batch.h"
 
 #include "proto/base/limits.h"
 

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "client/core_state.h"
+#include "client/core/core_state.h"
 #include "proto/base/limits.h"
 #include "proto/wire/message.h"
 

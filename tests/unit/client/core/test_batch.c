@@ -1,6 +1,6 @@
 // Batches: what a node would refuse is refused before it is sent, and leaves the batch as it was.
 
-#include "client/batch.h"
+#include "client/core/batch.h"
 #include "proto/base/limits.h"
 #include "tests/unit/check_main.h"
 

@@ -4,8 +4,8 @@
 // behind it. After any negative outcome of core_next the connection is of no further use.
 #pragma once
 
-#include "client/batch.h"
-#include "client/events.h"
+#include "client/core/batch.h"
+#include "client/core/events.h"
 #include "proto/base/instant.h"
 #include "proto/model/reply.h"
 #include "proto/model/request.h"

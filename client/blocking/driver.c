@@ -1,4 +1,4 @@
-#include "client/driver.h"
+#include "client/blocking/driver.h"
 
 #include <assert.h>
 #include <netinet/in.h>

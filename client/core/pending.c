@@ -1,7 +1,7 @@
 // Ids ascend, so the ring is sorted and the usual case, replies in the order of requests, is found
 // at the first look. A request that is answered out of order leaves a hole until it is the oldest.
 
-#include "client/pending.h"
+#include "client/core/pending.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -5,8 +5,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "client/dialing.h"
-#include "client/tls.h"
+#include "client/blocking/dialing.h"
+#include "client/blocking/tls.h"
 #include "proto/base/instant.h"
 #include "proto/tls/file_stamp.h"
 
