@@ -22,11 +22,11 @@
 #include "server/config/disk_budget.h"
 #include "server/config/memory_budget.h"
 #include "server/log/logger.h"
-#include "storage/disk_rocksdb.h"
+#include "storage/disk/disk_rocksdb.h"
+#include "storage/disk/write_log.h"
 #include "storage/stamp.h"
 #include "storage/store.h"
 #include "storage/unused_node.h"
-#include "storage/write_log.h"
 
 // At least twice the write-ahead log that may be lost (disk_budget.c: 96 MiB), in chunks.
 #define WALK_BYTES (256 * MIB)

@@ -19,11 +19,11 @@
 #include "server/config/memory_budget.h"
 #include "server/log/logger.h"
 #include "server/node_storage.h"
-#include "storage/disk_rocksdb.h"
+#include "storage/disk/disk_rocksdb.h"
+#include "storage/disk/write_log.h"
 #include "storage/store.h"
 #include "storage/store_threads.h"
 #include "storage/unused_node.h"
-#include "storage/write_log.h"
 
 struct receiver {
     const char *path;

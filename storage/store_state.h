@@ -10,7 +10,7 @@
 #include <time.h>
 
 #include "storage/damage.h"
-#include "storage/disk.h"
+#include "storage/disk/disk.h"
 #include "storage/heads.h"
 #include "storage/index/index.h"
 #include "storage/recent.h"

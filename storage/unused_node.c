@@ -11,10 +11,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "storage/disk_rocksdb.h"
+#include "storage/disk/disk_rocksdb.h"
+#include "storage/disk/write_log.h"
 #include "storage/identity.h"
 #include "storage/store_state.h"
-#include "storage/write_log.h"
 
 #define OLD_LOG "log.unused"
 #define RUN_RECORD META_RECORD "run/"          // and an actor: the last known start of that member

@@ -5,7 +5,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "storage/disk.h"
+#include "storage/disk/disk.h"
 #include "storage/index/index.h"
 #include "storage/index/name_table.h"
 #include "storage/index/posting.h"

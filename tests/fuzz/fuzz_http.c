@@ -12,9 +12,9 @@
 #include "server/frontend/http/http.h"
 #include "server/session/node_env.h"
 #include "server/session/service.h"
-#include "storage/disk_memory.h"
 #include "storage/identity.h"
 #include "storage/store.h"
+#include "tests/disk/disk_memory.h"
 #include "tests/fuzz/fuzz_target.h"
 
 enum {

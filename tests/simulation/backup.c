@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "server/backup_intake.h"
-#include "storage/disk.h"
+#include "storage/disk/disk.h"
 #include "storage/store_state.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/checks.h"

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "server/session/node.h"
-#include "storage/disk.h"
+#include "storage/disk/disk.h"
 #include "storage/keys.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/checks.h"

@@ -1,7 +1,7 @@
 // Reads everything through one handle and writes it in one batch through another.
 #include "tests/simulation/disk_copy.h"
 
-#include "storage/disk.h"
+#include "storage/disk/disk.h"
 #include "tests/simulation/memory.h"
 
 struct disk_medium *disk_copy(struct disk_medium *from, unsigned families)

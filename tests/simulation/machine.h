@@ -5,9 +5,9 @@
 
 #include "server/session/node_env.h"
 #include "server/session/service.h"
-#include "storage/disk_memory.h"
 #include "storage/identity.h"
 #include "storage/store_state.h"
+#include "tests/disk/disk_memory.h"
 #include "tests/simulation/network.h"
 #include "tests/simulation/world.h"
 

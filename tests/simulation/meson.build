@@ -6,6 +6,7 @@ simulated_library = static_library(
   model_sources,
   wire_sources,
   storage_sources,
+  memory_disk_sources,
   replication_sources,
   group_sources,
   node_sources,

@@ -6,7 +6,7 @@
 
 #include "proto/model/chunk.h"
 #include "server/session/node.h"
-#include "storage/disk.h"
+#include "storage/disk/disk.h"
 #include "storage/keys.h"
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/branch.h"

@@ -20,8 +20,9 @@ TABLE = {
     "proto/wire": MODEL,
     "proto/text": MODEL,
     "proto/tls": BASE,
-    "storage": MODEL + ["storage/index/index.h"],
-    "storage/index": MODEL + ["storage/disk.h", "storage/store.h"],
+    "storage": MODEL + ["storage/disk/disk.h", "storage/index/index.h"],
+    "storage/disk": BASE,
+    "storage/index": MODEL + ["storage/disk/disk.h", "storage/store.h"],
     "replication": MODEL,
     "server/config": BASE,
     "server/log": BASE + ["server/session/node_env.h"],  # it implements the seam's log
@@ -85,7 +86,7 @@ SERVER_ROOT_FILES = {
 
 # library header -> (where it may be included, how many files may).
 LIBRARIES = {
-    "rocksdb/": (("storage/disk_rocksdb_state.h",), 1),
+    "rocksdb/": (("storage/disk/disk_rocksdb_state.h",), 1),
     "msgpack": (("proto/",), 2),
     "libfyaml.h": (("server/config/",), 1),
     "http_parser.h": (("server/frontend/http/parser.c",), 1),
@@ -235,7 +236,7 @@ BAD = [
     ("a file beside main.c", {**STORE, "server/other.c": '#include "storage/store.h"\n'}),
     (
         "a session looking into the disk",
-        {"storage/disk.h": "\n", "server/session/service.c": '#include "storage/disk.h"\n'},
+        {"storage/disk/disk.h": "\n", "server/session/service.c": '#include "storage/disk/disk.h"\n'},
     ),
 ]
 GOOD = [

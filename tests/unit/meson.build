@@ -128,10 +128,10 @@ unit_tests += {
   'storage': {
     'dependencies': [storage],
     'names': [
-      'disk',
-      'disk_memory',
-      'disk_rocksdb',
-      'disk_tables',
+      'disk/disk',
+      'disk/disk_memory',
+      'disk/disk_rocksdb',
+      'disk/disk_tables',
       'identity',
       'log_cluster',
       'log_commit',
@@ -143,8 +143,8 @@ unit_tests += {
       'stamp',
     ],
     'sources': files(
-      'storage/disk_fixture.c',
       'storage/log_fixture.c',
+      'storage/disk/disk_fixture.c',
     ),
   },
   'storage/index': {
@@ -243,8 +243,8 @@ unit_tests += {
     'names': ['forwards', 'peer', 'peer_tls', 'reissue'],
     'sources': files(
       'server/cluster_fixture.c',
-      'server/scripted/hand.c',
       'server/scripted_replica.c',
+      'server/scripted/hand.c',
     ),
   },
 }

@@ -9,8 +9,8 @@
 #include "server/session/node.h"
 #include "server/session/node_env.h"
 #include "server/session/service.h"
-#include "storage/disk_memory.h"
 #include "storage/store.h"
+#include "tests/disk/disk_memory.h"
 
 enum { CLUSTER_NODES_MAX = 5, CLUSTER_PIPES_MAX = 256 };
 

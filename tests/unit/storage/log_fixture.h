@@ -4,8 +4,8 @@
 
 #include "proto/base/random.h"
 #include "proto/model/chunk.h"
-#include "storage/disk_memory.h"
 #include "storage/store.h"
+#include "tests/disk/disk_memory.h"
 
 struct model_event {
     struct event_id id;

@@ -9,7 +9,7 @@
 #include "proto/text/backup_list.h"
 #include "server/config/config.h"
 #include "server/receive_backup.h"
-#include "storage/disk_rocksdb.h"
+#include "storage/disk/disk_rocksdb.h"
 #include "storage/identity.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"

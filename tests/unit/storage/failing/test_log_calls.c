@@ -14,7 +14,7 @@
 #include "proto/base/limits.h"
 #include "proto/model/event.h"
 #include "proto/model/slice.h"
-#include "storage/disk_rocksdb.h"
+#include "storage/disk/disk_rocksdb.h"
 #include "storage/store.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/failing/failing_calls.h"

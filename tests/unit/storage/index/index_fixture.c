@@ -4,7 +4,7 @@
 #include "tests/unit/storage/index/index_fixture.h"
 
 #include "proto/base/limits.h"
-#include "storage/disk_rocksdb.h"
+#include "storage/disk/disk_rocksdb.h"
 #include "tests/unit/check_main.h"
 
 void index_fixture_init(struct index_fixture *fixture, uint64_t seed)

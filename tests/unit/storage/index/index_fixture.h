@@ -5,8 +5,8 @@
 
 #include "proto/base/random.h"
 #include "proto/model/chunk.h"
-#include "storage/disk_memory.h"
 #include "storage/index/internal.h"
+#include "tests/disk/disk_memory.h"
 
 enum { INDEX_NAMES_MAX = 4000, INDEX_ACTORS = 4 };
 

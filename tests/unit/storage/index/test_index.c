@@ -3,7 +3,7 @@
 
 #include "storage/index/index.h"
 
-#include "storage/disk_rocksdb.h"
+#include "storage/disk/disk_rocksdb.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/index/index_fixture.h"
 

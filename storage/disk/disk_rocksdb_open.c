@@ -15,8 +15,8 @@
 #include <unistd.h>
 
 #include "proto/base/limits.h"
-#include "storage/disk_rocksdb_state.h"
-#include "storage/write_log.h"
+#include "storage/disk/disk_rocksdb_state.h"
+#include "storage/disk/write_log.h"
 
 #define TABLE_BYTES (64 * MIB)
 #define LEVEL_BYTES (256 * MIB)

@@ -5,7 +5,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "tests/unit/storage/disk_fixture.h"
+#include "tests/unit/storage/disk/disk_fixture.h"
 
 static struct disk_fixture fixture;
 

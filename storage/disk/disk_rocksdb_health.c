@@ -19,8 +19,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "storage/disk_rocksdb_state.h"
-#include "storage/write_log.h"
+#include "storage/disk/disk_rocksdb_state.h"
+#include "storage/disk/write_log.h"
 
 // RocksDB rests for a second after a failure, in which it counts as running.
 enum { LOOK_EVERY_MS = 300 };

@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "proto/base/limits.h"
-#include "storage/disk_rocksdb_state.h"
+#include "storage/disk/disk_rocksdb_state.h"
 
 #define BATCH_BYTES_KEPT (8 * MIB) // a larger batch gives its memory back when cleared
 

@@ -2,8 +2,8 @@
 // open it, in a temporary directory.
 #pragma once
 
-#include "storage/disk_memory.h"
-#include "storage/disk_rocksdb.h"
+#include "storage/disk/disk_rocksdb.h"
+#include "tests/disk/disk_memory.h"
 
 enum disk_kind { DISK_KIND_MEMORY, DISK_KIND_LOG, DISK_KIND_INDEX, DISK_KINDS };
 

@@ -1,5 +1,5 @@
 // The disk under the log: ordered key/value families, written in atomic batches. Two
-// implementations: RocksDB (disk_rocksdb.h) and memory (disk_memory.h, for tests and simulation).
+// implementations: RocksDB (disk_rocksdb.h) and memory (tests/disk/, for tests and simulation).
 //
 // Written and synced are two things: what a batch wrote is seen by gets and iterators at once, but
 // survives a crash for certain only after disk_sync returned 0. Batches survive whole or not at

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "storage/disk_rocksdb_state.h"
+#include "storage/disk/disk_rocksdb_state.h"
 
 enum { PATH_BYTES_MAX = 4096 };
 

@@ -2,7 +2,7 @@
 // them. One indirect call per chunk-sized value is nothing beside what the call does, so nothing
 // here is inline.
 
-#include "storage/disk.h"
+#include "storage/disk/disk.h"
 
 #include <assert.h>
 

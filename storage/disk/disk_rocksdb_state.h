@@ -8,7 +8,7 @@
 #include <stdatomic.h>
 #include <time.h>
 
-#include "storage/disk_rocksdb.h"
+#include "storage/disk/disk_rocksdb.h"
 
 enum { COLUMNS_MAX = DISK_FAMILIES_MAX + 1 };
 

@@ -2,7 +2,7 @@
 // it: what was not synced is dropped from the end, at a batch chosen by the caller.
 #pragma once
 
-#include "storage/disk.h"
+#include "storage/disk/disk.h"
 
 // The contents outlive the disk handles opened over them, as a medium outlives a process.
 struct disk_medium;

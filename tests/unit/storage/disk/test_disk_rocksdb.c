@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "proto/base/limits.h"
-#include "tests/unit/storage/disk_fixture.h"
+#include "tests/unit/storage/disk/disk_fixture.h"
 
 enum { PATH_BYTES = 384, VALUE_BYTES = 4000 };
 

@@ -3,7 +3,7 @@
 
 #include "tests/unit/check_main.h"
 
-#include "tests/unit/storage/disk_fixture.h"
+#include "tests/unit/storage/disk/disk_fixture.h"
 
 static struct disk_fixture fixture;
 

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "proto/base/limits.h"
-#include "tests/unit/storage/disk_fixture.h"
+#include "tests/unit/storage/disk/disk_fixture.h"
 
 enum { ROWS = 100, VALUE_BYTES = 4000, WAIT_S = 30 };
 

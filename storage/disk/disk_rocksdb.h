@@ -2,7 +2,7 @@
 // made (disk_rocksdb_open.c).
 #pragma once
 
-#include "storage/disk.h"
+#include "storage/disk/disk.h"
 
 struct disk_rocksdb_config {
     const char *path;            // the database's directory; created when missing

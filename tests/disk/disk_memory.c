@@ -5,13 +5,13 @@
 // written again. Keys stay in the map while a handle is open, so iterators may point at them.
 // One mutex around everything: this disk is for tests, where right comes before fast.
 
-#include "storage/disk_memory.h"
+#include "tests/disk/disk_memory.h"
 
 #include <assert.h>
 #include <pthread.h>
 #include <stdlib.h>
 
-#include "storage/versioned_map.h"
+#include "tests/disk/versioned_map.h"
 
 struct disk_medium {
     pthread_mutex_t mutex;

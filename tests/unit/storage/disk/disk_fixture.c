@@ -1,6 +1,6 @@
 // Temporary directories are made below TMPDIR and removed with everything in them.
 
-#include "tests/unit/storage/disk_fixture.h"
+#include "tests/unit/storage/disk/disk_fixture.h"
 
 #include <check.h>
 #include <ftw.h>

@@ -1,6 +1,6 @@
 // A skip list of keys, and under each key its versions, newest first.
 
-#include "storage/versioned_map.h"
+#include "tests/disk/versioned_map.h"
 
 #include <assert.h>
 #include <stdlib.h>

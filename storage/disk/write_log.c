@@ -5,7 +5,7 @@
 // space that was reserved and never written, but within a write RocksDB refuses it. This is read
 // once, when opening was refused, so a table-driven checksum is fast enough.
 
-#include "storage/write_log.h"
+#include "storage/disk/write_log.h"
 
 #include <assert.h>
 #include <dirent.h>

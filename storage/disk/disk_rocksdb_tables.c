@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "storage/disk_rocksdb_state.h"
+#include "storage/disk/disk_rocksdb_state.h"
 
 enum {
     PATIENCE_MAX = 127,
