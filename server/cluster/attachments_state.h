@@ -10,7 +10,7 @@
 #include "server/cluster/attachments.h"
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/coordinators.h"
-#include "server/groups/groups_state.h"
+#include "server/durable/groups_state.h"
 #include "server/session/consumer.h"
 #include "server/session/letter.h"
 

@@ -12,7 +12,7 @@
 #include "proto/base/planted.h"
 #include "server/cluster/attachments.h"
 #include "server/cluster/cluster_state.h"
-#include "server/groups/groups.h"
+#include "server/durable/groups.h"
 #include "server/session/service.h"
 
 // Ports change from connection to connection.

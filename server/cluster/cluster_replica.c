@@ -17,7 +17,7 @@
 #include "proto/model/event.h"
 #include "proto/model/slice.h"
 #include "server/cluster/cluster_state.h"
-#include "server/groups/groups.h"
+#include "server/durable/groups.h"
 
 enum { SCAN_READ_BYTES = 256 * 1024 };
 

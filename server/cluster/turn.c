@@ -13,7 +13,7 @@
 #include "server/cluster/access.h"
 #include "server/cluster/cluster.h"
 #include "server/cluster/peer.h"
-#include "server/groups/groups.h"
+#include "server/durable/groups.h"
 #include "server/session/access.h"
 #include "server/session/consumer.h"
 #include "server/session/letter.h"

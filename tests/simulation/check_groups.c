@@ -6,8 +6,8 @@
 #include <stdio.h>
 
 #include "server/cluster/cluster_state.h"
-#include "server/group/group_state.h"
-#include "server/groups/groups_state.h"
+#include "server/durable/core/group_state.h"
+#include "server/durable/groups_state.h"
 #include "server/session/node.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"

@@ -26,16 +26,16 @@ TABLE = {
     "replication": MODEL,
     "server/config": BASE,
     "server/log": BASE + ["server/session/node_env.h"],  # it implements the seam's log
-    "server/group": MODEL,
+    "server/durable/core": MODEL,
     "server/session": MODEL + ["storage/store.h", "storage/identity.h"],
-    "server/groups": MODEL + ["storage/store.h", "server/group/group.h", "server/session/"],
+    "server/durable": MODEL + ["storage/store.h", "server/durable/core/group.h", "server/session/"],
     "server/cluster": MODEL
     + [
         "storage/store.h",
         "storage/identity.h",
         "replication/replica.h",
-        "server/group/group.h",
-        "server/groups/",
+        "server/durable/core/group.h",
+        "server/durable/",
         "server/session/",
     ],
     "server/frontend": PROTO

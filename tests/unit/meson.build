@@ -90,19 +90,19 @@ unit_tests += {
   'server': {
     'dependencies': [frontend, node, storage, wire, model, base],
     'names': [
-      'channel_table',
-      'coordinators',
-      'native',
-      'native_bad_input',
-      'service_access',
-      'service_conditions',
-      'service_interleaving',
-      'service_produce',
-      'service_query',
-      'service_session',
-      'service_stable',
-      'service_subscribe',
-      'timer',
+      'durable/channel_table',
+      'durable/coordinators',
+      'frontend/native',
+      'frontend/native_bad_input',
+      'session/service_access',
+      'session/service_conditions',
+      'session/service_interleaving',
+      'session/service_produce',
+      'session/service_query',
+      'session/service_session',
+      'session/service_stable',
+      'session/service_subscribe',
+      'session/timer',
     ],
     'sources': files(
       'server/native_fixture.c',
@@ -113,7 +113,7 @@ unit_tests += {
 }
 
 unit_tests += {
-  'server/http': {
+  'server/frontend/http': {
     'dependencies': [frontend, node, storage, wire, text, model, base],
     'names': ['cursor', 'gate', 'http', 'media', 'parser', 'produce', 'read', 'target'],
     'sources': files(
@@ -186,6 +186,7 @@ unit_tests += {
 # The directory that a backup becomes, over the real disk.
 unit_tests += {
   'server/restore': {
+    'folder': 'server',
     'dependencies': [
       declare_dependency(link_with: run_library),
       config,
@@ -202,7 +203,7 @@ unit_tests += {
 
 # Durable subscriptions at their coordinator, over a real log.
 unit_tests += {
-  'server/groups': {
+  'server/durable': {
     'dependencies': [
       frontend,
       node,
@@ -214,9 +215,9 @@ unit_tests += {
       declare_dependency(link_args: '-Wl,--wrap=letter_new'),
     ],
     'names': ['consumers', 'group_chunks', 'group_definition', 'group_order', 'groups'],
-    'sources': files('server/cluster_fixture.c', 'server/groups/groups_fixture.c'),
+    'sources': files('server/cluster_fixture.c', 'server/durable/groups_fixture.c'),
   },
-  'server/groups/failing': {
+  'server/durable/failing': {
     'dependencies': [
       frontend,
       node,
@@ -230,7 +231,7 @@ unit_tests += {
       ),
     ],
     'names': ['groups_allocations'],
-    'sources': files('server/cluster_fixture.c', 'server/groups/groups_fixture.c'),
+    'sources': files('server/cluster_fixture.c', 'server/durable/groups_fixture.c'),
     'suites': ['faults'],
     'timeout': 600,
   },
@@ -239,12 +240,13 @@ unit_tests += {
 # Links and the cluster's driver, over a replica that the tests script.
 unit_tests += {
   'server/scripted': {
+    'folder': 'server',
     'dependencies': [frontend, node, storage, wire, model, base],
-    'names': ['forwards', 'peer', 'peer_tls', 'reissue'],
+    'names': ['cluster/peer', 'cluster/peer_tls', 'cluster/reissue', 'durable/forwards'],
     'sources': files(
       'server/cluster_fixture.c',
+      'server/hand.c',
       'server/scripted_replica.c',
-      'server/scripted/hand.c',
     ),
   },
 }
@@ -273,12 +275,12 @@ unit_tests += {
 }
 
 unit_tests += {
-  'server/group': {
+  'server/durable/core': {
     'dependencies': [group, model, base],
     'names': ['group', 'group_acks', 'group_attempts', 'group_model', 'group_position'],
-    'sources': files('server/group/group_fixture.c', 'server/group/group_model.c'),
+    'sources': files('server/durable/core/group_fixture.c', 'server/durable/core/group_model.c'),
   },
-  'server/group/failing': {
+  'server/durable/core/failing': {
     'dependencies': [
       group,
       model,
@@ -293,6 +295,7 @@ unit_tests += {
 # Allocations of the service and its front end fail, one at a time.
 unit_tests += {
   'server/failing': {
+    'folder': 'server',
     'dependencies': [
       frontend,
       node,
@@ -302,7 +305,7 @@ unit_tests += {
       base,
       declare_dependency(link_args: '-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'),
     ],
-    'names': ['http_allocations', 'service_allocations'],
+    'names': ['frontend/http/failing/http_allocations', 'session/failing/service_allocations'],
     'sources': files('server/node_fixture.c', 'storage/log_fixture.c'),
     'suites': ['faults'],
     'timeout': 600,

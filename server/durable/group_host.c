@@ -1,0 +1,612 @@
+// A group that this node coordinates: opened when somebody attaches, let go some time after the
+// last one has left, begun anew when its subscription is reset.
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "proto/base/hash.h"
+#include "proto/base/planted.h"
+#include "server/durable/groups_state.h"
+
+static void timer_expired(struct timer *timer)
+{
+    host_mark(container_of(timer, struct hosting, timer));
+}
+
+static void free_if_idle(struct hosting *hosting)
+{
+    if (hosting->durable || hosting->in_flight > 0) {
+        return;
+    }
+    list_remove(&hosting->link);
+    list_remove(&hosting->ready_link);
+    filter_unref(hosting->system_filter);
+    buffer_deinit(&hosting->definition_text);
+    free(hosting);
+}
+
+void host_landed(struct hosting *hosting)
+{
+    assert(hosting->in_flight > 0);
+    hosting->in_flight--;
+    free_if_idle(hosting);
+}
+
+void host_mark(struct hosting *hosting)
+{
+    if (hosting->durable && list_is_empty(&hosting->ready_link)) {
+        list_append(&hosting->groups->ready, &hosting->ready_link);
+        service_wake(hosting->groups->service);
+    }
+}
+
+static void set_resting(struct hosting *hosting, bool is_resting)
+{
+    hosting->groups->resting_count =
+        hosting->groups->resting_count + is_resting - hosting->is_resting;
+    hosting->is_resting = is_resting;
+}
+
+static void wake(struct hosting *hosting)
+{
+    if (hosting->is_resting) {
+        set_resting(hosting, false);
+        hosting->open_at = hosting->groups->service->now;
+    }
+}
+
+// --- Generations -------------------------------------------------------------------------------
+
+// Copies the definition by way of its bytes.
+static int copy_definition(struct hosting *hosting)
+{
+    struct subscription_definition definition;
+    subscription_fold_definition(hosting->durable->fold, &definition);
+    buffer_clear(&hosting->definition_text);
+    int err = subscription_definition_encode(&definition, &hosting->definition_text);
+    struct bytes rest = buffer_bytes(&hosting->definition_text);
+    return err ? err : subscription_definition_decode(&rest, &hosting->definition);
+}
+
+// Without a filter a read brings no events of the system.
+static int make_filter(struct hosting *hosting)
+{
+    const struct subscription_definition *definition = &hosting->definition;
+    struct filter *filter;
+    struct reason reason;
+    filter_unref(hosting->system_filter);
+    hosting->system_filter = NULL;
+    int err = filter_new(definition->entries, definition->entries_count, &filter, &reason);
+    if (err == 0 && filter_wants_system(filter)) {
+        hosting->system_filter = filter;
+    } else if (err == 0) {
+        filter_unref(filter);
+    }
+    return err;
+}
+
+// A group of the generation that holds now, without consumers. ERR_MEMORY.
+static int make_group(struct hosting *hosting)
+{
+    const struct subscription_fold *fold = hosting->durable->fold;
+    struct position done = {0};
+    struct group *group = NULL;
+    int err = subscription_fold_position(fold, &done);
+    err = err ? err : copy_definition(hosting);
+    err = err ? err : make_filter(hosting);
+    if (err == 0) {
+        struct group_config config = {.definition = &hosting->definition, .done = &done};
+        err = group_new(&config, &group);
+    }
+    position_deinit(&done);
+    if (err == 0) {
+        hosting->generation = subscription_fold_generation(fold);
+        hosting->group = group;
+    }
+    return err;
+}
+
+int host_open(struct durable *durable)
+{
+    assert(!durable->hosting);
+    struct groups *groups = durable->groups;
+    struct hosting *hosting = calloc(1, sizeof *hosting);
+    if (!hosting) {
+        return ERR_MEMORY;
+    }
+    hosting->groups = groups;
+    hosting->durable = durable;
+    hosting->idle_since = groups->service->now; // until somebody is attached
+    hosting->timer.expired = timer_expired;
+    list_init(&hosting->link);
+    list_init(&hosting->ready_link);
+    list_init(&hosting->recipients);
+    list_init(&hosting->held);
+    list_init(&hosting->redeliveries);
+    list_init(&hosting->parkings);
+    int err = make_group(hosting);
+    if (err) {
+        filter_unref(hosting->system_filter);
+        buffer_deinit(&hosting->definition_text);
+        free(hosting);
+        return err;
+    }
+    list_append(&groups->hostings, &hosting->link);
+    durable->hosting = hosting;
+    host_mark(hosting);
+    return 0;
+}
+
+// What runs for the generation that was.
+static void stop_group(struct hosting *hosting)
+{
+    reader_close(hosting);
+    deliver_close(hosting);
+    writer_close(hosting);
+    group_free(hosting->group);
+    hosting->group = NULL;
+    hosting->has_caught_up = false;
+    hosting->untold_count = hosting->recipients_count;
+    LIST_FOR_EACH(&hosting->recipients, link)
+    {
+        container_of(link, struct recipient, link)->is_told = false;
+    }
+}
+
+// Out of the group, which may have forgotten it already.
+static void unlist(struct recipient *recipient)
+{
+    struct hosting *hosting = recipient->hosting;
+    list_remove(&recipient->link);
+    tree_remove(&hosting->recipients_by_id, &recipient->by_id);
+    hosting->recipients_count--;
+    hosting->untold_count -= !recipient->is_told;
+    recipient->hosting = NULL;
+}
+
+static void end_recipient(struct recipient *recipient, uint32_t reason, enum wire_error error,
+                          const char *text)
+{
+    unlist(recipient);
+    recipient->ops->ended(recipient, reason, error, text);
+}
+
+void host_close(struct hosting *hosting, uint32_t reason, enum wire_error error, const char *text)
+{
+    assert(hosting->durable);
+    timer_clear(&hosting->groups->service->timers, &hosting->timer);
+    if (reason != END_DELETED && hosting->group) {
+        reader_note(hosting);
+        writer_last_checkpoint(hosting);
+    }
+    stop_group(hosting);
+    set_resting(hosting, false);
+    LIST_FOR_EACH(&hosting->recipients, link)
+    {
+        end_recipient(container_of(link, struct recipient, link), reason, error, text);
+    }
+    hosting->durable->hosting = NULL;
+    hosting->durable = NULL;
+    list_remove(&hosting->ready_link);
+    free_if_idle(hosting);
+}
+
+static int join(struct hosting *hosting, const struct recipient *recipient)
+{
+    const struct group_consumer consumer = {
+        .id = recipient->id,
+        .in_flight_max = recipient->in_flight_max,
+        .client = recipient->client_number,
+    };
+    int err = group_join(hosting->group, &consumer, hosting->groups->service->now);
+    if (err == 0 && recipient->credit > 0) {
+        group_credit(hosting->group, recipient->id, (uint64_t)recipient->credit);
+    }
+    return err;
+}
+
+void recipient_say(struct recipient *recipient, struct letter *letter, enum letter_kind kind)
+{
+    letter->kind = kind;
+    if (recipient->consumer) {
+        letter->consumer = recipient->consumer;
+        letter->service = recipient->service;
+        letter_reply(letter->service->node, letter);
+    } else {
+        recipient->ops->say(recipient, letter);
+    }
+}
+
+static void tell(struct recipient *recipient, enum letter_kind kind)
+{
+    struct letter *letter = letter_new(kind);
+    if (letter) { // else it is not said
+        recipient_say(recipient, letter, kind);
+    }
+}
+
+// Those that are more than there may be now are ended. So are those of other nodes, which attach
+// again: what such a node said before, and may have said to another coordinator since, must not
+// count for the new generation. And those with few rights: the new one may want more than they
+// have.
+static int rejoin(struct hosting *hosting)
+{
+    LIST_FOR_EACH(&hosting->recipients, link)
+    {
+        struct recipient *recipient = container_of(link, struct recipient, link);
+        int err = recipient->leaves_early ? 0 : join(hosting, recipient);
+        if (recipient->leaves_early) {
+            end_recipient(recipient, 0, 0, "");
+        } else if (err == ERR_BUSY) {
+            end_recipient(recipient, 0, WIRE_BUSY,
+                          "the subscription was recreated with a lower concurrency, which leaves "
+                          "no place for this consumer");
+        } else if (err) {
+            return err;
+        } else {
+            recipient->was_moved = true;
+            tell(recipient, LETTER_MOVED);
+        }
+    }
+    hosting->idle_since =
+        hosting->recipients_count > 0 ? INSTANT_NEVER : hosting->groups->service->now;
+    return 0;
+}
+
+void host_changed(struct hosting *hosting, const struct position *done)
+{
+    const struct subscription_fold *fold = hosting->durable->fold;
+    struct event_id generation = subscription_fold_generation(fold);
+    int err = 0;
+    if (event_id_is_none(generation)) {
+        host_close(hosting, END_DELETED, 0, "");
+        return;
+    }
+    if (event_id_compare(generation, hosting->generation) != 0) {
+        stop_group(hosting);
+        wake(hosting);
+        err = make_group(hosting);
+        err = err ? err : rejoin(hosting);
+    } else if (done) {
+        err = group_merge(hosting->group, done, hosting->groups->service->now);
+    }
+    if (err) {
+        host_close(hosting, 0, 0, ""); // without memory: its consumers attach again
+        return;
+    }
+    host_mark(hosting);
+}
+
+// --- Consumers ---------------------------------------------------------------------------------
+
+void host_lost(struct hosting *hosting, struct done_range range)
+{
+    struct service *service = hosting->groups->service;
+    uint64_t counted;
+    if (group_ack(hosting->group, 0, &range, service->now, &counted) == GROUP_ACKED) {
+        service_log(service, LOG_WARNING,
+                    "subscription \"%.*s\" skips events %llu to %llu of actor %u, which are lost "
+                    "everywhere",
+                    (int)hosting->durable->name_length, hosting->durable->name,
+                    (unsigned long long)range.first, (unsigned long long)range.last,
+                    (unsigned)range.actor);
+    }
+}
+
+struct recipient *host_recipient(struct hosting *hosting, consumer_id id)
+{
+    struct tree_node *node = tree_at_or_below(&hosting->recipients_by_id, 0, id);
+    return node && node->low == id ? container_of(node, struct recipient, by_id) : NULL;
+}
+
+// What a node tells of its client ends with the address and the port, unless it was cut.
+static uint64_t number_client(const struct recipient *recipient)
+{
+    struct bytes client = recipient->client;
+    bool has_port = client.length > 0 && client.length < CONSUMER_CLIENT_BYTES_MAX &&
+                    client.data[client.length - 1] >= '0' && client.data[client.length - 1] <= '9';
+    return has_port ? hash64_keyed(client, recipient->actor) : 0;
+}
+
+int groups_attach(struct groups *groups, struct bytes name, struct recipient *recipient,
+                  struct reason *reason)
+{
+    struct durable *durable = durable_find(groups, name);
+    if (!durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
+        return reason_set(reason, ERR_NOT_FOUND,
+                          "there is no subscription %.*s: create it first, or attach with `create`",
+                          (int)name.length, (const char *)name.data);
+    }
+    recipient->id = ++groups->consumer_last;
+    recipient->since = groups->service->now;
+    recipient->client_number = number_client(recipient);
+    recipient->is_told = false;
+    recipient->is_short = false;
+    recipient->redeliveries = 0;
+    int err = durable->hosting ? 0 : host_open(durable);
+    struct hosting *hosting = durable->hosting;
+    err = err ? err : join(hosting, recipient);
+    if (err == ERR_BUSY) {
+        return reason_set(reason, err,
+                          "subscription \"%.*s\" already has its maximum number of consumers (%u): "
+                          "stop one, or recreate the subscription with a higher concurrency",
+                          (int)name.length, (const char *)name.data, hosting->recipients_count);
+    }
+    if (err) {
+        return reason_set(reason, err, "out of memory");
+    }
+    recipient->hosting = hosting;
+    list_init(&recipient->link);
+    list_append(&hosting->recipients, &recipient->link);
+    recipient->by_id.low = recipient->id;
+    tree_insert(&hosting->recipients_by_id, &recipient->by_id);
+    hosting->recipients_count++;
+    hosting->untold_count++;
+    hosting->idle_since = INSTANT_NEVER;
+    wake(hosting);
+    host_mark(hosting);
+    return 0;
+}
+
+// Out of the group: what it had in flight comes again.
+static void leave(struct recipient *recipient, enum group_farewell how)
+{
+    struct hosting *hosting = recipient->hosting;
+    struct instant now = hosting->groups->service->now;
+    deliver_give_back(hosting, recipient);
+    unlist(recipient);
+    group_leave(hosting->group, recipient->id, how, now);
+    if (hosting->recipients_count == 0) {
+        hosting->idle_since = now;
+        reader_note(hosting);
+        group_flush(hosting->group);
+    }
+    host_mark(hosting);
+}
+
+void groups_detach(struct recipient *recipient, enum group_farewell how)
+{
+    assert(!recipient->hosting->piece_to); // nothing is on its way to it
+    leave(recipient, how);
+}
+
+// Those that something could not go to. They attach again, when there is memory for that.
+static void detach_short(struct hosting *hosting)
+{
+    if (!hosting->is_short) {
+        return;
+    }
+    hosting->is_short = false;
+    LIST_FOR_EACH(&hosting->recipients, link)
+    {
+        struct recipient *recipient = container_of(link, struct recipient, link);
+        if (recipient->is_short) {
+            leave(recipient, GROUP_MOVED);
+            recipient->ops->ended(recipient, 0, 0, "");
+        }
+    }
+}
+
+void groups_credit(struct recipient *recipient, uint64_t bytes)
+{
+    int64_t room = (int64_t)SUBSCRIPTION_CREDIT_BYTES_MAX - recipient->credit;
+    recipient->credit += bytes < (uint64_t)room ? (int64_t)bytes : room;
+    if (recipient->hosting) {
+        group_credit(recipient->hosting->group, recipient->id, bytes);
+        host_mark(recipient->hosting);
+    }
+}
+
+void groups_sending(struct recipient *recipient)
+{
+    struct hosting *hosting = recipient->hosting;
+    group_sending(hosting->group, recipient->id, hosting->groups->service->now);
+    host_mark(hosting);
+}
+
+int groups_ack(struct recipient *recipient, const struct request *request, struct bytes ranges,
+               uint64_t *counted)
+{
+    struct hosting *hosting = recipient->hosting;
+    struct group *group = hosting->group;
+    const struct service *service = hosting->groups->service;
+    const struct instant now = service->now;
+    const consumer_id id = recipient->id;
+    enum group_ack_result result = GROUP_ACKED;
+    struct done_range range;
+    uint64_t count = 0;
+    assert(!hosting->piece_to); // nothing is on its way to it
+    host_mark(hosting);
+    if (request->kind == REQUEST_EXTEND && request->extend.is_leaving) {
+        group_read_only(group, id, ranges, now);
+        return 0;
+    }
+    if (request->kind == REQUEST_ACK && !event_id_is_none(request->ack.up_to)) {
+        result = group_ack_up_to(group, id, request->ack.up_to, now, &count);
+        *counted += count;
+    }
+    while (result != GROUP_NO_MEMORY && ranges.length > 0 &&
+           done_range_next(&ranges, &range) == 0) {
+        // what this node does not hold nobody was handed out by it, or before it
+        uint64_t last = version_vector_get(store_port_vector(service->port), range.actor);
+        range.last = range.last < last ? range.last : last;
+        if (range.last < range.first) {
+            continue;
+        }
+        count = 0;
+        if (request->kind == REQUEST_ACK) {
+            result = group_ack(group, id, &range, now, &count);
+        } else if (request->kind == REQUEST_EXTEND) {
+            result = group_extend(group, id, &range, now, &count);
+        } else {
+            result = group_nack(group, id, &range, duration_ms(request->nack.delay_ms),
+                                request->nack.reason, now);
+            count = result == GROUP_ACKED;
+        }
+        *counted += count;
+    }
+    return result == GROUP_NO_MEMORY ? ERR_MEMORY : 0;
+}
+
+void groups_give_back(struct recipient *recipient, const struct done_range *range)
+{
+    struct hosting *hosting = recipient->hosting;
+    (void)group_give_back(hosting->group, recipient->id, range, 0, duration_ms(0),
+                          hosting->groups->service->now);
+    host_mark(hosting);
+}
+
+void groups_give_back_last(struct recipient *recipient, uint64_t count)
+{
+    struct hosting *hosting = recipient->hosting;
+    count += deliver_give_back(hosting, recipient);
+    group_give_back_last(hosting->group, recipient->id, count, hosting->groups->service->now);
+    host_mark(hosting);
+}
+
+// --- Turns -------------------------------------------------------------------------------------
+
+static void run_actions(struct hosting *hosting)
+{
+    struct instant now = hosting->groups->service->now;
+    struct group_action action;
+    while (!hosting->is_short && group_next_action(hosting->group, now, &action)) {
+        switch (action.kind) {
+        case GROUP_DELIVER:
+            deliver_run(hosting, &action);
+            break;
+        case GROUP_PARK:
+            writer_park(hosting, &action);
+            break;
+        case GROUP_CHECKPOINT:
+            writer_checkpoint(hosting);
+            break;
+        }
+    }
+}
+
+// When a group that nobody is attached to goes, or rests.
+static struct instant idle_until(const struct hosting *hosting)
+{
+    return instant_add(hosting->idle_since,
+                       duration_ms(hosting->is_resting ? HOST_REST_MS : HOST_IDLE_MS));
+}
+
+// Nobody has been here for a while, and what was done is written. What it remembers of attempts
+// stays for a while longer.
+static bool is_to_be_let_go(struct hosting *hosting)
+{
+    if (hosting->idle_since.ns == INSTANT_NEVER.ns || hosting->in_flight > 0 ||
+        !group_is_covered(hosting->group) ||
+        !instant_reached(idle_until(hosting), hosting->groups->service->now)) {
+        return false;
+    }
+    bool rests = !hosting->is_resting && !hosting->definition.is_transient &&
+                 hosting->groups->resting_count < HOSTS_RESTING_MAX &&
+                 group_remembers(hosting->group);
+    if (rests) {
+        reader_close(hosting);
+        hosting->has_caught_up = false;
+        hosting->open_at = INSTANT_NEVER;
+        set_resting(hosting, true);
+    }
+    return !rests;
+}
+
+static void arm(struct hosting *hosting)
+{
+    struct service *service = hosting->groups->service;
+    struct instant due = group_deadline(hosting->group);
+    if (!hosting->session) {
+        due = instant_earlier(due, hosting->open_at);
+    }
+    if (hosting->idle_since.ns != INSTANT_NEVER.ns) {
+        due = instant_earlier(due, idle_until(hosting));
+    }
+    if (due.ns == INSTANT_NEVER.ns) {
+        timer_clear(&service->timers, &hosting->timer);
+        return;
+    }
+    if (instant_reached(due, service->now)) {
+        due = instant_add(service->now, duration_ms(1));
+    }
+    if (timer_set(&service->timers, &hosting->timer, due)) {
+        host_mark(hosting);
+    }
+}
+
+// Once what the reader had brought by then is handed out.
+static void tell_caught_up(struct hosting *hosting)
+{
+    if (!hosting->has_caught_up || hosting->untold_count == 0 ||
+        group_counts(hosting->group).waiting > 0) {
+        return;
+    }
+    hosting->untold_count = 0;
+    LIST_FOR_EACH(&hosting->recipients, link)
+    {
+        struct recipient *recipient = container_of(link, struct recipient, link);
+        if (!recipient->is_told) {
+            recipient->is_told = true;
+            tell(recipient, LETTER_CAUGHT_UP);
+        }
+    }
+}
+
+static void host_turn(struct hosting *hosting)
+{
+    if (is_to_be_let_go(hosting)) {
+        host_close(hosting, 0, 0, "");
+        return;
+    }
+    detach_short(hosting);
+    run_actions(hosting); // what was said since may make room
+    for (int i = 0; i == 0 || reader_has_room(hosting); i++) {
+        if (i == HOST_ROUNDS_PER_TURN_MAX) {
+            host_mark(hosting);
+            break;
+        }
+        reader_run(hosting);
+        run_actions(hosting);
+    }
+    deliver_flush(hosting);
+    reader_drop_held(hosting);
+    tell_caught_up(hosting);
+    arm(hosting);
+    if (IS_CHECKED) {
+        group_check(hosting->group);
+    }
+}
+
+// Those whose reader has something.
+static void mark_readers(struct groups *groups)
+{
+    struct list_node *link;
+    while ((link = list_first(&groups->service->ready_inside)) != NULL) {
+        list_remove(link);
+        host_mark(container_of(link, struct session, ready_link)->owner);
+    }
+}
+
+void groups_turn(struct groups *groups)
+{
+    struct list_node due; // each once: what goes on is marked again
+    struct list_node *link;
+    if (groups->is_over) {
+        return;
+    }
+    mark_readers(groups);
+    list_init(&due);
+    for (int i = 0; i < HOSTS_PER_TURN_MAX && (link = list_first(&groups->ready)) != NULL; i++) {
+        list_remove(link);
+        list_append(&due, link);
+    }
+    while ((link = list_first(&due)) != NULL) {
+        list_remove(link);
+        host_turn(container_of(link, struct hosting, ready_link));
+    }
+    if (!list_is_empty(&groups->ready)) {
+        service_wake(groups->service);
+    }
+}

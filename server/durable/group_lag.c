@@ -1,0 +1,138 @@
+// How far a durable subscription is behind, in events. Counters have gaps, and most events may be
+// of no interest to it: so what its position does not cover is read, by the store's reader threads
+// in steps, and counted where it matches. Nothing is read where it has passed everything.
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "server/durable/groups_state.h"
+
+struct lag_count {
+    struct list_node link; // of the groups'; alone: it is answered
+    struct groups *groups;
+    struct position done;
+    uint64_t events;
+    groups_counted *counted;
+    void *context;
+    struct read read;
+};
+
+static void answer(struct lag_count *count, int err)
+{
+    if (!list_is_empty(&count->link)) {
+        list_remove(&count->link);
+        count->counted(count->context, err, count->events);
+    }
+}
+
+static void count_free(struct lag_count *count)
+{
+    read_deinit(&count->read);
+    position_deinit(&count->done);
+    free(count);
+}
+
+static void count_block(struct lag_count *count, const struct block *block)
+{
+    struct bytes rest = block_bytes(block);
+    while (rest.length > 0) {
+        struct block_run run;
+        block_run_next(block->kind, &rest, &run);
+        uint64_t last = run.first + run.count - 1;
+        for (uint64_t at = run.first; at <= last;) {
+            bool is_done;
+            uint64_t alike = position_run(&count->done, run.actor, at, last, &is_done);
+            count->events += is_done ? 0 : alike;
+            at += alike;
+        }
+    }
+}
+
+void groups_lag_read(struct read *read)
+{
+    struct lag_count *count = container_of(read, struct lag_count, read);
+    int err = read->result;
+    if (err == 0 && read->block) {
+        count_block(count, read->block);
+    }
+    block_unref(read->block);
+    read->block = NULL;
+    if (err == 0 && !read->done && !list_is_empty(&count->link)) {
+        service_read(count->groups->service, read, READ_OF_LAG_COUNT);
+        return;
+    }
+    answer(count, err);
+    count_free(count);
+}
+
+static int make_filter(const struct durable *durable, struct filter **filter_out)
+{
+    struct subscription_definition definition;
+    struct reason ignored;
+    subscription_fold_definition(durable->fold, &definition);
+    const struct filter_conditions conditions = {
+        .attributes = definition.attributes,
+        .attributes_count = definition.attributes_count,
+        .timestamp_min_ms = definition.timestamp_min_ms,
+    };
+    return filter_new_with(definition.entries, definition.entries_count, &conditions, filter_out,
+                           &ignored);
+}
+
+// What is done, and from where on it is to be looked for what is not. What waits or is in flight is
+// known, unless the reader stands in the middle of what it has brought.
+static int prepare(struct lag_count *count, const struct durable *durable)
+{
+    const struct hosting *hosting = durable->hosting;
+    struct read *read = &count->read;
+    if (!hosting) {
+        int err = subscription_fold_position(durable->fold, &count->done);
+        return err ? err : version_vector_copy(&read->lower, &count->done.vector);
+    }
+    reader_note(durable->hosting);
+    int err = group_position(hosting->group, &count->done);
+    if (err || hosting->offering.held) {
+        return err ? err : version_vector_copy(&read->lower, &count->done.vector);
+    }
+    struct group_counts counts = group_counts(hosting->group);
+    count->events = counts.waiting + counts.in_flight + counts.again;
+    return version_vector_copy(&read->lower, group_read(hosting->group));
+}
+
+void groups_count_lag(struct groups *groups, struct bytes name, groups_counted *counted,
+                      void *context)
+{
+    const struct durable *durable = durable_find(groups, name);
+    const struct version_vector *held = store_port_vector(groups->service->port);
+    struct lag_count *count = durable && !groups->is_over ? calloc(1, sizeof *count) : NULL;
+    if (!count) {
+        counted(context, !durable ? ERR_NOT_FOUND : groups->is_over ? ERR_CLOSED : ERR_MEMORY, 0);
+        return;
+    }
+    count->groups = groups;
+    count->counted = counted;
+    count->context = context;
+    list_init(&count->link);
+    list_append(&groups->lag_counts, &count->link);
+    read_init(&count->read, READ_CANONICAL);
+    count->read.bytes_max = BLOCK_BYTES_MAX;
+    int err = prepare(count, durable);
+    if (err == 0 && !version_vector_includes(&count->read.lower, held)) {
+        err = version_vector_copy(&count->read.upper, held);
+        err = err ? err : make_filter(durable, &count->read.filter);
+        if (err == 0) {
+            service_read(groups->service, &count->read, READ_OF_LAG_COUNT);
+            return;
+        }
+    }
+    answer(count, err);
+    count_free(count);
+}
+
+void lag_counts_close(struct groups *groups)
+{
+    struct list_node *link;
+    while ((link = list_first(&groups->lag_counts)) != NULL) {
+        answer(container_of(link, struct lag_count, link), ERR_CLOSED);
+    }
+}

@@ -1,0 +1,613 @@
+// Which durable subscriptions there are: a fold of events for each name, in the order of names; and
+// how they are created, reset and deleted.
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "proto/model/event.h"
+#include "proto/model/subscription_row.h"
+#include "server/durable/groups_state.h"
+#include "server/session/subscription.h"
+
+int groups_new(struct service *service, struct groups **groups_out)
+{
+    struct groups *groups = calloc(1, sizeof *groups);
+    if (!groups) {
+        return ERR_MEMORY;
+    }
+    groups->service = service;
+    list_init(&groups->hostings);
+    list_init(&groups->ready);
+    list_init(&groups->changes);
+    list_init(&groups->lag_counts);
+    *groups_out = groups;
+    return 0;
+}
+
+// --- Names -------------------------------------------------------------------------------------
+
+static int compare_names(struct bytes a, struct bytes b)
+{
+    size_t length = a.length < b.length ? a.length : b.length;
+    int order = length > 0 ? memcmp(a.data, b.data, length) : 0;
+    return order != 0 ? order : (a.length > b.length) - (a.length < b.length);
+}
+
+// The place of the first name that is not below.
+static uint32_t place_of(const struct groups *groups, struct bytes name)
+{
+    uint32_t low = 0;
+    uint32_t high = groups->durables_count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (compare_names(durable_name(groups->durables[middle]), name) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+struct durable *durable_find(struct groups *groups, struct bytes name)
+{
+    uint32_t place = place_of(groups, name);
+    bool is_there =
+        place < groups->durables_count && bytes_equal(durable_name(groups->durables[place]), name);
+    return is_there ? groups->durables[place] : NULL;
+}
+
+static int make_room(struct groups *groups)
+{
+    if (groups->durables_count < groups->durables_capacity) {
+        return 0;
+    }
+    uint32_t capacity = groups->durables_capacity > 0 ? 2 * groups->durables_capacity : 16;
+    struct durable **durables = realloc(groups->durables, capacity * sizeof(struct durable *));
+    if (!durables) {
+        return ERR_MEMORY;
+    }
+    groups->durables = durables;
+    groups->durables_capacity = capacity;
+    return 0;
+}
+
+static int durable_add(struct groups *groups, struct bytes name, struct durable **durable_out)
+{
+    if (make_room(groups)) {
+        return ERR_MEMORY;
+    }
+    struct durable *durable = calloc(1, sizeof *durable);
+    int err = durable ? subscription_fold_new(&durable->fold) : ERR_MEMORY;
+    if (err) {
+        free(durable);
+        return err;
+    }
+    durable->groups = groups;
+    durable->name_length = (uint32_t)name.length;
+    memcpy(durable->name, name.data, name.length);
+    uint32_t place = place_of(groups, name);
+    struct durable **at = groups->durables + place;
+    memmove(at + 1, at, (groups->durables_count - place) * sizeof(struct durable *));
+    *at = durable;
+    groups->durables_count++;
+    *durable_out = durable;
+    return 0;
+}
+
+// --- Events ------------------------------------------------------------------------------------
+
+// The name is left out if it is not valid. (service_log would cut the text behind a long one.)
+static void complain(struct groups *groups, struct bytes name, struct event_id id, const char *why)
+{
+    const struct node_env *env = &groups->service->env;
+    char text[EVENT_ID_SHORT_LENGTH_MAX + 1];
+    event_id_format_short(id, text);
+    env->log(env->context, LOG_WARNING, "cluster", "ignoring event %s about %s%.*s: %s", text,
+             name.length > 0 ? "the subscription " : "a subscription", (int)name.length,
+             (const char *)name.data, why);
+}
+
+// What another coordinator of this generation has done, or this node: the last checkpoint of a
+// group that was let go may come when the next one has begun without it.
+static int take_done(struct hosting *hosting, const struct subscription_event *event)
+{
+    struct position done = {0};
+    struct bytes rest = event->position;
+    if (event_id_compare(event->generation, hosting->generation) != 0) {
+        return 0;
+    }
+    int err = position_decode(&rest, &done);
+    if (err == 0) {
+        host_changed(hosting, &done);
+    }
+    position_deinit(&done);
+    return err == ERR_INVALID ? 0 : err;
+}
+
+static int take(struct groups *groups, struct durable *durable,
+                const struct subscription_event *event)
+{
+    struct event_id last;
+    struct event_id before = subscription_fold_generation(durable->fold);
+    uint32_t voids = subscription_fold_void(durable->fold, &last);
+    int err = subscription_fold_add(durable->fold, event);
+    if (err) {
+        return err;
+    }
+    if (subscription_fold_void(durable->fold, &last) > voids) {
+        // one alone: the event, or what held until it came
+        struct event_id holds = subscription_fold_generation(durable->fold);
+        bool has_come_second = event_id_compare(holds, event->id) != 0;
+        complain(groups, durable_name(durable), has_come_second ? event->id : before,
+                 "it creates a subscription that already exists");
+    }
+    if (!durable->hosting) {
+        return 0;
+    }
+    if (event->kind == SUBSCRIPTION_CHECKPOINT) {
+        return take_done(durable->hosting, event);
+    }
+    host_changed(durable->hosting, NULL);
+    return 0;
+}
+
+int groups_take_event(struct groups *groups, struct bytes space, struct event_id id,
+                      struct bytes data)
+{
+    size_t prefix = sizeof SUBSCRIPTIONS_NAMESPACE - 1;
+    struct subscription_event event;
+    struct reason reason;
+    if (space.length < prefix || memcmp(space.data, SUBSCRIPTIONS_NAMESPACE, prefix) != 0) {
+        return 0;
+    }
+    struct bytes name = bytes_of((const uint8_t *)space.data + prefix, space.length - prefix);
+    if (!subscription_name_is_valid(name, &reason)) {
+        complain(groups, bytes_of_text(""), id, reason.text);
+        return 0;
+    }
+    int err = subscription_event_decode(data, &event);
+    if (err == ERR_INVALID || err == ERR_VERSION) {
+        complain(groups, name, id, "a newer version of weir wrote it");
+        return 0;
+    }
+    event.id = id;
+    struct durable *durable = err == 0 ? durable_find(groups, name) : NULL;
+    if (err == 0 && !durable) {
+        if (groups->durables_count >= SUBSCRIPTIONS_MAX) {
+            complain(groups, name, id, "there are too many subscriptions");
+            return 0;
+        }
+        err = durable_add(groups, name, &durable);
+    }
+    return err ? err : take(groups, durable, &event);
+}
+
+// --- Creating, resetting and deleting ----------------------------------------------------------
+
+// One event each, with the start as a cursor. A request is answered when its event is durable and
+// the groups have taken it, so that what the client asks next finds it. Creations of one name are
+// written one at a time: of several that come together the first counts, and the others find that
+// the subscription exists.
+struct change {
+    struct list_node link;
+    struct groups *groups;
+    enum subscription_event_kind kind;
+    uint32_t name_length;
+    char name[SUBSCRIPTION_NAME_BYTES_MAX];
+    struct subscription_definition definition; // points into `definition_text`
+    struct buffer definition_text;             // CREATED, RESET: the event as it will be, decoded
+    struct read read; // CREATED, RESET: finds the start; its vector is what lies before it
+    struct append append;
+    struct append_run run;
+    struct buffer event;
+    bool is_in_store;  // being read or appended
+    bool waits;        // for another creation of that name
+    groups_done *done; // NULL: answered
+    void *context;
+};
+
+static struct bytes change_name(const struct change *change)
+{
+    return bytes_of(change->name, change->name_length);
+}
+
+static void change_free(struct change *change)
+{
+    list_remove(&change->link);
+    read_deinit(&change->read);
+    buffer_deinit(&change->definition_text);
+    buffer_deinit(&change->event);
+    free(change);
+}
+
+static void change_end(struct change *change, int err, const char *text)
+{
+    groups_done *done = change->done;
+    change->done = NULL;
+    if (done) {
+        done(change->context, err, text);
+    }
+    if (!change->is_in_store) {
+        change_free(change);
+    }
+}
+
+static bool is_there(struct groups *groups, struct bytes name)
+{
+    const struct durable *durable = durable_find(groups, name);
+    return durable && !event_id_is_none(subscription_fold_generation(durable->fold));
+}
+
+// --- Writing it --------------------------------------------------------------------------------
+
+static bool is_creation_of(const struct change *change, struct bytes name)
+{
+    return change->kind == SUBSCRIPTION_CREATED && bytes_equal(change_name(change), name);
+}
+
+static bool is_being_created(const struct groups *groups, struct bytes name)
+{
+    LIST_FOR_EACH((struct list_node *)&groups->changes, link)
+    {
+        const struct change *change = container_of(link, struct change, link);
+        bool is_written = change->is_in_store && change->event.length > 0;
+        if (is_written && is_creation_of(change, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int encode_event(struct change *change)
+{
+    struct buffer start = {0};
+    struct buffer data = {0};
+    int err = version_vector_encode(&change->read.vector, &start);
+    const struct subscription_event event = {
+        .kind = change->kind,
+        .definition = change->definition,
+        .start = buffer_bytes(&start),
+    };
+    err = err ? err : subscription_event_encode(&event, &data);
+    err = err ? err
+              : writer_event(&change->event, SUBSCRIPTIONS_NAMESPACE, change_name(change),
+                             buffer_bytes(&data), bytes_of(NULL, 0));
+    buffer_deinit(&data);
+    buffer_deinit(&start);
+    return err;
+}
+
+static void change_write(struct change *change)
+{
+    struct groups *groups = change->groups;
+    bool is_new = change->kind == SUBSCRIPTION_CREATED;
+    if (is_new && is_there(groups, change_name(change))) {
+        change_end(change, 0, TEXT_SUBSCRIPTION_EXISTS);
+        return;
+    }
+    change->waits = is_new && is_being_created(groups, change_name(change));
+    if (change->waits) {
+        return;
+    }
+    if (!writer_may_write(groups)) {
+        change_end(change, ERR_DENIED,
+                   "this node cannot write now: run weir cluster status to see why");
+        return;
+    }
+    int err = encode_event(change);
+    if (err) {
+        change_end(change, err, err_text(err));
+        return;
+    }
+    change->is_in_store = true;
+    service_append_events(groups->service, &change->append, &change->run,
+                          buffer_bytes(&change->event), 1, APPEND_OF_CHANGE);
+}
+
+void groups_change_appended(struct append *append)
+{
+    struct change *change = container_of(append, struct change, append);
+    const struct event_id id = {.counter = append->first, .actor = append->actor};
+    struct bytes rest = buffer_bytes(&change->event);
+    struct event event;
+    int err = append->result;
+    change->is_in_store = false;
+    if (!change->done) {
+        change_free(change);
+        return;
+    }
+    if (err == 0) { // the news of the log bring it again, which changes nothing
+        event_next_trusted(&rest, &event);
+        err = groups_take_event(change->groups, event.name, id, event.data);
+    }
+    if (err == 0 && !durable_find(change->groups, change_name(change))) {
+        err = ERR_LIMIT; // there are too many by now
+    }
+    LIST_FOR_EACH(&change->groups->changes, link)
+    {
+        struct change *other = container_of(link, struct change, link);
+        if (!other->waits || !is_creation_of(other, change_name(change))) {
+            continue;
+        }
+        if (append->result == 0 && err) { // it is in the log, and would be so for the others
+            change_end(other, err, err_text(err));
+        } else {
+            change_write(other);
+        }
+    }
+    change_end(change, err, err ? err_text(err) : "");
+}
+
+// --- The start ---------------------------------------------------------------------------------
+
+void groups_change_read(struct read *read)
+{
+    struct change *change = container_of(read, struct change, read);
+    change->is_in_store = false;
+    if (!change->done) {
+        change_free(change);
+    } else if (read->result) {
+        change_end(change, ERR_BUSY, read->reason.text);
+    } else {
+        change_write(change);
+    }
+}
+
+static void find_start(struct change *change, const struct request_start *start)
+{
+    struct service *service = change->groups->service;
+    const struct version_vector *held = store_port_vector(service->port);
+    struct version_vector *before = &change->read.vector;
+    struct bytes cursor = start->cursor;
+    const char *wrong = start_is_wrong(start->kind, start->id);
+    int err = 0;
+    if (start->kind == START_END) {
+        err = version_vector_copy(before, held);
+    } else if (start->kind == START_AT_CURSOR) {
+        err = version_vector_decode(&cursor, before);
+        err = err == 0 && cursor.length > 0 ? ERR_INVALID : err;
+        wrong = err == ERR_INVALID ? TEXT_CURSOR_INVALID : NULL;
+    } else if (start->kind != START_BEGINNING && !wrong) {
+        err = start_read(&change->read, start->kind, start->id, start->time_ms, held);
+        change->is_in_store = err == 0;
+    }
+    if (wrong) {
+        change_end(change, ERR_INVALID, wrong);
+    } else if (err) {
+        change_end(change, err, err_text(err));
+    } else if (change->is_in_store) {
+        service_read(service, &change->read, READ_OF_CHANGE);
+    } else {
+        change_write(change);
+    }
+}
+
+// --- Asking for a change -----------------------------------------------------------------------
+
+// `definition`: not of DELETED; copied by way of its encoding. NULL: no memory.
+static struct change *change_new(struct groups *groups, enum subscription_event_kind kind,
+                                 struct bytes name,
+                                 const struct subscription_definition *definition)
+{
+    struct change *change = calloc(1, sizeof *change);
+    if (!change) {
+        return NULL;
+    }
+    list_init(&change->link);
+    list_append(&groups->changes, &change->link);
+    read_init(&change->read, READ_START);
+    change->groups = groups;
+    change->kind = kind;
+    change->name_length = (uint32_t)name.length;
+    memcpy(change->name, name.data, name.length);
+    if (kind != SUBSCRIPTION_DELETED) {
+        int err = subscription_definition_encode(definition, &change->definition_text);
+        struct bytes rest = buffer_bytes(&change->definition_text);
+        err = err ? err : subscription_definition_decode(&rest, &change->definition);
+        if (err) {
+            change_free(change);
+            return NULL;
+        }
+    }
+    return change;
+}
+
+// Whether the request comes to nothing; it is answered then.
+static bool is_answered(struct groups *groups, enum subscription_event_kind kind, struct bytes name,
+                        groups_done *done, void *context)
+{
+    bool is_new = kind == SUBSCRIPTION_CREATED;
+    struct reason reason;
+    if (is_new && is_there(groups, name)) {
+        done(context, 0, TEXT_SUBSCRIPTION_EXISTS);
+    } else if (!is_new && !is_there(groups, name)) {
+        reason_set(&reason, ERR_NOT_FOUND, "there is no subscription %.*s", (int)name.length,
+                   (const char *)name.data);
+        done(context, ERR_NOT_FOUND, reason.text);
+    } else if (!durable_find(groups, name) && groups->durables_count >= SUBSCRIPTIONS_MAX) {
+        done(context, ERR_LIMIT,
+             "the cluster has reached its maximum number of subscription names, deleted ones "
+             "included: reuse one of them");
+    } else {
+        return false;
+    }
+    return true;
+}
+
+void groups_change(struct groups *groups, enum subscription_event_kind kind, struct bytes name,
+                   const struct subscription_definition *definition,
+                   const struct request_start *start, groups_done *done, void *context)
+{
+    struct subscription_definition before;
+    if (is_answered(groups, kind, name, done, context)) {
+        return;
+    }
+    if (kind == SUBSCRIPTION_RESET) {
+        subscription_fold_definition(durable_find(groups, name)->fold, &before);
+        definition = &before;
+    }
+    struct change *change = change_new(groups, kind, name, definition);
+    if (!change) {
+        done(context, ERR_MEMORY, TEXT_NO_MEMORY);
+        return;
+    }
+    change->done = done;
+    change->context = context;
+    if (kind == SUBSCRIPTION_DELETED) {
+        change_write(change);
+    } else {
+        find_start(change, start);
+    }
+}
+
+// --- What there is -----------------------------------------------------------------------------
+
+// Of a reader that is behind and has nothing open, the place counts.
+static uint64_t lag_ms_of(const struct hosting *hosting)
+{
+    const struct service *service = hosting->groups->service;
+    uint64_t now_ms = service->env.wall_ms(service->env.context);
+    uint64_t oldest_ms = group_oldest_ms(hosting->group);
+    if (oldest_ms == 0 && !hosting->has_caught_up) {
+        oldest_ms = hosting->reader_at_ms;
+    }
+    return oldest_ms > 0 && oldest_ms < now_ms ? now_ms - oldest_ms : 0;
+}
+
+int groups_look(struct groups *groups, struct bytes name, bool after, struct group_row *row_out)
+{
+    uint32_t place = place_of(groups, name);
+    if (after && place < groups->durables_count &&
+        bytes_equal(durable_name(groups->durables[place]), name)) {
+        place++;
+    }
+    while (after && place < groups->durables_count &&
+           event_id_is_none(subscription_fold_generation(groups->durables[place]->fold))) {
+        place++;
+    }
+    struct durable *durable = place < groups->durables_count ? groups->durables[place] : NULL;
+    if (!durable || (!after && !bytes_equal(durable_name(durable), name))) {
+        return ERR_NOT_FOUND;
+    }
+    struct event_id generation = subscription_fold_generation(durable->fold);
+    if (event_id_is_none(generation)) {
+        return ERR_NOT_FOUND;
+    }
+    *row_out = (struct group_row){
+        .name = durable_name(durable),
+        .generation = generation,
+    };
+    subscription_fold_definition(durable->fold, &row_out->definition);
+    row_out->voids = subscription_fold_void(durable->fold, &row_out->void_last);
+    struct hosting *hosting = durable->hosting;
+    if (!hosting) {
+        return subscription_fold_position(durable->fold, &row_out->position);
+    }
+    reader_note(hosting); // what did not match since the last event is no lag
+    row_out->is_coordinated = true;
+    row_out->consumers = hosting->recipients_count;
+    row_out->counts = group_counts(hosting->group);
+    const struct group_counts *counts = &row_out->counts;
+    row_out->open = counts->waiting + counts->in_flight + counts->again;
+    row_out->lag_ms = lag_ms_of(hosting);
+    return group_position(hosting->group, &row_out->position);
+}
+
+// Numbers of consumers, by their ids.
+static const struct group_consumer_counts *counts_of(const struct group_consumer_counts *counts,
+                                                     uint32_t count, consumer_id id)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (counts[i].id == id) {
+            return &counts[i];
+        }
+    }
+    return NULL;
+}
+
+static int append_consumer(const struct recipient *recipient,
+                           const struct group_consumer_counts *counts, struct buffer *out)
+{
+    const struct service *service = recipient->hosting->groups->service;
+    const struct subscription_consumer row = {
+        .id = recipient->id,
+        .actor = recipient->actor,
+        .in_flight = counts->in_flight,
+        .attached_ms = (uint64_t)(service->now.ns - recipient->since.ns) / 1000000,
+        .delivered = counts->delivered,
+        .acked = counts->acked,
+        .client = recipient->client,
+    };
+    return subscription_consumer_append(out, &row);
+}
+
+int groups_append_consumers(struct groups *groups, struct bytes name, struct buffer *out)
+{
+    const struct durable *durable = durable_find(groups, name);
+    if (!durable || !durable->hosting || durable->hosting->recipients_count == 0) {
+        return 0;
+    }
+    const struct hosting *hosting = durable->hosting;
+    uint32_t most = hosting->recipients_count;
+    struct group_consumer_counts *counts = malloc(most * sizeof *counts);
+    if (!counts) {
+        return ERR_MEMORY;
+    }
+    uint32_t count = group_consumers(hosting->group, counts, most);
+    int err = 0;
+    LIST_FOR_EACH(&hosting->recipients, link)
+    {
+        const struct recipient *recipient = container_of(link, struct recipient, link);
+        const struct group_consumer_counts *found = counts_of(counts, count, recipient->id);
+        err = err || !found ? err : append_consumer(recipient, found, out);
+    }
+    free(counts);
+    return err;
+}
+
+// --- The end -----------------------------------------------------------------------------------
+
+static void durable_free(struct durable *durable)
+{
+    if (durable) {
+        assert(!durable->hosting);
+        subscription_fold_free(durable->fold);
+        free(durable);
+    }
+}
+
+void groups_shut_down(struct groups *groups)
+{
+    if (groups->is_over) {
+        return;
+    }
+    groups->is_over = true;
+    struct list_node *link;
+    while ((link = list_first(&groups->changes)) != NULL) {
+        list_remove(link);
+        change_end(container_of(link, struct change, link), ERR_CLOSED, "this node is stopping");
+    }
+    lag_counts_close(groups);
+    LIST_FOR_EACH(&groups->hostings, hosting_link)
+    {
+        struct hosting *hosting = container_of(hosting_link, struct hosting, link);
+        if (hosting->durable) {
+            host_close(hosting, END_SHUTDOWN, 0, "");
+        }
+    }
+}
+
+void groups_free(struct groups *groups)
+{
+    if (!groups) {
+        return;
+    }
+    groups_shut_down(groups);
+    assert(list_is_empty(&groups->hostings) && list_is_empty(&groups->changes));
+    for (uint32_t i = 0; i < groups->durables_count; i++) {
+        durable_free(groups->durables[i]);
+    }
+    free(groups->durables);
+    free(groups);
+}

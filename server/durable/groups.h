@@ -1,0 +1,147 @@
+// The durable subscriptions of a node, and the groups that it coordinates (docs/groups.md).
+// Part of the cluster's driver: all of it belongs to the first loop's thread.
+#pragma once
+
+#include "proto/base/tree.h"
+#include "proto/model/block.h"
+#include "proto/model/reply.h"
+#include "proto/model/request.h"
+#include "proto/model/subscription_event.h"
+#include "server/durable/core/group.h"
+#include "server/session/letter.h"
+
+struct append;
+struct groups;
+struct hosting;
+struct read;
+struct service;
+
+// With the cluster, before its log is read. ERR_MEMORY.
+int groups_new(struct service *service, struct groups **groups_out) MUST_CHECK;
+void groups_free(struct groups *groups); // nothing may be in flight
+
+// Ends every recipient and writes the last checkpoints: the log closes after them.
+void groups_shut_down(struct groups *groups);
+
+// At the end of each turn of the driver.
+void groups_turn(struct groups *groups);
+
+// What the log has done for the groups. Called by service_turn alone.
+void groups_redelivery_read(struct read *read);
+void groups_parking_read(struct read *read);
+void groups_lag_read(struct read *read);
+void groups_checkpoint_appended(struct append *append);
+void groups_parking_appended(struct append *append);
+void groups_change_read(struct read *read);
+void groups_change_appended(struct append *append);
+
+// An event of a namespace that begins with SUBSCRIPTIONS_NAMESPACE, at a start or as it comes, in
+// any order. ERR_MEMORY: to be given again.
+int groups_take_event(struct groups *groups, struct bytes space, struct event_id id,
+                      struct bytes data) MUST_CHECK;
+
+// --- Recipients: consumers of the groups that are coordinated here -----------------------------
+
+// A consumer of a group. Its owner keeps it and fills in the first part; the rest is the groups'.
+struct recipient {
+    const struct recipient_ops *ops;
+    struct consumer *consumer; // whose connection is to this node; NULL: it gets letters by `say`
+    struct service *service;   // of that connection
+    struct bytes client;       // who it is, for people; as long as it is attached
+    uint32_t in_flight_max;
+    uint16_t actor;    // of the node that its connection is to
+    bool takes_chunks; // deliveries may be blocks of chunks
+    bool leaves_early; // ends when the group begins anew, and may attach again: see rejoin
+    int64_t credit;    // given and not spent; see groups_credit
+
+    struct hosting *hosting; // NULL: not attached
+    struct list_node link;   // of the hosting's
+    struct tree_node by_id;  // 0, the id
+    consumer_id id;
+    struct instant since;
+    uint64_t client_number; // the same for all of one connection; 0: unknown
+    bool is_told;           // that the group has caught up
+    bool is_short;          // there was no memory for what goes to it: it is detached soon
+    bool was_moved;         // what it had in flight may be in flight again
+    uint32_t redeliveries;  // to it, that have not gone out: what follows waits behind them
+};
+
+// Callbacks to the owner of a recipient, which must not call the groups in turn.
+struct recipient_ops {
+    // Takes the letter: ASSIGNED; CAUGHT_UP; MOVED, when the group begins anew.
+    void (*say)(struct recipient *recipient, struct letter *letter);
+    // The last: END_DELETED, END_SHUTDOWN, an error (reason 0), or neither: it may attach again.
+    void (*ended)(struct recipient *recipient, uint32_t reason, enum wire_error error,
+                  const char *text);
+};
+
+// Takes over the letter, and sends it.
+void recipient_say(struct recipient *recipient, struct letter *letter, enum letter_kind kind);
+
+// ERR_NOT_FOUND: there is no such subscription; ERR_BUSY: as many consumers as it may have;
+// ERR_MEMORY; all with a reason.
+int groups_attach(struct groups *groups, struct bytes name, struct recipient *recipient,
+                  struct reason *reason) MUST_CHECK;
+void groups_detach(struct recipient *recipient,
+                   enum group_farewell how); // `ended` is not called
+
+// Bytes of credit, which also count if it attaches later.
+void groups_credit(struct recipient *recipient, uint64_t bytes);
+void groups_sending(struct recipient *recipient); // its client is being sent to
+
+// ACK, NACK or EXTEND, whose ranges these are. Adds to *counted how many events (NACK: ranges) were
+// in flight here, or are done by it; nothing: none. ERR_MEMORY: a part is done, the rest is to be
+// said again.
+int groups_ack(struct recipient *recipient, const struct request *request, struct bytes ranges,
+               uint64_t *counted) MUST_CHECK;
+
+// What was delivered and has not come to the client, nor will it: it comes again, and the attempt
+// does not count. Before groups_detach.
+void groups_give_back(struct recipient *recipient, const struct done_range *range);
+void groups_give_back_last(struct recipient *recipient, uint64_t count); // of what was said to it
+
+// --- Creating, resetting, deleting --------------------------------------------------------------
+
+// Called once, perhaps at once. `err`: 0; ERR_BUSY (now), ERR_DENIED (this node may not write),
+// ERR_INVALID (the start), ERR_NOT_FOUND, ERR_LIMIT (too many names), or what the log said; then
+// `text` says why.
+typedef void groups_done(void *context, int err, const char *text);
+
+// CREATED: one that exists is left as it is: 0, and `text` says so. RESET keeps the definition.
+// DELETED has neither definition nor start.
+void groups_change(struct groups *groups, enum subscription_event_kind kind, struct bytes name,
+                   const struct subscription_definition *definition,
+                   const struct request_start *start, groups_done *done, void *context);
+
+// --- What there is -------------------------------------------------------------------------------
+
+struct group_row {
+    struct bytes name;
+    struct event_id generation;
+    struct subscription_definition definition;
+    struct position position; // to be freed by the caller
+    uint32_t voids;           // creations that do not hold
+    struct event_id void_last;
+    bool is_coordinated; // here, with consumers or just now without
+    uint32_t consumers;
+    struct group_counts counts;
+    uint64_t open;   // events that were read and are not done; see groups_count_lag
+    uint64_t lag_ms; // how old the oldest event is that was read and is not done; 0: none is
+};
+
+// The subscription of that name, or with `after` the next one behind it in byte order.
+// ERR_NOT_FOUND, ERR_MEMORY. Views are valid until the next turn.
+int groups_look(struct groups *groups, struct bytes name, bool after,
+                struct group_row *row_out) MUST_CHECK;
+
+// Counts the events that the subscription wants, that the node holds and that are not done. Called
+// once, perhaps at once. `err`: ERR_NOT_FOUND, ERR_MEMORY, ERR_CLOSED (the node stops), or what the
+// log said; then there are at least as many.
+typedef void groups_counted(void *context, int err, uint64_t events);
+void groups_count_lag(struct groups *groups, struct bytes name, groups_counted *counted,
+                      void *context);
+
+// Appends the rows of the consumers of a group that is coordinated here (subscription_row.h), in
+// the order in which they came; else none. ERR_MEMORY: a part of them.
+int groups_append_consumers(struct groups *groups, struct bytes name,
+                            struct buffer *out) MUST_CHECK;

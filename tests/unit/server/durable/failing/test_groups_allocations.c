@@ -1,0 +1,247 @@
+// Every allocation of the groups' driver fails once, one at a time, while a node coordinates a
+// group: nothing asserts or leaks, and whoever says again what was refused comes to the same end.
+
+#include <malloc.h>
+
+#include "tests/unit/server/durable/groups_fixture.h"
+
+// Linked with --wrap: allocations of our own code come here, and turns.
+void *__real_malloc(size_t size);
+void *__real_calloc(size_t count, size_t size);
+void *__real_realloc(void *pointer, size_t size);
+void __real_service_turn(struct service *service, struct instant now);
+void *__wrap_malloc(size_t size);
+void *__wrap_calloc(size_t count, size_t size);
+void *__wrap_realloc(void *pointer, size_t size);
+void __wrap_service_turn(struct service *service, struct instant now);
+
+enum { EVENTS = 40, ROUNDS_MAX = 60, REFUSALS_MAX = 3 };
+
+static bool is_testing;
+static bool is_armed;
+static uint64_t failing_nth;
+static uint64_t allocations;
+static struct cluster_fixture fixture;
+static struct taker taker;
+static bool is_done[EVENTS];
+static uint64_t first; // counter
+
+static bool allocation_fails(void)
+{
+    return is_armed && ++allocations == failing_nth;
+}
+
+void *__wrap_malloc(size_t size)
+{
+    return allocation_fails() ? NULL : __real_malloc(size);
+}
+
+void *__wrap_calloc(size_t count, size_t size)
+{
+    return allocation_fails() ? NULL : __real_calloc(count, size);
+}
+
+void *__wrap_realloc(void *pointer, size_t size)
+{
+    return allocation_fails() ? NULL : __real_realloc(pointer, size);
+}
+
+void __wrap_service_turn(struct service *service, struct instant now)
+{
+    is_armed = is_testing;
+    __real_service_turn(service, now);
+    is_armed = false;
+}
+
+#define ARMED(call)                                                                                \
+    do {                                                                                           \
+        is_armed = is_testing;                                                                     \
+        call;                                                                                      \
+        is_armed = false;                                                                          \
+    } while (0)
+
+// --- What a client does ------------------------------------------------------------------------
+
+static bool has_failed(void)
+{
+    return fixture.nodes[0].service->cluster->failure.text[0] != '\0';
+}
+
+static void try_create(void)
+{
+    struct subscription_definition definition;
+    const struct request_start start = {.kind = START_BEGINNING};
+    struct told told = {.err = ERR_MEMORY};
+    definition_begin(&definition);
+    definition.attempts = 3;
+    definition.checkpoint_every = 10;
+    definition.ack_wait_ms = 500;
+    for (unsigned i = 0; told.err != 0; i++) {
+        ck_assert_uint_lt(i, REFUSALS_MAX);
+        told = (struct told){0};
+        ARMED(groups_change(groups_of(&fixture), SUBSCRIPTION_CREATED, bytes_of_text(GROUP_NAME),
+                            &definition, &start, told_done, &told));
+        cluster_pass_ms(&fixture, 2000);
+        if (has_failed()) {
+            return;
+        }
+        ck_assert(told.is_told);
+        ck_assert(told.err == 0 || told.err == ERR_MEMORY || told.err == ERR_BUSY);
+    }
+}
+
+static void try_attach(void)
+{
+    taker.recipient = (struct recipient){
+        .ops = &TAKER_OPS,
+        .in_flight_max = 16,
+        .credit = SUBSCRIPTION_CREDIT_BYTES_MAX,
+    };
+    int err = ERR_MEMORY;
+    struct reason reason = {0};
+    taker.count = 0;
+    taker.is_ended = false;
+    for (unsigned i = 0; err != 0; i++) {
+        ck_assert_uint_lt(i, REFUSALS_MAX);
+        ARMED(err = groups_attach(groups_of(&fixture), bytes_of_text(GROUP_NAME), &taker.recipient,
+                                  &reason));
+        ck_assert(err == 0 || err == ERR_MEMORY);
+    }
+}
+
+// Refuses the third event of ten whenever it comes, acknowledges the others.
+static void handle(const struct taken *taken)
+{
+    uint64_t index = taken->id.counter - first;
+    uint64_t counted = 0;
+    int err = ERR_MEMORY;
+    ck_assert_uint_lt(index, EVENTS);
+    ck_assert(!is_done[index]);
+    for (unsigned i = 0; err != 0; i++) {
+        ck_assert_uint_lt(i, REFUSALS_MAX);
+        ARMED(err = taker_answer(&taker, taken->id, index % 10 == 3 ? "the third" : NULL, 100,
+                                 &counted));
+        ck_assert(err == 0 || err == ERR_MEMORY);
+    }
+    ck_assert_uint_eq(counted, 1);
+    is_done[index] = index % 10 != 3;
+}
+
+static void handle_all(void)
+{
+    for (uint32_t i = 0; i < taker.count; i++) {
+        handle(&taker.events[i]);
+    }
+    taker.count = 0;
+}
+
+static bool is_all_done(void)
+{
+    struct group_row row = {0};
+    int err = groups_look(groups_of(&fixture), bytes_of_text(GROUP_NAME), false, &row);
+    bool is_done_all = err == 0 &&
+                       row.counts.in_flight + row.counts.waiting + row.counts.again == 0 &&
+                       version_vector_get(&row.position.vector, 1) >= first + EVENTS - 1;
+    position_deinit(&row.position);
+    return is_done_all;
+}
+
+// False: the node takes no part in its cluster any more.
+static bool run_scenario(void)
+{
+    memset(is_done, 0, sizeof is_done);
+    first = held(&fixture) + 1;
+    cluster_produce(&fixture, 0, EVENTS, 10);
+    cluster_settle(&fixture);
+    try_create();
+    if (has_failed()) {
+        return false;
+    }
+    try_attach();
+    for (unsigned round = 0; !is_all_done(); round++) {
+        ck_assert_uint_lt(round, ROUNDS_MAX);
+        cluster_pass_ms(&fixture, 300);
+        if (has_failed()) {
+            return false;
+        }
+        if (taker.is_ended) {
+            ck_assert_uint_eq(taker.error, 0);
+            try_attach();
+        }
+        handle_all();
+        if (round == 2) {
+            ARMED(taker_detach(&taker));
+            try_attach();
+        }
+    }
+    return true;
+}
+
+START_TEST(every_allocation_may_fail_once)
+{
+    uint64_t ends = 0;
+    uint64_t count = 0; // of a run in which none fails
+    taker.events = calloc(TAKEN_MAX, sizeof *taker.events);
+    for (failing_nth = 0; failing_nth <= count; failing_nth++) {
+        groups_open(&fixture);
+        allocations = 0;
+        is_testing = true;
+        ends += run_scenario();
+        is_testing = false;
+        count = failing_nth == 0 ? allocations : count;
+        taker_detach(&taker);
+        groups_close(&fixture);
+    }
+    printf("# %llu allocations, %llu times the group came to its end\n", (unsigned long long)count,
+           (unsigned long long)ends);
+    ck_assert_uint_gt(2 * ends, count);
+    free(taker.events);
+}
+END_TEST
+
+START_TEST(a_reset_without_memory_lets_consumers_attach_again)
+{
+    const struct request_start start = {.kind = START_BEGINNING};
+    struct subscription_definition definition;
+    unsigned ended = 0;
+    uint64_t count = 0;
+    taker.events = calloc(TAKEN_MAX, sizeof *taker.events);
+    for (failing_nth = 0; failing_nth <= count; failing_nth++) {
+        struct told told = {0};
+        groups_open(&fixture);
+        definition_begin(&definition);
+        create(&fixture, &definition);
+        try_attach();
+        cluster_pass_ms(&fixture, 100);
+        allocations = 0;
+        is_testing = true;
+        ARMED(groups_change(groups_of(&fixture), SUBSCRIPTION_RESET, bytes_of_text(GROUP_NAME),
+                            NULL, &start, told_done, &told));
+        cluster_pass_ms(&fixture, 2000);
+        is_testing = false;
+        count = failing_nth == 0 ? allocations : count;
+        ck_assert(!taker.is_ended || has_failed() || (taker.end_reason == 0 && taker.error == 0));
+        ended += taker.is_ended;
+        taker_detach(&taker);
+        groups_close(&fixture);
+    }
+    ck_assert_uint_gt(ended, 0);
+    free(taker.events);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {
+        every_allocation_may_fail_once,
+        a_reset_without_memory_lets_consumers_attach_again,
+    };
+    Suite *suite = suite_create("groups allocations");
+    for (size_t i = 0; i < sizeof tests / sizeof *tests; i++) {
+        TCase *test_case = tcase_create(tests[i]->name);
+        tcase_set_timeout(test_case, 300);
+        tcase_add_test(test_case, tests[i]);
+        suite_add_tcase(suite, test_case);
+    }
+    return check_main(suite);
+}
