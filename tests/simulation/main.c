@@ -30,25 +30,24 @@ struct command {
 
 static void usage(FILE *out)
 {
-    fputs(
-        "usage: simulation [--seed N | --seeds A..B] [--hours H] [--nodes N] [--trace] "
-        "[--trace-id ID]\n"
-        "                  [--plant NAME] [--find NAME] [--list-plants]\n\n"
-        "Runs simulated clusters; the seed decides everything that happens.\n\n"
-        "  --seed N        one seed\n"
-        "  --seeds A..B    one after the other, up to the first violation\n"
-        "  --hours H       from the seed on, for so long\n"
-        "  --nodes N       so many machines, whatever the seed says, at most 1000; above 16\n"
-        "                  no faults but a parting in two: prints how fast they converge,\n"
-        "                  copies per event and what each node sends, beside the design's\n"
-        "                  figures\n"
-        "  --trace         print all that happens, up to a violation\n"
-        "  --trace-id ID   print the way of one event (ID: as 120.3), and what happened to the\n"
-        "                  cluster meanwhile; a single seed that fails does that by itself\n"
-        "  --plant NAME    with this bug planted\n"
-        "  --find NAME     from the seed on, search one that finds this planted bug\n"
-        "  --list-plants   print the names of all bugs\n",
-        out);
+    fputs("usage: simulation [--seed N | --seeds A..B] [--hours H] [--nodes N] [--trace] "
+          "[--trace-id ID]\n"
+          "                  [--plant NAME] [--find NAME] [--list-plants]\n\n"
+          "Runs simulated clusters; the seed decides everything that happens.\n\n"
+          "  --seed N        one seed\n"
+          "  --seeds A..B    one after the other, up to the first violation\n"
+          "  --hours H       from the seed on, for so long\n"
+          "  --nodes N       so many machines, whatever the seed says, at most 1000; above 16\n"
+          "                  no faults but a parting in two: prints how fast they converge,\n"
+          "                  copies per event and what each node sends, beside the design's\n"
+          "                  figures\n"
+          "  --trace         print all that happens, up to a violation\n"
+          "  --trace-id ID   print the way of one event (ID: as 120.3), and what happened to the\n"
+          "                  cluster meanwhile; a single seed that fails does that by itself\n"
+          "  --plant NAME    with this bug planted\n"
+          "  --find NAME     from the seed on, search one that finds this planted bug\n"
+          "  --list-plants   print the names of all bugs\n",
+          out);
 }
 
 static double seconds(clockid_t clock)
@@ -192,18 +191,12 @@ static int list_plants(void)
 }
 
 static const struct option OPTIONS[] = {
-    {"seed", required_argument, NULL, 's'},
-    {"seeds", required_argument, NULL, 'S'},
-    {"hours", required_argument, NULL, 'H'},
-    {"nodes", required_argument, NULL, 'n'},
-    {"trace", no_argument, NULL, 't'},
-    {"plant", required_argument, NULL, 'p'},
-    {"find", required_argument, NULL, 'f'},
-    {"list-plants", no_argument, NULL, 'l'},
-    {"help", no_argument, NULL, 'h'},
-    {"trace-id", required_argument, NULL, 'i'},
-    {"apart", no_argument, NULL, 'a'},
-    {NULL, 0, NULL, 0},
+    {"seed", required_argument, NULL, 's'},  {"seeds", required_argument, NULL, 'S'},
+    {"hours", required_argument, NULL, 'H'}, {"nodes", required_argument, NULL, 'n'},
+    {"trace", no_argument, NULL, 't'},       {"plant", required_argument, NULL, 'p'},
+    {"find", required_argument, NULL, 'f'},  {"list-plants", no_argument, NULL, 'l'},
+    {"help", no_argument, NULL, 'h'},        {"trace-id", required_argument, NULL, 'i'},
+    {"apart", no_argument, NULL, 'a'},       {NULL, 0, NULL, 0},
 };
 
 static bool set_seeds(struct command *command, const char *text)

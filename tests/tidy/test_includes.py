@@ -20,7 +20,7 @@ TABLE = {
     "proto/wire": MODEL,
     "proto/text": MODEL,
     "proto/tls": BASE,
-    "storage": MODEL + ["storage/disk/disk.h", "storage/index/index.h"],
+    "storage": MODEL + ["storage/disk/", "storage/index/index.h"],
     "storage/disk": BASE,
     "storage/index": MODEL + ["storage/disk/disk.h", "storage/store.h"],
     "replication": MODEL,
@@ -68,7 +68,8 @@ TABLE = {
     "client-cli/consume": COMMAND + ["client-cli/subscriptions/"],
     "client-cli/transfer": COMMAND
     + ["client-cli/produce/", "client-cli/consume/", "client-cli/admin/cluster_print.h"]
-    + ["proto/model/chunk.h", "proto/model/version_vector.h"],  # what backups are made of
+    + ["proto/model/chunk.h", "proto/model/version_vector.h"]  # what backups are made of
+    + ["proto/model/glob.h"],  # an import checks that its token may read what it stores
     "examples": [],  # they use the library as it is installed: <weir.h>
     "tests": [""],
 }
@@ -94,7 +95,10 @@ LIBRARIES = {
     "ev.h": (("server/net/", "examples/"), None),
     "xxhash.h": (("proto/base/hash.c",), 1),
     "lz4": (("proto/base/compress.c",), 1),
-    "openssl/": (("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c"), 4),
+    "openssl/": (
+        ("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c"),
+        4,
+    ),
     "uthash.h": (("proto/base/",), 1),
     "utlist.h": (("proto/base/",), 1),
     "systemd/": (("server/",), 2),
@@ -103,7 +107,10 @@ LIBRARIES = {
     "sys/socket.h": (("proto/tls/tls.c", "server/net/", "client/", "examples/"), None),
     "netinet/": (("server/net/", "client/"), None),
     "netdb.h": (("server/net/", "client/", "examples/"), None),
-    "sys/epoll.h": (("server/net/greeter.c", "client-cli/bench/bench_loop.c", "client-cli/common/wakes.c"), 3),
+    "sys/epoll.h": (
+        ("server/net/greeter.c", "client-cli/bench/bench_loop.c", "client-cli/common/wakes.c"),
+        3,
+    ),
 }
 
 INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*([<"])([^>"]+)[>"]', re.MULTILINE)
@@ -219,7 +226,10 @@ BAD = [
     ),
     (
         "the command line with the model",
-        {"proto/model/reply.h": "\n", "client-cli/admin/ping.c": '#include "proto/model/reply.h"\n'},
+        {
+            "proto/model/reply.h": "\n",
+            "client-cli/admin/ping.c": '#include "proto/model/reply.h"\n',
+        },
     ),
     (
         "the command line with a part of the public header",
@@ -236,7 +246,10 @@ BAD = [
     ("a file beside main.c", {**STORE, "server/other.c": '#include "storage/store.h"\n'}),
     (
         "a session looking into the disk",
-        {"storage/disk/disk.h": "\n", "server/session/service.c": '#include "storage/disk/disk.h"\n'},
+        {
+            "storage/disk/disk.h": "\n",
+            "server/session/service.c": '#include "storage/disk/disk.h"\n',
+        },
     ),
 ]
 GOOD = [

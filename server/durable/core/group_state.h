@@ -1,4 +1,4 @@
-// The inside of group.h, shared by server/group/*.c and nobody else.
+// The inside of group.h, shared by the .c files of this folder and nobody else.
 //
 // group.c: what comes in, who attaches, and who gets what comes next; group_open.c: what is not
 // done, by id; group_keys.c: lanes, in which order is kept; group_clients.c: which consumers fail
