@@ -10,8 +10,8 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
-#include "server/cluster/attachments.h"
 #include "server/cluster/cluster_state.h"
+#include "server/durable/attachments.h"
 #include "server/durable/groups.h"
 #include "server/session/service.h"
 

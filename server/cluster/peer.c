@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "proto/base/hmac.h"
-#include "server/cluster/attachments.h"
 #include "server/cluster/cluster_state.h"
+#include "server/durable/attachments.h"
 #include "server/session/service.h"
 
 static const char OTHER_SECRET[] = "the cluster secrets differ, or one node has none: give every "

@@ -5,9 +5,9 @@
 #include "proto/base/limits.h"
 #include "proto/base/list.h"
 #include "replication/replica.h"
-#include "server/cluster/channel_table.h"
 #include "server/cluster/peer.h"
 #include "server/cluster/peer_parcel.h"
+#include "server/durable/channel_table.h"
 #include "server/session/service_state.h"
 
 struct cluster;

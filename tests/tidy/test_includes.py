@@ -28,7 +28,9 @@ TABLE = {
     "server/log": BASE + ["server/session/node_env.h"],  # it implements the seam's log
     "server/durable/core": MODEL,
     "server/session": MODEL + ["storage/store.h", "storage/identity.h"],
-    "server/durable": MODEL + ["storage/store.h", "server/durable/core/group.h", "server/session/"],
+    "server/durable": MODEL
+    + ["storage/store.h", "server/durable/core/group.h", "server/session/"]
+    + ["server/cluster/cluster_state.h", "replication/replica.h"],
     "server/cluster": MODEL
     + [
         "storage/store.h",
@@ -81,7 +83,7 @@ PUBLIC_HEADERS = ("client/weir.h", "client/weir/")
 SERVER_ROOT_FILES = {
     f"server/{name}.{ending}"
     for name in ("main", "run", "node_storage", "backup_intake", "receive_backup", "supervisor")
-    + ("admin_token", "certificate_watch")
+    + ("admin_token", "certificate_watch", "turn")
     for ending in "ch"
 }
 

@@ -164,7 +164,7 @@ unit_tests += {
 unit_tests += {
   'server/cluster': {
     'dependencies': [frontend, node, storage, replication, wire, model, base],
-    'names': ['access_members', 'cluster', 'durable_rights'],
+    'names': ['access_members', 'cluster'],
     'sources': files('server/cluster_fixture.c'),
   },
   'server/cluster/failing': {
@@ -214,7 +214,14 @@ unit_tests += {
       base,
       declare_dependency(link_args: '-Wl,--wrap=letter_new'),
     ],
-    'names': ['consumers', 'group_chunks', 'group_definition', 'group_order', 'groups'],
+    'names': [
+      'consumers',
+      'durable_rights',
+      'group_chunks',
+      'group_definition',
+      'group_order',
+      'groups',
+    ],
     'sources': files('server/cluster_fixture.c', 'server/durable/groups_fixture.c'),
   },
   'server/durable/failing': {

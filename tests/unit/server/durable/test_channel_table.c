@@ -3,7 +3,7 @@
 #include <stdbool.h>
 
 #include "proto/base/random.h"
-#include "server/cluster/channel_table.h"
+#include "server/durable/channel_table.h"
 #include "tests/unit/check_main.h"
 
 enum { NUMBERS = 200, MAX = 150 };

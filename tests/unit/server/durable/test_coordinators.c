@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "server/cluster/coordinators.h"
+#include "server/durable/coordinators.h"
 #include "tests/unit/check_main.h"
 
 enum { NODES = 3, NAMES = 300, LONG_MS = 60000 };

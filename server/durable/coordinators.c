@@ -3,7 +3,7 @@
 // its own side in the same way: it does not count itself before it holds what the others held.
 // Either ends after COORDINATOR_WAIT_MS, so that nobody is left out for good.
 
-#include "server/cluster/coordinators.h"
+#include "server/durable/coordinators.h"
 
 #include "proto/base/hash.h"
 

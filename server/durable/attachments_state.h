@@ -7,9 +7,9 @@
 // another one coordinates; guests.c: consumers of others that this one does.
 #pragma once
 
-#include "server/cluster/attachments.h"
 #include "server/cluster/cluster_state.h"
-#include "server/cluster/coordinators.h"
+#include "server/durable/attachments.h"
+#include "server/durable/coordinators.h"
 #include "server/durable/groups_state.h"
 #include "server/session/consumer.h"
 #include "server/session/letter.h"

@@ -3,7 +3,7 @@
 // into what calls it. Nothing here calls the rest of the cluster.
 
 #include "proto/model/subscription_row.h"
-#include "server/cluster/attachments_state.h"
+#include "server/durable/attachments_state.h"
 
 enum wire_error change_error(int err)
 {

@@ -1,4 +1,4 @@
-#include "server/cluster/channel_table.h"
+#include "server/durable/channel_table.h"
 
 #include <stdbool.h>
 #include <stdlib.h>

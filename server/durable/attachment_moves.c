@@ -5,7 +5,7 @@
 #include <assert.h>
 
 #include "proto/base/planted.h"
-#include "server/cluster/attachments_state.h"
+#include "server/durable/attachments_state.h"
 
 // --- Leaving -----------------------------------------------------------------------------------
 

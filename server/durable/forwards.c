@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "proto/model/event.h"
-#include "server/cluster/attachments_state.h"
+#include "server/durable/attachments_state.h"
 
 // What a coordinator may send beyond the credit that the client has left: one delivery may begin
 // with little credit, and slices that are divided have more heads than were counted.

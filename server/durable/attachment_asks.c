@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "proto/model/subscription_row.h"
-#include "server/cluster/attachments_state.h"
+#include "server/durable/attachments_state.h"
 
 enum { ROWS_PAGE_MAX = 1000 };
 

@@ -9,7 +9,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "server/cluster/attachments_state.h"
+#include "server/durable/attachments_state.h"
 
 int attachments_new(struct cluster *cluster, struct attachments **attachments_out)
 {

@@ -2,7 +2,7 @@
 
 #include <assert.h>
 
-#include "server/cluster/attachments_state.h"
+#include "server/durable/attachments_state.h"
 
 static void check_place(const struct attachment *attachment)
 {

@@ -6,7 +6,7 @@
 
 #include <assert.h>
 
-#include "server/cluster/attachments_state.h"
+#include "server/durable/attachments_state.h"
 
 // --- Credit ------------------------------------------------------------------------------------
 

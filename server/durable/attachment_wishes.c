@@ -2,7 +2,7 @@
 // has the right to read all that the subscription wants.
 
 #include "proto/model/rights.h"
-#include "server/cluster/attachments_state.h"
+#include "server/durable/attachments_state.h"
 #include "server/session/access.h"
 
 static bool may_have(const struct attachments *attachments, struct bytes rights,
