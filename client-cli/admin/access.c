@@ -5,7 +5,7 @@
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/format_options.h"
-#include "client-cli/common/moment_option.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json.h"

@@ -8,7 +8,7 @@
 #include "client-cli/bench/parse_address.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/format_options.h"
-#include "client-cli/common/option_number.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/print_event.h"
 
 enum {

@@ -3,7 +3,7 @@
 
 #include "client-cli/bench/histogram.h"
 #include "client-cli/common/command.h"
-#include "client-cli/common/patterns.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/progress.h"
 
 struct bench_options {

@@ -5,9 +5,7 @@
 
 #include "client-cli/common/after_options.h"
 #include "client-cli/common/format_options.h"
-#include "client-cli/common/moment_option.h"
-#include "client-cli/common/option_number.h"
-#include "client-cli/common/patterns.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/consume/consumer.h"
 #include "client-cli/subscriptions/group_consumer.h"
 #include "client-cli/subscriptions/subscription_options.h"

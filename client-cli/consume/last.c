@@ -2,7 +2,7 @@
 
 #include "client-cli/common/after_options.h"
 #include "client-cli/common/format_options.h"
-#include "client-cli/common/patterns.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/consume/consumer.h"
 #include "proto/base/limits.h"
 #include "proto/text/parse.h"

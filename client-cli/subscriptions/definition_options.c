@@ -6,8 +6,7 @@
 #include <ctype.h>
 #include <string.h>
 
-#include "client-cli/common/moment_option.h"
-#include "client-cli/common/option_number.h"
+#include "client-cli/common/option_values.h"
 #include "proto/text/parse.h"
 
 enum {

@@ -2,7 +2,7 @@
 
 #include "client-cli/subscriptions/exec_options.h"
 
-#include "client-cli/common/option_number.h"
+#include "client-cli/common/option_values.h"
 #include "proto/text/parse.h"
 
 enum {

@@ -2,10 +2,9 @@
 
 #include "client-cli/subscriptions/subscription_options.h"
 
-#include <inttypes.h>
 #include <string.h>
 
-#include "proto/text/parse.h"
+#include "client-cli/common/option_values.h"
 
 enum {
     OPTION_SUBSCRIPTION = 0x500,
@@ -34,17 +33,6 @@ static const struct argp_option option_table[] = {
     {"in", OPTION_IN_FLIGHT, "N", OPTION_HIDDEN, NULL, 5},
     {0},
 };
-
-static void set_in_flight(struct subscription_options *options, const char *text,
-                          struct argp_state *state)
-{
-    uint64_t number = 0;
-    if (!parse_number(text, 1, IN_FLIGHT_MAX, &number)) {
-        argp_error(state, "--in-flight: '%s' is not a number from 1 to %d", text, IN_FLIGHT_MAX);
-    }
-    options->in_flight = (uint32_t)number;
-    options->used = "--in-flight";
-}
 
 static void check_together(const struct subscription_options *options, struct argp_state *state)
 {
@@ -77,7 +65,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         }
         return 0;
     case OPTION_IN_FLIGHT:
-        set_in_flight(options, argument, state);
+        options->used = "--in-flight";
+        options->in_flight =
+            (uint32_t)option_number(argument, 1, IN_FLIGHT_MAX, "--in-flight", state);
         return 0;
     case OPTION_STOP_WHEN_EMPTY:
         options->used = "--stop-when-empty";

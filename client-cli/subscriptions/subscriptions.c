@@ -6,7 +6,7 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/confirm.h"
 #include "client-cli/common/format_options.h"
-#include "client-cli/common/option_number.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/print_event.h"
 #include "client-cli/subscriptions/definition_options.h"
 #include "client-cli/subscriptions/replay.h"

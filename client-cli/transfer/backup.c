@@ -6,7 +6,7 @@
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/format_options.h"
-#include "client-cli/common/moment_option.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/output.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/transfer/backup_fetch.h"

@@ -14,7 +14,7 @@
 
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/format_options.h"
-#include "client-cli/common/patterns.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/whole_file.h"
 #include "client-cli/consume/consumer.h"
 #include "client-cli/transfer/freshness.h"
