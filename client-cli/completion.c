@@ -3,17 +3,15 @@
 // namespaces PREFIX'. These may be any text, so no shell is given them where it expands words.
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client-cli/common/command.h"
-#include "client-cli/common/format_options.h"
 #include "client-cli/common/print_event.h"
 #include "client-cli/completion_names.h"
 #include "proto/text/json.h"
-
-enum { OPTION_OUTPUT = 0x200 };
 
 struct options {
     struct connection_options *connection;
@@ -71,9 +69,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case ARGP_KEY_INIT:
         state->child_inputs[0] = options->connection;
         return 0;
-    case OPTION_OUTPUT:
-        options->format = format_of_option(argument, false, state);
-        return 0;
     case ARGP_KEY_ARG:
         set_word(options, argument, state);
         return 0;
@@ -110,6 +105,12 @@ static const struct argp_option *option_at(const struct argp *argp, size_t i)
         }
     }
     return NULL;
+}
+
+// Whether it has a short form. The keys of the others are beyond what isprint may be given.
+static bool has_letter(const struct argp_option *option)
+{
+    return option->key > 0 && option->key <= UCHAR_MAX && isprint(option->key);
 }
 
 static bool is_connection_option(const struct argp_option *option)
@@ -168,7 +169,7 @@ static void write_words(FILE *out, const struct argp *argp)
     const struct argp_option *option;
     for (size_t i = 0; (option = option_at(argp, i)); i++) {
         fprintf(out, " --%s", option->name);
-        if (isprint(option->key)) {
+        if (has_letter(option)) {
             fprintf(out, " -%c", option->key);
         }
     }
@@ -322,7 +323,7 @@ static void write_zsh_options(FILE *out, const struct argp *argp)
     const struct argp_option *option;
     for (size_t i = 0; (option = option_at(argp, i)); i++) {
         write_zsh_option(out, argp, option, false);
-        if (isprint(option->key)) {
+        if (has_letter(option)) {
             write_zsh_option(out, argp, option, true);
         }
     }
@@ -390,7 +391,7 @@ static void write_fish_option(FILE *out, const char *condition, const struct arg
 {
     const char *values = option->arg ? values_of(argp, option) : NULL;
     fprintf(out, "complete -c weir %s -l %s", condition, option->name);
-    if (isprint(option->key)) {
+    if (has_letter(option)) {
         fprintf(out, " -s %c", option->key);
     }
     if (values) {
@@ -450,7 +451,7 @@ static int print(const struct options *options, struct output *output, struct by
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {.connection = &cli->connection};
-    argp_parse(&completion_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_completion, argc, argv, &options, &options.format);
     if (is_of_names(&options)) {
         enum completion_kind kind = strcmp(options.shell, kinds[COMPLETION_NAMESPACES]) == 0
                                         ? COMPLETION_NAMESPACES

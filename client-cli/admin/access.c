@@ -4,7 +4,6 @@
 
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/command.h"
-#include "client-cli/common/format_options.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
 #include "proto/text/calendar.h"
@@ -12,14 +11,7 @@
 #include "proto/text/moment.h"
 #include "proto/text/parse.h"
 
-enum {
-    OPTION_OUTPUT = 0x200,
-    OPTION_PRODUCE,
-    OPTION_CONSUME,
-    OPTION_ADMIN,
-    OPTION_EXPIRES,
-    OPTION_URL
-};
+enum { OPTION_PRODUCE = 0x200, OPTION_CONSUME, OPTION_ADMIN, OPTION_EXPIRES, OPTION_URL };
 enum { RIGHTS_MAX = 32 }; // what libweir takes
 
 struct options {
@@ -141,9 +133,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case ARGP_KEY_INIT:
         state->child_inputs[0] = options->connection;
-        return 0;
-    case OPTION_OUTPUT:
-        options->format = format_of_option(argument, false, state);
         return 0;
     case OPTION_PRODUCE:
         options->given = "--produce";
@@ -322,7 +311,7 @@ static int run(struct cli *cli, int argc, char **argv)
     struct options options = {
         .connection = &cli->connection,
         .action = {.size = sizeof options.action, .expires_ms = WEIR_SAME_EXPIRY}};
-    argp_parse(&access_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_access, argc, argv, &options, &options.format);
     struct weir_access_action *action = &options.action;
     action->produce = options.produce;
     action->consume = options.consume;

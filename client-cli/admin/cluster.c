@@ -127,7 +127,7 @@ static int act(const struct cli *cli, const struct cluster_options *options, str
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct cluster_options options = {.connection = &cli->connection};
-    argp_parse(&cluster_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_cluster, argc, argv, &options, &options.format);
     int status = make_sure(cli, &options);
     struct weir *weir;
     const char *access;

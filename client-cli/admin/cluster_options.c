@@ -6,11 +6,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client-cli/common/format_options.h"
+#include "client-cli/common/command.h"
 #include "proto/base/limits.h"
 #include "proto/text/parse.h"
 
-enum { OPTION_OUTPUT = 0x200, OPTION_FORCE, OPTION_YES, OPTION_WAIT };
+enum { OPTION_FORCE = 0x200, OPTION_YES, OPTION_WAIT };
 
 static const struct action {
     const char *name;
@@ -138,9 +138,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case OPTION_YES:
         options->is_sure = true;
-        return 0;
-    case OPTION_OUTPUT:
-        options->format = format_of_option(argument, false, state);
         return 0;
     case ARGP_KEY_ARG:
         set_word(options, argument, state);

@@ -18,7 +18,7 @@ static const struct argp ping_argp = {
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct format_options options = {.connection = &cli->connection};
-    argp_parse(&ping_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_ping, argc, argv, &options, &options.format);
     struct weir *weir;
     int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
     if (status != 0) {

@@ -161,7 +161,7 @@ static int print(const struct format_options *options, struct output *output,
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct format_options options = {.connection = &cli->connection};
-    argp_parse(&status_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_status, argc, argv, &options, &options.format);
     struct weir *weir;
     const char *access;
     int status = administrator_open(cli, false, &access, &weir);

@@ -7,7 +7,7 @@
 
 #include "client-cli/bench/parse_address.h"
 #include "client-cli/common/clock.h"
-#include "client-cli/common/format_options.h"
+#include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/print_event.h"
 
@@ -22,7 +22,6 @@ enum {
     OPTION_DURATION,
     OPTION_RANDOM,
     OPTION_TO,
-    OPTION_OUTPUT,
     DURATION_DEFAULT = 10,
 };
 
@@ -161,9 +160,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case 'n':
         patterns_add(&bench->patterns, argument, state);
-        return 0;
-    case OPTION_OUTPUT:
-        options->format = format_of_option(argument, false, state);
         return 0;
     case ARGP_KEY_ARG:
         set_kind(options, argument, state);
@@ -340,7 +336,7 @@ static int run(struct cli *cli, int argc, char **argv)
                   .rate = 1000},
         .format = FORMAT_JSON,
     };
-    argp_parse(&bench_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_bench, argc, argv, &options, &options.format);
     set_defaults(&options);
     struct bench_result *result = calloc(1, sizeof *result);
     if (!result) {

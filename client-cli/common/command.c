@@ -2,13 +2,61 @@
 
 #include "client-cli/common/command.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, TEXT_SIZE = 8192 };
+
+struct parsing {
+    const struct command *command;
+    void *input;
+    enum format *format;
+};
+
+static enum format format_of_option(const char *text, bool is_for_events, struct argp_state *state)
+{
+    static const char *const names[] = {[FORMAT_HUMAN] = "human",
+                                        [FORMAT_JSON] = "json",
+                                        [FORMAT_RAW] = "raw",
+                                        [FORMAT_DATA] = "data"};
+    for (enum format i = FORMAT_HUMAN; i <= (is_for_events ? FORMAT_DATA : FORMAT_JSON); i++) {
+        if (strcmp(text, names[i]) == 0) {
+            return i;
+        }
+    }
+    argp_error(state, "'%s' is not an output format: human%s", text,
+               is_for_events ? ", json, raw or data" : " or json");
+    return FORMAT_HUMAN;
+}
+
+// Takes --output, and passes every other key on to the command's parser.
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct parsing *parsing = state->input;
+    if (key == OPTION_OUTPUT) {
+        *parsing->format = format_of_option(argument, parsing->command->prints_events, state);
+        return 0;
+    }
+    state->input = parsing->input;
+    error_t error = parsing->command->argp->parser(key, argument, state);
+    state->input = parsing;
+    return error;
+}
+
+void command_parse(const struct command *command, int argc, char **argv, void *input,
+                   enum format *format)
+{
+    assert(command->argp->parser && format);
+    struct parsing parsing = {.command = command, .input = input, .format = format};
+    struct argp argp = *command->argp;
+    argp.parser = parse;
+    argp_parse(&argp, argc, argv, 0, NULL, &parsing);
+}
 
 static PRINTF_LIKE(1, 0) void say(const char *format, va_list arguments)
 {

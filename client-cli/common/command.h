@@ -5,6 +5,7 @@
 #include <signal.h>
 
 #include "client-cli/common/connection_options.h"
+#include "client-cli/common/print_event.h"
 #include "client/weir.h"
 #include "proto/base/err.h"
 
@@ -23,6 +24,10 @@ enum {
     STATUS_SIGNAL = 128,    // plus the signal's number
 };
 
+// The key of --output. A command lists the option in its table, with its own help text, and
+// command_parse reads the value. The keys of a command's own options begin at 0x200.
+enum { OPTION_OUTPUT = 0x1ff };
+
 struct cli {
     struct connection_options connection;
     const volatile sig_atomic_t *signal;   // the signal that asked us to end, 0: none
@@ -35,6 +40,7 @@ struct command {
     const char *name;
     const char *summary;
     const struct argp *argp;
+    bool prints_events; // --output may also be raw or data
     // argv[0] is "weir NAME". Returns the exit status.
     int (*run)(struct cli *cli, int argc, char **argv);
 };
@@ -57,6 +63,11 @@ extern const struct command command_produce;
 extern const struct command command_restore;
 extern const struct command command_status;
 extern const struct command command_subscriptions;
+
+// Parses the arguments of a command that has --output. `input` is for the command's own parser.
+// `format` holds the default, and is set if the option is given. A usage error ends the program.
+void command_parse(const struct command *command, int argc, char **argv, void *input,
+                   enum format *format);
 
 // A line on stderr that begins with "weir: ": what went wrong.
 void cli_say(const char *format, ...) PRINTF_LIKE(1, 2);

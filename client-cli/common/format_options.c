@@ -2,30 +2,10 @@
 
 #include "client-cli/common/format_options.h"
 
-#include <string.h>
-
-enum { OPTION_OUTPUT = 0x200 };
-
 const struct argp_option format_option_table[] = {
     {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 0},
     {0},
 };
-
-enum format format_of_option(const char *text, bool is_for_events, struct argp_state *state)
-{
-    static const char *const names[] = {[FORMAT_HUMAN] = "human",
-                                        [FORMAT_JSON] = "json",
-                                        [FORMAT_RAW] = "raw",
-                                        [FORMAT_DATA] = "data"};
-    for (enum format i = FORMAT_HUMAN; i <= (is_for_events ? FORMAT_DATA : FORMAT_JSON); i++) {
-        if (strcmp(text, names[i]) == 0) {
-            return i;
-        }
-    }
-    argp_error(state, "'%s' is not an output format: human%s", text,
-               is_for_events ? ", json, raw or data" : " or json");
-    return FORMAT_HUMAN;
-}
 
 error_t format_options_parse(int key, char *argument, struct argp_state *state)
 {
@@ -33,9 +13,6 @@ error_t format_options_parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case ARGP_KEY_INIT:
         state->child_inputs[0] = options->connection;
-        return 0;
-    case OPTION_OUTPUT:
-        options->format = format_of_option(argument, false, state);
         return 0;
     case ARGP_KEY_ARG:
         if (!options->missing) {

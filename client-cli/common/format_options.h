@@ -1,8 +1,7 @@
 // What the options of many commands have in common: where the node is, --output, and one argument.
 #pragma once
 
-#include "client-cli/common/connection_options.h"
-#include "client-cli/common/print_event.h"
+#include "client-cli/common/command.h"
 
 struct format_options {
     struct connection_options *connection;
@@ -11,9 +10,6 @@ struct format_options {
     const char *missing; // what is missing without one; NULL: the command takes none
     const char *only;    // said behind a second one
 };
-
-// The value of --output, or the end with an error. `is_for_events`: it may be raw or data as well.
-enum format format_of_option(const char *text, bool is_for_events, struct argp_state *state);
 
 // The parts of such a command's struct argp; its input is a struct format_options, or begins with
 // one.

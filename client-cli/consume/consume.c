@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client-cli/common/after_options.h"
-#include "client-cli/common/format_options.h"
+#include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/consume/consumer.h"
 #include "client-cli/subscriptions/group_consumer.h"
@@ -17,7 +17,6 @@ enum {
     OPTION_LAST,
     OPTION_HEARTBEAT,
     OPTION_CURSOR_FILE,
-    OPTION_OUTPUT,
     OPTION_NO_RECONNECT,
     OPTION_ORDER,
     OPTION_MARKS,
@@ -211,9 +210,6 @@ static error_t parse_delivery(int key, char *argument, struct options *options,
     case OPTION_NO_RECONNECT:
         options->consumer.reconnects = false;
         return 0;
-    case OPTION_OUTPUT:
-        options->consumer.format = format_of_option(argument, true, state);
-        return 0;
     default:
         return ARGP_ERR_UNKNOWN;
     }
@@ -375,7 +371,7 @@ static int run(struct cli *cli, int argc, char **argv)
         .consumer = {.subscribe = {.stop = WEIR_STOP_NOW}, .reconnects = true},
     };
     definition_options_init(&options.durable.definition);
-    argp_parse(&consume_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_consume, argc, argv, &options, &options.consumer.format);
     struct weir_subscribe_options *subscribe = &options.consumer.subscribe;
     subscribe->patterns = options.patterns.texts;
     subscribe->patterns_count = options.patterns.count;
@@ -389,5 +385,6 @@ const struct command command_consume = {
     .name = "consume",
     .summary = "print events, by pattern, time or position",
     .argp = &consume_argp,
+    .prints_events = true,
     .run = run,
 };

@@ -2,10 +2,7 @@
 
 #include "client-cli/common/after_options.h"
 #include "client-cli/common/command.h"
-#include "client-cli/common/format_options.h"
 #include "client-cli/common/print_event.h"
-
-enum { OPTION_OUTPUT = 0x200 };
 
 struct options {
     struct connection_options *connection;
@@ -28,9 +25,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case ARGP_KEY_INIT:
         state->child_inputs[0] = options->connection;
         state->child_inputs[1] = &options->after;
-        return 0;
-    case OPTION_OUTPUT:
-        options->format = format_of_option(argument, true, state);
         return 0;
     case ARGP_KEY_ARG:
         if (state->arg_num > 0) {
@@ -78,7 +72,7 @@ static int print_found(const struct options *options, struct output *output,
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {.connection = &cli->connection};
-    argp_parse(&get_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_get, argc, argv, &options, &options.format);
     struct weir *weir;
     int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
     if (status != 0) {
@@ -107,5 +101,6 @@ const struct command command_get = {
     .name = "get",
     .summary = "print one event by its id",
     .argp = &get_argp,
+    .prints_events = true,
     .run = run,
 };

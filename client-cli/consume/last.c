@@ -1,13 +1,13 @@
 // The last events are a subscription that starts N matching events before the end and ends there.
 
 #include "client-cli/common/after_options.h"
-#include "client-cli/common/format_options.h"
+#include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/consume/consumer.h"
 #include "proto/base/limits.h"
 #include "proto/text/parse.h"
 
-enum { OPTION_OUTPUT = 0x200, LAST_DEFAULT = 10 };
+enum { LAST_DEFAULT = 10 };
 
 struct options {
     struct connection_options *connection;
@@ -36,9 +36,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case 'n':
         patterns_add(&options->patterns, argument, state);
-        return 0;
-    case OPTION_OUTPUT:
-        options->consumer.format = format_of_option(argument, true, state);
         return 0;
     case ARGP_KEY_ARG:
         if (state->arg_num > 0) {
@@ -74,7 +71,7 @@ static int run(struct cli *cli, int argc, char **argv)
                                    .start_last = LAST_DEFAULT,
                                    .stop = WEIR_STOP_NOW}},
     };
-    argp_parse(&last_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_last, argc, argv, &options, &options.consumer.format);
     struct weir_subscribe_options *subscribe = &options.consumer.subscribe;
     subscribe->patterns = options.patterns.texts;
     subscribe->patterns_count = options.patterns.count;
@@ -87,5 +84,6 @@ const struct command command_last = {
     .name = "last",
     .summary = "print the last events",
     .argp = &last_argp,
+    .prints_events = true,
     .run = run,
 };

@@ -4,14 +4,11 @@
 
 #include "client-cli/common/after_options.h"
 #include "client-cli/common/command.h"
-#include "client-cli/common/format_options.h"
 #include "client-cli/common/print_event.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json.h"
-
-enum { OPTION_OUTPUT = 0x200 };
 
 struct options {
     struct connection_options *connection;
@@ -42,9 +39,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case ARGP_KEY_INIT:
         state->child_inputs[0] = options->connection;
         state->child_inputs[1] = &options->after;
-        return 0;
-    case OPTION_OUTPUT:
-        options->format = format_of_option(argument, false, state);
         return 0;
     case ARGP_KEY_ARG:
         if (state->arg_num > 0) {
@@ -169,7 +163,7 @@ static int list(const struct cli *cli, const struct options *options, struct wei
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {.connection = &cli->connection};
-    argp_parse(&namespaces_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_namespaces, argc, argv, &options, &options.format);
     struct weir *weir;
     int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
     if (status != 0) {

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "client-cli/common/after_options.h"
-#include "client-cli/common/format_options.h"
+#include "client-cli/common/command.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/text_decoder.h"
 #include "client-cli/common/views.h"
@@ -26,7 +26,6 @@ enum {
     OPTION_COPY,
     OPTION_IN_FLIGHT,
     OPTION_CONNECT_TIMEOUT,
-    OPTION_OUTPUT,
     OPTION_REPLICAS,
     OPTION_TIMEOUT,
     IN_FLIGHT_DEFAULT = 4096,
@@ -277,9 +276,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case 'q':
         options->connection->is_quiet = true;
         return 0;
-    case OPTION_OUTPUT:
-        options->produce.format = format_of_option(argument, false, state);
-        return 0;
     case ARGP_KEY_ARG:
         argp_error(state, "unexpected argument '%s'; for data use -d", argument);
         return 0;
@@ -502,7 +498,7 @@ static int run(struct cli *cli, int argc, char **argv)
         free(drafts);
         return STATUS_FAILURE;
     }
-    argp_parse(&produce_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_produce, argc, argv, &options, &options.produce.format);
     options.produce.is_quiet = cli->connection.is_quiet;
     options.produce.after = options.after.cursor;
     options.produce.after_timeout_ms = options.after.timeout_ms;

@@ -5,14 +5,13 @@
 #include "client-cli/common/after_options.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/confirm.h"
-#include "client-cli/common/format_options.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/print_event.h"
 #include "client-cli/subscriptions/definition_options.h"
 #include "client-cli/subscriptions/replay.h"
 #include "client-cli/subscriptions/subscriptions_print.h"
 
-enum { OPTION_OUTPUT = 0x200, OPTION_YES, OPTION_DRY_RUN };
+enum { OPTION_YES = 0x200, OPTION_DRY_RUN };
 enum { QUESTION_LENGTH = 512, SHOWN_AT_ONCE = 64 };
 
 enum action {
@@ -121,9 +120,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         for (int i = 1; i <= 3; i++) {
             state->child_inputs[i] = &options->definition;
         }
-        return 0;
-    case OPTION_OUTPUT:
-        options->format = format_of_option(argument, false, state);
         return 0;
     case OPTION_YES:
         options->is_sure = true;
@@ -427,7 +423,7 @@ static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {.connection = &cli->connection};
     definition_options_init(&options.definition);
-    argp_parse(&subscriptions_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_subscriptions, argc, argv, &options, &options.format);
     struct weir *weir = NULL;
     int status = make_sure(cli, &options);
     if (status == 0 && options.action == ACTION_REPLAY) {

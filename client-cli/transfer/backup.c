@@ -14,7 +14,7 @@
 #include "client-cli/transfer/freshness.h"
 #include "proto/text/calendar.h"
 
-enum { OPTION_OUTPUT = 0x200, OPTION_VERIFY };
+enum { OPTION_VERIFY = 0x200 };
 
 struct options {
     struct format_options common;
@@ -34,9 +34,6 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
     switch (key) {
     case OPTION_VERIFY:
         options->verifies = true;
-        return 0;
-    case OPTION_OUTPUT:
-        options->common.format = format_of_option(argument, false, state);
         return 0;
     default:
         return format_options_parse(key, argument, state);
@@ -217,7 +214,7 @@ static int run_backup(struct cli *cli, int argc, char **argv)
     struct options options = {.common = {.connection = &cli->connection,
                                          .missing = "directory for the backup",
                                          .only = ": backup takes one directory"}};
-    argp_parse(&backup_argp, argc, argv, 0, NULL, &options);
+    command_parse(&command_backup, argc, argv, &options, &options.common.format);
     if (options.verifies) {
         return verify_backup(cli, &options);
     }
