@@ -26,33 +26,21 @@ static const struct argp_option option_table[] = {
     {0},
 };
 
-static const char *const shells[] = {"bash", "zsh", "fish"};
+static const struct action shells[] = {{"bash"}, {"zsh"}, {"fish"}, {0}};
 static const char *const kinds[] = {
     [COMPLETION_NAMESPACES] = "namespaces", [COMPLETION_SUBSCRIPTIONS] = "subscriptions"};
 
-// NULL: not found.
-static const char *find(const char *const *words, size_t count, const char *word)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (strcmp(word, words[i]) == 0) {
-            return words[i];
-        }
-    }
-    return NULL;
-}
-
 static bool is_of_names(const struct options *options)
 {
-    return find(kinds, sizeof kinds / sizeof kinds[0], options->shell) != NULL;
+    return strcmp(options->shell, kinds[COMPLETION_NAMESPACES]) == 0 ||
+           strcmp(options->shell, kinds[COMPLETION_SUBSCRIPTIONS]) == 0;
 }
 
 static void set_word(struct options *options, const char *text, struct argp_state *state)
 {
     if (!options->shell) {
-        options->shell = find(shells, sizeof shells / sizeof shells[0], text);
-        options->shell =
-            options->shell ? options->shell : find(kinds, sizeof kinds / sizeof kinds[0], text);
-        if (!options->shell) {
+        options->shell = text;
+        if (actions_find(shells, text) < 0 && !is_of_names(options)) {
             argp_error(state, "'%s' is not one of bash, zsh, fish", text);
         }
     } else if (is_of_names(options) && !options->prefix) {
@@ -73,7 +61,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         set_word(options, argument, state);
         return 0;
     case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing shell: bash, zsh or fish");
+        argp_error(state, "missing shell: %s", actions_names(shells).text);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -124,11 +112,12 @@ static bool is_connection_option(const struct argp_option *option)
     return false;
 }
 
-// The values that an option's argument can have, separated by blanks; NULL: anything.
-static const char *values_of(const struct argp *argp, const struct argp_option *option)
+// The values that an option's argument can have, separated by blanks; NULL: anything. `command` is
+// NULL for the options of `weir' itself, here and below.
+static const char *values_of(const struct command *command, const struct argp_option *option)
 {
     if (strcmp(option->name, "output") == 0) {
-        return strstr(option->doc, "raw") ? "human json raw data" : "human json";
+        return command && command->prints_events ? "human json raw data" : "human json";
     }
     return strcmp(option->name, "from") == 0        ? "beginning end"
            : strcmp(option->name, "order") == 0     ? "arrival stable"
@@ -145,23 +134,12 @@ static const char *names_of(const struct argp_option *option)
                                                        : NULL;
 }
 
-static const char *arguments_of(const struct command *command)
-{
-    return command == &command_completion ? "bash zsh fish"
-           : command == &command_bench
-               ? "produce replay latency fanout replicate subscription subscriptions failover"
-           : command == &command_cluster       ? "status verify retire leave rescue lost forgive"
-           : command == &command_subscriptions ? "list show create reset replay delete"
-           : command == &command_access        ? "list add change remove on off"
-                                               : "";
-}
-
 // What its argument is, as zsh completes it; NULL: no file.
 static const char *files_of(const struct command *command)
 {
-    return command == &command_backup || command == &command_restore  ? "directory:_files -/"
-           : command == &command_export || command == &command_import ? "file:_files"
-                                                                      : NULL;
+    return command->operand == OPERAND_DIRECTORY ? "directory:_files -/"
+           : command->operand == OPERAND_FILE    ? "file:_files"
+                                                 : NULL;
 }
 
 static void write_words(FILE *out, const struct argp *argp)
@@ -185,19 +163,43 @@ static void write_commands(FILE *out, const struct cli *cli, const char *separat
 
 static void write_arguments(FILE *out, const struct cli *cli, const struct command *command)
 {
-    fputs(arguments_of(command), out);
+    for (size_t i = 0; command->actions && command->actions[i].name; i++) {
+        fprintf(out, "%s%s", i > 0 ? " " : "", command->actions[i].name);
+    }
     if (command == &command_help) {
         write_commands(out, cli, " ");
     }
 }
 
+// Bash patterns for the places where such an operand follows, separated by '|'. They are matched
+// against the command and the word before the cursor.
+static void write_bash_places(FILE *out, const struct cli *cli, enum operand operand)
+{
+    const char *separator = "";
+    for (size_t i = 0; cli->commands[i]; i++) {
+        const struct command *command = cli->commands[i];
+        if (command->operand == operand) {
+            fprintf(out, "%s'%s %s'", separator, command->name, command->name);
+            separator = "|";
+        }
+        for (const struct action *action = command->actions; action && action->name; action++) {
+            if (action->operand == operand) {
+                fprintf(out, "%s'%s %s'", separator, command->name, action->name);
+                separator = "|";
+            }
+        }
+    }
+}
+
 // Of options and actions, by the word before.
-static void write_bash_values(FILE *out)
+static void write_bash_values(FILE *out, const struct cli *cli)
 {
     fputs("    case \"$command $before\" in\n"
           "        *' -n'|*' --namespace') _weir_names namespaces \"$word\"; return ;;\n"
-          "        *' --subscription'|'subscriptions show'|'subscriptions reset'|'subscriptions "
-          "replay'|'subscriptions delete')\n"
+          "        *' --subscription'|",
+          out);
+    write_bash_places(out, cli, OPERAND_SUBSCRIPTION);
+    fputs(")\n"
           "            _weir_names subscriptions \"$word\"; return ;;\n"
           "        *' --from') words='beginning end' ;;\n"
           "        *' --order') words='arrival stable' ;;\n"
@@ -209,10 +211,16 @@ static void write_bash_values(FILE *out)
           "        *' --lines'|*' --json'|*' --cursor-file'|*' --socket'|*' --ca'|*' "
           "--token-file'|*' --data-dir')\n"
           "            COMPREPLY=($(compgen -f -- \"$word\")); return ;;\n"
-          "        'backup backup'|'restore restore'|*' --verify')\n"
+          "        ",
+          out);
+    write_bash_places(out, cli, OPERAND_DIRECTORY);
+    fputs("|*' --verify')\n"
           "            [[ $word == -* ]] || { COMPREPLY=($(compgen -d -- "
           "\"$word\")); return; } ;;\n"
-          "        'export export'|'import import')\n"
+          "        ",
+          out);
+    write_bash_places(out, cli, OPERAND_FILE);
+    fputs(")\n"
           "            [[ $word == -* ]] || { COMPREPLY=($(compgen -f -- "
           "\"$word\")); return; } ;;\n"
           "    esac\n",
@@ -252,7 +260,7 @@ static void write_bash(FILE *out, const struct cli *cli)
           "    done\n"
           "    COMPREPLY=()\n",
           out);
-    write_bash_values(out);
+    write_bash_values(out, cli);
     fputs("    if [[ -z $words ]]; then\n"
           "        case \"$command\" in\n"
           "            '') words='",
@@ -291,10 +299,10 @@ static bool is_file(const struct argp_option *option)
     return option->arg && strstr("FILE|-PATH|DIR", option->arg);
 }
 
-static void write_zsh_option(FILE *out, const struct argp *argp, const struct argp_option *option,
-                             bool is_short)
+static void write_zsh_option(FILE *out, const struct command *command,
+                             const struct argp_option *option, bool is_short)
 {
-    const char *values = values_of(argp, option);
+    const char *values = values_of(command, option);
     if (is_short) {
         fprintf(out, " \\\n        '*-%c[", option->key);
     } else {
@@ -318,13 +326,14 @@ static void write_zsh_option(FILE *out, const struct argp *argp, const struct ar
     putc('\'', out);
 }
 
-static void write_zsh_options(FILE *out, const struct argp *argp)
+static void write_zsh_options(FILE *out, const struct command *command)
 {
+    const struct argp *argp = command ? command->argp : &connection_options_argp;
     const struct argp_option *option;
     for (size_t i = 0; (option = option_at(argp, i)); i++) {
-        write_zsh_option(out, argp, option, false);
+        write_zsh_option(out, command, option, false);
         if (has_letter(option)) {
-            write_zsh_option(out, argp, option, true);
+            write_zsh_option(out, command, option, true);
         }
     }
 }
@@ -362,7 +371,7 @@ static void write_zsh(FILE *out, const struct cli *cli)
           out);
     for (size_t i = 0; cli->commands[i]; i++) {
         fprintf(out, "    %s) _arguments", cli->commands[i]->name);
-        write_zsh_options(out, cli->commands[i]->argp);
+        write_zsh_options(out, cli->commands[i]);
         if (files_of(cli->commands[i])) {
             fprintf(out, " \\\n        '*:%s' ;;\n", files_of(cli->commands[i]));
             continue;
@@ -372,7 +381,7 @@ static void write_zsh(FILE *out, const struct cli *cli)
         fputs(")' ;;\n", out);
     }
     fputs("    *) _arguments", out);
-    write_zsh_options(out, &connection_options_argp);
+    write_zsh_options(out, NULL);
     fputs(" \\\n        '*:command:((", out);
     for (size_t i = 0; cli->commands[i]; i++) {
         fprintf(out, "%s\\:\"%s\" ", cli->commands[i]->name, cli->commands[i]->summary);
@@ -386,10 +395,10 @@ static void write_zsh(FILE *out, const struct cli *cli)
           out);
 }
 
-static void write_fish_option(FILE *out, const char *condition, const struct argp *argp,
+static void write_fish_option(FILE *out, const char *condition, const struct command *command,
                               const struct argp_option *option)
 {
-    const char *values = option->arg ? values_of(argp, option) : NULL;
+    const char *values = option->arg ? values_of(command, option) : NULL;
     fprintf(out, "complete -c weir %s -l %s", condition, option->name);
     if (has_letter(option)) {
         fprintf(out, " -s %c", option->key);
@@ -414,7 +423,7 @@ static void write_fish(FILE *out, const struct cli *cli)
     const struct argp_option *option;
     fputs("# fish completion for weir\ncomplete -c weir -f\n", out);
     for (size_t i = 0; (option = option_at(&connection_options_argp, i)); i++) {
-        write_fish_option(out, "", &connection_options_argp, option);
+        write_fish_option(out, "", NULL, option);
     }
     for (size_t i = 0; cli->commands[i]; i++) {
         const struct command *command = cli->commands[i];
@@ -422,7 +431,7 @@ static void write_fish(FILE *out, const struct cli *cli)
         fprintf(out, "complete -c weir -n __fish_use_subcommand -a %s -d '%s'\n", command->name,
                 command->summary);
         snprintf(condition, sizeof condition, "-n '__fish_seen_subcommand_from %s'", command->name);
-        if (*arguments_of(command) || command == &command_help) {
+        if (command->actions || command == &command_help) {
             fprintf(out, "complete -c weir %s -a '", condition);
             write_arguments(out, cli, command);
             fputs("'\n", out);
@@ -432,7 +441,7 @@ static void write_fish(FILE *out, const struct cli *cli)
         }
         for (size_t j = 0; (option = option_at(command->argp, j)); j++) {
             if (!is_connection_option(option)) {
-                write_fish_option(out, condition, command->argp, option);
+                write_fish_option(out, condition, command, option);
             }
         }
     }
@@ -485,5 +494,6 @@ const struct command command_completion = {
     .name = "completion",
     .summary = "print a completion script for bash, zsh or fish",
     .argp = &completion_argp,
+    .actions = shells,
     .run = run,
 };

@@ -46,9 +46,14 @@ static const struct argp_option option_table[] = {
     {0},
 };
 
-static const char *const words[] = {
-    [WEIR_ACCESS_LIST] = "list",     [WEIR_ACCESS_ADD] = "add", [WEIR_ACCESS_CHANGE] = "change",
-    [WEIR_ACCESS_REMOVE] = "remove", [WEIR_ACCESS_ON] = "on",   [WEIR_ACCESS_OFF] = "off",
+static const struct action actions[] = {
+    [WEIR_ACCESS_LIST] = {"list"},
+    [WEIR_ACCESS_ADD] = {"add"},
+    [WEIR_ACCESS_CHANGE] = {"change"},
+    [WEIR_ACCESS_REMOVE] = {"remove"},
+    [WEIR_ACCESS_ON] = {"on"},
+    [WEIR_ACCESS_OFF] = {"off"},
+    {0},
 };
 
 static bool has_name(const struct options *options)
@@ -59,15 +64,9 @@ static bool has_name(const struct options *options)
 
 static void set_word(struct options *options, const char *text, struct argp_state *state)
 {
-    for (size_t i = 0; !options->word && i < sizeof words / sizeof words[0]; i++) {
-        if (strcmp(words[i], text) == 0) {
-            options->word = words[i];
-            options->action.kind = (enum weir_access_kind)i;
-            return;
-        }
-    }
     if (!options->word) {
-        argp_error(state, "'%s' is not an action: list, add, change, remove, on or off", text);
+        options->action.kind = (enum weir_access_kind)actions_parse(actions, text, state);
+        options->word = text;
     } else if (has_name(options) && !options->action.name) {
         options->action.name = text;
     } else {
@@ -158,7 +157,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         set_word(options, argument, state);
         return 0;
     case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing action: list, add, change, remove, on or off");
+        argp_error(state, "missing action: %s", actions_names(actions).text);
         return 0;
     case ARGP_KEY_END:
         check_together(options, state);
@@ -350,5 +349,6 @@ const struct command command_access = {
     .name = "access",
     .summary = "say who may do what: tokens and their rights",
     .argp = &access_argp,
+    .actions = actions,
     .run = run,
 };

@@ -148,5 +148,6 @@ const struct command command_cluster = {
     .name = "cluster",
     .summary = "show the state of the cluster; retire, leave, rescue",
     .argp = &cluster_argp,
+    .actions = cluster_actions,
     .run = run,
 };

@@ -2,27 +2,35 @@
 
 #include "client-cli/admin/cluster_options.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "client-cli/common/command.h"
 #include "proto/base/limits.h"
 #include "proto/text/parse.h"
 
 enum { OPTION_FORCE = 0x200, OPTION_YES, OPTION_WAIT };
 
-static const struct action {
-    const char *name;
-    enum weir_cluster_kind kind;
-    uint32_t words; // behind it: actor, range
-    bool is_dangerous;
-} actions[] = {
-    {"status", WEIR_CLUSTER_STATUS, 0, false},   {"verify", WEIR_CLUSTER_VERIFY, 0, false},
-    {"retire", WEIR_CLUSTER_RETIRE, 1, true},    {"leave", WEIR_CLUSTER_LEAVE, 0, true},
-    {"rescue", WEIR_CLUSTER_RESCUE, 0, true},    {"lost", WEIR_CLUSTER_LOST, 2, true},
-    {"forgive", WEIR_CLUSTER_FORGIVE, 1, false},
+const struct action cluster_actions[] = {
+    [WEIR_CLUSTER_STATUS] = {"status"},   [WEIR_CLUSTER_VERIFY] = {"verify"},
+    [WEIR_CLUSTER_RETIRE] = {"retire"},   [WEIR_CLUSTER_LEAVE] = {"leave"},
+    [WEIR_CLUSTER_RESCUE] = {"rescue"},   [WEIR_CLUSTER_LOST] = {"lost"},
+    [WEIR_CLUSTER_FORGIVE] = {"forgive"}, {0},
 };
+
+static const struct needs {
+    uint32_t words; // after the action: actor, range
+    bool is_dangerous;
+} needs[] = {
+    [WEIR_CLUSTER_STATUS] = {0, false},  [WEIR_CLUSTER_VERIFY] = {0, false},
+    [WEIR_CLUSTER_RETIRE] = {1, true},   [WEIR_CLUSTER_LEAVE] = {0, true},
+    [WEIR_CLUSTER_RESCUE] = {0, true},   [WEIR_CLUSTER_LOST] = {2, true},
+    [WEIR_CLUSTER_FORGIVE] = {1, false},
+};
+static_assert(sizeof needs / sizeof needs[0] + 1 ==
+                  sizeof cluster_actions / sizeof cluster_actions[0],
+              "every action says what it needs");
 
 static const struct argp_option option_table[] = {
     {"wait", OPTION_WAIT, "DURATION", 0, "verify: wait up to this long until all are equal", 0},
@@ -34,30 +42,6 @@ static const struct argp_option option_table[] = {
     {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 1},
     {0},
 };
-
-static const struct action *action_of(const struct cluster_options *options)
-{
-    for (size_t i = 0; options->action && i < sizeof actions / sizeof actions[0]; i++) {
-        if (strcmp(actions[i].name, options->action) == 0) {
-            return &actions[i];
-        }
-    }
-    return NULL;
-}
-
-static void set_action(struct cluster_options *options, char *text, struct argp_state *state)
-{
-    options->action = text;
-    const struct action *action = action_of(options);
-    if (!action) {
-        argp_error(state,
-                   "'%s' is not an action: status, verify, retire, leave, rescue, lost or forgive",
-                   text);
-        return;
-    }
-    options->request.kind = action->kind;
-    options->is_dangerous = action->is_dangerous;
-}
 
 // "5..9", or "5" for one.
 static bool parse_range(const char *text, uint64_t *first_out, uint64_t *last_out)
@@ -77,13 +61,14 @@ static bool parse_range(const char *text, uint64_t *first_out, uint64_t *last_ou
 static void set_word(struct cluster_options *options, char *text, struct argp_state *state)
 {
     struct weir_cluster_action *request = &options->request;
-    const struct action *action = action_of(options);
-    if (!action) {
-        set_action(options, text, state);
+    if (!options->action) {
+        request->kind = (enum weir_cluster_kind)actions_parse(cluster_actions, text, state);
+        options->action = text;
+        options->is_dangerous = needs[request->kind].is_dangerous;
         return;
     }
-    if (options->words == action->words) {
-        argp_error(state, "unexpected argument '%s' for %s", text, action->name);
+    if (options->words == needs[request->kind].words) {
+        argp_error(state, "unexpected argument '%s' for %s", text, options->action);
     }
     uint64_t actor;
     if (options->words == 0) {
@@ -99,24 +84,24 @@ static void set_word(struct cluster_options *options, char *text, struct argp_st
 
 static void check_together(const struct cluster_options *options, struct argp_state *state)
 {
-    const struct action *action = action_of(options);
-    if (!action) {
+    enum weir_cluster_kind kind = options->request.kind;
+    if (!options->action) {
         return;
     }
-    if (options->words < action->words) {
+    if (options->words < needs[kind].words) {
         argp_error(state,
                    options->words == 0 ? "%s: missing actor" : "%s: missing range FIRST..LAST",
-                   action->name);
+                   options->action);
     }
-    if (options->request.is_forced && action->kind != WEIR_CLUSTER_RETIRE) {
-        argp_error(state, "--force cannot be used with %s, only with retire", action->name);
+    if (options->request.is_forced && kind != WEIR_CLUSTER_RETIRE) {
+        argp_error(state, "--force cannot be used with %s, only with retire", options->action);
     }
-    if (options->waits && action->kind != WEIR_CLUSTER_VERIFY) {
-        argp_error(state, "--wait cannot be used with %s, only with verify", action->name);
+    if (options->waits && kind != WEIR_CLUSTER_VERIFY) {
+        argp_error(state, "--wait cannot be used with %s, only with verify", options->action);
     }
-    if (options->is_sure && !action->is_dangerous) {
+    if (options->is_sure && !options->is_dangerous) {
         argp_error(state, "--yes cannot be used with %s, which needs no confirmation",
-                   action->name);
+                   options->action);
     }
 }
 
@@ -143,8 +128,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         set_word(options, argument, state);
         return 0;
     case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing action: status, verify, retire, leave, rescue, lost or "
-                          "forgive");
+        argp_error(state, "missing action: %s", actions_names(cluster_actions).text);
         return 0;
     case ARGP_KEY_END:
         check_together(options, state);

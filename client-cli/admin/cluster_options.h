@@ -1,8 +1,7 @@
 // What is asked of `weir cluster`: the action, what it is done to, and how.
 #pragma once
 
-#include "client-cli/common/connection_options.h"
-#include "client-cli/common/print_event.h"
+#include "client-cli/common/command.h"
 #include "client/weir.h"
 
 enum {
@@ -20,6 +19,9 @@ struct cluster_options {
     uint32_t words; // of those that are wanted behind the action, how many came
     struct weir_cluster_action request;
 };
+
+// By enum weir_cluster_kind.
+extern const struct action cluster_actions[];
 
 // The parser; its input is a struct cluster_options.
 extern const struct argp cluster_argp;

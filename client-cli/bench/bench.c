@@ -64,24 +64,20 @@ static const struct argp_option option_table[] = {
     {0},
 };
 
+static const struct action actions[] = {
+    {"produce"},      {"replay"},        {"latency"},  {"fanout"}, {"replicate"},
+    {"subscription"}, {"subscriptions"}, {"failover"}, {0},
+};
+
 static void set_kind(struct options *options, const char *text, struct argp_state *state)
 {
-    static const char *const kinds[] = {"produce",   "replay",       "latency",       "fanout",
-                                        "replicate", "subscription", "subscriptions", "failover"};
-    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0] && !options->bench.kind; i++) {
-        if (strcmp(kinds[i], text) == 0) {
-            options->bench.kind = kinds[i];
-            options->bench.is_replicate = strcmp(text, "replicate") == 0;
-            options->bench.is_failover = strcmp(text, "failover") == 0;
-            options->bench.is_durable = strcmp(text, "subscriptions") == 0;
-            return;
-        }
+    if (options->bench.kind || actions_find(actions, text) < 0) {
+        argp_error(state, "'%s' is not one benchmark: %s", text, actions_names(actions).text);
     }
-    argp_error(
-        state,
-        "'%s' is not one benchmark: produce, replay, latency, fanout, replicate, subscription, "
-        "subscriptions or failover",
-        text);
+    options->bench.kind = text;
+    options->bench.is_replicate = strcmp(text, "replicate") == 0;
+    options->bench.is_failover = strcmp(text, "failover") == 0;
+    options->bench.is_durable = strcmp(text, "subscriptions") == 0;
 }
 
 static void set_to(struct options *options, const char *text, struct argp_state *state)
@@ -168,9 +164,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         check_together(options, state);
         return 0;
     case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing benchmark: produce, replay, latency, fanout, "
-                          "replicate, subscription, "
-                          "subscriptions or failover");
+        argp_error(state, "missing benchmark: %s", actions_names(actions).text);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -362,5 +356,6 @@ const struct command command_bench = {
     .name = "bench",
     .summary = "measure the speed of a node or cluster",
     .argp = &bench_argp,
+    .actions = actions,
     .run = run,
 };

@@ -58,6 +58,39 @@ void command_parse(const struct command *command, int argc, char **argv, void *i
     argp_parse(&argp, argc, argv, 0, NULL, &parsing);
 }
 
+int actions_find(const struct action *actions, const char *name)
+{
+    for (int i = 0; actions[i].name; i++) {
+        if (strcmp(actions[i].name, name) == 0) {
+            return i;
+        }
+    }
+    return -1;
+}
+
+int actions_parse(const struct action *actions, const char *name, struct argp_state *state)
+{
+    int index = actions_find(actions, name);
+    if (index < 0) {
+        argp_error(state, "'%s' is not an action: %s", name, actions_names(actions).text);
+    }
+    assert(index >= 0);
+    return index;
+}
+
+struct action_names actions_names(const struct action *actions)
+{
+    struct action_names names = {0};
+    size_t length = 0;
+    for (size_t i = 0; actions[i].name; i++) {
+        const char *separator = i == 0 ? "" : actions[i + 1].name ? ", " : " or ";
+        length += (size_t)snprintf(names.text + length, sizeof names.text - length, "%s%s",
+                                   separator, actions[i].name);
+        assert(length < sizeof names.text);
+    }
+    return names;
+}
+
 static PRINTF_LIKE(1, 0) void say(const char *format, va_list arguments)
 {
     char text[TEXT_SIZE];

@@ -36,11 +36,27 @@ struct cli {
     int (*help)(void);                     // prints that of `weir' itself
 };
 
+// What the word after a command or an action names, so that shells can complete it.
+enum operand { OPERAND_OTHER, OPERAND_FILE, OPERAND_DIRECTORY, OPERAND_SUBSCRIPTION };
+
+// A word that selects what a command does: the `list' of `weir access list'.
+struct action {
+    const char *name;
+    enum operand operand; // OPERAND_OTHER, or OPERAND_SUBSCRIPTION for one that exists
+};
+
+// The names of actions for a message: "list, add or remove".
+struct action_names {
+    char text[256];
+};
+
 struct command {
     const char *name;
     const char *summary;
     const struct argp *argp;
-    bool prints_events; // --output may also be raw or data
+    const struct action *actions; // ended by one without a name; NULL: it has none
+    enum operand operand;         // OPERAND_OTHER, OPERAND_FILE or OPERAND_DIRECTORY
+    bool prints_events;           // --output may also be raw or data
     // argv[0] is "weir NAME". Returns the exit status.
     int (*run)(struct cli *cli, int argc, char **argv);
 };
@@ -68,6 +84,12 @@ extern const struct command command_subscriptions;
 // `format` holds the default, and is set if the option is given. A usage error ends the program.
 void command_parse(const struct command *command, int argc, char **argv, void *input,
                    enum format *format);
+
+// The index of the action with this name, or -1.
+int actions_find(const struct action *actions, const char *name);
+// The same, but an unknown name ends the program with a usage error that lists the actions.
+int actions_parse(const struct action *actions, const char *name, struct argp_state *state);
+struct action_names actions_names(const struct action *actions);
 
 // A line on stderr that begins with "weir: ": what went wrong.
 void cli_say(const char *format, ...) PRINTF_LIKE(1, 2);

@@ -14,7 +14,7 @@
 enum { OPTION_YES = 0x200, OPTION_DRY_RUN };
 enum { QUESTION_LENGTH = 512, SHOWN_AT_ONCE = 64 };
 
-enum action {
+enum action_kind {
     ACTION_LIST,
     ACTION_SHOW,
     ACTION_CREATE,
@@ -29,7 +29,7 @@ struct options {
     struct after_options after;
     enum format format;
     const char *word; // the action's; NULL: not given
-    enum action action;
+    enum action_kind action;
     const char *name;
     bool is_sure;
     struct replay_options replay;
@@ -51,27 +51,21 @@ static const struct argp_option option_table[] = {
     {0},
 };
 
-static const char *const words[] = {
-    [ACTION_LIST] = "list",   [ACTION_SHOW] = "show",     [ACTION_CREATE] = "create",
-    [ACTION_RESET] = "reset", [ACTION_REPLAY] = "replay", [ACTION_DELETE] = "delete",
+static const struct action actions[] = {
+    [ACTION_LIST] = {"list"},
+    [ACTION_SHOW] = {"show", OPERAND_SUBSCRIPTION},
+    [ACTION_CREATE] = {"create"},
+    [ACTION_RESET] = {"reset", OPERAND_SUBSCRIPTION},
+    [ACTION_REPLAY] = {"replay", OPERAND_SUBSCRIPTION},
+    [ACTION_DELETE] = {"delete", OPERAND_SUBSCRIPTION},
+    {0},
 };
-
-static void set_action(struct options *options, const char *text, struct argp_state *state)
-{
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-        if (strcmp(words[i], text) == 0) {
-            options->word = words[i];
-            options->action = (enum action)i;
-            return;
-        }
-    }
-    argp_error(state, "'%s' is not an action: list, show, create, reset, replay or delete", text);
-}
 
 static void set_word(struct options *options, const char *text, struct argp_state *state)
 {
     if (!options->word) {
-        set_action(options, text, state);
+        options->action = (enum action_kind)actions_parse(actions, text, state);
+        options->word = text;
     } else if (options->action != ACTION_LIST && !options->name) {
         options->name = text;
     } else {
@@ -136,7 +130,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         set_word(options, argument, state);
         return 0;
     case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing action: list, show, create, reset, replay or delete");
+        argp_error(state, "missing action: %s", actions_names(actions).text);
         return 0;
     case ARGP_KEY_END:
         check_together(options, state);
@@ -448,5 +442,6 @@ const struct command command_subscriptions = {
     .name = "subscriptions",
     .summary = "manage durable subscriptions; replay parked events",
     .argp = &subscriptions_argp,
+    .actions = actions,
     .run = run,
 };

@@ -236,5 +236,6 @@ const struct command command_backup = {
     .name = "backup",
     .summary = "save all events of a node; check a backup",
     .argp = &backup_argp,
+    .operand = OPERAND_DIRECTORY,
     .run = run_backup,
 };

@@ -263,5 +263,6 @@ const struct command command_export = {
     .name = "export",
     .summary = "copy events to a file, for import elsewhere",
     .argp = &export_argp,
+    .operand = OPERAND_FILE,
     .run = run,
 };

@@ -256,5 +256,6 @@ const struct command command_import = {
     .name = "import",
     .summary = "store events that were exported from another cluster",
     .argp = &import_argp,
+    .operand = OPERAND_FILE,
     .run = run,
 };

@@ -236,5 +236,6 @@ const struct command command_restore = {
     .name = "restore",
     .summary = "make the data of a new node from a backup",
     .argp = &restore_argp,
+    .operand = OPERAND_DIRECTORY,
     .run = run_restore,
 };
