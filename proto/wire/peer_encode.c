@@ -1,4 +1,4 @@
-// Messages between members to bytes, in the order of docs/protocol.md, "Peers". What a sender must
+// Messages between members to bytes, in the order of docs/peer-protocol.md. What a sender must
 // keep to (lengths, counts) is asserted: everything it passes on was bounded when it came in.
 
 #include <assert.h>

@@ -1,5 +1,5 @@
 // Messages between members: model to bytes and back, in the same frames as those of clients
-// (docs/protocol.md, "Peers"). Claimed counts and lengths are checked against the bytes that are
+// (docs/peer-protocol.md). Claimed counts and lengths are checked against the bytes that are
 // there before anything is allocated.
 #pragma once
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""docs/protocol.md against a second implementation: wire.py, written from that document alone.
+"""The documents of both protocols against a second implementation: wire.py, written from them.
 
 The C code is held against the same blocks by a unit test, so all three agree.
 """
@@ -17,7 +17,7 @@ BLOCK = re.compile(r"^```vector(?:-(\w+))? ?(.*)\n((?:.*\n)*?)```$", re.MULTILIN
 
 def blocks(kind):
     """(title, bytes) of every block of hex of one kind ("" for whole frames)."""
-    path = os.path.join(ROOT, "docs", "protocol.md")
+    path = os.path.join(ROOT, "docs", "peer-protocol.md" if kind == "peer" else "protocol.md")
     with open(path, encoding="utf-8") as file:
         text = file.read()
     for match in BLOCK.finditer(text):

@@ -44,7 +44,7 @@ unit_tests += {
     'dependencies': [
       wire,
       declare_dependency(
-        compile_args: '-DPROTOCOL_DOCUMENT="' + meson.project_source_root() / 'docs/protocol.md"',
+        compile_args: '-DDOCS_DIRECTORY="' + meson.project_source_root() / 'docs"',
       ),
     ],
     'names': [

@@ -5,11 +5,11 @@
 #include <check.h>
 #include <stdio.h>
 
-void document_open(struct document *document)
+void document_open(struct document *document, const char *path)
 {
     *document = (struct document){0};
-    FILE *file = fopen(PROTOCOL_DOCUMENT, "r");
-    ck_assert_msg(file, "cannot open %s", PROTOCOL_DOCUMENT);
+    FILE *file = fopen(path, "r");
+    ck_assert_msg(file, "cannot open %s", path);
     char part[4096];
     size_t length;
     while ((length = fread(part, 1, sizeof part, file)) > 0) {

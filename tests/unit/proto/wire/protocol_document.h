@@ -1,14 +1,17 @@
-// The blocks of docs/protocol.md that begin with a heading behind three backticks.
+// The blocks of a protocol's document that begin with a heading behind three backticks.
 #pragma once
 
 #include "proto/base/bytes.h"
+
+#define CLIENT_PROTOCOL DOCS_DIRECTORY "/protocol.md"
+#define PEER_PROTOCOL DOCS_DIRECTORY "/peer-protocol.md"
 
 struct document {
     struct buffer text;
     struct bytes rest;
 };
 
-void document_open(struct document *document);
+void document_open(struct document *document, const char *path);
 void document_close(struct document *document);
 
 // The next block: the words of its heading, the second possibly empty, and its lines.

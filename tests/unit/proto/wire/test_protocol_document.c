@@ -24,7 +24,7 @@ static size_t for_each_frame(const char *heading,
     struct bytes second;
     struct bytes lines;
     size_t count = 0;
-    document_open(&document);
+    document_open(&document, CLIENT_PROTOCOL);
     while (document_next(&document, &first, &second, &lines)) {
         if (text_is(first, heading)) {
             struct buffer frame = {0};

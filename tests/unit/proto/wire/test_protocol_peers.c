@@ -1,6 +1,6 @@
-// docs/protocol.md, from "Peers" on: every frame between nodes and every event about members and
-// durable subscriptions decodes to what it says and encodes to the same bytes, proofs are made as
-// it says, and refusals have the names of its table.
+// docs/peer-protocol.md: every frame between nodes and every event about members (and, in
+// docs/protocol.md, about durable subscriptions) decodes to what it says and encodes to the same
+// bytes, proofs are made as it says, and refusals have the names of its table.
 
 #include "proto/base/hmac.h"
 #include "proto/base/limits.h"
@@ -118,7 +118,7 @@ static const struct {
 enum { MEMBER_EVENTS_COUNT = sizeof MEMBER_EVENTS / sizeof MEMBER_EVENTS[0] };
 
 // Calls `check` with the bytes of all blocks that have this heading; returns how many.
-static size_t for_each_block(const char *heading,
+static size_t for_each_block(const char *path, const char *heading,
                              void (*check)(struct bytes name, struct bytes bytes))
 {
     struct document document;
@@ -126,7 +126,7 @@ static size_t for_each_block(const char *heading,
     struct bytes second;
     struct bytes lines;
     size_t count = 0;
-    document_open(&document);
+    document_open(&document, path);
     while (document_next(&document, &first, &second, &lines)) {
         if (text_is(first, heading)) {
             struct buffer bytes = {0};
@@ -194,7 +194,7 @@ static void check_frame(struct bytes name, struct bytes frame)
 
 START_TEST(frames_mean_what_the_document_says)
 {
-    ck_assert_uint_eq(for_each_block("vector-peer", check_frame), EXPECTED_COUNT);
+    ck_assert_uint_eq(for_each_block(PEER_PROTOCOL, "vector-peer", check_frame), EXPECTED_COUNT);
     for (size_t i = 0; i < PEER_KINDS_COUNT; i++) {
         size_t shown = 0;
         for (size_t j = 0; j < EXPECTED_COUNT; j++) {
@@ -233,7 +233,7 @@ static void check_member_event(struct bytes name, struct bytes data)
 
 START_TEST(events_about_members_are_as_the_document_says)
 {
-    size_t blocks = for_each_block("vector-member", check_member_event);
+    size_t blocks = for_each_block(PEER_PROTOCOL, "vector-member", check_member_event);
     ck_assert_uint_eq(blocks, MEMBER_EVENTS_COUNT);
 }
 END_TEST
@@ -319,7 +319,8 @@ static void check_subscription_event(struct bytes name, struct bytes data)
 
 START_TEST(events_about_durable_subscriptions_are_as_the_document_says)
 {
-    size_t blocks = for_each_block("vector-subscription", check_subscription_event);
+    size_t blocks =
+        for_each_block(CLIENT_PROTOCOL, "vector-subscription", check_subscription_event);
     ck_assert_uint_eq(blocks, SUBSCRIPTION_CHECKPOINT); // one of each kind
 }
 END_TEST
@@ -341,7 +342,7 @@ static void remember(struct bytes name, struct bytes frame)
 
 START_TEST(proofs_are_made_as_the_document_says)
 {
-    for_each_block("vector-peer", remember);
+    for_each_block(PEER_PROTOCOL, "vector-peer", remember);
     for (size_t i = 0; i < 2; i++) {
         struct bytes pieces[] = {
             bytes_of_text("weir peer 1"),
@@ -365,13 +366,13 @@ START_TEST(proofs_are_made_as_the_document_says)
 }
 END_TEST
 
-// Rows of the table of refusals begin "| code | name |", and are the first such rows in "Peers".
+// Rows of the table of refusals begin "| code | name |".
 START_TEST(refusals_have_the_numbers_and_names_of_the_document)
 {
     struct document document;
     struct bytes line;
     uint32_t count = 0;
-    document_open(&document);
+    document_open(&document, PEER_PROTOCOL);
     do {
         ck_assert(text_next_line(&document.rest, &line));
     } while (!text_is(line, "| code | name | meaning |"));

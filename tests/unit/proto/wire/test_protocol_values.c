@@ -19,7 +19,7 @@ static size_t for_each_line(const char *heading, void (*check)(struct bytes line
     struct bytes second;
     struct bytes lines;
     size_t count = 0;
-    document_open(&document);
+    document_open(&document, CLIENT_PROTOCOL);
     while (document_next(&document, &first, &second, &lines)) {
         struct bytes line;
         while (text_is(first, heading) && text_next_line(&lines, &line)) {
@@ -174,7 +174,7 @@ START_TEST(events_are_as_the_document_says)
     struct bytes second;
     struct bytes lines;
     size_t seen = 0;
-    document_open(&document);
+    document_open(&document, CLIENT_PROTOCOL);
     while (document_next(&document, &first, &second, &lines)) {
         for (size_t i = 0; i < sizeof EVENTS / sizeof EVENTS[0]; i++) {
             if (text_is(first, "vector-event") && text_is(second, EVENTS[i].vector)) {
@@ -204,7 +204,7 @@ START_TEST(attributes_are_as_the_document_says)
     struct bytes first;
     struct bytes second;
     struct bytes lines;
-    document_open(&document);
+    document_open(&document, CLIENT_PROTOCOL);
     do {
         ck_assert(document_next(&document, &first, &second, &lines));
     } while (!text_is(second, "event-attributes"));
@@ -236,7 +236,7 @@ START_TEST(errors_have_the_numbers_and_names_of_the_document)
     struct document document;
     struct bytes line;
     size_t count = 0;
-    document_open(&document);
+    document_open(&document, CLIENT_PROTOCOL);
     do {
         ck_assert(text_next_line(&document.rest, &line));
     } while (!text_is(line, "## Errors"));
