@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Limits: each one of proto/base/limits.h is used by code and documented with its value."""
+"""Limits: each one of proto/base/limits.h is used by code and documented with its value.
+
+The rows in plain words name their constants in a comment, and must state the value of each.
+"""
 
 import re
 
@@ -10,6 +13,10 @@ DOCUMENT = "docs/limits.md"
 
 DEFINE = re.compile(r"^#define\s+([A-Z][A-Z0-9_]+)\s+(.+)$", re.MULTILINE)
 ROW = re.compile(r"^\|\s*`([A-Z0-9_]+)`\s*\|\s*([0-9,]+)\s*\|", re.MULTILINE)
+PLAIN_ROW = re.compile(r"^(\|.*)<!--(.*)-->", re.MULTILINE)
+AMOUNT = re.compile(r"(\d[\d,]*)(?: (KiB|MiB))?")
+UNITS = {"": 1, "KiB": 1 << 10, "MiB": 1 << 20}
+ENUMERATOR = re.compile(r"\b([A-Z][A-Z0-9_]+) = (\d+)\s*[,}]")
 
 
 def limits(root):
@@ -22,6 +29,18 @@ def limits(root):
         expression = expression.replace("/", "//")
         values[match.group(1)] = eval(expression, {"__builtins__": {}}, values)
     return values
+
+
+def check_plain_rows(document, values):
+    found = []
+    for row, names in PLAIN_ROW.findall(document):
+        stated = {int(n.replace(",", "")) * UNITS[unit] for n, unit in AMOUNT.findall(row)}
+        for name in names.split():
+            if name not in values:
+                found.append(f"{DOCUMENT}: {name} is not a constant: {row}")
+            elif values[name] not in stated:
+                found.append(f"{DOCUMENT}: this row does not say {values[name]:,} ({name}): {row}")
+    return found
 
 
 def check(root):
@@ -46,18 +65,35 @@ def check(root):
     for name in documented:
         if name not in values:
             found.append(f"{DOCUMENT}: {name} is no limit")
-    return found
+    enumerators = {name: int(value) for name, value in ENUMERATOR.findall(code)}
+    return found + check_plain_rows(document, {**enumerators, **values})
 
 
 HEAD = "#define KIB ((uint64_t)1 << 10)\n#define A_MAX (4 * KIB)\n"
 USE = {"storage/a.c": "int a = A_MAX;\n"}
+
+
+def with_row(row):
+    return {
+        HEADER: HEAD,
+        DOCUMENT: f"{row}\n| `A_MAX` | 4,096 | a |\n",
+        "storage/a.h": "enum { B_MAX = 7 };\n",
+        **USE,
+    }
+
+
 BAD = [
+    ("a wrong value in plain words", with_row("| a | 4 MiB | <!-- A_MAX --> |")),
+    ("plain words about one that is gone", with_row("| a | 4 KiB | <!-- C_MAX --> |")),
     ("a limit that nobody uses", {HEADER: HEAD, DOCUMENT: "| `A_MAX` | 4,096 | a |\n"}),
     ("one without a document", {HEADER: HEAD, DOCUMENT: "", **USE}),
     ("a wrong value", {HEADER: HEAD, DOCUMENT: "| `A_MAX` | 4,097 | a |\n", **USE}),
     ("one that is gone", {HEADER: HEAD, DOCUMENT: "| `A_MAX` | 4,096 |\n| `B` | 1 |\n", **USE}),
 ]
-GOOD = [("a documented limit", {HEADER: HEAD, DOCUMENT: "| `A_MAX` | 4,096 | a |\n", **USE})]
+GOOD = [
+    ("a documented limit", {HEADER: HEAD, DOCUMENT: "| `A_MAX` | 4,096 | a |\n", **USE}),
+    ("plain words", with_row("| a | 7, and 4 KiB together | <!-- A_MAX B_MAX --> |")),
+]
 
 if __name__ == "__main__":
     tidy.run("limits", check, BAD, GOOD)
