@@ -93,7 +93,6 @@ version_defines = {
   'http_parser.h': ['HTTP_PARSER_VERSION_MAJOR', 'HTTP_PARSER_VERSION_MINOR'],
   'llhttp.h': ['LLHTTP_VERSION_MAJOR', 'LLHTTP_VERSION_MINOR'],
   'rocksdb/version.h': ['ROCKSDB_MAJOR', 'ROCKSDB_MINOR', 'ROCKSDB_PATCH'],
-  'uthash.h': ['UTHASH_VERSION'],
 }
 has_cpp = add_languages('cpp', required: false, native: false)
 versions = {}
@@ -117,7 +116,6 @@ contents = [
   ['openssl', 'Apache-2.0', libssl.version()],
   ['rocksdb', 'Apache-2.0 OR GPL-2.0-only', versions['rocksdb/version.h']],
   ['systemd', 'LGPL-2.1-or-later', systemd.version()],
-  ['uthash', 'BSD-1-Clause', versions['uthash.h']],
   ['xxhash', 'BSD-2-Clause', xxhash.version()],
 ]
 custom_target(

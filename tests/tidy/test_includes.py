@@ -101,8 +101,6 @@ LIBRARIES = {
         ("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c"),
         4,
     ),
-    "uthash.h": (("proto/base/",), 1),
-    "utlist.h": (("proto/base/",), 1),
     "systemd/": (("server/",), 2),
     "jansson.h": (("proto/text/event_json.c", "client/weir_json.h"), 2),
     "argp.h": (("server/config/", "server/main.c", "client-cli/"), None),
