@@ -1,4 +1,5 @@
 base_sources = files(
+  'base/base64.c',
   'base/bytes.c',
   'base/compress.c',
   'base/err.c',

@@ -37,7 +37,7 @@ static int keep(struct event_json *event, json_t *string, struct bytes *out)
 static int keep_base64(struct event_json *event, json_t *string, struct bytes *out)
 {
     size_t before = event->text.length;
-    int err = base64_decode(string_bytes(string), &event->text);
+    int err = base64_decode(BASE64_STANDARD, string_bytes(string), &event->text);
     *out = kept_since(event, before);
     return err;
 }

@@ -1,6 +1,7 @@
 // JSON text, appended to a buffer. Each returns 0 or ERR_MEMORY.
 #pragma once
 
+#include "proto/base/base64.h"
 #include "proto/base/bytes.h"
 
 // Writes the inside of a string where there is as much room as a text of that length may need, and
@@ -10,9 +11,6 @@ uint8_t *json_put_text(uint8_t *to, struct bytes utf8);
 
 // The inside of a string: it can be appended in pieces. The text must be UTF-8.
 int json_append_text(struct buffer *out, struct bytes utf8) MUST_CHECK;
-
-// The same as base64, of which only the last piece may end within a group of three bytes.
-int base64_append(struct buffer *out, struct bytes bytes) MUST_CHECK;
 
 // As is: punctuation, keys. Inlined, a text of the program is stored without a call.
 static inline int MUST_CHECK json_append(struct buffer *out, const char *text)
@@ -42,6 +40,3 @@ static inline int MUST_CHECK json_append_base64(struct buffer *out, struct bytes
 }
 
 int json_append_number(struct buffer *out, uint64_t number) MUST_CHECK;
-
-// Decodes base64 with padding, strictly. ERR_INVALID, ERR_MEMORY.
-int base64_decode(struct bytes text, struct buffer *out) MUST_CHECK;

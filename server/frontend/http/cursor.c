@@ -1,5 +1,6 @@
 #include "server/frontend/http/cursor.h"
 
+#include "proto/base/base64.h"
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
 #include "server/frontend/http/answer.h"
@@ -10,8 +11,6 @@ enum {
     ENTRY_BYTES_MAX = 3 + NUMBER_BYTES_MAX,
     FILL_BYTES_MAX = 2,
 };
-
-static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 uint32_t cursor_mark_of(struct bytes cluster_uuid)
 {
@@ -72,36 +71,12 @@ int cursor_format(uint32_t mark, const struct version_vector *vector, struct buf
     store_be32(head, mark << 8 | check >> 8);
     head[4] = (uint8_t)check;
     *text++ = 'c';
-    for (end = head + length; head < end; head += 3) {
-        uint32_t three = (uint32_t)head[0] << 16 | (uint32_t)head[1] << 8 | head[2];
-        *text++ = (uint8_t)DIGITS[three >> 18];
-        *text++ = (uint8_t)DIGITS[three >> 12 & 63];
-        *text++ = (uint8_t)DIGITS[three >> 6 & 63];
-        *text++ = (uint8_t)DIGITS[three & 63];
-    }
+    text = base64_put(BASE64_URL, bytes_of(head, length), text);
     out->length = (size_t)(text - out->data);
     return 0;
 }
 
 // --- Reading -----------------------------------------------------------------------------------
-
-static int take_digits(struct bytes text, struct buffer *out)
-{
-    uint32_t bits = 0;
-    int err = buffer_reserve(out, text.length);
-    for (size_t i = 0; i < text.length && err == 0; i++) {
-        const char *digit = memchr(DIGITS, text.data[i], sizeof DIGITS - 1);
-        if (digit == NULL) {
-            return ERR_INVALID;
-        }
-        bits = bits << 6 | (uint32_t)(digit - DIGITS);
-        if (i % 4 == 3) {
-            store_be32(out->data + out->length, bits << 8);
-            out->length += 3;
-        }
-    }
-    return err == 0 && text.length % 4 != 0 ? ERR_INVALID : err;
-}
 
 static bool take_number(struct bytes *rest, uint64_t *number_out)
 {
@@ -167,7 +142,8 @@ int cursor_parse(uint32_t mark, struct bytes text, struct version_vector *out,
     if (text.length == 0 || *text.data != 'c') {
         return reason_set(reason, ERR_INVALID, "a cursor begins with 'c' or '@'");
     }
-    int err = take_digits(bytes_of(text.data + 1, text.length - 1), &bytes);
+    struct bytes digits = bytes_of(text.data + 1, text.length - 1); // always whole groups of four
+    int err = digits.length % 4 == 0 ? base64_decode(BASE64_URL, digits, &bytes) : ERR_INVALID;
     err = err != 0 ? err : take_cursor(mark, buffer_bytes(&bytes), out);
     buffer_deinit(&bytes);
     if (err == ERR_INVALID) {

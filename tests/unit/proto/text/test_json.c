@@ -56,7 +56,7 @@ START_TEST(base64_of_every_length_comes_back)
         struct buffer back = {0};
         ck_assert_int_eq(json_append_base64(&text, bytes_of(data, length)), 0);
         struct bytes inner = bytes_of(text.data + 1, text.length - 2);
-        ck_assert_int_eq(base64_decode(inner, &back), 0);
+        ck_assert_int_eq(base64_decode(BASE64_STANDARD, inner, &back), 0);
         ck_assert(bytes_equal(buffer_bytes(&back), bytes_of(data, length)));
         buffer_deinit(&text);
         buffer_deinit(&back);
