@@ -24,7 +24,7 @@
 #include "server/config/config.h"
 #include "server/config/memory_budget.h"
 #include "server/frontend/frontend.h"
-#include "server/frontend/http_settings.h"
+#include "server/frontend/http/settings.h"
 #include "server/log/logger.h"
 #include "server/net/net.h"
 #include "server/net/tls.h"
@@ -56,6 +56,7 @@ struct server {
     struct tls_context *tls_links;
     struct net *net;
     struct http_settings http;
+    struct net_frontend frontends[1];
     unsigned listeners_count;                     // without the own socket
     char own_socket[CONFIG_SOCKET_BYTES_MAX + 1]; // in the data directory; empty: none
     struct supervisor supervisor;
@@ -125,8 +126,11 @@ static void fill_http(struct server *server)
 static int open_net(struct server *server, struct reason *reason)
 {
     const struct config *config = server->config;
+    fill_http(server);
+    server->frontends[0] = (struct net_frontend){&FRONTEND_HTTP, &server->http};
     struct net_config net = {
-        .http = &server->http,
+        .frontends = server->frontends,
+        .frontends_count = sizeof server->frontends / sizeof server->frontends[0],
         .choose = frontend_choose,
         .peer = &FRONTEND_PEER,
         .tls = server->tls,
@@ -139,7 +143,6 @@ static int open_net(struct server *server, struct reason *reason)
         .log = logger_write_list,
         .log_context = server->logger,
     };
-    fill_http(server);
     int err = net_new(&net, &server->net, reason);
     for (unsigned i = 0; i < config->listen_count && err == 0; i++) {
         char host[CONFIG_ADDRESS_BYTES_MAX + 1];

@@ -9,7 +9,6 @@
 #include "proto/base/bytes.h"
 #include "proto/base/instant.h"
 
-struct http_settings;
 struct service;
 struct frontend;
 
@@ -24,7 +23,8 @@ struct frontend_config {
     const char *refusal;   // the answer to a hello, before the end; NULL: welcome
     const char *no_place;  // why the node is too busy for anything but one probe; NULL: it is not
 
-    const struct http_settings *http; // NULL: the defaults
+    // Of a type that the front end defines; they outlive the connection. NULL: its defaults.
+    const void *settings;
 };
 
 // Negative results of feed end the connection, after what peek still offers was sent.

@@ -166,6 +166,16 @@ static void open_failed(struct connection *connection, int err)
     connection_kill(connection);
 }
 
+static const void *settings_of(const struct net_config *config, const struct frontend_ops *ops)
+{
+    for (size_t i = 0; i < config->frontends_count; i++) {
+        if (config->frontends[i].ops == ops) {
+            return config->frontends[i].settings;
+        }
+    }
+    return NULL;
+}
+
 void connection_attach(struct connection *connection, struct loop *loop, struct bytes fresh)
 {
     struct frontend_config config = {
@@ -179,7 +189,7 @@ void connection_attach(struct connection *connection, struct loop *loop, struct 
         .has_tls = connection->is_peer && loop->net->config.tls_links != NULL,
         .no_place = connection->place == PLACE_SPARE ? loop->net->no_place.text : NULL,
         .refusal = connection_refusal(connection),
-        .http = loop->net->config.http,
+        .settings = settings_of(&loop->net->config, connection->ops),
     };
     stop_greeting(connection);
     connection->loop = loop;

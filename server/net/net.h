@@ -11,15 +11,22 @@
 #include "server/session/node_env.h"
 
 struct frontend_ops;
-struct http_settings;
 struct net;
 struct service;
 struct tls_context;
 
 enum { NET_LOOPS_MAX = 64 };
 
+// A front end with its settings, which net passes to `open` without looking at them.
+struct net_frontend {
+    const struct frontend_ops *ops;
+    const void *settings;
+};
+
 struct net_config {
-    const struct http_settings *http; // for the front ends; stays the caller's; NULL: the defaults
+    // The front ends that have settings. The list and the settings stay the caller's.
+    const struct net_frontend *frontends;
+    size_t frontends_count;
 
     // What a connection speaks, by its first bytes: see frontend_choose.
     const struct frontend_ops *(*choose)(struct bytes first);

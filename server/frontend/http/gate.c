@@ -7,7 +7,7 @@
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
-#include "server/frontend/http_settings.h"
+#include "server/frontend/http/settings.h"
 #include "server/session/token_log.h"
 
 enum { SHOWN_LENGTH_MAX = 200 }; // of what a client says
@@ -35,7 +35,7 @@ static bool is_proxied(const struct http_head *head)
 static int judge_machine(struct http *http, const struct http_head *head)
 {
     const struct frontend_config *config = &http->config;
-    bool is_open = config->http->openness == HTTP_OPEN || !service_is_open(config->service);
+    bool is_open = http->settings->openness == HTTP_OPEN || !service_is_open(config->service);
     if (config->refusal != NULL) {
         return http_answer_problem(
             http, &HTTP_FORBIDDEN,
@@ -95,7 +95,7 @@ static bool is_foreign_part(const struct http_head *head)
 
 static int judge_page(struct http *http, struct http_request *request)
 {
-    const struct http_settings *settings = http->config.http;
+    const struct http_settings *settings = http->settings;
     const struct http_head *head = &request->head;
     struct bytes origin = http_header_find(head, "Origin");
     if (origin.data != NULL && is_in(origin, settings->origins, settings->origins_count)) {
@@ -249,7 +249,7 @@ static bool is_plain_name(struct bytes name)
 
 static int judge_name(struct http *http, struct bytes name)
 {
-    const struct http_settings *settings = http->config.http;
+    const struct http_settings *settings = http->settings;
     const char *peer = http->config.peer_name != NULL ? http->config.peer_name : "";
     struct bytes own = name_of(bytes_of_text(settings->advertised ? settings->advertised : ""));
     if (strncmp(peer, "unix:", 5) == 0 || is_plain_name(name) ||
@@ -323,7 +323,7 @@ static int check_client(struct http *http, struct http_request *request)
 {
     const struct http_head *head = &request->head;
     buffer_clear(&http->headers); // a request that was not taken comes again
-    if (http->config.http->openness == HTTP_OFF) {
+    if (http->settings->openness == HTTP_OFF) {
         return http_answer_problem(
             http, &HTTP_FORBIDDEN,
             "HTTP is turned off on this node: its configuration says http: off");

@@ -8,7 +8,7 @@
 #include "proto/base/list.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/media.h"
-#include "server/frontend/http_settings.h"
+#include "server/frontend/http/settings.h"
 #include "server/session/readiness.h"
 
 enum {
@@ -75,7 +75,7 @@ static int http_open(const struct frontend_config *config, struct frontend **fro
     }
     http->frontend.ops = &FRONTEND_HTTP;
     http->config = *config;
-    http->config.http = config->http != NULL ? config->http : &defaults;
+    http->settings = config->settings != NULL ? config->settings : &defaults;
     *frontend_out = &http->frontend;
     return 0;
 }

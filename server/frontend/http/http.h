@@ -9,6 +9,7 @@
 #include "proto/base/instant.h"
 #include "server/frontend/frontend.h"
 #include "server/frontend/http/parser.h"
+#include "server/frontend/http/settings.h"
 #include "server/frontend/http/target.h"
 #include "server/session/service.h"
 
@@ -53,6 +54,7 @@ struct http_route {
 struct http {
     struct frontend frontend;
     struct frontend_config config;
+    const struct http_settings *settings; // never NULL
     struct session *session; // of one client: another token, another session. NULL: none yet
     uint8_t token[32];
     bool has_token;

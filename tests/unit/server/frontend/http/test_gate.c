@@ -5,7 +5,7 @@
 #include "proto/base/list.h"
 #include "proto/model/token.h"
 #include "server/frontend/frontend.h"
-#include "server/frontend/http_settings.h"
+#include "server/frontend/http/settings.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/given_access.h"
 #include "tests/unit/server/node_fixture.h"
@@ -213,7 +213,7 @@ static void visit_once(struct node_fixture *fixture, const struct visit *visit)
         .is_local = !visit->is_remote,
         .is_administrator = visit->is_administrator,
         .refusal = visit->refusal,
-        .http = visit->settings,
+        .settings = visit->settings,
     };
     set_access(fixture, visit->access);
     int length = snprintf(request, sizeof request, "%s HTTP/1.1\r\n%s\r\n",
