@@ -4,12 +4,14 @@
 
 #include "client/requests.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "client/result.h"
 #include "client/size.h"
 #include "client/standing.h"
 #include "proto/base/limits.h"
+#include "proto/model/request_type.h"
 #include "proto/wire/message.h"
 
 struct kept {
@@ -43,36 +45,19 @@ void requests_deinit(struct requests *requests)
 
 static enum weir_result_kind result_kind(enum request_kind kind)
 {
-    switch (kind) {
-    case REQUEST_GET:
-    case REQUEST_LAST:
-    case REQUEST_NEIGHBOR:
-        return WEIR_RESULT_EVENTS;
-    case REQUEST_NAMESPACES:
-        return WEIR_RESULT_NAMESPACES;
-    case REQUEST_STATUS:
-        return WEIR_RESULT_STATUS;
-    case REQUEST_CLUSTER:
-        return WEIR_RESULT_CLUSTER;
-    case REQUEST_SUBSCRIPTIONS:
-        return WEIR_RESULT_SUBSCRIPTIONS;
-    case REQUEST_ACCESS:
-        return WEIR_RESULT_ACCESS;
-    case REQUEST_STRAND:
-        return WEIR_RESULT_STRAND;
-    case REQUEST_PING:
-    case REQUEST_HELLO:
-    case REQUEST_PRODUCE:
-    case REQUEST_SUBSCRIBE:
-    case REQUEST_CREDIT:
-    case REQUEST_STOP:
-    case REQUEST_ATTACH:
-    case REQUEST_ACK:
-    case REQUEST_NACK:
-    case REQUEST_EXTEND:
-        break;
-    }
-    return WEIR_RESULT_PONG;
+    static const uint8_t BY_REPLY[] = {
+        [REPLY_PONG] = WEIR_RESULT_PONG,
+        [REPLY_EVENTS] = WEIR_RESULT_EVENTS,
+        [REPLY_NAMESPACES] = WEIR_RESULT_NAMESPACES,
+        [REPLY_STATUS] = WEIR_RESULT_STATUS,
+        [REPLY_CLUSTER] = WEIR_RESULT_CLUSTER,
+        [REPLY_SUBSCRIPTIONS] = WEIR_RESULT_SUBSCRIPTIONS,
+        [REPLY_ACCESS] = WEIR_RESULT_ACCESS,
+        [REPLY_STRAND] = WEIR_RESULT_STRAND,
+    };
+    enum reply_kind reply = request_type_of(kind)->reply;
+    assert(reply < sizeof BY_REPLY && BY_REPLY[reply] != 0);
+    return (enum weir_result_kind)BY_REPLY[reply];
 }
 
 int asked_keep(struct asked *asked, struct bytes text, struct bytes *kept_out)
@@ -130,52 +115,20 @@ static int keep_filter(struct asked *asked, const struct weir_request_options *o
                               reason);
 }
 
-static struct request_after *after_of(struct request *request)
-{
-    switch (request->kind) {
-    case REQUEST_GET:
-        return &request->get.after;
-    case REQUEST_LAST:
-        return &request->last.after;
-    case REQUEST_NEIGHBOR:
-        return &request->neighbor.after;
-    case REQUEST_NAMESPACES:
-        return &request->namespaces.after;
-    case REQUEST_SUBSCRIPTIONS:
-        return &request->subscriptions.after;
-    case REQUEST_HELLO:
-    case REQUEST_PING:
-    case REQUEST_PRODUCE:
-    case REQUEST_SUBSCRIBE:
-    case REQUEST_CREDIT:
-    case REQUEST_STOP:
-    case REQUEST_STATUS:
-    case REQUEST_CLUSTER:
-    case REQUEST_ATTACH:
-    case REQUEST_ACK:
-    case REQUEST_NACK:
-    case REQUEST_EXTEND:
-    case REQUEST_ACCESS:
-    case REQUEST_STRAND:
-        break;
-    }
-    return NULL;
-}
-
 static int keep_after(struct asked *asked, const struct weir_request_options *options,
                       struct reason *reason)
 {
-    struct request_after *after = after_of(&asked->request);
     if (!options->after) {
         return 0;
     }
-    if (!after) {
+    if (request_type_of(asked->request.kind)->after_offset == 0) {
         return reason_set(reason, ERR_INVALID, "this request does not wait for a cursor");
     }
+    struct request_after after = {.timeout_ms = options->after_timeout_ms};
     struct buffer encoded = {0};
     int err = standing_encode_cursor(options->after, &encoded, reason);
-    err = err ? err : asked_keep(asked, buffer_bytes(&encoded), &after->cursor);
-    after->timeout_ms = options->after_timeout_ms;
+    err = err ? err : asked_keep(asked, buffer_bytes(&encoded), &after.cursor);
+    request_set_after(&asked->request, after);
     buffer_deinit(&encoded);
     return err;
 }

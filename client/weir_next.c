@@ -5,6 +5,7 @@
 
 #include "client/event_view.h"
 #include "client/weir_state.h"
+#include "proto/model/request_type.h"
 
 static void tell_made(struct weir *weir, const struct reply_hello *hello, const struct uuid *node)
 {
@@ -68,7 +69,7 @@ static bool redirect_request(struct weir *weir, struct asked *asked, const struc
 {
     bool is_not_ready = reply->kind == REPLY_ERROR &&
                         (reply->error.code == WIRE_BUSY || reply->error.code == WIRE_NOT_MEMBER);
-    bool waits = asked->request.kind != REQUEST_STATUS && asked->request.kind != REQUEST_CLUSTER;
+    bool waits = !request_type_of(asked->request.kind)->is_diagnostic;
     return is_not_ready && !asked->is_here &&
            weir_try_next_node(weir, &asked->refusals, waits, reply->error.text);
 }

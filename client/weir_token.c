@@ -9,6 +9,8 @@
 
 #include "client/weir_state.h"
 
+#include "proto/model/request_type.h"
+
 static_assert(WEIR_TOKEN_TEXT_SIZE > TOKEN_TEXT_LENGTH + 1, "a longer text must not look valid");
 
 void weir_set_token_source(struct weir *weir, weir_token_source *source, void *context)
@@ -45,9 +47,7 @@ static bool has_newer_token(struct weir *weir, const struct connection *connecti
 // A change of the cluster may have been under way when its token became invalid.
 static bool is_sent_only_once(const struct notice *notice)
 {
-    enum request_kind kind = notice->request;
-    bool is_change =
-        kind == REQUEST_CLUSTER || kind == REQUEST_ACCESS || kind == REQUEST_SUBSCRIPTIONS;
+    bool is_change = request_type_of(notice->request)->handler == HANDLER_FIRST_LOOP;
     return is_change && ((const struct asked *)(uintptr_t)notice->tag)->is_once;
 }
 

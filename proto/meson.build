@@ -34,6 +34,7 @@ model_sources = files(
   'model/peer_message.c',
   'model/position.c',
   'model/reply.c',
+  'model/request_type.c',
   'model/rights.c',
   'model/slice.c',
   'model/subscription_definition.c',

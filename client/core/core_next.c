@@ -10,6 +10,7 @@
 
 #include "client/core/core_state.h"
 #include "proto/base/limits.h"
+#include "proto/model/request_type.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 
@@ -160,45 +161,6 @@ static int on_subscription(struct core *core, struct client_subscription *subscr
     return 0;
 }
 
-static uint32_t expected_reply(enum request_kind kind)
-{
-    switch (kind) {
-    case REQUEST_HELLO:
-        return REPLY_HELLO;
-    case REQUEST_PING:
-        return REPLY_PONG;
-    case REQUEST_PRODUCE:
-        return REPLY_PRODUCED;
-    case REQUEST_GET:
-    case REQUEST_LAST:
-    case REQUEST_NEIGHBOR:
-        return REPLY_EVENTS;
-    case REQUEST_NAMESPACES:
-        return REPLY_NAMESPACES;
-    case REQUEST_STATUS:
-        return REPLY_STATUS;
-    case REQUEST_CLUSTER:
-        return REPLY_CLUSTER;
-    case REQUEST_ATTACH:
-        return REPLY_ATTACHED;
-    case REQUEST_ACK:
-    case REQUEST_NACK:
-    case REQUEST_EXTEND:
-        return REPLY_ACKED;
-    case REQUEST_SUBSCRIPTIONS:
-        return REPLY_SUBSCRIPTIONS;
-    case REQUEST_ACCESS:
-        return REPLY_ACCESS;
-    case REQUEST_STRAND:
-        return REPLY_STRAND;
-    case REQUEST_SUBSCRIBE:
-    case REQUEST_CREDIT:
-    case REQUEST_STOP:
-        break;
-    }
-    return 0;
-}
-
 static int on_hello(struct core *core, struct notice *notice)
 {
     const struct reply *reply = &notice->reply;
@@ -233,7 +195,7 @@ static int on_own_answer(struct core *core, struct notice *notice)
 static int on_answer(struct core *core, struct pending_request *request, struct notice *notice)
 {
     const struct reply *reply = &notice->reply;
-    if (reply->kind != REPLY_ERROR && reply->kind != expected_reply(request->kind)) {
+    if (reply->kind != REPLY_ERROR && reply->kind != request_type_of(request->kind)->reply) {
         return protocol_error(core, "a reply of the wrong kind");
     }
     notice->tag = request->tag;

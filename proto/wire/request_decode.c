@@ -6,6 +6,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/model/position.h"
+#include "proto/model/request_type.h"
 #include "proto/wire/envelope.h"
 #include "proto/wire/message.h"
 
@@ -527,23 +528,6 @@ static void unpack_access(struct unpack *unpack, struct request_access *access)
 
 // --- All of them -------------------------------------------------------------------------------
 
-// For each kind its name and how many elements it has behind kind and id.
-static const struct {
-    const char *name;
-    uint32_t elements;
-} KINDS[] = {
-    [REQUEST_HELLO] = {"hello", 4},       [REQUEST_PING] = {"ping", 0},
-    [REQUEST_PRODUCE] = {"produce", 3},   [REQUEST_SUBSCRIBE] = {"subscribe", 2},
-    [REQUEST_CREDIT] = {"credit", 1},     [REQUEST_STOP] = {"stop", 0},
-    [REQUEST_GET] = {"get", 2},           [REQUEST_LAST] = {"last", 3},
-    [REQUEST_NEIGHBOR] = {"neighbor", 4}, [REQUEST_NAMESPACES] = {"namespaces", 4},
-    [REQUEST_STATUS] = {"status", 0},     [REQUEST_CLUSTER] = {"cluster", 5},
-    [REQUEST_ATTACH] = {"attach", 3},     [REQUEST_ACK] = {"ack", 4},
-    [REQUEST_NACK] = {"nack", 5},         [REQUEST_SUBSCRIPTIONS] = {"subscriptions", 5},
-    [REQUEST_EXTEND] = {"extend", 4},     [REQUEST_ACCESS] = {"access", 4},
-    [REQUEST_STRAND] = {"strand", 2},
-};
-
 static void unpack_elements(struct unpack *unpack, struct request *request)
 {
     switch (request->kind) {
@@ -642,18 +626,19 @@ int request_decode(struct bytes message, struct request *request_out, struct rea
     if (envelope.unpack.err) {
         return envelope_close(&envelope, 0, "message", reason);
     }
-    if (envelope.kind < REQUEST_HELLO || envelope.kind > REQUEST_STRAND) {
+    const struct request_type *type = request_type_of(envelope.kind);
+    if (!type->name) {
         int err = envelope_close(&envelope, 0, "message", reason);
         return err ? err
                    : reason_set(reason, MESSAGE_UNKNOWN_KIND, "unknown kind of request: %llu",
                                 (unsigned long long)envelope.kind);
     }
     request_out->kind = (enum request_kind)envelope.kind;
-    uint32_t elements = KINDS[envelope.kind].elements;
+    uint32_t elements = type->elements;
     envelope_require(&envelope, elements);
     unpack_elements(&envelope.unpack, request_out);
     if (!envelope.unpack.err) {
         elements += unpack_tail(&envelope.unpack, envelope.elements - elements, request_out);
     }
-    return envelope_close(&envelope, elements, KINDS[envelope.kind].name, reason);
+    return envelope_close(&envelope, elements, type->name, reason);
 }

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "proto/model/request_type.h"
 #include "proto/wire/envelope.h"
 #include "proto/wire/message.h"
 
@@ -11,6 +12,14 @@ static const uint8_t EMPTY_MAP[] = {0x80};
 static void pack_cursor(struct pack *pack, struct bytes cursor)
 {
     pack_raw(pack, cursor.length > 0 ? cursor : bytes_of(EMPTY_MAP, sizeof EMPTY_MAP));
+}
+
+// Begins a request that has `optional` elements after the required ones.
+static void pack_envelope(struct pack *pack, const struct request *request, struct buffer *out,
+                          uint32_t optional)
+{
+    uint32_t count = 2 + request_type_of(request->kind)->elements + optional;
+    envelope_pack(pack, out, count, request->kind, request->id);
 }
 
 static void pack_after(struct pack *pack, const struct request_after *after)
@@ -174,8 +183,7 @@ static size_t produce_tail_length(const struct request_produce *produce)
 static void pack_produce_head(struct pack *pack, const struct request *request, struct buffer *out,
                               size_t events_length)
 {
-    uint32_t elements = 5 + produce_tail_elements(&request->produce);
-    envelope_pack(pack, out, elements, REQUEST_PRODUCE, request->id);
+    pack_envelope(pack, request, out, produce_tail_elements(&request->produce));
     pack_after(pack, &request->produce.after);
     pack_uint(pack, request->produce.events_count);
     pack_bin_head(pack, events_length);
@@ -183,7 +191,7 @@ static void pack_produce_head(struct pack *pack, const struct request *request, 
 
 static void pack_subscribe(struct pack *pack, const struct request *request, struct buffer *out)
 {
-    envelope_pack(pack, out, 4, REQUEST_SUBSCRIBE, request->id);
+    pack_envelope(pack, request, out, 0);
     pack_after(pack, &request->subscribe.after);
     pack_options(pack, &request->subscribe);
 }
@@ -191,7 +199,7 @@ static void pack_subscribe(struct pack *pack, const struct request *request, str
 static void pack_hello(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_hello *hello = &request->hello;
-    envelope_pack(pack, out, hello->token.length > 0 ? 7 : 6, REQUEST_HELLO, request->id);
+    pack_envelope(pack, request, out, hello->token.length > 0);
     pack_uint(pack, hello->version_min);
     pack_uint(pack, hello->version_max);
     pack_text(pack, hello->client_name);
@@ -203,7 +211,7 @@ static void pack_hello(struct pack *pack, const struct request *request, struct 
 
 static void pack_get(struct pack *pack, const struct request *request, struct buffer *out)
 {
-    envelope_pack(pack, out, 4, REQUEST_GET, request->id);
+    pack_envelope(pack, request, out, 0);
     pack_after(pack, &request->get.after);
     envelope_pack_event_id(pack, request->get.event);
 }
@@ -211,7 +219,7 @@ static void pack_get(struct pack *pack, const struct request *request, struct bu
 static void pack_last(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_last *last = &request->last;
-    envelope_pack(pack, out, 5, REQUEST_LAST, request->id);
+    pack_envelope(pack, request, out, 0);
     pack_after(pack, &last->after);
     pack_uint(pack, last->events_max);
     pack_filter(pack, last->entries, last->entries_count);
@@ -220,7 +228,7 @@ static void pack_last(struct pack *pack, const struct request *request, struct b
 static void pack_neighbor(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_neighbor *neighbor = &request->neighbor;
-    envelope_pack(pack, out, 6, REQUEST_NEIGHBOR, request->id);
+    pack_envelope(pack, request, out, 0);
     pack_after(pack, &neighbor->after);
     pack_uint(pack, neighbor->which);
     if (neighbor->which == NEIGHBOR_FIRST) {
@@ -234,7 +242,7 @@ static void pack_neighbor(struct pack *pack, const struct request *request, stru
 static void pack_namespaces(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_namespaces *namespaces = &request->namespaces;
-    envelope_pack(pack, out, 6, REQUEST_NAMESPACES, request->id);
+    pack_envelope(pack, request, out, 0);
     pack_after(pack, &namespaces->after);
     pack_text(pack, namespaces->pattern);
     pack_text(pack, namespaces->after_name);
@@ -244,7 +252,7 @@ static void pack_namespaces(struct pack *pack, const struct request *request, st
 static void pack_cluster(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_cluster *cluster = &request->cluster;
-    envelope_pack(pack, out, 7, REQUEST_CLUSTER, request->id);
+    pack_envelope(pack, request, out, 0);
     pack_uint(pack, cluster->which);
     pack_uint(pack, cluster->actor);
     pack_uint(pack, cluster->first);
@@ -346,7 +354,7 @@ static void pack_attach(struct pack *pack, const struct request *request, struct
     struct options options = {0};
     bool has_rights = attach->rights.length > 0;
     bool has_client = has_rights || attach->client.length > 0;
-    envelope_pack(pack, out, 5 + has_client + has_rights, REQUEST_ATTACH, request->id);
+    pack_envelope(pack, request, out, has_client + has_rights);
     pack_after(pack, &attach->after);
     pack_text(pack, attach->name);
     for (int pass = 0; pass < 2; pass++) {
@@ -371,7 +379,7 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
     const struct request_subscriptions *subscriptions = &request->subscriptions;
     struct options options = {0};
     bool has_rights = subscriptions->rights.length > 0;
-    envelope_pack(pack, out, 7 + has_rights, REQUEST_SUBSCRIPTIONS, request->id);
+    pack_envelope(pack, request, out, has_rights);
     pack_after(pack, &subscriptions->after);
     pack_uint(pack, subscriptions->which);
     pack_text(pack, subscriptions->name);
@@ -392,7 +400,7 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
 static void pack_ack(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_ack *ack = &request->ack;
-    envelope_pack(pack, out, 6, REQUEST_ACK, request->id);
+    pack_envelope(pack, request, out, 0);
     pack_nil(pack);
     pack_uint(pack, ack->attachment);
     if (event_id_is_none(ack->up_to)) {
@@ -406,7 +414,7 @@ static void pack_ack(struct pack *pack, const struct request *request, struct bu
 static void pack_nack(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_nack *nack = &request->nack;
-    envelope_pack(pack, out, 7, REQUEST_NACK, request->id);
+    pack_envelope(pack, request, out, 0);
     pack_nil(pack);
     pack_uint(pack, nack->attachment);
     pack_bin(pack, nack->ranges);
@@ -417,7 +425,7 @@ static void pack_nack(struct pack *pack, const struct request *request, struct b
 static void pack_extend(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_extend *extend = &request->extend;
-    envelope_pack(pack, out, 6, REQUEST_EXTEND, request->id);
+    pack_envelope(pack, request, out, 0);
     pack_nil(pack);
     pack_uint(pack, extend->attachment);
     pack_bin(pack, extend->ranges);
@@ -427,7 +435,7 @@ static void pack_extend(struct pack *pack, const struct request *request, struct
 static void pack_access(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_access *access = &request->access;
-    envelope_pack(pack, out, 6, REQUEST_ACCESS, request->id);
+    pack_envelope(pack, request, out, 0);
     pack_uint(pack, access->which);
     pack_text(pack, access->name);
     pack_bin(pack, access->rights);
@@ -447,7 +455,7 @@ int request_encode(const struct request *request, struct buffer *out)
     case REQUEST_PING:
     case REQUEST_STOP:
     case REQUEST_STATUS:
-        envelope_pack(&pack, out, 2, request->kind, request->id);
+        pack_envelope(&pack, request, out, 0);
         break;
     case REQUEST_PRODUCE:
         pack_produce_head(&pack, request, out, request->produce.events.length);
@@ -458,7 +466,7 @@ int request_encode(const struct request *request, struct buffer *out)
         pack_subscribe(&pack, request, out);
         break;
     case REQUEST_CREDIT:
-        envelope_pack(&pack, out, 3, REQUEST_CREDIT, request->id);
+        pack_envelope(&pack, request, out, 0);
         pack_uint(&pack, request->credit.bytes);
         break;
     case REQUEST_GET:
@@ -495,7 +503,7 @@ int request_encode(const struct request *request, struct buffer *out)
         pack_access(&pack, request, out);
         break;
     case REQUEST_STRAND:
-        envelope_pack(&pack, out, 4, REQUEST_STRAND, request->id);
+        pack_envelope(&pack, request, out, 0);
         pack_uint(&pack, request->strand.actor);
         pack_uint(&pack, request->strand.after);
         break;

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "proto/model/namespace.h"
+#include "proto/model/request_type.h"
 #include "proto/model/subscription_event.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -239,17 +240,17 @@ const struct denial *access_refuses(const struct session *session, const struct 
         WIRE_DENIED,
         "only administrators may do that: use a token of one, or none on the node's own machine, "
         "as its user or as root"};
-    enum request_kind kind = request->kind;
-    if (kind == REQUEST_ACCESS && request->access.which == ACCESS_SOCKET && session->is_local) {
+    enum request_permission permission = request_type_of(request->kind)->permission;
+    bool is_socket_path = request->kind == REQUEST_ACCESS && request->access.which == ACCESS_SOCKET;
+    if (permission == PERMISSION_ANYBODY || (is_socket_path && session->is_local)) {
         return NULL;
     }
-    if (session->denied && kind != REQUEST_PING) {
+    if (session->denied) {
         return session->denied;
     }
-    bool is_refused = kind == REQUEST_ACCESS || kind == REQUEST_STRAND
-                          ? !session->is_admin
-                          : kind == REQUEST_CLUSTER && session->rights;
-    return is_refused ? &NEEDS_ADMINISTRATOR : NULL;
+    bool is_allowed = permission == PERMISSION_CLIENT || session->is_admin ||
+                      (permission == PERMISSION_UNRESTRICTED && !session->rights);
+    return is_allowed ? NULL : &NEEDS_ADMINISTRATOR;
 }
 
 bool access_shows(const struct session *session, const struct event *event)

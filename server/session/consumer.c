@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/model/request_type.h"
 #include "proto/model/rights.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
@@ -526,10 +527,8 @@ void consumer_ask(struct session *session, const struct request *request)
     ask->letter = request->kind == REQUEST_SUBSCRIPTIONS
                       ? letter_of_client(session, LETTER_ASK, request)
                       : letter_of(LETTER_ASK, request);
-    const struct request_after none = {0};
-    const struct request_after *after =
-        request->kind == REQUEST_SUBSCRIPTIONS ? &request->subscriptions.after : &none;
-    int err = ask->letter ? waiter_take_after(&ask->waiter, after) : ERR_MEMORY;
+    const struct request_after after = request_after_of(request);
+    int err = ask->letter ? waiter_take_after(&ask->waiter, &after) : ERR_MEMORY;
     bool waits = err == 0 && !waiter_is_covered(&ask->waiter);
     if (waits) {
         err = waiter_begin(&ask->waiter);
@@ -602,7 +601,6 @@ void session_sending(struct session *session, uint64_t sent)
 static void answer_request(struct session *session, struct letter *letter)
 {
     uint64_t id = letter->request.id;
-    enum request_kind asked = letter->request.kind;
     if (letter->error) {
         session_answer_error(session, id, letter->error, "%s", letter->reason.text);
         letter_free(letter);
@@ -610,10 +608,7 @@ static void answer_request(struct session *session, struct letter *letter)
     }
     struct answer answer = {
         .id = id,
-        .kind = letter->kind == LETTER_ACKED ? REPLY_ACKED
-                : asked == REQUEST_CLUSTER   ? REPLY_CLUSTER
-                : asked == REQUEST_ACCESS    ? REPLY_ACCESS
-                                             : REPLY_SUBSCRIPTIONS,
+        .kind = request_type_of(letter->request.kind)->reply,
         .letter = letter,
     };
     session_answer(session, &answer);

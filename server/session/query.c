@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
+#include "proto/model/request_type.h"
 #include "proto/model/slice.h"
 #include "server/session/access.h"
 #include "server/session/node.h"
@@ -136,9 +137,8 @@ static void query_resolved(struct waiter *waiter, int result)
 
 static void answer_events(struct query *query, struct block *block)
 {
-    bool is_strand = query->kind == REQUEST_STRAND;
     struct answer answer = {
-        .id = query->id, .kind = is_strand ? REPLY_STRAND : REPLY_EVENTS, .block = block};
+        .id = query->id, .kind = request_type_of(query->kind)->reply, .block = block};
     session_answer(query->session, &answer);
     query_end(query);
 }
@@ -372,64 +372,42 @@ static struct event_id strand_position(const struct request_strand *strand)
 
 // Fills the filter and the read of a request of that kind. ERR_INVALID, ERR_LIMIT: the filter is
 // none, with a reason; ERR_DENIED, too; ERR_MEMORY.
-static int query_fill(struct query *query, const struct request *request,
-                      const struct request_after **after_out, struct reason *reason)
+static int query_fill(struct query *query, const struct request *request, struct reason *reason)
 {
-    const struct request_namespaces *namespaces = &request->namespaces;
     const struct session *session = query->session;
     const struct filter_conditions all = {0};
-    struct filter_entry pattern = {.text = namespaces->pattern};
-    int err;
-    switch (request->kind) {
-    case REQUEST_GET:
-        *after_out = &request->get.after;
+    if (request->kind == REQUEST_GET) {
         read_init(&query->read, READ_EVENT);
         query->read.position = request->get.event;
         return 0;
-    case REQUEST_LAST:
-        *after_out = &request->last.after;
+    }
+    if (request->kind == REQUEST_LAST) {
         read_init(&query->read, READ_LAST);
         query->read.events_max = request->last.events_max;
         return access_filter(session, request->last.entries, request->last.entries_count, &all,
                              &query->filter, reason);
-    case REQUEST_NEIGHBOR:
-        *after_out = &request->neighbor.after;
+    }
+    if (request->kind == REQUEST_NEIGHBOR) {
         read_init(&query->read, READ_NEIGHBOR);
-        err = read_of_neighbor(&query->read, &request->neighbor);
+        int err = read_of_neighbor(&query->read, &request->neighbor);
         return err ? err
                    : access_filter(session, request->neighbor.entries,
                                    request->neighbor.entries_count, &all, &query->filter, reason);
-    case REQUEST_NAMESPACES:
-        *after_out = &namespaces->after;
-        read_init(&query->read, READ_NAMESPACES);
-        err = read_of_namespaces(&query->read, namespaces);
-        return err ? err
-                   : access_filter(session, &pattern, namespaces->pattern.length > 0, NULL,
-                                   &query->filter, reason);
-    case REQUEST_STRAND:
-        read_init(&query->read, READ_STRAND);
-        query->read.position = strand_position(&request->strand);
-        query->read.bytes_max = STRAND_BYTES;
-        query->read.takes_halves = true;
-        return 0;
-    case REQUEST_HELLO:
-    case REQUEST_PING:
-    case REQUEST_PRODUCE:
-    case REQUEST_SUBSCRIBE:
-    case REQUEST_CREDIT:
-    case REQUEST_STOP:
-    case REQUEST_STATUS:
-    case REQUEST_CLUSTER:
-    case REQUEST_ATTACH:
-    case REQUEST_ACK:
-    case REQUEST_NACK:
-    case REQUEST_EXTEND:
-    case REQUEST_SUBSCRIPTIONS:
-    case REQUEST_ACCESS:
-        break;
     }
-    assert(false);
-    return ERR_INVALID;
+    if (request->kind == REQUEST_NAMESPACES) {
+        const struct filter_entry pattern = {.text = request->namespaces.pattern};
+        read_init(&query->read, READ_NAMESPACES);
+        int err = read_of_namespaces(&query->read, &request->namespaces);
+        return err ? err
+                   : access_filter(session, &pattern, pattern.text.length > 0, NULL, &query->filter,
+                                   reason);
+    }
+    assert(request->kind == REQUEST_STRAND);
+    read_init(&query->read, READ_STRAND);
+    query->read.position = strand_position(&request->strand);
+    query->read.bytes_max = STRAND_BYTES;
+    query->read.takes_halves = true;
+    return 0;
 }
 
 // What is wrong with the arguments, or NULL.
@@ -494,9 +472,7 @@ void query_submit(struct session *session, const struct request *request)
         return;
     }
     struct reason reason;
-    static const struct request_after none = {0};
-    const struct request_after *after = &none;
-    int err = query_fill(query, request, &after, &reason);
+    int err = query_fill(query, request, &reason);
     if (err) {
         query_refuse(query,
                      err == ERR_MEMORY   ? WIRE_BUSY
@@ -505,7 +481,8 @@ void query_submit(struct session *session, const struct request *request)
                      err == ERR_MEMORY ? "out of memory" : reason.text);
         return;
     }
-    err = waiter_take_after(&query->waiter, after);
+    const struct request_after after = request_after_of(request);
+    err = waiter_take_after(&query->waiter, &after);
     if (err == ERR_INVALID) {
         query_refuse(query, WIRE_INVALID_CURSOR, TEXT_AFTER_INVALID);
     } else if (err == 0 && waiter_is_covered(&query->waiter)) {

@@ -4,6 +4,7 @@
 
 #include "server/session/readiness.h"
 
+#include "proto/model/request_type.h"
 #include "server/session/access.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -22,38 +23,11 @@ static bool has_caught_up(const struct service *service)
 // the events that it needs, and waits for them.
 static bool needs_whole_log(const struct request *request)
 {
-    switch (request->kind) {
-    case REQUEST_SUBSCRIBE:
-        return request->subscribe.after.cursor.length == 0;
-    case REQUEST_GET:
-        return request->get.after.cursor.length == 0;
-    case REQUEST_LAST:
-        return request->last.after.cursor.length == 0;
-    case REQUEST_NEIGHBOR:
-        return request->neighbor.after.cursor.length == 0;
-    case REQUEST_NAMESPACES:
-        return request->namespaces.after.cursor.length == 0;
-    case REQUEST_ATTACH:
-        return request->attach.after.cursor.length == 0;
-    case REQUEST_SUBSCRIPTIONS:
-        return request->subscriptions.after.cursor.length == 0;
-    case REQUEST_ACCESS:
-        return request->access.which != ACCESS_SOCKET;
-    case REQUEST_STRAND:
-        return true;
-    case REQUEST_HELLO:
-    case REQUEST_PING:
-    case REQUEST_PRODUCE:
-    case REQUEST_CREDIT:
-    case REQUEST_STOP:
-    case REQUEST_STATUS:
-    case REQUEST_CLUSTER:
-    case REQUEST_ACK:
-    case REQUEST_NACK:
-    case REQUEST_EXTEND:
-        break;
+    if (request->kind == REQUEST_ACCESS && request->access.which == ACCESS_SOCKET) {
+        return false;
     }
-    return false;
+    return !request_type_of(request->kind)->is_served_early &&
+           request_after_of(request).cursor.length == 0;
 }
 
 const struct denial *readiness_refuses(const struct session *session, const struct request *request)

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "proto/base/message.h"
+#include "proto/model/request_type.h"
 #include "server/session/access.h"
 #include "server/session/consumer.h"
 #include "server/session/letter.h"
@@ -411,11 +412,6 @@ void session_remove_subscription(struct session *session, struct subscription *s
 
 // --- Requests ----------------------------------------------------------------------------------
 
-static bool is_about_subscription(const struct request *request)
-{
-    return request->kind == REQUEST_CREDIT || request->kind == REQUEST_STOP;
-}
-
 static void submit_about_subscription(struct session *session, const struct request *request)
 {
     struct subscription *subscription = session_subscription(session, request->id);
@@ -458,48 +454,34 @@ static bool deny_request(struct session *session, const struct request *request)
 
 static void submit_admitted(struct session *session, const struct request *request)
 {
-    struct answer answer = {.id = request->id};
+    const struct request_type *type = request_type_of(request->kind);
     if (deny_request(session, request)) {
         return;
     }
-    switch (request->kind) {
-    case REQUEST_PING:
-        answer.kind = REPLY_PONG;
-        session_answer(session, &answer);
+    switch (type->handler) {
+    case HANDLER_IMMEDIATE:
+        session_answer(session, &(struct answer){.id = request->id, .kind = type->reply});
         return;
-    case REQUEST_STATUS:
-        answer.kind = REPLY_STATUS;
-        session_answer(session, &answer);
-        return;
-    case REQUEST_PRODUCE:
+    case HANDLER_PRODUCE:
         produce_submit(session, request);
         return;
-    case REQUEST_SUBSCRIBE:
+    case HANDLER_SUBSCRIBE:
         subscription_submit(session, request);
         return;
-    case REQUEST_GET:
-    case REQUEST_LAST:
-    case REQUEST_NEIGHBOR:
-    case REQUEST_NAMESPACES:
-    case REQUEST_STRAND:
+    case HANDLER_QUERY:
         query_submit(session, request);
         return;
-    case REQUEST_ATTACH:
+    case HANDLER_ATTACH:
         consumer_attach(session, request);
         return;
-    case REQUEST_ACK:
-    case REQUEST_NACK:
-    case REQUEST_EXTEND:
+    case HANDLER_ACK:
         consumer_ack(session, request);
         return;
-    case REQUEST_CLUSTER:
-    case REQUEST_ACCESS:
-    case REQUEST_SUBSCRIPTIONS:
+    case HANDLER_FIRST_LOOP:
         consumer_ask(session, request);
         return;
-    case REQUEST_HELLO:
-    case REQUEST_CREDIT:
-    case REQUEST_STOP:
+    case HANDLER_NONE:
+    case HANDLER_FLOW_CONTROL:
         break;
     }
     session_answer_error(session, request->id, WIRE_UNSUPPORTED,
@@ -511,7 +493,7 @@ int session_submit(struct session *session, const struct request *request, struc
     struct service *service = session->service;
     assert(!session->is_closed);
     service->now = now;
-    if (is_about_subscription(request)) {
+    if (request_type_of(request->kind)->handler == HANDLER_FLOW_CONTROL) {
         submit_about_subscription(session, request);
         return 0;
     }

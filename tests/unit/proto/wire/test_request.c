@@ -3,6 +3,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/model/position.h"
+#include "proto/model/request_type.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 #include "proto/wire/pack.h"
@@ -230,10 +231,31 @@ static int decode_hex(const char *hex, uint64_t *id_out, struct reason *reason)
     return result;
 }
 
+START_TEST(every_row_of_the_table_has_samples_and_is_consistent)
+{
+    size_t rows = 0;
+    for (uint64_t kind = 0; kind <= REQUEST_KIND_MAX; kind++) {
+        const struct request_type *type = request_type_of(kind);
+        if (!type->name) {
+            continue;
+        }
+        ck_assert_msg(rows < REQUEST_KINDS_COUNT && REQUEST_KINDS[rows] == kind,
+                      "REQUEST_KINDS lacks %s", type->name);
+        rows++;
+        // Flow control bypasses the checks, so its rows must not promise any.
+        bool is_flow_control = type->handler == HANDLER_FLOW_CONTROL;
+        ck_assert(is_flow_control == (type->reply == 0));
+        ck_assert(!is_flow_control ||
+                  (type->permission == PERMISSION_ANYBODY && type->is_served_early));
+    }
+    ck_assert_uint_eq(rows, REQUEST_KINDS_COUNT);
+}
+END_TEST
+
 START_TEST(unknown_kinds_are_told_with_their_id)
 {
     static const char *UNKNOWN[] = {
-        "92 00 07", "92 14 07",           "92 20 07",         "93 3f 07 c0",
+        "92 00 07", "92 1f 07",           "92 20 07",         "93 3f 07 c0",
         "92 41 07", "94 cc80 07 a161 80", "92 cd ffff cc 07", "92 cf ffffffffffffffff 07",
     };
     for (size_t i = 0; i < sizeof UNKNOWN / sizeof UNKNOWN[0]; i++) {
@@ -494,6 +516,7 @@ int main(void)
     suite_add(suite, further_elements_are_passed);
     suite_add(suite, deep_nesting_is_refused);
     suite_add(suite, changed_bytes_are_refused_or_mean_a_request);
+    suite_add(suite, every_row_of_the_table_has_samples_and_is_consistent);
     suite_add(suite, unknown_kinds_are_told_with_their_id);
     suite_add(suite, a_broken_message_of_an_unknown_kind_is_broken);
     suite_add(suite, what_comes_from_a_later_version_is_unsupported);

@@ -3,6 +3,7 @@
 #include "proto/model/chunk.h"
 #include "proto/model/event.h"
 #include "proto/model/namespace_row.h"
+#include "proto/model/request_type.h"
 #include "proto/model/subscription_event.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/given_access.h"
@@ -180,6 +181,25 @@ START_TEST(only_administrators_command_the_cluster)
     publish(false, false, NULL);
     check_code(ask_by(&stranger, cluster), WIRE_UNSUPPORTED, "without a cluster");
     check_code(ask_by(&stranger, list), WIRE_DENIED, "administrators");
+    client_close(&stranger);
+    end();
+}
+END_TEST
+
+START_TEST(a_row_without_a_permission_is_for_administrators)
+{
+    struct client stranger;
+    begin();
+    client_open(&stranger, &fixture);
+    const struct request request = {.kind = (enum request_kind)REQUEST_KIND_MAX};
+    ck_assert_ptr_null(request_type_of(request.kind)->name); // the row names nothing at all
+    grant(LIST("**"), LIST("**"));
+    check_code(ask(request), WIRE_DENIED, "administrators");
+    check_code(ask_by(&stranger, request), WIRE_DENIED, "WEIR_TOKEN");
+    publish(false, false, &(struct rights){.is_admin = true});
+    check_code(ask_by(&stranger, request), WIRE_DENIED, "administrators");
+    // The administrator passes the check, and learns that the row has no handler either.
+    check_code(ask(request), WIRE_UNSUPPORTED, "not allowed here");
     client_close(&stranger);
     end();
 }
@@ -487,6 +507,7 @@ int main(void)
     Suite *suite = suite_create("service_access");
     suite_add(suite, a_token_is_needed_when_access_is_on);
     suite_add(suite, only_administrators_command_the_cluster);
+    suite_add(suite, a_row_without_a_permission_is_for_administrators);
     suite_add(suite, only_administrators_read_chunks_and_those_have_everything);
     suite_add(suite, produces_to_names_that_it_has_a_right_to);
     suite_add(suite, a_produce_that_waits_is_refused_when_rights_change);
