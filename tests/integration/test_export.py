@@ -149,9 +149,15 @@ def an_interrupted_import_stores_nothing_twice(folder):
     source.produce_lines("/a", [f"line {n}" for n in range(60000)], seconds=120)
     path = os.path.join(folder, "events")
     source.weir("export", path)
+    with open(path, encoding="utf-8") as file:
+        lines = file.readlines()
     for number in range(6):
+        # Each round gets a longer part, so that a fast import leaves work for the next round.
+        part = os.path.join(folder, f"part{number}")
+        with open(part, "w", encoding="utf-8") as file:
+            file.writelines(lines[: 9000 * (number + 1)])
         before = target.status()["events"]
-        importer = target.weir_start("import", path)
+        importer = target.weir_start("import", part)
         wait_until(lambda b=before: target.status()["events"] > b, "more events")
         if number % 3 == 0:
             importer.kill()
