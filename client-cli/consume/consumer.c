@@ -28,7 +28,7 @@ enum {
 enum {
     CURSOR_FILE_PERIOD_MS = 100,
     PIPE_SMALL_BYTES = PIPE_BUF * 3 / 4, // leaves room for the event that exceeds it
-    PIPE_LARGE_BYTES = 48 * 1024,        // the same, of the usual capacity of 64 KiB
+    PIPE_LARGE_BYTES = 44 * 1024,        // the same, of the usual capacity of 64 KiB
     EXPORT_MARK_PERIOD_MS = 1000,
     CLUSTER_TIMEOUT_MS = 1000,
     START_TIMEOUT_MS = 1000,
@@ -52,7 +52,7 @@ struct consumer {
     struct instant mark_due; // when the next one is to be written
     struct buffer cursor;    // as text, ended by a NUL that does not count; with a file alone
     bool tracks_pipe;        // there is a cursor file, and standard output is a pipe
-    bool is_pipe_empty;      // as seen since the last flush
+    size_t pipe_room;        // bytes that a write may have; 0: not measured since the last flush
     bool has_caught_up;
     bool has_written_end; // of an export
     bool has_said_reads;
@@ -159,7 +159,8 @@ static enum step write_cursor_before_blocking(struct consumer *consumer)
 {
     struct pollfd output = {.fd = STDOUT_FILENO, .events = POLLOUT};
     int64_t timeout_ms = clock_timeout_ms(consumer->file_due);
-    if (!consumer->tracks_pipe || timeout_ms < 0 || consumer->output.buffer.length == 0) {
+    if (!consumer->tracks_pipe || timeout_ms < 0 || consumer->output.buffer.length == 0 ||
+        consumer->pipe_room > PIPE_LARGE_BYTES / 2) {
         return STEP_ON;
     }
     return poll(&output, 1, (int)timeout_ms) > 0 ? STEP_ON : write_cursor(consumer);
@@ -175,7 +176,7 @@ static enum step flush(struct consumer *consumer)
         mark_export(consumer, EXPORT_MARK_CURSOR) != STEP_ON) {
         return STEP_DONE;
     }
-    consumer->is_pipe_empty = false;
+    consumer->pipe_room = 0;
     int outcome = output_flush(&consumer->output);
     if (outcome == OUTPUT_CLOSED) {
         return done(consumer, STATUS_OK);
@@ -191,18 +192,19 @@ static enum step flush(struct consumer *consumer)
 }
 
 // With a cursor file, a write should not block halfway: the cursor could not follow what was
-// printed. A pipe takes a small write all at once, and a large one if it is empty.
+// printed. A pipe takes a small write all at once, and a larger one if it has room.
 static bool is_time_to_flush(struct consumer *consumer)
 {
     if (!consumer->tracks_pipe) {
         return output_is_full(&consumer->output);
     }
     size_t length = consumer->output.buffer.length;
-    if (length >= PIPE_SMALL_BYTES && !consumer->is_pipe_empty) {
+    if (length >= PIPE_SMALL_BYTES && consumer->pipe_room == 0) {
         int unread;
-        consumer->is_pipe_empty = ioctl(STDOUT_FILENO, FIONREAD, &unread) == 0 && unread == 0;
+        bool has_room = ioctl(STDOUT_FILENO, FIONREAD, &unread) == 0 && unread < PIPE_LARGE_BYTES;
+        consumer->pipe_room = has_room ? (size_t)(PIPE_LARGE_BYTES - unread) : 0;
     }
-    return length >= (consumer->is_pipe_empty ? PIPE_LARGE_BYTES : PIPE_SMALL_BYTES);
+    return length >= PIPE_SMALL_BYTES && length >= consumer->pipe_room;
 }
 
 static enum step print(struct consumer *consumer, const struct weir_event *event)

@@ -189,6 +189,23 @@ def the_cursor_file_is_current_while_a_slow_reader_holds_up_a_backlog(folder):
     expect_equal(printed.splitlines() + server.weir(*consume).lines, lines, "events")
 
 
+@test
+def a_pipe_with_room_gets_large_writes_despite_a_cursor_file(folder):
+    server = Server(folder)
+    server.produce_lines("/a", ["x" * 999] * 40)
+    consume = ("consume", "--cursor-file", os.path.join(folder, "cursor"), "--output", "raw")
+    command = [CLI, *consume, "-l", "40"]
+    env = {**ENVIRONMENT, **server.client_env()}
+    reader, writer = os.pipe2(os.O_DIRECT)  # each write is read as packets of a page at most
+    with open(reader, "rb", buffering=0) as packets:
+        with open(writer, "wb", buffering=0) as output:
+            output.write(b"unread")
+            subprocess.run(command, env=env, stdout=output, timeout=60, check=True)
+        sizes = [len(packet) for packet in iter(lambda: packets.read(65536), b"")]
+    expect_equal(sum(sizes), 40_006, "bytes")
+    expect(max(sizes) > 4000, "no write was larger than four events", sizes)
+
+
 def park(server, name, *data, options=()):
     """Events of /a/NAME that the subscription has parked."""
     for text in data:
