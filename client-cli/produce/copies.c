@@ -176,6 +176,12 @@ int copies_note_stored(struct copies *copies, const struct weir_event *event,
         return reason_set(reason, ERR_CORRUPT, "the node sent an event with invalid attributes");
     }
     struct event_identity identity = event_identity_of(event, copies->attributes, count);
+    struct weir_id old = event_id_in_cluster(copies->attributes, count, copies->cluster);
+    if (!id_is_none(old) && !identity.is_copy && identity.time_ms != 0) {
+        // 0.2.0 recorded only copied-id for an event that had an original-id of its own.
+        identity.id = old;
+        identity.time_ms = 0;
+    }
     struct identity_entry *entry = identity_table_find(&copies->identities, &identity);
     bool is_doubled = entry && entry->is_stored && entry->is_sent;
     copies->doubled += is_doubled;
@@ -189,7 +195,6 @@ int copies_note_stored(struct copies *copies, const struct weir_event *event,
     if (err != 0) {
         return err;
     }
-    struct weir_id old = event_id_in_cluster(copies->attributes, count, copies->cluster);
     if ((!id_is_none(old) && note_new_id(copies, old, event->id) != 0) ||
         (identity.is_crowded &&
          count_stored_crowded(copies, identity.content, event->id, is_doubled) != 0)) {

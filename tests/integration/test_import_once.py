@@ -124,6 +124,17 @@ def an_event_that_was_stored_again_is_the_same_event(folder):
 
 
 @test
+def a_released_import_of_an_event_with_its_own_original_id_is_recognised(folder):
+    """0.2.0 took such an event for a copy, and recorded its id in copied-id, without a time."""
+    target = Server(folder)
+    marks = ("original-id=order 7", f"copied-id={3:020}{1:05}", f"copied-cluster={OTHER}1")
+    target.produce("/a", "x", options=[f"--attr={mark}" for mark in marks])
+    own = {"attributes": {"original-id": "order 7"}}
+    ended = target.weir("import", "-", stdin=written(1, ("3.1", "x", own)))
+    expect_equal(ended.stderr, "weir: 0 events imported, 1 were there already\n", "last words")
+
+
+@test
 def events_without_room_for_marks_are_not_stored_again(folder):
     target = Server(folder)
     full = {"attributes": {str(n): "x" for n in range(64)}}
