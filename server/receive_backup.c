@@ -1,9 +1,9 @@
 // The directory has no identity until all events are in it.
 #include "server/receive_backup.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <fts.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <semaphore.h>
@@ -124,26 +124,38 @@ static int write_identity(struct receiver *receiver, bool joins, struct reason *
     return identity_write(receiver->storage.dir, &identity, reason);
 }
 
-// Follows `path` itself if it is a symbolic link, but no link below it. 0 or an errno.
-static int change_owner(const char *path, const struct stat *owner)
+// Changes the owner of the directory and of all below it, and closes `fd`. It uses no paths and
+// follows no links, because the new owner can replace any directory with a link meanwhile. 0 or an
+// errno.
+static int change_owner(int fd, const struct stat *owner)
 {
-    char inside[PATH_MAX];
-    char *const paths[] = {inside, NULL};
-    if (snprintf(inside, sizeof inside, "%s/.", path) >= (int)sizeof inside) {
-        return ENAMETOOLONG;
+    DIR *directory = fchown(fd, owner->st_uid, owner->st_gid) == 0 ? fdopendir(fd) : NULL;
+    if (!directory) {
+        int error = errno;
+        close(fd);
+        return error;
     }
-    FTS *walk = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
-    if (!walk) {
-        return errno;
-    }
-    const FTSENT *entry;
-    do {
+    int error = 0;
+    while (error == 0) {
         errno = 0;
-        entry = fts_read(walk);
-    } while (entry && entry->fts_errno == 0 &&
-             lchown(entry->fts_accpath, owner->st_uid, owner->st_gid) == 0);
-    int error = entry && entry->fts_errno != 0 ? entry->fts_errno : errno;
-    fts_close(walk);
+        const struct dirent *entry = readdir(directory);
+        if (!entry) {
+            error = errno;
+            break;
+        }
+        const char *name = entry->d_name;
+        if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
+            continue;
+        }
+        int below = openat(fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+        if (below >= 0) {
+            error = change_owner(below, owner);
+        } else if (errno != ENOTDIR ||
+                   fchownat(fd, name, owner->st_uid, owner->st_gid, AT_SYMLINK_NOFOLLOW) != 0) {
+            error = errno;
+        }
+    }
+    closedir(directory);
     return error;
 }
 
@@ -167,22 +179,21 @@ static void warn_of_link(const char *path)
 
 // What root restores belongs to whom the directory, or else the one above it, belongs to: that is
 // mostly the server's user, who could not open it otherwise.
-static int give_to_owner(const char *path, struct reason *reason)
+static int give_to_owner(int directory, const char *path, struct reason *reason)
 {
     struct stat owner = {0};
     if (geteuid() != 0) {
         return 0;
     }
-    int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory >= 0 && fstat(directory, &owner) == 0 && owner.st_uid == 0) {
+    if (fstat(directory, &owner) == 0 && owner.st_uid == 0) {
         (void)fstatat(directory, "..", &owner, 0);
     }
-    close(directory);
     if (owner.st_uid == 0) {
         warn_of_link(path);
         return 0;
     }
-    int error = change_owner(path, &owner);
+    int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int error = fd < 0 ? errno : change_owner(fd, &owner);
     if (error != 0) {
         return reason_set(reason, ERR_IO,
                           "cannot give %s to user %u: %s. Empty it, and restore as that user", path,
@@ -213,9 +224,14 @@ int receive_backup(const struct config *config)
             reason_set(&reason, closed, "cannot write to %s: %s", receiver.path, err_text(closed));
     }
     err = err ? err : write_identity(&receiver, config->joins, &reason);
-    node_storage_abandon(&receiver.storage);
+    int directory = err ? -1 : fcntl(data_dir_fd(receiver.storage.dir), F_DUPFD_CLOEXEC, 0);
+    if (!err && directory < 0) {
+        err = reason_set(&reason, ERR_IO, "cannot open %s: %s", receiver.path, strerror(errno));
+    }
+    node_storage_abandon(&receiver.storage); // RocksDB may write files until it is closed
     if (!err) {
-        err = give_to_owner(receiver.path, &reason);
+        err = give_to_owner(directory, receiver.path, &reason);
+        close(directory);
     }
     logger_close(receiver.logger);
     backup_intake_deinit(intake);

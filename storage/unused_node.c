@@ -100,7 +100,7 @@ bool unused_node_is_in(const struct data_dir *dir)
 
 static int remove_old_log(const struct data_dir *dir, struct reason *reason)
 {
-    int fd = openat(data_dir_fd(dir), OLD_LOG, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = openat(data_dir_fd(dir), OLD_LOG, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0) {
         return 0;
     }

@@ -11,6 +11,7 @@ from data_files import copy_data
 from small_disk import small_disk
 from weir_test import (
     CLI,
+    REDUCED,
     SERVER,
     Process,
     Server,
@@ -177,6 +178,65 @@ def root_restores_through_a_symbolic_link(folder):
         found = [os.path.join(top, n) for top, dirs, files in os.walk(target) for n in dirs + files]
         expect_equal({os.lstat(path).st_uid for path in found}, {owner}, "owners")
         expect_equal("chown -R" in result.stderr, owner == 0, "the warning")
+
+
+# Replaces the directory $DATA with a link to $OTHER just before the first change of an owner.
+REPLACING = r"""
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+#define NEXT(name) ((int (*)())dlsym(RTLD_NEXT, name))
+
+static void replace(void)
+{
+    static int count;
+    if (count++ == 0 && rename(getenv("DATA"), getenv("MOVED")) == 0) {
+        symlink(getenv("OTHER"), getenv("DATA"));
+    }
+}
+int lchown(const char *p, uid_t u, gid_t g) { replace(); return NEXT("lchown")(p, u, g); }
+int fchown(int fd, uid_t u, gid_t g) { replace(); return NEXT("fchown")(fd, u, g); }
+"""
+
+
+def owners_in(path):
+    found = [os.path.join(top, n) for top, dirs, files in os.walk(path) for n in dirs + files]
+    return {os.lstat(each).st_uid for each in (path, *found)}
+
+
+@test
+def root_gives_away_only_the_directory_that_it_restored_into(folder):
+    if os.getuid() != 0 or REDUCED or not shutil.which("cc"):
+        raise Skip("needs root, a compiler, and no sanitizer")
+    backup = back_up(Server(folder), folder)
+    paths = {name: os.path.join(folder, name) for name in ("DATA", "MOVED", "OTHER", "LD_PRELOAD")}
+    command = ["cc", "-w", "-shared", "-fPIC", "-o", paths["LD_PRELOAD"], "-x", "c", "-", "-ldl"]
+    subprocess.run(command, input=REPLACING, text=True, timeout=60, check=True)
+    os.makedirs(os.path.join(paths["OTHER"], "log"))
+    os.mkdir(paths["DATA"])
+    os.chown(paths["DATA"], 1234, 1234)
+    env = {"PATH": os.path.dirname(SERVER), **paths}
+    ended = run_weir("restore", backup, "--data-dir", paths["DATA"], env=env, status=None)
+    expect_equal(owners_in(paths["OTHER"]), {0}, "owners in the other directory")
+    expect_equal((ended.status, owners_in(paths["MOVED"])), (0, {1234}), "status and owners")
+
+
+@test
+def a_restore_does_not_remove_a_log_that_a_link_leads_to(folder):
+    other = Server(folder)
+    other.produce("/a", "kept")
+    backup = back_up(other, folder)
+    other.stop()
+    os.mkdir(os.path.join(folder, "unused"))
+    unused = Server(os.path.join(folder, "unused"))
+    unused.stop()
+    log = os.path.join(other.data, "log")
+    before = sorted(os.listdir(log))
+    os.symlink(log, os.path.join(unused.data, "log.unused"))
+    run_restore(backup, unused.data, status=None)
+    expect_equal(sorted(os.listdir(log)), before, "the files of the other node")
 
 
 @test
