@@ -49,6 +49,9 @@ struct frontend_ops {
     int (*refuse)(struct frontend *frontend, struct bytes begun, const char *why,
                   struct instant now);
 
+    // See session_waits_for_cluster. NULL: never.
+    bool (*waits_for_cluster)(const struct frontend *frontend);
+
     // What can be sent now, at most `max` pieces; they stay valid until `sent` covers them.
     // Returns the number of pieces; 0: nothing.
     size_t (*peek)(struct frontend *frontend, struct iovec *out, size_t max);

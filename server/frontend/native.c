@@ -389,6 +389,11 @@ static int native_feed(struct frontend *frontend, struct bytes bytes, struct ins
     return 0;
 }
 
+static bool native_waits_for_cluster(const struct frontend *frontend)
+{
+    return session_waits_for_cluster(native_of_const(frontend)->session);
+}
+
 // The connection ends, so that later produces cannot overtake the refused one. Earlier requests are
 // answered first, so that the client knows what to send again.
 static int native_refuse(struct frontend *frontend, struct bytes begun, const char *why,
@@ -402,7 +407,7 @@ static int native_refuse(struct frontend *frontend, struct bytes begun, const ch
     }
     size_t length = begun.length > FRAME_HEADER_LENGTH ? begun.length - FRAME_HEADER_LENGTH : 0;
     length = length < ENVELOPE_BYTES_MAX ? length : ENVELOPE_BYTES_MAX;
-    // Decoding fails, but only after the id.
+    // Decoding the first bytes fails, but only after the id.
     if (length == 0 || request_decode(bytes_of(begun.data + FRAME_HEADER_LENGTH, length), &request,
                                       &reason) == 0) {
         request.id = 0;
@@ -489,6 +494,7 @@ const struct frontend_ops FRONTEND_NATIVE = {
     .feed = native_feed,
     .sees_progress = true, // a large frame has more time, the more of it has come
     .refuse = native_refuse,
+    .waits_for_cluster = native_waits_for_cluster,
     .peek = native_peek,
     .sent = native_sent,
     .is_patient = native_is_patient,

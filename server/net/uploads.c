@@ -6,7 +6,8 @@
 // not count. So a message that is larger than the budget can arrive, and half-received messages
 // cannot block each other. When the leader is done, the oldest waiting upload takes its place, so
 // fast senders only feel back-pressure. If others have waited for a second behind a leader that is
-// slow, the slowest uploads are refused until the others can go on.
+// slow, the slowest uploads are refused until the others can go on. A complete message that waits
+// for other nodes or for a cursor counts as slow.
 //
 // Peers are charged, but never wait: their credit bounds them, and a waiting link would seem dead.
 #include "server/net/uploads.h"
@@ -179,18 +180,43 @@ static void read_again(struct connection *connection)
     ev_io_start(connection->loop->ev, &connection->readable);
 }
 
+// How long the node has been willing to read a waiting upload.
+static int64_t time_taken_ns(const struct connection *connection)
+{
+    return connection->upload.waits_since.ns - connection->upload.began.ns;
+}
+
+// Each slow leader costs the others a second. So for a second after one was refused, the uploads
+// that have taken the least time go first: fast senders then pass a queue of slow ones.
+static struct connection *choose_leader(struct loop *loop)
+{
+    struct uploads *uploads = &loop->uploads;
+    struct connection *chosen = oldest_waiting(uploads);
+    if (instant_reached(uploads->eager_until, loop->now)) {
+        return chosen;
+    }
+    LIST_FOR_EACH(&uploads->all, node)
+    {
+        struct connection *connection = container_of(node, struct connection, upload.node);
+        if (is_waiting(connection) && time_taken_ns(connection) <= time_taken_ns(chosen)) {
+            chosen = connection;
+        }
+    }
+    return chosen;
+}
+
 void uploads_resume(struct loop *loop)
 {
     struct uploads *uploads = &loop->uploads;
-    struct connection *connection = oldest_waiting(uploads);
-    if (connection == NULL) {
+    if (oldest_waiting(uploads) == NULL) {
         return;
     }
     if (uploads->leader == NULL) {
-        set_leader(uploads, connection);
-        read_again(connection);
+        set_leader(uploads, choose_leader(loop));
+        read_again(uploads->leader);
     }
     for (enum upload_size size = 0; size < UPLOAD_SIZES; size++) {
+        struct connection *connection;
         while ((connection = first_waiting(uploads, size)) != NULL && has_room(loop, size)) {
             read_again(connection);
         }
@@ -206,19 +232,24 @@ static double speed_of(const struct connection *connection)
 {
     const struct upload *upload = &connection->upload;
     size_t length = connection->inbox.length;
+    if (connection->is_saturated) {
+        return 0;
+    }
     if (is_waiting(connection)) {
-        return 0.75 * (double)length * 1e9 /
-               (double)(upload->waits_since.ns - upload->began.ns + 1);
+        return 0.75 * (double)length * 1e9 / (double)(time_taken_ns(connection) + 1);
     }
     double seconds = (double)(connection->loop->now.ns - upload->began.ns + 1) / 1e9;
     double measured = PATIENCE_TICKS * TICK_MS / 1e3;
     return (double)(length - upload->length_before) / (seconds < measured ? seconds : measured);
 }
 
-// The whole message is here and waits for the node, not for a client that does not read.
+// The whole message is here and waits for this node's disk: not for a client that does not read,
+// and not for the cluster.
 static bool waits_for_node(const struct connection *connection)
 {
-    return connection->is_saturated && !ev_is_active(&connection->writable);
+    const struct frontend *frontend = connection->frontend;
+    return connection->is_saturated && !ev_is_active(&connection->writable) &&
+           !(frontend->ops->waits_for_cluster && frontend->ops->waits_for_cluster(frontend));
 }
 
 // Whether refusing it would help the others, and it is to blame.
@@ -279,13 +310,13 @@ static bool is_blocked(const struct loop *loop)
 static void refuse_slowest(struct loop *loop)
 {
     const struct connection *leader = loop->uploads.leader;
-    if (leader == NULL || waits_for_node(leader) ||
-        (!leader->is_saturated && speed_of(leader) >= FAST_BYTES_PER_SECOND)) {
+    if (leader == NULL || waits_for_node(leader) || speed_of(leader) >= FAST_BYTES_PER_SECOND) {
         return;
     }
     struct connection *slowest;
     while (is_blocked(loop) && (slowest = find_slowest(&loop->uploads)) != NULL) {
         refuse_upload(slowest);
+        loop->uploads.eager_until = instant_add(loop->now, duration_ms(PATIENCE_TICKS * TICK_MS));
     }
 }
 

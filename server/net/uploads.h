@@ -31,6 +31,7 @@ struct uploads {
     size_t charged_bytes;
     size_t share_bytes;          // this loop's part of receive_bytes_max
     atomic_size_t counted_bytes; // charged_bytes without the leader's; other loops read it
+    struct instant eager_until;  // see choose_leader
     ev_timer timer;              // runs while uploads wait
     unsigned ticks;              // of the timer in the current measurement
     bool has_waited;             // since the last tick

@@ -62,14 +62,20 @@ static void produces_advance(struct session *session);
 
 // --- Validation --------------------------------------------------------------------------------
 
+static bool lacks_parent(const struct service *service, const struct event *event)
+{
+    struct event_id parent = event_parent(event);
+    return !event_id_is_none(parent) &&
+           !version_vector_covers(store_port_vector(service->port), parent);
+}
+
 static void note_parent(struct service *service, const struct event *event,
                         struct produce_draft *draft)
 {
-    struct event_id parent = event_parent(event);
-    if (event_id_is_none(parent) ||
-        version_vector_covers(store_port_vector(service->port), parent)) {
+    if (!lacks_parent(service, event)) {
         return;
     }
+    struct event_id parent = event_parent(event);
     struct version_vector *parents = &service->parents;
     bool is_new = version_vector_get(parents, parent.actor) == 0;
     if ((is_new && parents->count >= PARENT_ACTORS_MAX) ||
@@ -278,16 +284,17 @@ static size_t copy_runs(struct service *service, struct append_run *runs, uint32
     return length;
 }
 
-// One allocation: the object, its runs, its bytes.
 static bool may_wait(const struct session *session, const struct request *request)
 {
     return request->produce.after.cursor.length > 0 || request->produce.replicas > 1 ||
            !list_is_empty(&session->produces);
 }
 
+// One allocation: the object, its runs, its bytes.
 static struct produce *produce_new(struct session *session, const struct request *request,
-                                   uint32_t runs_count)
+                                   const struct produce_draft *draft)
 {
+    uint32_t runs_count = draft->runs_count;
     struct service *service = session->service;
     struct bytes events = request->produce.events;
     size_t runs_length = runs_count * sizeof(struct append_run);
@@ -312,7 +319,7 @@ static struct produce *produce_new(struct session *session, const struct request
         .session = session,
         .id = request->id,
         .memory_bytes = events.length,
-        .may_wait = may_wait(session, request),
+        .may_wait = may_wait(session, request) || draft->has_parents,
         .replicas = request->produce.replicas,
         .replicas_timeout_ms = request->produce.replicas_timeout_ms,
     };
@@ -592,7 +599,8 @@ static void congestion_expired(struct timer *timer)
     {
         struct session *session = container_of(link, struct session, congested_link);
         if (!asks_again ||
-            (!is_congested && !node_is_loaded(service->node, session->congested_may_wait, 0))) {
+            (!is_congested && !node_is_loaded(service->node, session->congested_may_wait,
+                                              session->congested_bytes))) {
             list_remove(link);
             session_relieve(session);
         }
@@ -618,10 +626,26 @@ static bool waits_for_node(struct session *session, bool is_waiting, size_t leng
         }
     }
     session->congested_may_wait = is_waiting;
+    session->congested_bytes = length;
     if (list_is_empty(&session->congested_link)) {
         list_append(&service->congested, &session->congested_link);
     }
     return true;
+}
+
+// The events are not validated yet.
+static bool lacks_any_parent(const struct service *service, struct bytes events)
+{
+    struct event event;
+    struct reason ignored;
+    while (events.length > 0 && event_next(&events, &event) == 0) {
+        if (event.attributes.length > 0 &&
+            event_validate(&event, service->node->data_bytes_max, false, &ignored) == 0 &&
+            lacks_parent(service, &event)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool produce_must_wait(struct session *session, const struct request *request)
@@ -630,7 +654,20 @@ bool produce_must_wait(struct session *session, const struct request *request)
     if (session->append_bytes > 0 && session->append_bytes + length > SESSION_APPEND_BYTES_MAX) {
         return true;
     }
-    return waits_for_node(session, may_wait(session, request), length);
+    // Parents are looked for in advance only when there is no room to wait for them.
+    const struct service *service = session->service;
+    bool is_waiting =
+        may_wait(session, request) || (node_is_loaded(service->node, true, length) &&
+                                       lacks_any_parent(service, request->produce.events));
+    return waits_for_node(session, is_waiting, length);
+}
+
+bool session_waits_for_cluster(const struct session *session)
+{
+    if (!list_is_empty(&session->congested_link)) {
+        return session->congested_may_wait;
+    }
+    return !list_is_empty(&session->produces) || !list_is_empty(&session->produces_held);
 }
 
 void produce_submit(struct session *session, const struct request *request)
@@ -642,7 +679,7 @@ void produce_submit(struct session *session, const struct request *request)
         !events_validate(session, request, &draft)) {
         return;
     }
-    struct produce *produce = produce_new(session, request, draft.runs_count);
+    struct produce *produce = produce_new(session, request, &draft);
     if (!produce) {
         session_answer_error(session, request->id, WIRE_BUSY, "out of memory: nothing was stored");
         return;

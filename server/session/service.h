@@ -157,6 +157,10 @@ void session_sending(struct session *session, uint64_t sent);
 // may be.
 bool session_is_idle(const struct session *session);
 
+// Whether a saturated session is held up by produces that wait for a cursor, a parent or replicas.
+// That can last as long as their clients' timeouts.
+bool session_waits_for_cluster(const struct session *session);
+
 // --- Counters for status -----------------------------------------------------------------------
 // Net counts connections of its loop here; only the loop's thread writes.
 void service_count_connection(struct service *service, int change);

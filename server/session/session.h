@@ -47,6 +47,7 @@ struct session {
     struct instant patient_until;
     struct list_node congested_link;
     bool congested_may_wait; // which of node->append_bytes has no room for its produce
+    size_t congested_bytes;  // the length of that produce
     uint32_t features;
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
     bool is_closed;

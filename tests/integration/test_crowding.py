@@ -5,6 +5,7 @@ is refused is told why."""
 import contextlib
 import json
 import resource
+import select
 import ssl
 
 import wire
@@ -17,8 +18,9 @@ MIB = 1 << 20
 LINE = json.dumps({"data": "x" * 9987}).encode() + b"\n"  # 10,000 bytes
 
 
-def post_lines(count):
-    return request("POST /events/a", "Content-Type: application/x-ndjson", body=LINE * count)
+def post_lines(count, query=""):
+    line = f"POST /events/a{query}"
+    return request(line, "Content-Type: application/x-ndjson", body=LINE * count)
 
 
 def produce_frame(number, count):
@@ -114,6 +116,49 @@ def the_slowest_produce_gets_busy_and_none_overtakes_it(folder):
         slow.send_bytes(frame[8 * MIB :] + produce_frame(9, 1))
     expect_equal([reply[1] for reply in slow.expect_closed()], [0], "ids of later answers")
     expect_equal(server.status()["events"], 901, "events")
+
+
+@test
+def a_fast_upload_does_not_wait_for_a_queue_of_slow_ones(folder):
+    server = Server(folder)
+    post = post_lines(100)
+    slow = [begin(server.connect(), post[:200]) for _ in range(60)]
+    for connection in slow:
+        connection.send(post[200:300000])
+    expect_equal(ask(server, post), 201, "the status of the fast upload")
+    refused = select.select(slow, [], [], 0)[0]
+    expect(len(refused) < 10, "it waited until the slow ones were refused", len(refused))
+
+
+@test
+def an_upload_behind_produces_that_wait_for_a_cursor_holds_up_no_others(folder):
+    server = Server(folder)
+    post = post_lines(900, "?wait-for=@999.7&timeout=10m")
+    accepted = begin(server.connect(), post)
+    queued = begin(server.connect(), post)
+    expect_equal(ask(server, post_lines(900)), 201, "the status of an upload that needs no cursor")
+    [(status, body)] = answers_in(read_to_end(queued))
+    expect_equal((status, json.loads(body)["type"]), (503, "urn:weir:busy"), "the answer")
+
+    native = wire.Connection(server)
+    events = wire.event("/a", b"x" * 10000) * 900
+    number = native.send(wire.PRODUCE, [{7: 999}, 600000], 900, events)
+    begin(native.socket, b"")
+    expect_produced(server, 900)
+    expect_equal(native.expect_error(native.receive(), wire.BUSY)[1], number, "the refused id")
+    expect_equal(server.status()["events"], 1800, "events")
+    accepted.close()
+
+
+@test
+def produces_that_wait_for_a_parent_hold_up_no_others(folder):
+    server = Server(folder)
+    post = post_lines(120, "?parent=999.7&timeout=10m")
+    orphans = [begin(server.connect(), post) for _ in range(5)]
+    expect_equal(ask(server, post_lines(100)), 201, "the status of a produce without a parent")
+    expect_equal(server.status()["events"], 100, "events")
+    for orphan in orphans:
+        orphan.close()
 
 
 def expect_full(server, *options):

@@ -388,14 +388,21 @@ static int http_feed(struct frontend *frontend, struct bytes bytes, struct insta
     return outcome < 0 && !http->is_over ? outcome : 0;
 }
 
+static bool http_waits_for_cluster(const struct frontend *frontend)
+{
+    const struct http *http = http_of(frontend);
+    return http->session != NULL && session_waits_for_cluster(http->session);
+}
+
 // The rest of the body is read and dropped, as after any other early answer.
 static int http_refuse(struct frontend *frontend, struct bytes begun, const char *why,
                        struct instant now)
 {
     struct http *http = http_of(frontend);
-    if (!http->is_receiving) {
+    if (!http->is_receiving && !http->is_waiting) {
         return ERR_BUSY; // the client does not read its answers
     }
+    http->is_waiting = false;
     http->keeps_alive = false;
     http_answer_error(http, WIRE_BUSY, bytes_of_text(why));
     return 0;
@@ -440,6 +447,7 @@ const struct frontend_ops FRONTEND_HTTP = {
     .feed = http_feed,
     .sees_progress = true, // a large body has more time, the longer it is
     .refuse = http_refuse,
+    .waits_for_cluster = http_waits_for_cluster,
     .peek = http_peek,
     .sent = http_sent,
     .is_idle = http_is_idle,

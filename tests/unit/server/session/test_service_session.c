@@ -132,6 +132,35 @@ START_TEST(produces_that_wait_for_a_cursor_hold_up_no_others)
 }
 END_TEST
 
+// Each offer makes the HTTP front end parse the whole request again.
+START_TEST(a_produce_is_not_offered_again_until_it_fits)
+{
+    struct buffer events = {0};
+    struct client second;
+    begin();
+    client_open(&second, &fixture);
+    struct request waiting = produce_of(&events, 1, 60000, 100);
+    waiting.produce.after.cursor = bytes_of("\x81\x01\x7f", 3);
+    waiting.produce.after.timeout_ms = 60000;
+    while (submit(&client, &waiting) == 0 || submit(&second, &waiting) == 0) {
+        waiting.id++;
+    }
+    struct client third;
+    client_open(&third, &fixture);
+    ck_assert_int_eq(submit(&third, &waiting), SESSION_SATURATED);
+    is_told(&third);
+    node_pass_ms(&fixture, 100);
+    ck_assert(!is_told(&third));
+    node_pass_ms(&fixture, 60000);
+    node_pass_ms(&fixture, 100);
+    ck_assert(is_told(&third));
+    client_close(&second);
+    client_close(&third);
+    buffer_deinit(&events);
+    end();
+}
+END_TEST
+
 START_TEST(one_large_event_is_always_taken)
 {
     struct buffer events = {0};
@@ -492,6 +521,7 @@ int main(void)
     suite_add(suite, produce_is_not_taken_beyond_what_may_be_outstanding);
     suite_add(suite, produce_of_all_sessions_is_bounded_together);
     suite_add(suite, produces_that_wait_for_a_cursor_hold_up_no_others);
+    suite_add(suite, a_produce_is_not_offered_again_until_it_fits);
     suite_add(suite, one_large_event_is_always_taken);
     suite_add(suite, replies_that_are_not_taken_saturate);
     suite_add(suite, refusals_that_are_not_taken_saturate);
