@@ -339,10 +339,18 @@ void cluster_nudge(struct node *node)
     }
 }
 
+static void move_consumers(struct cluster *cluster)
+{
+    struct replica_link links[LINKS_MAX];
+    uint32_t count = replica_links(cluster->replica, links);
+    attachments_turn(cluster->attachments, links, count);
+    peers_flush_forwards(cluster);
+}
+
 void cluster_turn(struct cluster *cluster)
 {
     if (cluster->is_over) {
-        attachments_take_letters(cluster->attachments);
+        cluster_dispatch(cluster);
         return;
     }
     cluster->is_running = true;
@@ -359,7 +367,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_fill_sealed(cluster);
     cluster_access_turn(cluster);
     cluster_access_store_seed(cluster);
-    attachments_take_letters(cluster->attachments); // behind the news, which `after` may name
+    cluster_dispatch(cluster); // behind the news, which `after` may name
     tell_wants(cluster);
     cluster_repair(cluster);
     cluster_reissue_retry(cluster);
@@ -371,7 +379,7 @@ void cluster_turn(struct cluster *cluster)
             break; // it stays due
         }
     }
-    attachments_turn(cluster->attachments);
+    move_consumers(cluster);
     groups_turn(cluster->groups);
     attachments_hear_groups(cluster->attachments);
     LIST_FOR_EACH(&cluster->peers, link)
@@ -506,7 +514,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
         err = cluster_access_seed(&cluster->access, config->admin_token_hash);
     }
     err = err ? err : groups_new(service, &cluster->groups);
-    err = err ? err : attachments_new(cluster, &cluster->attachments);
+    err = err ? err : attachments_new(service, cluster->groups, &cluster->attachments);
     err = err ? err : mailbox_new(service->node); // the last: cluster_free closes it
     if (err) {
         cluster_free(service);
@@ -553,6 +561,9 @@ void cluster_shut_down(struct cluster *cluster)
     cluster_refuse_letters(cluster);
     cluster_access_answer_due(cluster);
     groups_shut_down(cluster->groups);
+    attachments_stop(cluster->attachments);
+    mailbox_close(cluster->node);
+    cluster_dispatch(cluster);
     attachments_close(cluster->attachments);
 }
 

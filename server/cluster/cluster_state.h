@@ -1,5 +1,5 @@
-// The inside of the cluster's driver, shared by cluster*.c and peer*.c and nobody else. All of it
-// belongs to the first loop's thread.
+// The inside of the cluster's driver, shared by cluster*.c, dispatch.c and peer*.c and nobody else.
+// All of it belongs to the first loop's thread.
 //
 // How it hangs together. Whatever happens (a message, an append that is done, a timer) is told to
 // the replica by cluster_tell. The actions it gives back go through one queue, in order
@@ -169,6 +169,11 @@ const struct strand_end *cluster_end(const struct cluster *cluster, uint16_t act
 
 // A warning about a peer that may come again and again: logged once a minute per host and text.
 void cluster_complain(struct cluster *cluster, const char *name, const char *text);
+
+// --- dispatch.c --------------------------------------------------------------------------------
+
+// Routes the letters that have reached the first loop; also after the cluster has shut down.
+void cluster_dispatch(struct cluster *cluster);
 
 // --- cluster_replica.c -------------------------------------------------------------------------
 

@@ -11,7 +11,6 @@
 
 #include "proto/base/hmac.h"
 #include "server/cluster/cluster_state.h"
-#include "server/durable/attachments.h"
 #include "server/session/service.h"
 
 static const char OTHER_SECRET[] = "the cluster secrets differ, or one node has none: give every "
@@ -68,15 +67,59 @@ void *peer_take_ready(struct service *service)
     return container_of(link, struct peer, ready_link)->owner;
 }
 
+// Ends of channels join the queue of messages, which is sent before anything that is forwarded.
+static void flush_forwards(struct peer *peer)
+{
+    if (!peer_forwards_needs_flush(&peer->forwards)) {
+        return;
+    }
+    struct channel_end *end;
+    while ((end = peer_forwards_steal_end(&peer->forwards)) != NULL) {
+        peer_send(peer,
+                  &(struct peer_message){.kind = PEER_FORWARD_END, .forward_end = end->message});
+        channel_end_free(end);
+    }
+    const struct close_request request = peer->forwards.close;
+    if (request.text) {
+        peer_end(peer, request.refusal, request.text);
+    }
+}
+
+void peers_flush_forwards(struct cluster *cluster)
+{
+    LIST_FOR_EACH(&cluster->peers, link)
+    {
+        flush_forwards(container_of(link, struct peer, link));
+    }
+}
+
+static bool next_forwarded(struct peer *peer, struct peer_item *item_out)
+{
+    struct forward_item item;
+    if (!peer_forwards_next(&peer->forwards, &item)) {
+        return false;
+    }
+    *item_out = (struct peer_item){
+        .head = {.kind = item.request ? PEER_FORWARD : PEER_FORWARDED,
+                 .forward = {.channel = item.channel}},
+        .request = item.request,
+        .reply = item.reply,
+        .block = item.block,
+        .offset = item.offset,
+        .length = item.length,
+    };
+    return true;
+}
+
 // Chunks, and what is forwarded: neither keeps the other waiting.
 static bool take_bulk(struct peer *peer, struct peer_item *item_out)
 {
     bool is_chunks = peer->is_chunks_turn;
     peer->is_chunks_turn = !is_chunks;
     if (is_chunks) {
-        return peer_next_chunks(peer, item_out) || attachments_peer_next(peer, item_out);
+        return peer_next_chunks(peer, item_out) || next_forwarded(peer, item_out);
     }
-    return attachments_peer_next(peer, item_out) || peer_next_chunks(peer, item_out);
+    return next_forwarded(peer, item_out) || peer_next_chunks(peer, item_out);
 }
 
 bool peer_take(struct peer *peer, struct peer_item *item_out)
@@ -317,6 +360,7 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     buffer_deinit(&peer->own_hello);
     buffer_deinit(&peer->other_hello);
     peer->state = PEER_LINKED;
+    peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor);
     peer->is_up = true;
     if (cluster_tell(peer->cluster, &event)) {
         peer->is_up = false;
@@ -368,7 +412,7 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
     case PEER_LOST:
         break;
     case PEER_FORWARD_END:
-        attachments_peer_end(peer, &message->forward_end);
+        peer_forwards_take_end(&peer->forwards, &message->forward_end);
         return 0;
     case PEER_HELLO:
     case PEER_PROOF:
@@ -463,21 +507,36 @@ int peer_submit_request(struct peer *peer, uint64_t channel, const struct reques
                         struct instant now)
 {
     int err = begin_forwarded(peer, now);
-    return err ? err : guests_take_request(peer, channel, request);
+    if (err) {
+        return err;
+    }
+    err = guests_take_request(&peer->forwards, channel, request);
+    flush_forwards(peer);
+    return err;
 }
 
 int peer_submit_reply(struct peer *peer, uint64_t channel, const struct reply *reply,
                       struct instant now)
 {
     int err = begin_forwarded(peer, now);
-    return err ? err : forwards_take_reply(peer, channel, reply);
+    if (err) {
+        return err;
+    }
+    err = forwards_take_reply(&peer->forwards, channel, reply);
+    flush_forwards(peer);
+    return err;
 }
 
 int peer_refuse_request(struct peer *peer, uint64_t channel, uint64_t id, enum wire_error code,
                         const char *text)
 {
     int err = begin_forwarded(peer, peer->cluster->service->now);
-    return err ? err : guests_refuse(peer, channel, id, code, text);
+    if (err) {
+        return err;
+    }
+    err = guests_refuse(&peer->forwards, channel, id, code, text);
+    flush_forwards(peer);
+    return err;
 }
 
 int peer_malformed(struct peer *peer, const char *text)
@@ -512,7 +571,6 @@ static struct peer *peer_new(struct cluster *cluster, void *owner, const char *n
     list_init(&peer->link);
     list_init(&peer->ready_link);
     list_init(&peer->parcels);
-    attachments_peer_open(peer);
     return peer;
 }
 
@@ -544,6 +602,7 @@ int peer_open(struct service *service, void *owner, uint64_t dial, bool is_local
         free(peer);
         return ERR_MEMORY;
     }
+    peer_forwards_init(&peer->forwards, cluster->attachments, peer->id, &peer->ready_link);
     list_append(&cluster->peers, &peer->link);
     cluster->peers_count++;
     *peer_out = peer;
@@ -568,6 +627,7 @@ void peer_end(struct peer *peer, uint32_t refusal, const char *text)
                     text);
     }
     peer->state = PEER_ENDED;
+    peer_forwards_ended(&peer->forwards);
     peer_out_stop(peer);
     timer_clear(&peer->cluster->service->timers, &peer->timer);
     peer_mark_ready(peer);
@@ -580,7 +640,7 @@ void peer_release(struct peer *peer)
     if (!peer->is_closed || peer->in_flight > 0 || !is_told) {
         return;
     }
-    attachments_peer_free(peer);
+    peer_forwards_deinit(&peer->forwards);
     list_remove(&peer->link);
     list_remove(&peer->ready_link);
     peer->cluster->peers_count--;
@@ -604,6 +664,7 @@ void peer_close(struct peer *peer)
 {
     peer_end(peer, 0, "the connection was closed");
     peer->is_closed = true;
+    peer_forwards_disconnected(&peer->forwards);
     list_remove(&peer->ready_link);
     clear_queue(peer);
     peer_release(peer); // or when the next turn has told the replica

@@ -7,7 +7,7 @@
 #include "replication/replica.h"
 #include "server/cluster/peer.h"
 #include "server/cluster/peer_parcel.h"
-#include "server/durable/channel_table.h"
+#include "server/durable/peer_forwards.h"
 #include "server/session/service_state.h"
 
 struct cluster;
@@ -83,22 +83,6 @@ struct peer_in {
     struct buffer scratch; // bodies
 };
 
-// Consumers that are forwarded over the link, both ways (forwards.c, guests.c).
-struct peer_forwards {
-    struct channel_table own;    // attachments of this node's consumers
-    struct channel_table guests; // attachments of the other side's
-    uint64_t channel_last;       // of this side
-    struct list_node ready;      // attachments of `own` that have something to say
-    struct list_node asks;       // letters: requests without a consumer, to be sent
-    struct list_node asked;      // and not answered
-    uint32_t asks_count;
-    struct list_node outbox; // letters to the other side's consumers
-    uint32_t answers_count;  // of them without events
-    struct letter *taken;
-    struct request request; // what was given out last
-    struct reply reply;
-};
-
 struct peer {
     struct list_node link; // of the cluster's
     struct list_node ready_link;
@@ -141,6 +125,10 @@ void peer_send(struct peer *peer, const struct peer_message *message);
 
 // Ends the link from inside: says why, if `refusal` is not 0.
 void peer_end(struct peer *peer, uint32_t refusal, const char *text);
+
+// Sends the ends of channels that the durable subscriptions have queued for any link, and ends the
+// links that they have asked to close.
+void peers_flush_forwards(struct cluster *cluster);
 
 // While access is on: ends the link if that node has said hello and cannot check tokens.
 void peer_must_check_tokens(struct peer *peer);

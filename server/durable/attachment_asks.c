@@ -11,7 +11,7 @@ enum { ROWS_PAGE_MAX = 1000 };
 void attachments_answer_ask(struct attachments *attachments, struct letter *letter)
 {
     letter->kind = LETTER_ANSWERED;
-    letter_reply(attachments->cluster->node, letter);
+    letter_reply(attachments->node, letter);
 }
 
 static void answer(struct attachments *attachments, struct letter *letter, enum wire_error error,
@@ -38,7 +38,7 @@ static void change(struct attachments *attachments, struct letter *letter)
     if (wrong) {
         answer(attachments, letter, wrong, reason.text);
     } else {
-        groups_change(attachments->cluster->groups, kind, request->name, &request->definition,
+        groups_change(attachments->groups, kind, request->name, &request->definition,
                       &request->start, ask_hear_changed, letter);
     }
 }
@@ -59,7 +59,7 @@ static int append_row(const struct attachments *attachments, const struct group_
     };
     if (row->is_coordinated) {
         out.flags = SUBSCRIPTION_ROW_COORDINATED;
-        out.coordinator = node_actor(attachments->cluster->node);
+        out.coordinator = node_actor(attachments->node);
         out.lag_ms = row->lag_ms;
         out.consumers = row->consumers;
         out.in_flight = row->counts.in_flight;
@@ -84,7 +84,7 @@ void attachments_look_up(struct attachments *attachments, struct letter *letter)
     uint32_t shown = 0;
     while (err == 0 && shown < (is_list ? ROWS_PAGE_MAX : 1)) {
         struct group_row row = {0};
-        err = groups_look(attachments->cluster->groups, name, is_list, &row);
+        err = groups_look(attachments->groups, name, is_list, &row);
         bool is_hidden =
             err == 0 && check_rights(attachments, request->rights, &row.definition, &denial);
         if (is_hidden && !is_list) {
@@ -98,8 +98,7 @@ void attachments_look_up(struct attachments *attachments, struct letter *letter)
         letter->more = is_list && err == 0 && shown == ROWS_PAGE_MAX;
     }
     if (err == 0 && !is_list) {
-        err = groups_append_consumers(attachments->cluster->groups, request->name,
-                                      &letter->consumers);
+        err = groups_append_consumers(attachments->groups, request->name, &letter->consumers);
     }
     letter->error = 0;
     if (err == ERR_DENIED) {
@@ -119,8 +118,8 @@ void attachments_look_up(struct attachments *attachments, struct letter *letter)
 
 void attachments_answer_show(struct attachments *attachments, struct letter *letter)
 {
-    struct peer *peer =
-        letter->token != 0 ? cluster_peer(attachments->cluster, letter->token) : NULL;
+    struct peer_forwards *peer =
+        letter->token != 0 ? attachments_peer(attachments, letter->token) : NULL;
     if (letter->token == 0) {
         attachments_answer_ask(attachments, letter);
     } else if (peer) {
@@ -137,7 +136,7 @@ void attachments_show(struct attachments *attachments, struct letter *letter, li
     letter->token = guest;
     letter->attachments = attachments;
     if (request->which == SUBSCRIPTIONS_SHOW && !letter->error) {
-        groups_count_lag(attachments->cluster->groups, request->name, ask_hear_lag, letter);
+        groups_count_lag(attachments->groups, request->name, ask_hear_lag, letter);
     } else {
         attachments_answer_show(attachments, letter);
     }
@@ -145,8 +144,9 @@ void attachments_show(struct attachments *attachments, struct letter *letter, li
 
 static void show(struct attachments *attachments, struct letter *letter)
 {
-    struct peer *peer = attachments_coordinator(attachments, letter->request.subscriptions.name);
-    if (peer && peer->forwards.asks_count < FORWARD_CHANNELS_MAX) {
+    struct peer_forwards *peer =
+        attachments_coordinator(attachments, letter->request.subscriptions.name);
+    if (peer && peer->asks_count < FORWARD_CHANNELS_MAX) {
         forward_ask(peer, letter);
         return;
     }

@@ -22,12 +22,12 @@ static void check_place(const struct attachment *attachment)
 // The other end of a link finds it by its channel.
 static void check_channel(const struct attachment *attachment)
 {
-    const struct peer *peer = attachment->peer;
+    const struct peer_forwards *peer = attachment->peer;
     if (!attachment->recipient.consumer) {
-        assert(!peer || channel_find(&peer->forwards.guests, attachment->channel) == attachment);
+        assert(!peer || channel_find(&peer->guests, attachment->channel) == attachment);
     } else {
         assert((peer != NULL) == (attachment->place == PLACE_FORWARDED));
-        assert(!peer || channel_find(&peer->forwards.own, attachment->channel) == attachment);
+        assert(!peer || channel_find(&peer->own, attachment->channel) == attachment);
     }
 }
 
@@ -38,5 +38,9 @@ void attachments_check(const struct attachments *attachments)
         const struct attachment *attachment = container_of(link, struct attachment, link);
         check_place(attachment);
         check_channel(attachment);
+    }
+    LIST_FOR_EACH(&attachments->peers, link)
+    {
+        assert(!peer_forwards_needs_flush(container_of(link, struct peer_forwards, link)));
     }
 }

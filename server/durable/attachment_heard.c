@@ -1,6 +1,6 @@
 // What groups say to consumers of other nodes goes over the link at once; what asks for an answer
 // of this node, an end or a creation, is kept until the attachments' turn, so that no group calls
-// into what calls it. Nothing here calls the rest of the cluster.
+// into what calls it.
 
 #include "proto/model/subscription_row.h"
 #include "server/durable/attachments_state.h"
@@ -17,15 +17,15 @@ enum wire_error change_error(int err)
 
 // --- Of an attachment --------------------------------------------------------------------------
 
-void guest_answer(struct peer *peer, struct letter *letter)
+void guest_answer(struct peer_forwards *peer, struct letter *letter)
 {
-    if (!peer || peer->state != PEER_LINKED) {
+    if (!peer || peer->state != FORWARDS_LINKED) {
         letter_free(letter);
         return;
     }
-    peer->forwards.answers_count += !letter->block;
-    list_append(&peer->forwards.outbox, &letter->link);
-    peer_mark_ready(peer);
+    peer->answers_count += !letter->block;
+    list_append(&peer->outbox, &letter->link);
+    peer_forwards_mark_ready(peer);
 }
 
 // To a guest.
@@ -58,7 +58,7 @@ void attachment_hear_created(void *context, int err, const char *text)
     attachment->end_error = change_error(err);
     reason_set(&attachment->end_text, 0, "%s", text);
     list_append(&attachment->attachments->ended, &attachment->ended_link);
-    service_wake(attachment->attachments->cluster->service);
+    service_wake(attachment->attachments->service);
 }
 
 // --- Of requests without a consumer ------------------------------------------------------------
@@ -81,5 +81,5 @@ void ask_hear_lag(void *context, int err, uint64_t events)
         subscription_row_set_lag(&letter->rows, events);
     }
     list_append(&letter->attachments->shown, &letter->link);
-    service_wake(letter->attachments->cluster->service);
+    service_wake(letter->attachments->service);
 }

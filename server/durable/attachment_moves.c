@@ -61,13 +61,13 @@ static void attachment_look(struct attachment *attachment)
     if (is_fixed) {
         return;
     }
-    const struct peer *peer =
+    const struct peer_forwards *peer =
         attachments_coordinator(attachment->attachments, attachment_name(attachment));
     if ((attachment->place == PLACE_HERE && !peer) ||
         (attachment->place == PLACE_FORWARDED && peer == attachment->peer)) {
         return;
     }
-    timer_clear(&attachment->attachments->cluster->service->timers, &attachment->retry);
+    timer_clear(&attachment->attachments->service->timers, &attachment->retry);
     attachment->farewell = GROUP_MOVED;
     attachment_unplace(attachment);
     attachment->farewell = GROUP_LOST;
@@ -78,30 +78,29 @@ void attachment_look_soon(struct attachment *attachment)
 {
     if (list_is_empty(&attachment->look_link)) {
         list_append(&attachment->attachments->to_look, &attachment->look_link);
-        service_wake(attachment->attachments->cluster->service);
+        service_wake(attachment->attachments->service);
     }
 }
 
-static bool update_coordinators(struct attachments *attachments)
+static void release_ended_links(struct attachments *attachments)
 {
-    const struct cluster *cluster = attachments->cluster;
-    struct replica_link links[LINKS_MAX];
-    uint32_t count = replica_links(cluster->replica, links);
-    return coordinators_update(&attachments->coordinators, &node_identity(cluster->node)->node,
-                               links, count, store_port_vector(cluster->service->port),
-                               cluster->service->now);
-}
-
-void attachments_turn(struct attachments *attachments)
-{
-    LIST_FOR_EACH(&attachments->cluster->peers, peer_link)
+    LIST_FOR_EACH(&attachments->peers, link)
     {
-        struct peer *peer = container_of(peer_link, struct peer, link);
-        if (peer->state == PEER_ENDED) {
-            attachments_peer_ended(peer);
+        struct peer_forwards *peer = container_of(link, struct peer_forwards, link);
+        if (peer->state == FORWARDS_ENDED) {
+            guests_close(peer);
+            forwards_close(peer);
         }
     }
-    if (update_coordinators(attachments)) {
+}
+
+void attachments_turn(struct attachments *attachments, const struct replica_link *links,
+                      uint32_t links_count)
+{
+    const struct service *service = attachments->service;
+    release_ended_links(attachments);
+    if (coordinators_update(&attachments->coordinators, &node_identity(attachments->node)->node,
+                            links, links_count, store_port_vector(service->port), service->now)) {
         LIST_FOR_EACH(&attachments->all, link)
         {
             attachment_look_soon(container_of(link, struct attachment, link));
@@ -110,7 +109,7 @@ void attachments_turn(struct attachments *attachments)
     struct list_node *link;
     for (int i = 0; (link = list_first(&attachments->to_look)) != NULL; i++) {
         if (i == ATTACHMENTS_LOOKED_AT_PER_TURN_MAX) {
-            service_wake(attachments->cluster->service);
+            service_wake(attachments->service);
             return;
         }
         list_remove(link);
@@ -124,7 +123,7 @@ void attachments_turn(struct attachments *attachments)
 static bool is_known(const struct attachment *attachment, bool is_deleted)
 {
     const struct durable *durable =
-        durable_find(attachment->attachments->cluster->groups, attachment_name(attachment));
+        durable_find(attachment->attachments->groups, attachment_name(attachment));
     return durable && event_id_is_none(subscription_fold_generation(durable->fold)) == is_deleted;
 }
 
@@ -141,7 +140,7 @@ static bool is_passing(const struct attachment *attachment, enum wire_error erro
 
 static void retry_later(struct attachment *attachment)
 {
-    struct service *service = attachment->attachments->cluster->service;
+    struct service *service = attachment->attachments->service;
     struct instant due = instant_add(service->now, duration_ms(ATTACHMENT_RETRY_MS));
     if (IS_PLANTED(PLANTED_SEAT_FORGOTTEN)) {
         return;
@@ -154,7 +153,7 @@ static void retry_later(struct attachment *attachment)
 void attachment_refused(struct attachment *attachment, enum wire_error error, const char *text)
 {
     struct attachments *attachments = attachment->attachments;
-    struct instant now = attachments->cluster->service->now;
+    struct instant now = attachments->service->now;
     assert(attachment->place == PLACE_NOWHERE);
     if (attachment->retry_until.ns == INSTANT_NEVER.ns) {
         attachment->retry_until = instant_add(now, duration_ms(ATTACHMENT_RETRIES_MS));
@@ -172,20 +171,17 @@ void attachment_refused(struct attachment *attachment, enum wire_error error, co
 
 // --- The end -----------------------------------------------------------------------------------
 
+void attachments_stop(struct attachments *attachments)
+{
+    attachments->is_closed = true;
+    attachments_hear_groups(attachments);
+}
+
 void attachments_close(struct attachments *attachments)
 {
     struct list_node *link;
-    if (attachments->is_closed) {
-        return;
-    }
-    attachments->is_closed = true;
-    attachments_hear_groups(attachments);
-    mailbox_close(attachments->cluster->node);
-    attachments_take_letters(attachments);
-    LIST_FOR_EACH(&attachments->cluster->peers, peer_link)
-    {
-        attachments_peer_ended(container_of(peer_link, struct peer, link));
-    }
+    assert(attachments->is_closed);
+    release_ended_links(attachments);
     while ((link = list_first(&attachments->all)) != NULL) {
         struct attachment *attachment = container_of(link, struct attachment, link);
         assert(!attachment->recipient.hosting &&
@@ -194,44 +190,5 @@ void attachments_close(struct attachments *attachments)
             attachment_end(attachment, END_SHUTDOWN, 0, "");
         }
         attachment_free(attachment);
-    }
-}
-
-// --- Links -------------------------------------------------------------------------------------
-
-void attachments_peer_open(struct peer *peer)
-{
-    list_init(&peer->forwards.ready);
-    list_init(&peer->forwards.asks);
-    list_init(&peer->forwards.asked);
-    list_init(&peer->forwards.outbox);
-}
-
-void attachments_peer_ended(struct peer *peer)
-{
-    guests_close(peer);
-    forwards_close(peer);
-}
-
-void attachments_peer_free(struct peer *peer)
-{
-    attachments_peer_ended(peer);
-    channel_table_deinit(&peer->forwards.own);
-    channel_table_deinit(&peer->forwards.guests);
-    letter_free(peer->forwards.taken);
-    peer->forwards.taken = NULL;
-}
-
-bool attachments_peer_next(struct peer *peer, struct peer_item *item_out)
-{
-    return forwards_next(peer, item_out) || guests_next(peer, item_out);
-}
-
-void attachments_peer_end(struct peer *peer, const struct peer_forward_end *end)
-{
-    if (end->is_senders) {
-        guests_take_end(peer, end);
-    } else {
-        forwards_take_end(peer, end->channel);
     }
 }

@@ -10,7 +10,7 @@ static bool may_have(const struct attachments *attachments, struct bytes rights,
 {
     struct rights held;
     if (rights.length == 0) { // also from a member that does not know yet that tokens are needed
-        return service_is_open(attachments->cluster->service);
+        return service_is_open(attachments->service);
     }
     return rights_decode(&rights, &held) == 0 &&
            (held.is_admin ||
@@ -62,7 +62,7 @@ enum wire_error check_request(const struct attachments *attachments, struct byte
         enum wire_error wrong = check_definition(definition, reason);
         return wrong ? wrong : check_rights(attachments, rights, definition, reason);
     }
-    const struct durable *durable = durable_find(attachments->cluster->groups, name);
+    const struct durable *durable = durable_find(attachments->groups, name);
     if (!durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
         return 0; // whoever looks for it will not find it
     }

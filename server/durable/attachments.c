@@ -11,13 +11,17 @@
 
 #include "server/durable/attachments_state.h"
 
-int attachments_new(struct cluster *cluster, struct attachments **attachments_out)
+int attachments_new(struct service *service, struct groups *groups,
+                    struct attachments **attachments_out)
 {
     struct attachments *attachments = calloc(1, sizeof *attachments);
     if (!attachments) {
         return ERR_MEMORY;
     }
-    attachments->cluster = cluster;
+    attachments->service = service;
+    attachments->node = service->node;
+    attachments->groups = groups;
+    list_init(&attachments->peers);
     list_init(&attachments->all);
     list_init(&attachments->to_look);
     list_init(&attachments->ended);
@@ -30,7 +34,7 @@ void attachments_free(struct attachments *attachments)
 {
     if (attachments) {
         assert(list_is_empty(&attachments->all) && attachments->kept_bytes == 0);
-        assert(list_is_empty(&attachments->shown));
+        assert(list_is_empty(&attachments->shown) && list_is_empty(&attachments->peers));
         coordinators_deinit(&attachments->coordinators);
         free(attachments);
     }
@@ -44,7 +48,7 @@ static void retry_expired(struct timer *timer)
 }
 
 struct attachment *attachment_new(struct attachments *attachments, struct letter *attach,
-                                  struct peer *peer, uint64_t channel)
+                                  struct peer_forwards *peer, uint64_t channel)
 {
     const struct request_attach *request = &attach->request.attach;
     uint32_t in_flight = request->in_flight > 0 ? request->in_flight : ATTACH_IN_FLIGHT_DEFAULT;
@@ -100,7 +104,7 @@ void attachment_free(struct attachment *attachment)
 {
     assert(!attachment->recipient.hosting && !attachment->peer);
     assert(list_is_empty(&attachment->unsent) && list_is_empty(&attachment->unanswered));
-    timer_clear(&attachment->attachments->cluster->service->timers, &attachment->retry);
+    timer_clear(&attachment->attachments->service->timers, &attachment->retry);
     list_remove(&attachment->link);
     list_remove(&attachment->look_link);
     list_remove(&attachment->ready_link);
@@ -160,7 +164,7 @@ void attachment_end(struct attachment *attachment, uint32_t reason, enum wire_er
     struct letter *letter = take_answer(attachment);
     attachment->place = PLACE_OVER;
     attachment_refuse_acks(attachment);
-    timer_clear(&attachment->attachments->cluster->service->timers, &attachment->retry);
+    timer_clear(&attachment->attachments->service->timers, &attachment->retry);
     if (letter) { // else the client hears of it when it says something
         letter->end_reason = reason;
         letter->error = error;
@@ -200,7 +204,7 @@ static void refuse_ack(struct attachments *attachments, struct attachment *attac
         recipient_say(&attachment->recipient, letter, LETTER_ACKED);
     } else {
         letter->kind = LETTER_ACKED;
-        letter_reply(attachments->cluster->node, letter);
+        letter_reply(attachments->node, letter);
     }
 }
 
@@ -331,11 +335,12 @@ static void take_kept_acks(struct attachment *attachment)
 
 // --- Attaching ---------------------------------------------------------------------------------
 
-struct peer *attachments_coordinator(const struct attachments *attachments, struct bytes name)
+struct peer_forwards *attachments_coordinator(const struct attachments *attachments,
+                                              struct bytes name)
 {
     link_id link = coordinators_choose(&attachments->coordinators, name);
-    struct peer *peer = link != 0 ? cluster_peer(attachments->cluster, link) : NULL;
-    return peer && peer->state == PEER_LINKED ? peer : NULL;
+    struct peer_forwards *peer = link != 0 ? attachments_peer(attachments, link) : NULL;
+    return peer && peer->state == FORWARDS_LINKED ? peer : NULL;
 }
 
 // Of the position, for a client that is told for the first time. Empty without memory.
@@ -343,7 +348,7 @@ static struct buffer position_cursor(const struct attachment *attachment)
 {
     struct group_row row = {0};
     struct buffer cursor = {0};
-    if (!attachment->has_begun && groups_look(attachment->attachments->cluster->groups,
+    if (!attachment->has_begun && groups_look(attachment->attachments->groups,
                                               attachment_name(attachment), false, &row) == 0) {
         (void)!version_vector_encode(&row.position.vector, &cursor);
     }
@@ -354,7 +359,7 @@ static struct buffer position_cursor(const struct attachment *attachment)
 // Attaches to the group on this node. The subscription may not exist.
 static void attach_here(struct attachment *attachment)
 {
-    const struct cluster *cluster = attachment->attachments->cluster;
+    const struct attachments *attachments = attachment->attachments;
     const struct request_attach *attach = &attachment->request->request.attach;
     struct recipient *recipient = &attachment->recipient;
     struct reason reason = {0};
@@ -364,9 +369,8 @@ static void attach_here(struct attachment *attachment)
         attachment_refused(attachment, denied, reason.text);
         return;
     }
-    recipient->actor =
-        attachment->peer ? attachment->peer->hello->message.hello.actor : node_actor(cluster->node);
-    int err = groups_attach(cluster->groups, attach->name, recipient, &reason);
+    recipient->actor = attachment->peer ? attachment->peer->actor : node_actor(attachments->node);
+    int err = groups_attach(attachments->groups, attach->name, recipient, &reason);
     if (err) {
         attachment_refused(attachment, change_error(err), reason.text);
         return;
@@ -378,7 +382,7 @@ static void attach_here(struct attachment *attachment)
     }
     struct buffer cursor = position_cursor(attachment);
     attachment_say_attached(attachment, recipient->hosting->generation, buffer_bytes(&cursor),
-                            &node_identity(cluster->node)->node,
+                            &node_identity(attachments->node)->node,
                             attach->create && !attachment->is_created ? TEXT_SUBSCRIPTION_EXISTS
                                                                       : "");
     buffer_deinit(&cursor);
@@ -414,9 +418,10 @@ void attachment_place(struct attachment *attachment)
     struct reason reason = {0};
     enum wire_error wrong = check_request(attachment->attachments, attach->name, attach->rights,
                                           creates ? &attach->definition : NULL, &reason);
-    struct peer *peer = attachment->recipient.consumer
-                            ? attachments_coordinator(attachment->attachments, attach->name)
-                            : NULL;
+    struct peer_forwards *peer =
+        attachment->recipient.consumer
+            ? attachments_coordinator(attachment->attachments, attach->name)
+            : NULL;
     assert(attachment->place == PLACE_NOWHERE);
     if (wrong) {
         attachment_end(attachment, 0, wrong, reason.text);
@@ -424,7 +429,7 @@ void attachment_place(struct attachment *attachment)
         forward_begin(attachment, peer);
     } else if (creates) {
         attachment->place = PLACE_CREATING;
-        groups_change(attachment->attachments->cluster->groups, SUBSCRIPTION_CREATED, attach->name,
+        groups_change(attachment->attachments->groups, SUBSCRIPTION_CREATED, attach->name,
                       &attach->definition, &attach->start, attachment_hear_created, attachment);
     } else {
         attach_here(attachment);
@@ -438,7 +443,7 @@ static void take_attach(struct attachments *attachments, struct letter *letter)
         letter->error = WIRE_BUSY;
         reason_set(&letter->reason, 0, "the node is out of memory");
         letter->kind = LETTER_ENDED;
-        letter_reply(attachments->cluster->node, letter);
+        letter_reply(attachments->node, letter);
         return; // DETACH comes from one that has no attachment: see take_detach
     }
     if (attachments->is_closed) {
@@ -484,7 +489,7 @@ static void take_detach(struct attachments *attachments, struct letter *letter)
     struct attachment *attachment = consumer_attachment(letter->consumer);
     if (!attachment) {
         letter->kind = LETTER_GONE;
-        letter_reply(attachments->cluster->node, letter);
+        letter_reply(attachments->node, letter);
         return;
     }
     attachment->farewell = letter->farewell;
@@ -516,8 +521,8 @@ static void refuse(struct attachments *attachments, struct letter *letter)
     }
     letter->error = WIRE_SHUTTING_DOWN;
     reason_set(&letter->reason, 0, TEXT_NODE_STOPPING);
-    letter->kind = letter->kind == LETTER_ASK ? LETTER_ANSWERED : LETTER_ACKED;
-    letter_reply(attachments->cluster->node, letter);
+    letter->kind = LETTER_ACKED;
+    letter_reply(attachments->node, letter);
 }
 
 void attachments_hear_groups(struct attachments *attachments)
@@ -533,38 +538,20 @@ void attachments_hear_groups(struct attachments *attachments)
     }
 }
 
-void attachments_take_letters(struct attachments *attachments)
+void attachments_take_letter(struct attachments *attachments, struct letter *letter)
 {
-    struct letter *letter;
-    attachments_hear_groups(attachments);
-    // After the last turn no attachment is left that the rest could be of.
-    for (int i = 0; attachments->is_closed || i < ATTACHMENT_LETTERS_PER_TURN_MAX; i++) {
-        letter =
-            mailbox_take(attachments->cluster->node, cluster_has_all_news(attachments->cluster));
-        if (!letter) {
-            return;
-        }
-        if (attachments->is_closed) {
-            refuse(attachments, letter);
-        } else if (letter->kind == LETTER_ACK || letter->kind == LETTER_NACK) {
-            attachment_take_ack(attachments, consumer_attachment(letter->consumer), letter);
-        } else if (letter->kind == LETTER_CREDIT) {
-            take_credit(letter);
-        } else if (letter->kind == LETTER_ATTACH) {
-            take_attach(attachments, letter);
-        } else if (letter->kind == LETTER_UNTAKEN) {
-            take_untaken(letter);
-        } else if (letter->kind == LETTER_DETACH) {
-            take_detach(attachments, letter);
-        } else if (letter->request.kind == REQUEST_ACCESS) {
-            cluster_access_take_request(attachments->cluster, letter);
-        } else if (letter->request.kind == REQUEST_CLUSTER) {
-            i += STATUS_COST; // its answer looks at all members
-            cluster_take_request(attachments->cluster, letter);
-        } else {
-            assert(letter->kind == LETTER_ASK);
-            attachments_take_ask(attachments, letter);
-        }
+    if (attachments->is_closed) {
+        refuse(attachments, letter);
+    } else if (letter->kind == LETTER_ACK || letter->kind == LETTER_NACK) {
+        attachment_take_ack(attachments, consumer_attachment(letter->consumer), letter);
+    } else if (letter->kind == LETTER_CREDIT) {
+        take_credit(letter);
+    } else if (letter->kind == LETTER_ATTACH) {
+        take_attach(attachments, letter);
+    } else if (letter->kind == LETTER_UNTAKEN) {
+        take_untaken(letter);
+    } else {
+        assert(letter->kind == LETTER_DETACH);
+        take_detach(attachments, letter);
     }
-    service_wake(attachments->cluster->service);
 }

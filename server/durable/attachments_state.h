@@ -1,29 +1,31 @@
-// The inside of attachments.h, shared by attachments.c, attachment_*.c, forwards.c and guests.c and
-// nobody else. All of it belongs to the first loop's thread.
+// The inside of attachments.h and peer_forwards.h, shared by attachments.c, attachment_*.c,
+// peer_*.c, forwards.c and guests.c and nobody else. All of it belongs to the first loop's thread.
 //
 // attachments.c: letters come in, consumers are attached and acknowledge; attachment_heard.c: what
 // groups say; attachment_moves.c: moving and leaving; attachment_asks.c: requests that no consumer
 // makes; attachment_wishes.c: what clients may ask for; forwards.c: consumers of this node that
-// another one coordinates; guests.c: consumers of others that this one does.
+// another one coordinates; guests.c: consumers of others that this one does; peer_forwards.c: the
+// life of a link; peer_outbox.c: what the cluster is asked to do with it.
 #pragma once
 
-#include "server/cluster/cluster_state.h"
 #include "server/durable/attachments.h"
 #include "server/durable/coordinators.h"
 #include "server/durable/groups_state.h"
+#include "server/durable/peer_forwards.h"
 #include "server/session/consumer.h"
 #include "server/session/letter.h"
 
 enum {
-    ATTACHMENT_LETTERS_PER_TURN_MAX = 4096,
-    STATUS_COST = 64, // an answer about the cluster counts as so many more
     ATTACHMENTS_LOOKED_AT_PER_TURN_MAX = 256,
     ATTACHMENT_RETRY_MS = 100,
     ATTACHMENT_RETRIES_MS = 10000, // so long
 };
 
 struct attachments {
-    struct cluster *cluster;
+    struct service *service;
+    struct node *node;
+    struct groups *groups;
+    struct list_node peers; // struct peer_forwards
     struct coordinators coordinators;
     struct list_node all;
     struct list_node to_look; // whose coordinator may be another one
@@ -65,7 +67,7 @@ struct attachment {
     struct list_node unsent;     // ACK, NACK
     struct list_node unanswered; // by the coordinator
 
-    struct peer *peer; // FORWARDED: to whom; a guest: from whom; else NULL
+    struct peer_forwards *peer; // FORWARDED: to whom; a guest: from whom; else NULL
     uint64_t channel;
     bool is_attach_sent;   // FORWARDED
     bool is_attached;      // FORWARDED: the coordinator has said so
@@ -82,12 +84,35 @@ static inline struct bytes attachment_name(const struct attachment *attachment)
     return attachment->request->request.attach.name;
 }
 
+// NULL: the link is gone.
+static inline struct peer_forwards *attachments_peer(const struct attachments *attachments,
+                                                     link_id id)
+{
+    LIST_FOR_EACH(&attachments->peers, link)
+    {
+        struct peer_forwards *peer = container_of(link, struct peer_forwards, link);
+        if (peer->id == id) {
+            return peer;
+        }
+    }
+    return NULL;
+}
+
+// The link has something to send.
+static inline void peer_forwards_mark_ready(struct peer_forwards *peer)
+{
+    if (peer->ready_link && list_is_empty(peer->ready_link)) {
+        list_append(&peer->attachments->service->peers_ready, peer->ready_link);
+        service_wake(peer->attachments->service); // net looks at that list after each turn
+    }
+}
+
 // --- attachments.c -----------------------------------------------------------------------------
 
 // An attachment with a place nowhere, for an ATTACH, which it takes over; `peer`: the node that
 // forwards it, or NULL. NULL: no memory; the letter is the caller's still.
 struct attachment *attachment_new(struct attachments *attachments, struct letter *attach,
-                                  struct peer *peer, uint64_t channel);
+                                  struct peer_forwards *peer, uint64_t channel);
 void attachment_free(struct attachment *attachment); // with a last word to its consumer
 // `cursor`: of the subscription's position.
 void attachment_say_attached(struct attachment *attachment, struct event_id generation,
@@ -98,7 +123,8 @@ void attachment_say_mark(struct attachment *attachment, enum letter_kind kind);
 void attachment_end(struct attachment *attachment, uint32_t reason, enum wire_error error,
                     const char *text);
 // NULL: this node.
-struct peer *attachments_coordinator(const struct attachments *attachments, struct bytes name);
+struct peer_forwards *attachments_coordinator(const struct attachments *attachments,
+                                              struct bytes name);
 void attachment_place(struct attachment *attachment); // one that is nowhere: here, or over a link
 
 void attachment_take_ack(struct attachments *attachments, struct attachment *attachment,
@@ -140,7 +166,7 @@ void attachment_refused(struct attachment *attachment, enum wire_error error, co
 
 extern const struct recipient_ops ATTACHMENT_OPS;
 // Takes over the letter: it goes over the link. NULL: that has ended.
-void guest_answer(struct peer *peer, struct letter *letter);
+void guest_answer(struct peer_forwards *peer, struct letter *letter);
 void attachment_hear_created(void *context, int err, const char *text); // an attachment
 void ask_hear_changed(void *context, int err, const char *text); // a letter, which it answers
 void ask_hear_lag(void *context, int err, uint64_t events);      // a letter
@@ -149,7 +175,6 @@ enum wire_error change_error(int err); // of groups_attach and groups_change
 
 // --- attachment_asks.c -------------------------------------------------------------------------
 
-void attachments_take_ask(struct attachments *attachments, struct letter *letter);
 // What is asked for, as this node sees it. Fills the letter, which is an answer then.
 void attachments_look_up(struct attachments *attachments, struct letter *letter);
 // The same, and answers it, once its lag is counted: to the node that asks over that link, or to a
@@ -162,20 +187,30 @@ void attachments_answer_ask(struct attachments *attachments, struct letter *lett
 
 // --- forwards.c --------------------------------------------------------------------------------
 
-void forward_begin(struct attachment *attachment, struct peer *peer);
+void forward_begin(struct attachment *attachment, struct peer_forwards *peer);
 void forward_end(struct attachment *attachment);
 // Goes with the end.
 void forward_give_back(struct attachment *attachment, const struct done_range *range);
-void forward_ready(struct attachment *attachment);                 // it has something to say
-void forward_ask(struct peer *peer, struct letter *letter);        // takes it over
-void forwards_close(struct peer *peer);                            // the link has ended
-bool forwards_next(struct peer *peer, struct peer_item *item_out); // to be sent: FORWARD
-void forwards_take_end(struct peer *peer, uint64_t channel);
+void forward_ready(struct attachment *attachment);                   // it has something to say
+void forward_ask(struct peer_forwards *peer, struct letter *letter); // takes it over
+void forwards_close(struct peer_forwards *peer);                     // the link has ended
+bool forwards_next(struct peer_forwards *peer,
+                   struct forward_item *item_out); // to be sent: FORWARD
+void forwards_take_end(struct peer_forwards *peer, uint64_t channel);
 
 // --- guests.c ----------------------------------------------------------------------------------
 
 void guest_add_credit(struct attachment *attachment, uint64_t bytes);
 void guest_forget(struct attachment *attachment); // its channel is no more
-void guests_close(struct peer *peer);
-bool guests_next(struct peer *peer, struct peer_item *item_out); // to be sent: FORWARDED
-void guests_take_end(struct peer *peer, const struct peer_forward_end *end);
+void guests_close(struct peer_forwards *peer);
+bool guests_next(struct peer_forwards *peer,
+                 struct forward_item *item_out); // to be sent: FORWARDED
+void guests_take_end(struct peer_forwards *peer, const struct peer_forward_end *end);
+
+// --- peer_outbox.c -----------------------------------------------------------------------------
+
+// The link counts as ended from now on. `text` must be static.
+void peer_forwards_request_close(struct peer_forwards *peer, uint32_t refusal, const char *text);
+// Takes over `untaken`, which becomes that field of the message. Without memory the link is closed.
+void peer_forwards_queue_end(struct peer_forwards *peer, const struct peer_forward_end *message,
+                             struct buffer untaken);

@@ -25,16 +25,15 @@ static bool has_something(const struct attachment *attachment)
 void forward_ready(struct attachment *attachment)
 {
     if (has_something(attachment) && list_is_empty(&attachment->ready_link)) {
-        list_append(&attachment->peer->forwards.ready, &attachment->ready_link);
-        peer_mark_ready(attachment->peer);
+        list_append(&attachment->peer->ready, &attachment->ready_link);
+        peer_forwards_mark_ready(attachment->peer);
     }
 }
 
-void forward_begin(struct attachment *attachment, struct peer *peer)
+void forward_begin(struct attachment *attachment, struct peer_forwards *peer)
 {
-    struct peer_forwards *forwards = &peer->forwards;
-    uint64_t channel = forwards->channel_last + 1;
-    int err = channel_add(&forwards->own, channel, attachment, FORWARD_CHANNELS_MAX);
+    uint64_t channel = peer->channel_last + 1;
+    int err = channel_add(&peer->own, channel, attachment, FORWARD_CHANNELS_MAX);
     if (err) {
         attachment_refused(attachment, WIRE_BUSY,
                            err == ERR_BUSY ? "this node already forwards as many consumers to the "
@@ -42,7 +41,7 @@ void forward_begin(struct attachment *attachment, struct peer *peer)
                                            : "the node is out of memory");
         return;
     }
-    forwards->channel_last = channel;
+    peer->channel_last = channel;
     attachment->place = PLACE_FORWARDED;
     attachment->peer = peer;
     attachment->channel = channel;
@@ -58,7 +57,7 @@ static void forget(struct attachment *attachment)
 {
     list_remove(&attachment->ready_link);
     buffer_deinit(&attachment->untaken);
-    channel_remove(&attachment->peer->forwards.own, attachment->channel);
+    channel_remove(&attachment->peer->own, attachment->channel);
     attachment->peer = NULL;
     attachment->place = PLACE_NOWHERE;
     attachment_keep_unanswered(attachment);
@@ -79,27 +78,25 @@ static int compare_ranges(const void *a, const void *b)
 
 void forward_end(struct attachment *attachment)
 {
-    struct peer *peer = attachment->peer;
+    struct peer_forwards *peer = attachment->peer;
     struct buffer untaken = attachment->untaken;
     attachment->untaken = (struct buffer){0};
-    bool is_there = attachment->is_attach_sent && peer->state == PEER_LINKED;
-    struct peer_message end = {
-        .kind = PEER_FORWARD_END,
-        .forward_end = {.channel = attachment->channel,
-                        .is_senders = true,
-                        .farewell = attachment->farewell,
-                        .received = attachment->received},
+    bool is_there = attachment->is_attach_sent && peer->state == FORWARDS_LINKED;
+    const struct peer_forward_end end = {
+        .channel = attachment->channel,
+        .is_senders = true,
+        .farewell = attachment->farewell,
+        .received = attachment->received,
     };
     forget(attachment);
-    if (is_there) {
-        if (untaken.length > 0) {
-            qsort(untaken.data, untaken.length / DONE_RANGE_LENGTH, DONE_RANGE_LENGTH,
-                  compare_ranges);
-        }
-        end.forward_end.untaken = buffer_bytes(&untaken);
-        peer_send(peer, &end);
+    if (!is_there) {
+        buffer_deinit(&untaken);
+        return;
     }
-    buffer_deinit(&untaken);
+    if (untaken.length > 0) {
+        qsort(untaken.data, untaken.length / DONE_RANGE_LENGTH, DONE_RANGE_LENGTH, compare_ranges);
+    }
+    peer_forwards_queue_end(peer, &end, untaken);
 }
 
 // --- Out ---------------------------------------------------------------------------------------
@@ -107,8 +104,8 @@ void forward_end(struct attachment *attachment)
 static void fill_attach(struct attachment *attachment, struct request *request)
 {
     struct request_attach *attach = &request->attach;
-    const struct durable *durable = durable_find(attachment->attachments->cluster->groups,
-                                                 attachment->request->request.attach.name);
+    const struct durable *durable =
+        durable_find(attachment->attachments->groups, attachment->request->request.attach.name);
     bool is_known = durable && !event_id_is_none(subscription_fold_generation(durable->fold));
     *request = attachment->request->request;
     attach->client = bytes_of_text(attachment->request->reason.text);
@@ -148,39 +145,34 @@ static bool fill(struct attachment *attachment, struct request *request)
     return true;
 }
 
-static void give(struct peer *peer, uint64_t channel, struct peer_item *item_out)
+static void give(struct peer_forwards *peer, uint64_t channel, struct forward_item *item_out)
 {
-    *item_out = (struct peer_item){
-        .head = {.kind = PEER_FORWARD, .forward = {.channel = channel}},
-        .request = &peer->forwards.request,
-    };
+    *item_out = (struct forward_item){.channel = channel, .request = &peer->request};
 }
 
-static bool next_ask(struct peer *peer, struct peer_item *item_out)
+static bool next_ask(struct peer_forwards *peer, struct forward_item *item_out)
 {
-    struct peer_forwards *forwards = &peer->forwards;
-    struct list_node *link = list_first(&forwards->asks);
+    struct list_node *link = list_first(&peer->asks);
     if (!link) {
         return false;
     }
     struct letter *letter = container_of(link, struct letter, link);
     list_remove(link);
-    list_append(&forwards->asked, link);
-    letter->channel = ++forwards->channel_last;
-    forwards->request = letter->request;
-    forwards->request.subscriptions.after = (struct request_after){0};
+    list_append(&peer->asked, link);
+    letter->channel = ++peer->channel_last;
+    peer->request = letter->request;
+    peer->request.subscriptions.after = (struct request_after){0};
     give(peer, letter->channel, item_out);
     return true;
 }
 
-bool forwards_next(struct peer *peer, struct peer_item *item_out)
+bool forwards_next(struct peer_forwards *peer, struct forward_item *item_out)
 {
-    struct peer_forwards *forwards = &peer->forwards;
     struct list_node *link;
-    while ((link = list_first(&forwards->ready)) != NULL) {
+    while ((link = list_first(&peer->ready)) != NULL) {
         struct attachment *attachment = container_of(link, struct attachment, ready_link);
         list_remove(link);
-        if (fill(attachment, &forwards->request)) {
+        if (fill(attachment, &peer->request)) {
             forward_ready(attachment); // behind the others
             give(peer, attachment->channel, item_out);
             return true;
@@ -191,39 +183,40 @@ bool forwards_next(struct peer *peer, struct peer_item *item_out)
 
 // --- Requests without a consumer ---------------------------------------------------------------
 
-void forward_ask(struct peer *peer, struct letter *letter)
+void forward_ask(struct peer_forwards *peer, struct letter *letter)
 {
-    peer->forwards.asks_count++;
-    list_append(&peer->forwards.asks, &letter->link);
-    peer_mark_ready(peer);
+    peer->asks_count++;
+    list_append(&peer->asks, &letter->link);
+    peer_forwards_mark_ready(peer);
 }
 
-static struct letter *take_asked(struct peer *peer, uint64_t channel)
+static struct letter *take_asked(struct peer_forwards *peer, uint64_t channel)
 {
-    LIST_FOR_EACH(&peer->forwards.asked, link)
+    LIST_FOR_EACH(&peer->asked, link)
     {
         struct letter *letter = container_of(link, struct letter, link);
         if (letter->channel == channel) {
             list_remove(link);
-            peer->forwards.asks_count--;
+            peer->asks_count--;
             return letter;
         }
     }
     return NULL;
 }
 
-static void take_ask_reply(struct peer *peer, struct letter *letter, const struct reply *reply)
+static void take_ask_reply(struct peer_forwards *peer, struct letter *letter,
+                           const struct reply *reply)
 {
     bool is_answer = reply->kind == REPLY_SUBSCRIPTIONS &&
                      buffer_append(&letter->rows, reply->subscriptions.rows) == 0 &&
                      buffer_append(&letter->consumers, reply->subscriptions.consumers) == 0;
     if (!is_answer) { // it does not know it yet, or cannot say
         buffer_clear(&letter->rows);
-        attachments_show(peer->cluster->attachments, letter, 0);
+        attachments_show(peer->attachments, letter, 0);
         return;
     }
     letter->more = reply->subscriptions.more;
-    attachments_answer_ask(peer->cluster->attachments, letter);
+    attachments_answer_ask(peer->attachments, letter);
 }
 
 // --- In ----------------------------------------------------------------------------------------
@@ -361,7 +354,8 @@ static void take_refusal(struct attachment *attachment, enum wire_error error, s
     attachment_refused(attachment, error, why.text);
 }
 
-static int take(struct peer *peer, struct attachment *attachment, const struct reply *reply)
+static int take(struct peer_forwards *peer, struct attachment *attachment,
+                const struct reply *reply)
 {
     uint64_t count;
     bool is_its = reply->id == attachment->request->request.id; // else of an acknowledgement
@@ -373,7 +367,7 @@ static int take(struct peer *peer, struct attachment *attachment, const struct r
         take_attached(attachment, &reply->attached, reply->cursor);
     } else if (reply->kind == DELIVERY_ASSIGNED) {
         if (!slices_count(reply->assigned.slices, &count)) {
-            peer_end(peer, REFUSAL_MALFORMED, "malformed events for a consumer");
+            peer_forwards_request_close(peer, REFUSAL_MALFORMED, "malformed events for a consumer");
             return ERR_INVALID;
         }
         take_assigned(attachment, reply, count);
@@ -393,9 +387,9 @@ static int take(struct peer *peer, struct attachment *attachment, const struct r
     return 0;
 }
 
-int forwards_take_reply(struct peer *peer, uint64_t channel, const struct reply *reply)
+int forwards_take_reply(struct peer_forwards *peer, uint64_t channel, const struct reply *reply)
 {
-    struct attachment *attachment = channel_find(&peer->forwards.own, channel);
+    struct attachment *attachment = channel_find(&peer->own, channel);
     struct letter *asked = attachment ? NULL : take_asked(peer, channel);
     if (asked) {
         take_ask_reply(peer, asked, reply);
@@ -404,12 +398,12 @@ int forwards_take_reply(struct peer *peer, uint64_t channel, const struct reply 
                                                     : 0; // or it crossed with the end
 }
 
-void forwards_take_end(struct peer *peer, uint64_t channel)
+void forwards_take_end(struct peer_forwards *peer, uint64_t channel)
 {
-    struct attachment *attachment = channel_find(&peer->forwards.own, channel);
+    struct attachment *attachment = channel_find(&peer->own, channel);
     struct letter *asked = attachment ? NULL : take_asked(peer, channel);
     if (asked) {
-        attachments_show(peer->cluster->attachments, asked, 0);
+        attachments_show(peer->attachments, asked, 0);
     }
     if (attachment) {
         forget(attachment);
@@ -420,21 +414,21 @@ void forwards_take_end(struct peer *peer, uint64_t channel)
 
 // --- The end -----------------------------------------------------------------------------------
 
-static void answer_all(struct peer *peer, struct list_node *asks)
+static void answer_all(struct peer_forwards *peer, struct list_node *asks)
 {
     struct list_node *link;
     while ((link = list_first(asks)) != NULL) {
         list_remove(link);
-        peer->forwards.asks_count--;
-        attachments_show(peer->cluster->attachments, container_of(link, struct letter, link), 0);
+        peer->asks_count--;
+        attachments_show(peer->attachments, container_of(link, struct letter, link), 0);
     }
 }
 
-void forwards_close(struct peer *peer)
+void forwards_close(struct peer_forwards *peer)
 {
-    struct channel_table *own = &peer->forwards.own;
-    answer_all(peer, &peer->forwards.asks);
-    answer_all(peer, &peer->forwards.asked);
+    struct channel_table *own = &peer->own;
+    answer_all(peer, &peer->asks);
+    answer_all(peer, &peer->asked);
     while (own->count > 0) {
         struct attachment *attachment = own->channels[own->count - 1].owner;
         forget(attachment);

@@ -32,29 +32,25 @@ void guest_add_credit(struct attachment *attachment, uint64_t bytes)
 
 // --- Out ---------------------------------------------------------------------------------------
 
-bool guests_next(struct peer *peer, struct peer_item *item_out)
+bool guests_next(struct peer_forwards *peer, struct forward_item *item_out)
 {
-    struct peer_forwards *forwards = &peer->forwards;
-    struct list_node *link = list_first(&forwards->outbox);
-    letter_free(forwards->taken);
-    forwards->taken = NULL;
+    struct list_node *link = list_first(&peer->outbox);
+    letter_free(peer->taken);
+    peer->taken = NULL;
     if (!link) {
         return false;
     }
     struct letter *letter = container_of(link, struct letter, link);
-    struct reply *reply = &forwards->reply;
+    struct reply *reply = &peer->reply;
     list_remove(link);
-    forwards->taken = letter;
+    peer->taken = letter;
     *reply = (struct reply){.id = letter->request.id};
     letter_fill(letter, 0, reply);
-    *item_out = (struct peer_item){
-        .head = {.kind = PEER_FORWARDED, .forward = {.channel = letter->channel}},
-        .reply = reply,
-    };
+    *item_out = (struct forward_item){.channel = letter->channel, .reply = reply};
     if (!letter->block) {
-        forwards->answers_count--;
+        peer->answers_count--;
         if (reply->kind != REPLY_ERROR && reply->kind != REPLY_ATTACHED) {
-            reply->cursor = service_cursor(peer->cluster->service);
+            reply->cursor = service_cursor(peer->attachments->service);
         }
         return true;
     }
@@ -62,7 +58,7 @@ bool guests_next(struct peer *peer, struct peer_item *item_out)
     item_out->offset = letter->offset;
     item_out->length = letter->length;
     letter->block = NULL;
-    struct attachment *attachment = channel_find(&forwards->guests, letter->channel);
+    struct attachment *attachment = channel_find(&peer->guests, letter->channel);
     if (attachment) {
         attachment->waiting -=
             letter->length < attachment->waiting ? letter->length : attachment->waiting;
@@ -74,22 +70,19 @@ bool guests_next(struct peer *peer, struct peer_item *item_out)
 
 // --- In ----------------------------------------------------------------------------------------
 
-static void send_end(struct peer *peer, uint64_t channel)
+static void send_end(struct peer_forwards *peer, uint64_t channel)
 {
-    const struct peer_message message = {
-        .kind = PEER_FORWARD_END,
-        .forward_end = {.channel = channel, .is_senders = false},
-    };
-    peer_send(peer, &message);
+    const struct peer_forward_end end = {.channel = channel, .is_senders = false};
+    peer_forwards_queue_end(peer, &end, (struct buffer){0});
 }
 
-static int out_of_memory(struct peer *peer)
+static int out_of_memory(struct peer_forwards *peer)
 {
-    peer_end(peer, 0, "out of memory for a forwarded consumer");
+    peer_forwards_request_close(peer, 0, "out of memory for a forwarded consumer");
     return ERR_MEMORY;
 }
 
-static int attach(struct peer *peer, uint64_t channel, const struct request *request)
+static int attach(struct peer_forwards *peer, uint64_t channel, const struct request *request)
 {
     const struct bytes client = request->attach.client;
     int length = client.length < REASON_LENGTH_MAX ? (int)client.length : REASON_LENGTH_MAX;
@@ -98,13 +91,13 @@ static int attach(struct peer *peer, uint64_t channel, const struct request *req
         reason_set(&letter->reason, 0, "%.*s", length, length > 0 ? (const char *)client.data : "");
     }
     struct attachment *attachment =
-        letter ? attachment_new(peer->cluster->attachments, letter, peer, channel) : NULL;
+        letter ? attachment_new(peer->attachments, letter, peer, channel) : NULL;
     if (!attachment) {
         letter_free(letter);
         send_end(peer, channel); // it is tried again
         return 0;
     }
-    int err = channel_add(&peer->forwards.guests, channel, attachment, FORWARD_CHANNELS_MAX);
+    int err = channel_add(&peer->guests, channel, attachment, FORWARD_CHANNELS_MAX);
     if (err) {
         attachment->peer = NULL;
         attachment_free(attachment);
@@ -112,14 +105,14 @@ static int attach(struct peer *peer, uint64_t channel, const struct request *req
             send_end(peer, channel);
             return 0;
         }
-        peer_end(peer, REFUSAL_PROTOCOL, "too many consumers on this link");
+        peer_forwards_request_close(peer, REFUSAL_PROTOCOL, "too many consumers on this link");
         return ERR_INVALID;
     }
     attachment_place(attachment);
     return 0;
 }
 
-static int look_up(struct peer *peer, uint64_t channel, const struct request *request)
+static int look_up(struct peer_forwards *peer, uint64_t channel, const struct request *request)
 {
     bool is_change = request->subscriptions.which != SUBSCRIPTIONS_LIST &&
                      request->subscriptions.which != SUBSCRIPTIONS_SHOW;
@@ -132,14 +125,14 @@ static int look_up(struct peer *peer, uint64_t channel, const struct request *re
         letter->error = WIRE_UNSUPPORTED;
         reason_set(&letter->reason, 0, "changes to a subscription are not forwarded");
     } else {
-        attachments_show(peer->cluster->attachments, letter, peer->id);
+        attachments_show(peer->attachments, letter, peer->id);
         return 0;
     }
     guest_answer(peer, letter);
     return 0;
 }
 
-static int acknowledge(struct peer *peer, struct attachment *attachment,
+static int acknowledge(struct peer_forwards *peer, struct attachment *attachment,
                        const struct request *request)
 {
     struct letter *letter =
@@ -151,14 +144,15 @@ static int acknowledge(struct peer *peer, struct attachment *attachment,
     return 0;
 }
 
-int guests_take_request(struct peer *peer, uint64_t channel, const struct request *request)
+int guests_take_request(struct peer_forwards *peer, uint64_t channel, const struct request *request)
 {
-    struct attachment *attachment = channel_find(&peer->forwards.guests, channel);
-    if (peer->cluster->is_over) {
+    struct attachment *attachment = channel_find(&peer->guests, channel);
+    if (peer->attachments->is_closed) {
         return 0;
     }
-    if (peer->forwards.answers_count >= FORWARD_ANSWERS_MAX) {
-        peer_end(peer, REFUSAL_PROTOCOL, "it sends requests faster than it reads the answers");
+    if (peer->answers_count >= FORWARD_ANSWERS_MAX) {
+        peer_forwards_request_close(peer, REFUSAL_PROTOCOL,
+                                    "it sends requests faster than it reads the answers");
         return ERR_LIMIT;
     }
     if (request->kind == REQUEST_ATTACH) {
@@ -187,11 +181,11 @@ int guests_take_request(struct peer *peer, uint64_t channel, const struct reques
                          "requests of this kind are not forwarded");
 }
 
-int guests_refuse(struct peer *peer, uint64_t channel, uint64_t id, enum wire_error code,
+int guests_refuse(struct peer_forwards *peer, uint64_t channel, uint64_t id, enum wire_error code,
                   const char *text)
 {
     struct letter *letter = letter_new(LETTER_ANSWERED);
-    if (!letter || peer->forwards.answers_count >= FORWARD_ANSWERS_MAX) {
+    if (!letter || peer->answers_count >= FORWARD_ANSWERS_MAX) {
         letter_free(letter);
         return out_of_memory(peer);
     }
@@ -229,10 +223,10 @@ static void give_back_untaken(struct attachment *attachment, struct bytes untake
 }
 
 // How many events wait to be sent to it, and are not any more.
-static uint64_t drop_unsent(const struct attachment *attachment, struct peer *peer)
+static uint64_t drop_unsent(const struct attachment *attachment, struct peer_forwards *peer)
 {
     uint64_t count = 0;
-    LIST_FOR_EACH(&peer->forwards.outbox, link)
+    LIST_FOR_EACH(&peer->outbox, link)
     {
         struct letter *letter = container_of(link, struct letter, link);
         if (letter->channel == attachment->channel && letter->block) {
@@ -246,7 +240,7 @@ static uint64_t drop_unsent(const struct attachment *attachment, struct peer *pe
 
 void guest_forget(struct attachment *attachment)
 {
-    channel_remove(&attachment->peer->forwards.guests, attachment->channel);
+    channel_remove(&attachment->peer->guests, attachment->channel);
     attachment->peer = NULL;
 }
 
@@ -258,9 +252,9 @@ static void leave(struct attachment *attachment)
     attachment_leave(attachment);
 }
 
-void guests_take_end(struct peer *peer, const struct peer_forward_end *end)
+void guests_take_end(struct peer_forwards *peer, const struct peer_forward_end *end)
 {
-    struct attachment *attachment = channel_find(&peer->forwards.guests, end->channel);
+    struct attachment *attachment = channel_find(&peer->guests, end->channel);
     if (attachment) {
         attachment->farewell =
             end->farewell <= GROUP_MOVED ? (enum group_farewell)end->farewell : GROUP_LOST;
@@ -274,11 +268,11 @@ void guests_take_end(struct peer *peer, const struct peer_forward_end *end)
     }
 }
 
-void guests_close(struct peer *peer)
+void guests_close(struct peer_forwards *peer)
 {
-    struct channel_table *guests = &peer->forwards.guests;
+    struct channel_table *guests = &peer->guests;
     struct list_node *link;
-    while ((link = list_first(&peer->forwards.outbox)) != NULL) {
+    while ((link = list_first(&peer->outbox)) != NULL) {
         struct letter *letter = container_of(link, struct letter, link);
         struct attachment *attachment =
             letter->block ? channel_find(guests, letter->channel) : NULL;
@@ -288,7 +282,7 @@ void guests_close(struct peer *peer)
         }
         letter_free(letter);
     }
-    peer->forwards.answers_count = 0;
+    peer->answers_count = 0;
     while (guests->count > 0) {
         uint32_t count = guests->count;
         struct attachment *attachment = guests->channels[count - 1].owner;

@@ -30,7 +30,7 @@ TABLE = {
     "server/session": MODEL + ["storage/store.h", "storage/identity.h"],
     "server/durable": MODEL
     + ["storage/store.h", "server/durable/core/group.h", "server/session/"]
-    + ["server/cluster/cluster_state.h", "replication/replica.h"],
+    + ["replication/replica.h"],  # for the list of links that the cluster passes in
     "server/cluster": MODEL
     + [
         "storage/store.h",
@@ -242,6 +242,10 @@ BAD = [
     (
         "the store looking into the index",
         {"storage/index/a.h": "\n", "storage/store.c": '#include "storage/index/a.h"\n'},
+    ),
+    (
+        "durable subscriptions looking into the cluster",
+        {"server/cluster/peer.h": "\n", "server/durable/a.c": '#include "server/cluster/peer.h"\n'},
     ),
     ("a file beside main.c", {**STORE, "server/other.c": '#include "storage/store.h"\n'}),
     (

@@ -2,6 +2,7 @@
 // node that coordinates it, and at one that forwards.
 
 #include "proto/model/subscription_row.h"
+#include "server/cluster/cluster_state.h"
 #include "server/durable/attachments_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
