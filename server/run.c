@@ -32,6 +32,7 @@
 #include "server/session/node.h"
 #include "server/session/service.h"
 #include "server/supervisor.h"
+#include "server/turn.h"
 #include "storage/store.h"
 #include "storage/store_threads.h"
 

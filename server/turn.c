@@ -6,6 +6,8 @@
 // This file knows all parts of a node, and none of them calls it. All state belongs to the loop's
 // thread; only the store's wake comes from others.
 
+#include "server/turn.h"
+
 #include <assert.h>
 #include <stdlib.h>
 

@@ -19,6 +19,7 @@
 #include "server/frontend/output.h"
 #include "server/session/access.h"
 #include "server/session/service.h"
+#include "server/turn.h"
 
 enum {
     TLS_FIRST_BYTE = 0x16,

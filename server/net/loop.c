@@ -15,6 +15,7 @@
 #include "server/net/connection.h"
 #include "server/net/net_state.h"
 #include "server/session/service.h"
+#include "server/turn.h"
 
 enum { PASSES_MAX = 4, FLUSHES_MAX = 32 };
 

@@ -41,32 +41,18 @@ struct node_config {
 int node_new(const struct node_config *config, struct node **node_out) MUST_CHECK;
 void node_free(struct node *node); // after its services
 
+// server/turn.h runs a service and frees it.
 int service_new(struct node *node, const struct node_env *env,
                 struct service **service_out) MUST_CHECK;
-void service_free(struct service *service); // after its sessions, with nothing in flight
-
-// Call after env->wake asked for it, and at the end of every loop turn in which requests were
-// submitted: takes completions, advances subscriptions, hands new appends to the commit.
-void service_turn(struct service *service, struct instant now);
-
-// What the node knows of tokens counts for all sessions from now on. Each turn does that, but a new
-// session may be fed before the next one.
-void service_adopt_access(struct service *service);
 
 // Whether clients may do everything without a token.
 bool service_is_open(const struct service *service);
-
-// When service_tick wants to be called next (heartbeats, `after` that times out).
-struct instant service_deadline(const struct service *service);
-void service_tick(struct service *service, struct instant now);
 
 // The time, for those who are not told.
 struct instant service_now(const struct service *service);
 uint64_t service_wall_ms(const struct service *service); // the wall clock, UTC
 
-// Refuses new requests with SHUTTING_DOWN, finishes what was accepted, ends every subscription
-// with END_SHUTDOWN. is_idle: nothing is in flight in the store any more.
-void service_shut_down(struct service *service);
+// Whether nothing is in flight in the store any more.
 bool service_is_idle(const struct service *service);
 
 // Set once the store cannot commit any more: the process must end with `fatal_out`'s text.
@@ -74,12 +60,6 @@ bool service_is_fatal(const struct service *service, struct reason *fatal_out);
 
 // Fills REPLY_HELLO but for id, cursor, version and features.
 void service_describe(struct service *service, struct reply *hello_out);
-
-// The next session that has something to take, or whose saturation has ended, since it was last
-// returned; its owner as given to session_open. NULL: none. Net asks at the end of a loop turn. One
-// that has nothing but answers to acknowledgements waits for more, up to SESSION_PATIENCE_MS,
-// unless the loop is idle: they go out with the next events then, in one system call.
-void *service_take_ready(struct service *service, bool is_idle);
 
 // --- Sessions ----------------------------------------------------------------------------------
 

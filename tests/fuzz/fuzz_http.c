@@ -12,6 +12,7 @@
 #include "server/frontend/http/http.h"
 #include "server/session/node_env.h"
 #include "server/session/service.h"
+#include "server/turn.h"
 #include "storage/identity.h"
 #include "storage/store.h"
 #include "tests/disk/disk_memory.h"

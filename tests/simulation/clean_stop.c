@@ -6,6 +6,7 @@
 
 #include "server/cluster/cluster.h"
 #include "server/session/node.h"
+#include "server/turn.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 

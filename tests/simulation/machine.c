@@ -12,6 +12,7 @@
 #include "proto/model/peer_message.h"
 #include "server/cluster/cluster.h"
 #include "server/session/node.h"
+#include "server/turn.h"
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/disk_copy.h"

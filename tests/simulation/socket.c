@@ -9,6 +9,7 @@
 #include "proto/wire/frame.h"
 #include "proto/wire/peer_wire.h"
 #include "server/frontend/frontend.h"
+#include "server/turn.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/tap.h"

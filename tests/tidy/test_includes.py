@@ -48,6 +48,7 @@ TABLE = {
         "server/session/readiness.h",
         "server/session/service.h",
         "server/session/token_log.h",
+        "server/turn.h",
     ],
     "server/net": BASE
     + [
@@ -56,6 +57,7 @@ TABLE = {
         "server/frontend/frontend.h",
         "server/session/node_env.h",
         "server/session/service.h",
+        "server/turn.h",
     ],
     "server": PROTO + TEXT + ["storage/", "replication/", "server/"],
     "client": PROTO + ["client/core/"],

@@ -10,6 +10,7 @@
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/settings.h"
 #include "server/session/readiness.h"
+#include "server/turn.h"
 
 enum {
     RETRY_MS_MIN = 1000,

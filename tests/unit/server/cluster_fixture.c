@@ -11,6 +11,7 @@
 #include "proto/model/event.h"
 #include "proto/wire/frame.h"
 #include "server/cluster/access.h"
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 
 enum { PIECES = 16, SETTLE_ROUNDS_MAX = 2000000, EVENTS_MAX = 4096 };

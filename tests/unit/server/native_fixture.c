@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
+#include "server/turn.h"
 
 void native_client_open(struct native_client *client, struct node_fixture *fixture,
                         struct random *random)

@@ -10,6 +10,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/model/glob.h"
+#include "server/turn.h"
 
 static struct instant fixture_now(void *context)
 {

@@ -4,6 +4,7 @@
 #include "proto/model/access_event.h"
 #include "proto/model/rights.h"
 #include "server/cluster/cluster_state.h"
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
 

@@ -1,6 +1,7 @@
 // Nodes that become a cluster and hold the same events: the driver, links and the replica together.
 
 #include "proto/base/limits.h"
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
 

@@ -5,6 +5,7 @@
 #include "proto/base/limits.h"
 #include "proto/model/chunk.h"
 #include "proto/wire/peer_wire.h"
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
 #include "tests/unit/server/scripted_replica.h"

@@ -3,6 +3,7 @@
 #include "server/durable/groups_state.h"
 #include "server/session/consumer.h"
 #include "server/session/session.h"
+#include "server/turn.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 #include "tests/unit/server/given_access.h"
 

@@ -1,5 +1,6 @@
 // In which order a group's events go out, and where it goes on after it was let go.
 
+#include "server/turn.h"
 #include "storage/store_state.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 

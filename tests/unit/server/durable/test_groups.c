@@ -4,6 +4,7 @@
 
 #include "proto/model/subscription_row.h"
 #include "server/durable/groups_state.h"
+#include "server/turn.h"
 #include "storage/store_state.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 

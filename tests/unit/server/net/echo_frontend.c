@@ -9,6 +9,7 @@
 #include "server/cluster/peer.h"
 #include "server/frontend/frontend.h"
 #include "server/session/service.h"
+#include "server/turn.h"
 #include "tests/unit/server/net/echo.h"
 
 struct service {

@@ -3,6 +3,7 @@
 // Whatever the order: no gap, no repetition, the order of each phase, cursors that say what was
 // delivered.
 
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 

@@ -2,6 +2,7 @@
 
 #include "proto/base/limits.h"
 #include "server/session/cluster_view.h"
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 

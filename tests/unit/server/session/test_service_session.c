@@ -3,6 +3,7 @@
 #include "proto/base/limits.h"
 #include "server/session/letter.h"
 #include "server/session/session.h"
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 

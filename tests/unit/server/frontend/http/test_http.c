@@ -3,6 +3,7 @@
 
 #include "proto/base/list.h"
 #include "server/frontend/frontend.h"
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 

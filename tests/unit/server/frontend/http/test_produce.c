@@ -4,6 +4,7 @@
 
 #include "proto/base/random.h"
 #include "server/session/cluster_view.h"
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/native_fixture.h"
 

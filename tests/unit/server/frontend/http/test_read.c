@@ -3,6 +3,7 @@
 #include <stdarg.h>
 
 #include "proto/base/limits.h"
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/native_fixture.h"
 

@@ -6,6 +6,7 @@
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 #include "server/frontend/frontend.h"
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "server/frontend/frontend.h"
+#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 

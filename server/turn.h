@@ -1,0 +1,33 @@
+// The turns of one loop: how its owner runs a service (server/session/service.h), with the cluster
+// and the durable subscriptions of the first loop, and how it ends them.
+#pragma once
+
+#include <stdbool.h>
+
+#include "proto/base/instant.h"
+
+struct service;
+
+// Call after env->wake asked for it, and at the end of every loop turn in which requests were
+// submitted: takes completions, advances subscriptions, hands new appends to the commit.
+void service_turn(struct service *service, struct instant now);
+
+// What the node knows of tokens counts for all sessions from now on. Each turn does that, but a new
+// session may be fed before the next one.
+void service_adopt_access(struct service *service);
+
+// When service_tick wants to be called next (heartbeats, `after` that times out).
+struct instant service_deadline(const struct service *service);
+void service_tick(struct service *service, struct instant now);
+
+// The next session that has something to take, or whose saturation has ended, since it was last
+// returned; its owner as given to session_open. NULL: none. Net asks at the end of a loop turn. One
+// that has nothing but answers to acknowledgements waits for more, up to SESSION_PATIENCE_MS,
+// unless the loop is idle: they go out with the next events then, in one system call.
+void *service_take_ready(struct service *service, bool is_idle);
+
+// Refuses new requests with SHUTTING_DOWN, finishes what was accepted, ends every subscription
+// with END_SHUTDOWN. It is over when service_is_idle says so.
+void service_shut_down(struct service *service);
+
+void service_free(struct service *service); // after its sessions, with nothing in flight
