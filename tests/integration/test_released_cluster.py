@@ -313,5 +313,64 @@ def old_and_new_nodes_coordinate_for_each_other(folder, version):
             cluster.wait_equal()
 
 
+class Workers:
+    """Consumers of one subscription that can each use only one node, which must forward them."""
+
+    def __init__(self, nodes, name):
+        self.nodes, self.name = nodes, name
+        options = ("--subscription", name, "--output", "json")
+        self.processes = [node.weir_start("consume", *options) for node in nodes]
+        self.wanted = set()
+
+    def agreed_coordinator(self):
+        """The actor at which every node sees all of these consumers, or None."""
+        show = ("subscriptions", "show", self.name, "--output", "json")
+        rows = [node.weir(*show).json_lines()[0] for node in self.nodes]
+        actors = {row["coordinator"] for row in rows}
+        are_all_there = all(row["consumers"] == len(self.nodes) for row in rows)
+        return actors.pop() if are_all_there and len(actors) == 1 else None
+
+    def produce(self):
+        self.wanted.update(self.nodes[0].produce_lines("/in/1", map(str, range(200))))
+
+    def are_done(self):
+        done = {id for process in self.processes for id in ids_of(process.stdout.lines())}
+        return done >= self.wanted
+
+    def work_at(self, actors):
+        """Events are on their way while the consumers move to one of these nodes, and after it."""
+        self.produce()
+        wait_until(lambda: self.agreed_coordinator() in actors, f"a move to one of {actors}", 30)
+        self.produce()
+        wait_until(self.are_done, f"all work of {self.name} done", 30)
+
+    def end(self):
+        for process in self.processes:
+            expect(process.is_running(), "a consumer has ended", process.stderr.text())
+            process.kill()
+
+
+@each_version
+def consumers_follow_a_coordinator_that_goes_and_returns(folder, version):
+    """On the way back they leave a node that still runs, so channels end over live links."""
+    old = Programs(version).server
+    with cluster_of(folder, old, SERVER, old, SERVER) as cluster:
+        for actor, name in find_coordinated(cluster).items():
+            cluster.wait_equal()
+            others = set(cluster.nodes) - {actor}
+            workers = Workers([cluster[number] for number in others], name)
+            workers.work_at({actor})
+            workers.produce()
+            if actor <= 2:
+                cluster[actor].stop()
+            else:
+                cluster[actor].kill()
+            workers.work_at(others)
+            cluster[actor].start()
+            workers.work_at({actor})
+            workers.end()
+            cluster.wait_ready()
+
+
 if __name__ == "__main__":
     main()
