@@ -6,6 +6,7 @@
 
 #include "client/event_view.h"
 #include "proto/model/access_event.h"
+#include "proto/model/alarm.h"
 #include "proto/model/cluster_row.h"
 #include "proto/model/namespace_row.h"
 #include "proto/model/subscription_row.h"
@@ -354,24 +355,14 @@ int weir_result_token(const struct weir_result *result, const struct weir_token 
 int weir_result_alarm(const struct weir_result *result, const struct weir_alarm **alarm_out)
 {
     struct asked *asked = asked_of(result);
-    struct bytes rest = asked->alarms;
-    if (rest.length == 0) {
+    struct alarm_line alarm;
+    if (!alarm_next_line(&asked->alarms, &alarm)) {
         return WEIR_NOTHING;
     }
-    const uint8_t *end = memchr(rest.data, '\n', rest.length);
-    struct bytes line = bytes_of(rest.data, end ? (size_t)(end - rest.data) : rest.length);
-    size_t passed = line.length + (end != NULL);
-    asked->alarms = bytes_of(rest.data + passed, rest.length - passed);
-    const uint8_t *colon = line.length > 0 ? memchr(line.data, ':', line.length) : NULL;
-    size_t code_length = colon ? (size_t)(colon - line.data) : 0;
-    size_t text_start = colon ? code_length + 1 : 0;
-    if (colon && text_start < line.length && line.data[text_start] == ' ') {
-        text_start++;
-    }
     asked->alarm = (struct weir_alarm){
-        .line = view(line),
-        .code = {.data = line.data, .length = code_length},
-        .text = {.data = line.data + text_start, .length = line.length - text_start},
+        .line = view(alarm.line),
+        .code = view(alarm.code),
+        .text = view(alarm.text),
     };
     *alarm_out = &asked->alarm;
     return 0;

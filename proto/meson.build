@@ -20,6 +20,7 @@ base = declare_dependency(link_with: base_library, include_directories: root_inc
 model_sources = files(
   'model/access_event.c',
   'model/access_fold.c',
+  'model/alarm.c',
   'model/attribute_match.c',
   'model/block.c',
   'model/chunk.c',

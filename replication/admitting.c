@@ -176,7 +176,7 @@ static void close_admission(struct replica *replica)
     struct admission *admission = &replica->joining.admission;
     round_close(&admission->round);
     *admission = (struct admission){0};
-    alarm_clear(replica, "waiting_for_members", 0);
+    alarm_clear(&replica->alarms, ALARM_WAITING_FOR_MEMBERS, 0);
 }
 
 void admitting_gone(struct replica *replica, const struct uuid *node)
@@ -463,8 +463,8 @@ static void say_for_whom(struct replica *replica)
                    "waiting for the consent of %s: start it or, if it is gone for good, run "
                    "weir cluster retire ACTOR on a member",
                    missing.text);
-    alarm_raise(replica, "waiting_for_members", 0, "a node wants to join as actor %u: %s",
-                (unsigned)admission->actor, text);
+    alarm_raise(&replica->alarms, ALARM_WAITING_FOR_MEMBERS, 0,
+                "a node wants to join as actor %u: %s", (unsigned)admission->actor, text);
     if (link && admission->token != 0) {
         answer_text(replica, link, admission->token, ANSWER_LATER, text);
         admission->token = 0;
@@ -492,7 +492,7 @@ void admitting_tick(struct replica *replica)
     }
     if (IS_PLANTED(PLANTED_ADMIT_WITHOUT_CONSENT) ||
         round_is_complete(replica, &admission->round, false)) {
-        alarm_clear(replica, "waiting_for_members", 0);
+        alarm_clear(&replica->alarms, ALARM_WAITING_FOR_MEMBERS, 0);
         admission_grant(replica);
         return;
     }

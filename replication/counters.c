@@ -16,7 +16,7 @@ static void counters_refuse(struct replica *replica, struct link *link, uint16_t
     (void)!strand_limit_set(replica, actor, LIMIT_COUNTER, 0);
     const struct member *member = membership_of_actor(&replica->members, actor);
     if (!member || !member->is_retired) { // else there is nothing left to do about it
-        alarm_raise(replica, "counter_from_nowhere", actor,
+        alarm_raise(&replica->alarms, ALARM_COUNTER_FROM_NOWHERE, actor,
                     "actor %u is said to be at counter %" PRIu64 ", %" PRIu64
                     " above the highest known counter, which is impossible. It is ignored; if it "
                     "is right after all: weir cluster forgive %u",
@@ -60,7 +60,7 @@ bool counters_believe(struct replica *replica, struct link *link, uint16_t actor
     }
     if (ahead > COUNTER_JUMP_ALARM && replica->actor != 0) {
         alarm_raise(
-            replica, "counter_jump", actor,
+            &replica->alarms, ALARM_COUNTER_JUMP, actor,
             "actor %u jumped to counter %" PRIu64 ", %" PRIu64
             " above the highest known counter. It is accepted; find out what happened on that node",
             actor, counter, ahead);
@@ -79,6 +79,6 @@ void counters_forgive(struct replica *replica, uint16_t actor)
     if (!strand_limit_set(replica, actor, LIMIT_COUNTER, UINT64_MAX)) {
         replica->is_unfinished = true;
     }
-    alarm_clear(replica, "counter_from_nowhere", actor);
-    alarm_clear(replica, "counter_jump", actor);
+    alarm_clear(&replica->alarms, ALARM_COUNTER_FROM_NOWHERE, actor);
+    alarm_clear(&replica->alarms, ALARM_COUNTER_JUMP, actor);
 }

@@ -37,13 +37,13 @@ void fork_forget(struct replica *replica, uint16_t actor)
         *search = (struct fork_search){0};
     }
     strand_limit_lift(replica, actor, LIMIT_FORKED);
-    alarm_clear(replica, "forked_strand", actor);
+    alarm_clear(&replica->alarms, ALARM_FORKED_STRAND, actor);
 }
 
 static void say_forked(struct replica *replica, unsigned actor)
 {
     if (fork_search_of(replica, (uint16_t)actor)) {
-        alarm_raise(replica, "forked_strand", actor,
+        alarm_raise(&replica->alarms, ALARM_FORKED_STRAND, actor,
                     "the strand of actor %u has forked: two different histories use its event ids. "
                     "Nothing is overwritten; this node is looking for the point where they part",
                     actor);
@@ -51,7 +51,7 @@ static void say_forked(struct replica *replica, unsigned actor)
     }
     const char *remedy = actor == replica->actor ? "run weir cluster rescue here"
                                                  : "run weir cluster rescue on its node";
-    alarm_raise(replica, "forked_strand", actor,
+    alarm_raise(&replica->alarms, ALARM_FORKED_STRAND, actor,
                 "the strand of actor %u has forked after %llu: two different histories use its "
                 "event ids. Nothing is overwritten, but later events are not replicated; %s",
                 actor, (unsigned long long)strand_limit(replica, (uint16_t)actor, LIMIT_FORKED),
@@ -321,7 +321,7 @@ void forking_suspect(struct replica *replica, struct link *link, uint16_t actor,
     if (!search) {
         search = fork_search_of(replica, 0);
         if (!search || !strand_limit_set(replica, actor, LIMIT_FORKED, 0)) {
-            alarm_raise(replica, "forked_strand", 0,
+            alarm_raise(&replica->alarms, ALARM_FORKED_STRAND, 0,
                         "more than %d strands have forked, too many for this node to track; the "
                         "latest is that of actor %u",
                         SEARCHES_MAX, (unsigned)actor);
@@ -353,10 +353,10 @@ void forking_applied(struct replica *replica, const struct replica_applied *appl
 void forking_member_event(struct replica *replica, const struct member_event *event)
 {
     if (event->kind == MEMBER_RETIRED) {
-        static const char *const codes[] = {"diverged", "promise_broken", "counter_from_nowhere",
-                                            "counter_jump"};
-        for (size_t i = 0; i < sizeof codes / sizeof *codes; i++) {
-            alarm_clear(replica, codes[i], event->actor); // nothing more comes of it
+        static const enum alarm_kind kinds[] = {ALARM_DIVERGED, ALARM_PROMISE_BROKEN,
+                                                ALARM_COUNTER_FROM_NOWHERE, ALARM_COUNTER_JUMP};
+        for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+            alarm_clear(&replica->alarms, kinds[i], event->actor); // nothing more comes of it
         }
         const struct member *member = membership_of_actor(&replica->members, event->actor);
         struct hash128 hash = head_hash(replica, event->actor);
@@ -367,7 +367,7 @@ void forking_member_event(struct replica *replica, const struct member_event *ev
         if (!has_branch && !is_other) {
             fork_forget(replica, event->actor);
         } else {
-            alarm_clear(replica, "forked_strand", event->actor);
+            alarm_clear(&replica->alarms, ALARM_FORKED_STRAND, event->actor);
         }
     }
     rescuing_member_event(replica, event);

@@ -271,7 +271,7 @@ static void joining_admitted(struct replica *replica, const struct peer_answer *
     state->become = become;
     state->phase = JOINING_BECOMING;
     push(replica, REPLICA_BECOME)->become = become;
-    alarm_clear(replica, "actor_taken", 0);
+    alarm_clear(&replica->alarms, ALARM_ACTOR_TAKEN, 0);
 }
 
 // A member that needs another actor id asks to be admitted again. If it is no rescue the actor it
@@ -293,7 +293,7 @@ static bool join_again(struct replica *replica, bool is_rescue)
 
 static void raise_taken(struct replica *replica)
 {
-    alarm_raise(replica, "actor_taken", replica->actor,
+    alarm_raise(&replica->alarms, ALARM_ACTOR_TAKEN, replica->actor,
                 "actor %u, this node's actor, belongs to another node in this cluster. This node's "
                 "events are safe. To give it a new actor: weir cluster rescue",
                 (unsigned)replica->actor);
@@ -334,7 +334,8 @@ void joining_answer(struct replica *replica, struct link *link, const struct ask
         (void)snprintf(state->told, sizeof state->told, "%.*s", (int)length,
                        length > 0 ? (const char *)answer->text.data : "");
         if (answer->result == ANSWER_REFUSED && asked->kind == ASK_ADMIT) {
-            alarm_raise(replica, "actor_taken", 0, "this node was not admitted: %s", state->told);
+            alarm_raise(&replica->alarms, ALARM_ACTOR_TAKEN, 0, "this node was not admitted: %s",
+                        state->told);
         }
         bool is_lost = answer->result == ANSWER_REFUSED && asked->kind == ASK_JOINED;
         if (is_lost && state->phase == JOINING_TELLING && !joining_is_settling(replica)) {

@@ -31,7 +31,7 @@ static void compare_head(struct replica *replica, uint64_t counter, const struct
     home->is_other = true;
     (void)snprintf(replica->joining.told, sizeof replica->joining.told,
                    "the backup has other events than the cluster");
-    alarm_raise(replica, "forked_strand", end->actor,
+    alarm_raise(&replica->alarms, ALARM_FORKED_STRAND, end->actor,
                 "the backup has other events of actor %u than its cluster, so this node does not "
                 "join. Start it with an empty data directory. To get at events that only the "
                 "backup has, restore it without --join elsewhere",

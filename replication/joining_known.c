@@ -46,7 +46,7 @@ void known_start(struct replica *replica)
     struct joining_state *state = &replica->joining;
     state->is_known_again = replica->actor == 0 || is_covered(replica);
     if (!state->is_known_again) {
-        alarm_raise(replica, "members_lost", 0,
+        alarm_raise(&replica->alarms, ALARM_MEMBERS_LOST, 0,
                     "this disk has lost events about members: %u of %u members are known. This "
                     "node fetches them again before it accepts new events: start a member it can "
                     "reach. If no copy is left: weir cluster lost ACTOR FIRST..LAST",
@@ -61,7 +61,7 @@ void known_member_event(struct replica *replica, const struct member_event *even
     state->has_loss |= event->kind == MEMBER_LOST;
     if (replica->has_started && !state->is_known_again && is_covered(replica)) {
         state->is_known_again = true;
-        alarm_clear(replica, "members_lost", 0);
+        alarm_clear(&replica->alarms, ALARM_MEMBERS_LOST, 0);
     }
     if (replica->has_started) {
         state->due = replica->now;

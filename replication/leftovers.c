@@ -91,7 +91,7 @@ void leftovers_reissued(struct replica *replica)
         return; // again: nothing is left to issue
     }
     joining_forget_known(replica); // they may have named members that nobody else knows
-    alarm_raise(replica, "stored_again", actor,
+    alarm_raise(&replica->alarms, ALARM_STORED_AGAIN, actor,
                 "the events of actor %u after %llu were on this node alone. They are stored again, "
                 "as actor %u, and every member gets them. Restart this node: until then it has "
                 "them twice",

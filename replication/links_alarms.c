@@ -19,17 +19,17 @@ void target_refused(struct replica *replica, const struct target *target, uint32
     uint64_t subject = subject_of(target);
     if (refusal == REFUSAL_CLUSTER) {
         alarm_raise(
-            replica, "another_cluster", subject,
+            &replica->alarms, ALARM_ANOTHER_CLUSTER, subject,
             "%s belongs to a different cluster, so this node exchanges nothing with it. "
             "Correct the peer addresses; to change clusters, a node needs an empty data directory",
             target->address);
     } else if (refusal == REFUSAL_SECRET || refusal == REFUSAL_ADDRESS) {
-        alarm_raise(replica, "secret", subject,
+        alarm_raise(&replica->alarms, ALARM_SECRET, subject,
                     "%s and this node have different cluster secrets, or one has none, so they "
                     "exchange nothing. Give every member the same cluster_secret_file",
                     target->address);
     } else if (refusal == REFUSAL_VERSION) {
-        alarm_raise(replica, "version", subject,
+        alarm_raise(&replica->alarms, ALARM_VERSION, subject,
                     "%s and this node have no version of the peer protocol in common, so they "
                     "exchange nothing. Upgrade the older one",
                     target->address);
@@ -38,14 +38,14 @@ void target_refused(struct replica *replica, const struct target *target, uint32
 
 void target_proved(struct replica *replica, const struct target *target)
 {
-    alarm_clear(replica, "secret", subject_of(target));
-    alarm_clear(replica, "version", subject_of(target));
+    alarm_clear(&replica->alarms, ALARM_SECRET, subject_of(target));
+    alarm_clear(&replica->alarms, ALARM_VERSION, subject_of(target));
 }
 
 void target_fits(struct replica *replica, const struct target *target)
 {
     target_proved(replica, target);
-    alarm_clear(replica, "another_cluster", subject_of(target));
+    alarm_clear(&replica->alarms, ALARM_ANOTHER_CLUSTER, subject_of(target));
 }
 
 // --- Lines for the log -------------------------------------------------------------------------

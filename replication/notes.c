@@ -201,7 +201,7 @@ static void note_compare(struct replica *replica, struct link *link, const struc
     }
     char node[UUID_TEXT_LENGTH + 1];
     uuid_format(&link->node, node);
-    alarm_raise(replica, "diverged", entry->actor,
+    alarm_raise(&replica->alarms, ALARM_DIVERGED, entry->actor,
                 "node %s has actor %u up to %" PRIu64
                 ", as this node does, but with different events. Nothing is overwritten; see `weir "
                 "cluster verify`",

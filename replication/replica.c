@@ -474,17 +474,17 @@ static void finish_step(struct replica *replica)
         push(replica, is_far ? REPLICA_JUMP : REPLICA_RAISE_CLOCK)->counter = replica->raise_to;
         replica->raise_to = 0;
     }
-    for (uint32_t i = 0; i < replica->alarms_count; i++) {
-        struct alarm *alarm = &replica->alarms[i];
-        if (alarm->is_said) {
+    for (uint32_t i = 0; i < replica->alarms.count; i++) {
+        struct alarm *alarm = &replica->alarms.alarms[i];
+        if (alarm->is_logged) {
             continue;
         }
         if (replica->actions->count == REPLICA_ACTIONS_MAX) {
             replica->is_unfinished = true;
             return;
         }
-        push_report(replica, SEVERITY_ERROR, "%s: %s", alarm->code, alarm->text.text);
-        alarm->is_said = true;
+        push_report(replica, SEVERITY_ERROR, "%s: %s", alarm_code(alarm->kind), alarm->text.text);
+        alarm->is_logged = true;
     }
 }
 
@@ -496,6 +496,7 @@ int replica_step(struct replica *replica, const struct replica_event *event,
     replica->now = event->now;
     replica->actions = actions;
     replica->is_unfinished = false;
+    replica->alarms.has_news = false;
     int err = take_event(replica, event);
     if (err == 0) {
         tick_files(replica);
@@ -522,7 +523,8 @@ struct instant replica_deadline(const struct replica *replica)
     if (!replica->has_started) {
         return INSTANT_NEVER;
     }
-    struct instant due = replica->is_unfinished ? replica->now : INSTANT_NEVER;
+    struct instant due =
+        replica->is_unfinished || replica->alarms.has_news ? replica->now : INSTANT_NEVER;
     for (size_t i = 0; i < sizeof clocks / sizeof *clocks; i++) {
         due = instant_earlier(due, clocks[i].deadline(replica));
     }

@@ -22,6 +22,7 @@
 #pragma once
 
 #include "proto/base/instant.h"
+#include "proto/model/alarm.h"
 #include "proto/model/member_event.h"
 #include "proto/model/peer_message.h"
 #include "proto/model/version_vector.h"
@@ -400,13 +401,8 @@ uint32_t replica_links(const struct replica *replica, struct replica_link links_
 // How far events of that actor are taken from others, as some never come; UINT64_MAX: all.
 uint64_t replica_takes_up_to(const struct replica *replica, uint16_t actor);
 
-// Alarms that are standing: code ("forked_strand"), and text with the remedy.
-struct replica_alarm {
-    const char *code;
-    const char *text;
-};
-uint32_t replica_alarms_count(const struct replica *replica);
-struct replica_alarm replica_alarm_at(const struct replica *replica, uint32_t index);
+// The alarms that stand; the next step may change them.
+const struct alarm_set *replica_alarms(const struct replica *replica);
 
 struct replica_counts {
     uint64_t events_applied;

@@ -179,14 +179,7 @@ uint64_t replica_takes_up_to(const struct replica *replica, uint16_t actor)
 
 // --- Alarms ------------------------------------------------------------------------------------
 
-uint32_t replica_alarms_count(const struct replica *replica)
+const struct alarm_set *replica_alarms(const struct replica *replica)
 {
-    return replica->alarms_count;
-}
-
-struct replica_alarm replica_alarm_at(const struct replica *replica, uint32_t index)
-{
-    assert(index < replica->alarms_count);
-    const struct alarm *alarm = &replica->alarms[index];
-    return (struct replica_alarm){.code = alarm->code, .text = alarm->text.text};
+    return &replica->alarms;
 }

@@ -26,7 +26,6 @@ enum {
     PROMISE_STABLE_MS = 20,  //
     PROMISE_MS = 1000,       //
     ASK_MS = 1000,           // a question that is not answered is asked again
-    ALARMS_MAX = 64,
     LINK_WHY_BYTES_MAX = 95,
     ASKS_MAX = 64, // open questions of this node, all links
 };
@@ -107,13 +106,6 @@ struct ask {
     link_id link;
     enum peer_ask_kind kind;
     uint16_t actor;
-};
-
-struct alarm {
-    char code[32];
-    uint64_t subject; // with the code: which one (an actor, mostly)
-    struct reason text;
-    bool is_said; // in the log
 };
 
 // Memory for what the actions of a step point to.
@@ -254,8 +246,7 @@ struct replica {
     uint32_t links_count;
     struct ask asks[ASKS_MAX];
     uint64_t token_next;
-    struct alarm alarms[ALARMS_MAX];
-    uint32_t alarms_count;
+    struct alarm_set alarms; // news is logged at the end of this step, or of the next
     struct replica_counts counts;
     struct replica_wants wants;
 
@@ -309,11 +300,6 @@ int strands_set(struct version_vector *vector, struct hash128 **hashes, uint32_t
 // Of the entry of `actor`; zero when there is none.
 struct hash128 strands_hash(const struct version_vector *vector, const struct hash128 *hashes,
                             uint16_t actor);
-
-// Raised again, its text is replaced; reported to the log when it is new or says something new.
-void alarm_raise(struct replica *replica, const char *code, uint64_t subject, const char *format,
-                 ...) PRINTF_LIKE(4, 5);
-void alarm_clear(struct replica *replica, const char *code, uint64_t subject);
 
 // A link's last word on what it holds against what is held here: sets verified, diverged_*.
 void link_verify(const struct replica *replica, const struct link *link,

@@ -1,4 +1,4 @@
-// What all files of the replica share: pushing actions, memory of one step, alarms, questions, and
+// What all files of the replica share: pushing actions, memory of one step, questions, and
 // vectors with a hash beside every entry.
 //
 // Memory of a step is a chain of blocks, so that what was handed out never moves. A step begins by
@@ -230,53 +230,6 @@ struct hash128 strands_hash(const struct version_vector *vector, const struct ha
 struct hash128 head_hash(const struct replica *replica, uint16_t actor)
 {
     return strands_hash(&replica->held, replica->hashes, actor);
-}
-
-// --- Alarms ------------------------------------------------------------------------------------
-
-static struct alarm *alarm_find(struct replica *replica, const char *code, uint64_t subject)
-{
-    for (uint32_t i = 0; i < replica->alarms_count; i++) {
-        struct alarm *alarm = &replica->alarms[i];
-        if (alarm->subject == subject && strcmp(alarm->code, code) == 0) {
-            return alarm;
-        }
-    }
-    return NULL;
-}
-
-// Between steps too: what is new is said at the end of this step, or in the next, at once.
-void alarm_raise(struct replica *replica, const char *code, uint64_t subject, const char *format,
-                 ...)
-{
-    struct alarm *alarm = alarm_find(replica, code, subject);
-    if (!alarm && replica->alarms_count == ALARMS_MAX) {
-        return; // so many stand that the operator is awake
-    }
-    struct reason text = {0};
-    va_list list;
-    va_start(list, format);
-    message_format_list(text.text, sizeof text.text, format, list);
-    va_end(list);
-    if (!alarm) {
-        alarm = &replica->alarms[replica->alarms_count++];
-        *alarm = (struct alarm){.subject = subject};
-        assert(strlen(code) < sizeof alarm->code);
-        (void)snprintf(alarm->code, sizeof alarm->code, "%s", code);
-    }
-    if (strcmp(alarm->text.text, text.text) != 0) {
-        alarm->text = text;
-        alarm->is_said = false;
-        replica->is_unfinished = true;
-    }
-}
-
-void alarm_clear(struct replica *replica, const char *code, uint64_t subject)
-{
-    struct alarm *alarm = alarm_find(replica, code, subject);
-    if (alarm) {
-        *alarm = replica->alarms[--replica->alarms_count];
-    }
 }
 
 // --- Links and questions -----------------------------------------------------------------------

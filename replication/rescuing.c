@@ -153,8 +153,8 @@ static void cut_branch(struct replica *replica, uint64_t common)
     // without memory it is asked for after the next start
     (void)push_record(replica, CUT_RECORD_KEY, rescue->actor, value, sizeof value);
     joining_forget_known(replica); // the branch may have named members that nobody else knows
-    alarm_clear(replica, "sealed_tail", rescue->actor);
-    alarm_raise(replica, "forked_strand", rescue->actor,
+    alarm_clear(&replica->alarms, ALARM_SEALED_TAIL, rescue->actor);
+    alarm_raise(&replica->alarms, ALARM_FORKED_STRAND, rescue->actor,
                 "the events of actor %u that only this node had are stored again, as actor %u. "
                 "Restart this node: it then fetches what the others have of actor %u after %llu",
                 (unsigned)rescue->actor, (unsigned)replica->actor, (unsigned)rescue->actor,
@@ -178,9 +178,9 @@ static void rescue_finish(struct replica *replica)
     }
     rescue->phase = RESCUE_NOT;
     rescue->command = 0;
-    alarm_clear(replica, "forked_strand", actor);
-    alarm_clear(replica, "actor_taken", actor);
-    alarm_clear(replica, "copy", actor);
+    alarm_clear(&replica->alarms, ALARM_FORKED_STRAND, actor);
+    alarm_clear(&replica->alarms, ALARM_ACTOR_TAKEN, actor);
+    alarm_clear(&replica->alarms, ALARM_COPY, actor);
     fork_forget(replica, actor);
     if (version_vector_get(&replica->held, actor) > common) { // it is neither sent nor continued
         cut_branch(replica, common);

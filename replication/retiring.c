@@ -64,7 +64,7 @@ static const struct strand_limit *fence_put(struct replica *replica, uint16_t ac
         return NULL;
     }
     alarm_raise(
-        replica, "fenced", actor,
+        &replica->alarms, ALARM_FENCED, actor,
         "actor %u is being retired: this node accepts no more of its events, and nothing is lost. "
         "If this alarm stays, finish the retirement: weir cluster retire %u, or with --force",
         (unsigned)actor, (unsigned)actor);
@@ -378,26 +378,26 @@ void retiring_saved(struct replica *replica, struct bytes key)
 static void say_retired(struct replica *replica, const struct member *member)
 {
     unsigned actor = member->actor;
-    alarm_clear(replica, "fenced", actor);
-    alarm_clear(replica, "copy", actor);
-    alarm_clear(replica, "counter_from_nowhere", actor);
-    alarm_clear(replica, "counter_jump", actor);
+    alarm_clear(&replica->alarms, ALARM_FENCED, actor);
+    alarm_clear(&replica->alarms, ALARM_COPY, actor);
+    alarm_clear(&replica->alarms, ALARM_COUNTER_FROM_NOWHERE, actor);
+    alarm_clear(&replica->alarms, ALARM_COUNTER_JUMP, actor);
     if (actor == replica->actor) {
-        alarm_raise(replica, "retired", actor,
+        alarm_raise(&replica->alarms, ALARM_RETIRED, actor,
                     "this node, actor %u, is retired: the other members keep its events. Stop it; "
                     "to use this machine again, start with an empty data directory",
                     actor);
     }
     bool is_held = version_vector_get(&replica->held, member->actor) >= member->seal;
     if (member->is_forced && !is_held) {
-        alarm_raise(replica, "forced_retirement", actor,
+        alarm_raise(&replica->alarms, ALARM_FORCED_RETIREMENT, actor,
                     "actor %u was retired with --force: events that only absent members have may "
                     "arrive late or never, and out of stable order. Start the members that have "
                     "its events up to %llu",
                     actor, (unsigned long long)member->seal);
     } else if (!is_held && joining_is_member(replica)) { // a newcomer is fetching all of it
         uint64_t held = version_vector_get(&replica->held, member->actor);
-        alarm_raise(replica, "sealed_tail", actor,
+        alarm_raise(&replica->alarms, ALARM_SEALED_TAIL, actor,
                     "actor %u is retired, but of its events up to %llu this node lacks those after "
                     "%llu, and stable order waits for them. Keep the members that have them "
                     "running. If no copy is left: weir cluster lost %u %llu..%llu",
@@ -432,17 +432,15 @@ void retiring_member_event(struct replica *replica, const struct member_event *e
 
 void retiring_committed(struct replica *replica)
 {
-    for (uint32_t i = 0; i < replica->alarms_count; i++) {
-        struct alarm *alarm = &replica->alarms[i];
-        const char *code =
-            strcmp(alarm->code, "sealed_tail") == 0 ? "sealed_tail" : "forced_retirement";
-        if (strcmp(alarm->code, code) != 0) {
+    for (uint32_t i = 0; i < replica->alarms.count; i++) {
+        struct alarm *alarm = &replica->alarms.alarms[i];
+        if (alarm->kind != ALARM_SEALED_TAIL && alarm->kind != ALARM_FORCED_RETIREMENT) {
             continue;
         }
         const struct member *member =
             membership_of_actor(&replica->members, (uint16_t)alarm->subject);
         if (member && version_vector_get(&replica->held, member->actor) >= member->seal) {
-            alarm_clear(replica, code, member->actor);
+            alarm_clear(&replica->alarms, alarm->kind, member->actor);
             return; // the table has moved; the rest at the next commit
         }
     }

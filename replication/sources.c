@@ -481,7 +481,7 @@ static enum replica_verdict refuse_counter(struct replica *replica, struct link 
     *refusal_out = REFUSAL_COUNTER;
     (void)reason_set(reason, ERR_DENIED,
                      "chunks of actor %u have impossible counters; see counter_from_nowhere in "
-                     "docs/operations.md",
+                     "docs/alarms.md",
                      actor);
     link->is_ended = true; // the driver ends it, which is reported
     replica->is_unfinished = true;
@@ -515,7 +515,7 @@ enum replica_verdict replica_may_apply(struct replica *replica, link_id id, uint
                          "actor %u sent chunks from %" PRIu64
                          " on, which it had promised never to issue",
                          actor, first);
-        alarm_raise(replica, "promise_broken", actor,
+        alarm_raise(&replica->alarms, ALARM_PROMISE_BROKEN, actor,
                     "actor %u sent events at %" PRIu64
                     ", but had promised to issue none up to %" PRIu64
                     ". They are refused; check whether its data directory was restored or cloned, "

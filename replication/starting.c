@@ -82,7 +82,7 @@ static void starting_go_on(struct replica *replica)
     bool is_unheard =
         has_forgotten(replica) || (!state->has_answer && joining_was_always_alone(replica));
     round_close(&state->round);
-    alarm_clear(replica, "restored", 0);
+    alarm_clear(&replica->alarms, ALARM_RESTORED, 0);
     if (is_unheard && !IS_PLANTED(PLANTED_RESTORED_REPEATS)) {
         state->forgotten = state->unheard;
     }
@@ -125,7 +125,7 @@ void starting_start(struct replica *replica)
         return;
     }
     if (is_in_doubt(replica) && !state->is_copy) {
-        alarm_raise(replica, "restored", 0,
+        alarm_raise(&replica->alarms, ALARM_RESTORED, 0,
                     "this data directory was copied, moved or restored from a backup, and no other "
                     "member has confirmed yet what this node issued since. Start a member it can "
                     "reach; if none is left, start this node with --last-member");
@@ -147,7 +147,7 @@ void starting_became(struct replica *replica)
         (void)push_record(replica, COPY_KEY, 0, NULL, 0);
     }
     for (uint32_t i = 0; i < replica->members.count; i++) {
-        alarm_clear(replica, "copy", replica->members.members[i].actor);
+        alarm_clear(&replica->alarms, ALARM_COPY, replica->members.members[i].actor);
     }
 }
 
@@ -220,7 +220,7 @@ void starting_answer(struct replica *replica, struct link *link, const struct as
         state->forgotten = answer->promised; // others that were restored are told so, too
     }
     if (is_in_doubt(replica)) {
-        alarm_clear(replica, "restored", 0);
+        alarm_clear(&replica->alarms, ALARM_RESTORED, 0);
         state->since = replica->now; // the others may take as long as ever
     }
     state->has_answer = true;

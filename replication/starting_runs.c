@@ -93,7 +93,7 @@ void runs_forget(struct replica *replica)
 
 static void raise_own_alarm(struct replica *replica)
 {
-    alarm_raise(replica, "copy", replica->actor,
+    alarm_raise(&replica->alarms, ALARM_COPY, replica->actor,
                 "this data directory is a copy or a restored backup: actor %u has run elsewhere or "
                 "later. The events here are safe. If the other one still runs, stop this one and "
                 "start it with an empty directory; otherwise: weir cluster rescue",
@@ -110,7 +110,7 @@ static void become_copy(struct replica *replica)
     uint8_t value[2];
     store_be16(value, replica->actor);
     (void)push_record(replica, COPY_KEY, 0, value, sizeof value);
-    alarm_clear(replica, "restored", 0); // that is settled now
+    alarm_clear(&replica->alarms, ALARM_RESTORED, 0); // that is settled now
     raise_own_alarm(replica);
     replica->limits_changed = true;
 }
@@ -251,7 +251,7 @@ static void take_as_copy(struct replica *replica, struct link *link)
     link->is_copy = true;
     char node[UUID_TEXT_LENGTH + 1];
     uuid_format(&link->node, node);
-    alarm_raise(replica, "copy", link->actor,
+    alarm_raise(&replica->alarms, ALARM_COPY, link->actor,
                 "a copy of actor %u (node %s) has started from a cloned or restored data "
                 "directory. It issues no events. Stop it and start it with an empty directory; if "
                 "the original is gone, run weir cluster rescue there",
@@ -268,7 +268,7 @@ void starting_link_down(struct replica *replica, const struct link *link)
         is_there = other->is_copy && !other->is_ended && other->actor == link->actor;
     }
     if (!is_there) {
-        alarm_clear(replica, "copy", link->actor);
+        alarm_clear(&replica->alarms, ALARM_COPY, link->actor);
     }
 }
 
@@ -303,6 +303,6 @@ bool starting_link_up(struct replica *replica, struct link *link, const struct p
         return true;
     }
     run_remember(replica, hello->actor, &hello->node, run);
-    alarm_clear(replica, "copy", hello->actor);
+    alarm_clear(&replica->alarms, ALARM_COPY, hello->actor);
     return true;
 }

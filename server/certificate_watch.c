@@ -49,7 +49,14 @@ static void update_alarm(struct certificate_watch *watch)
     if (alarm.text[0] == '\0') {
         (void)tls_context_is_untimely(watch->tls, &alarm);
     }
-    node_set_alarm(watch->node, alarm.text);
+    struct node *node = watch->node;
+    pthread_mutex_lock(&node->why_lock);
+    if (alarm.text[0] != '\0') {
+        alarm_raise(&node->alarms, ALARM_CERTIFICATE, 0, "%s", alarm.text);
+    } else {
+        alarm_clear(&node->alarms, ALARM_CERTIFICATE, 0);
+    }
+    pthread_mutex_unlock(&node->why_lock);
     if (alarm.text[0] != '\0' && strcmp(alarm.text, watch->alarm.text) != 0) {
         logger_write(watch->logger, LOG_ERROR, "server", "%s", alarm.text);
     }

@@ -101,6 +101,7 @@ node_sources = files(
   'durable/peer_forwards.c',
   'durable/peer_outbox.c',
   'session/access.c',
+  'session/alarms.c',
   'session/block_run.c',
   'session/consumer.c',
   'session/filter_table.c',

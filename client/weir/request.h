@@ -240,7 +240,7 @@ WEIR_API int weir_result_member(const struct weir_result *result,
 
 struct weir_alarm {
     struct weir_bytes line; // "code: text", for people
-    struct weir_bytes code; // see docs/operations.md; empty: no code
+    struct weir_bytes code; // see docs/alarms.md; empty for some alarms of nodes up to 0.2.0
     struct weir_bytes text;
 };
 

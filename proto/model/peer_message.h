@@ -221,7 +221,7 @@ enum peer_refusal {
     REFUSAL_SELF = 6,      // it is myself
     REFUSAL_DUPLICATE = 7, // there is a connection already
     REFUSAL_RETIRED = 8,   //
-    REFUSAL_COUNTER = 9,   // a counter from nowhere (docs/operations.md)
+    REFUSAL_COUNTER = 9,   // a counter from nowhere (docs/alarms.md)
     REFUSAL_FULL = 10,     // as many links as there may be
     REFUSAL_ADDRESS = 11,  // no secret is set, and the other side is not on this machine
     REFUSAL_SHUTDOWN = 12, //

@@ -118,7 +118,7 @@ struct reply_status {
     uint64_t disk_used_bytes;
     uint64_t disk_free_bytes;
     uint64_t index_behind;
-    struct bytes alarms; // texts, joined by newlines
+    struct bytes alarms; // "code: text" lines (alarm.h)
 };
 
 struct reply_cluster {

@@ -198,33 +198,33 @@ void cluster_access_turn(struct cluster *cluster)
 
 // --- Alarms ------------------------------------------------------------------------------------
 
-int cluster_access_append_alarms(const struct cluster *cluster, struct buffer *out)
+void cluster_access_raise_alarms(const struct cluster *cluster, struct alarm_set *set)
 {
     const struct cluster_access *access = &cluster->access;
     bool needs_token = access->is_on || cluster_access_is_forced(access);
     const char *address = needs_token ? cluster->config.plain_address : cluster->config.address;
-    struct reason text;
     if (access->is_closed) {
-        return line_append(out, "access_closed",
-                           "clients need a token in this cluster, but this node does not know all "
-                           "tokens yet, and serves no client: connect it to the other members");
+        alarm_raise(set, ALARM_ACCESS_CLOSED, 0,
+                    "clients need a token in this cluster, but this node does not know all "
+                    "tokens yet, and serves no client: connect it to the other members");
+        return;
     }
     if (!address || address[0] == '\0') {
-        return 0;
+        return;
     }
     if (needs_token) {
-        reason_set(
-            &text, 0,
+        alarm_raise(
+            set, ALARM_PLAIN_TEXT, 0,
             "anyone who can listen to the network can read the events and tokens that go over "
             "%.60s: set tls_certificate_file and tls_key_file, without plain: in listen",
             address);
-        return line_append(out, "plain_text", text.text);
+        return;
     }
-    reason_set(&text, 0,
-               "anyone who can reach %.60s can read and write everything: give your clients tokens "
-               "(weir access add), then run weir access on",
-               address);
-    return line_append(out, "access_off", text.text);
+    alarm_raise(
+        set, ALARM_ACCESS_OFF, 0,
+        "anyone who can reach %.60s can read and write everything: give your clients tokens "
+        "(weir access add), then run weir access on",
+        address);
 }
 
 // --- Life --------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@
 
 #include "proto/base/list.h"
 #include "proto/model/access_fold.h"
+#include "proto/model/alarm.h"
 #include "server/session/timer.h"
 
 struct append;
@@ -50,7 +51,7 @@ void cluster_access_joined(struct cluster_access *access);
 // Publishes what has changed, and answers those who have waited; each turn, and at the start.
 void cluster_access_turn(struct cluster *cluster);
 
-int cluster_access_append_alarms(const struct cluster *cluster, struct buffer *out) MUST_CHECK;
+void cluster_access_raise_alarms(const struct cluster *cluster, struct alarm_set *set);
 
 // For a node that only reads, and has no cluster: publishes what its log says, as tokens expire.
 int access_read_stored(struct service *service, struct uuid heard,

@@ -72,22 +72,6 @@ static void publish_why_not(struct cluster *cluster)
     }
 }
 
-static void publish_alarms(struct cluster *cluster)
-{
-    struct node *node = cluster->node;
-    buffer_clear(&cluster->alarms);
-    if (cluster_append_alarms(cluster, &cluster->alarms)) {
-        return; // the old ones are better than half of the new
-    }
-    pthread_mutex_lock(&node->why_lock);
-    if (!bytes_equal(buffer_bytes(&cluster->alarms), buffer_bytes(&node->cluster_alarms))) {
-        struct buffer old = node->cluster_alarms;
-        node->cluster_alarms = cluster->alarms;
-        cluster->alarms = old;
-    }
-    pthread_mutex_unlock(&node->why_lock);
-}
-
 static uint32_t active_members(const struct cluster *cluster)
 {
     uint32_t active = replica_active_count(cluster->replica);
@@ -149,7 +133,7 @@ static uint32_t members_now(struct cluster *cluster)
         cluster->members_counted = count;
         cluster->members_due = instant_add(cluster->service->now, duration_ms(MEMBERS_COUNTED_MS));
         atomic_store(&cluster->node->view.members, active_members(cluster));
-        publish_alarms(cluster);
+        cluster_publish_alarms(cluster);
     }
     return atomic_load(&cluster->node->view.members);
 }
@@ -268,7 +252,7 @@ void cluster_fail(struct cluster *cluster, const char *what)
     service_log(cluster->service, LOG_ERROR, "%s", cluster->failure.text);
     publish_why_not(cluster); // groups must write nothing any more
     cluster_shut_down(cluster);
-    publish_alarms(cluster);
+    cluster_publish_alarms(cluster);
 }
 
 // --- Small help --------------------------------------------------------------------------------

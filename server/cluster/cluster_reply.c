@@ -5,6 +5,7 @@
 
 #include "proto/model/cluster_row.h"
 #include "server/cluster/cluster_state.h"
+#include "server/session/alarms.h"
 
 // --- The state as an answer --------------------------------------------------------------------
 
@@ -108,50 +109,47 @@ static void damage_range(const struct cluster *cluster, char *out, size_t size)
     }
 }
 
-static int damage_append(const struct cluster *cluster, struct buffer *out)
+static void check_damage(const struct cluster *cluster, struct alarm_set *set)
 {
     struct store_status status;
-    struct reason text;
     if (cluster->cannot_give_up) {
-        return line_append(out, "damaged_chunk",
-                           "events on this node's disk are damaged, and so is a table that leads "
-                           "to them, so they cannot be given up: replace the data directory");
+        alarm_raise(set, ALARM_DAMAGED_CHUNK, 0,
+                    "events on this node's disk are damaged, and so is a table that leads "
+                    "to them, so they cannot be given up: replace the data directory");
+        return;
     }
     store_status(cluster->node->store, &status);
     if (status.damaged_chunks == 0) {
-        return 0;
+        return;
     }
     char range[64] = "ACTOR FIRST..LAST";
     damage_range(cluster, range, sizeof range);
-    reason_set(&text, 0,
-               "%u chunks are damaged on this node's disk (%u repaired so far): this node is "
-               "asking the other members for copies. If no member has one: weir cluster lost %s",
-               status.damaged_chunks, status.repaired_chunks, range);
-    return line_append(out, "damaged_chunk", text.text);
+    alarm_raise(set, ALARM_DAMAGED_CHUNK, 0,
+                "%u chunks are damaged on this node's disk (%u repaired so far): this node is "
+                "asking the other members for copies. If no member has one: weir cluster lost %s",
+                status.damaged_chunks, status.repaired_chunks, range);
 }
 
-int cluster_append_alarms(const struct cluster *cluster, struct buffer *out)
+void cluster_publish_alarms(struct cluster *cluster)
 {
-    int err = 0;
-    for (uint32_t i = 0; i < replica_alarms_count(cluster->replica) && err == 0; i++) {
-        struct replica_alarm alarm = replica_alarm_at(cluster->replica, i);
-        err = line_append(out, alarm.code, alarm.text);
+    struct alarm_set set = *replica_alarms(cluster->replica);
+    if (cluster->failure.text[0] != '\0') {
+        alarm_raise(&set, ALARM_CLUSTER_FAILED, 0, "%s", cluster->failure.text);
     }
-    if (err == 0 && cluster->failure.text[0] != '\0') {
-        err = line_append(out, "cluster_failed", cluster->failure.text);
+    cluster_access_raise_alarms(cluster, &set);
+    check_damage(cluster, &set);
+    buffer_clear(&cluster->alarms);
+    if (alarm_append_lines(&set, &cluster->alarms) != 0) {
+        return; // the old ones are better than half of the new
     }
-    err = err ? err : cluster_access_append_alarms(cluster, out);
-    return err ? err : damage_append(cluster, out);
-}
-
-// The alarm of the node itself; only its certificate raises one.
-static int node_alarm_append(const struct cluster *cluster, struct buffer *out)
-{
     struct node *node = cluster->node;
     pthread_mutex_lock(&node->why_lock);
-    struct reason alarm = node->alarm;
+    if (!bytes_equal(buffer_bytes(&cluster->alarms), buffer_bytes(&node->cluster_alarms))) {
+        struct buffer old = node->cluster_alarms;
+        node->cluster_alarms = cluster->alarms;
+        cluster->alarms = old;
+    }
     pthread_mutex_unlock(&node->why_lock);
-    return alarm.text[0] == '\0' ? 0 : line_append(out, "certificate", alarm.text);
 }
 
 static void fill_numbers(const struct cluster *cluster, struct reply_cluster *status)
@@ -182,8 +180,8 @@ static int fill_texts(struct cluster *cluster, struct reply_cluster *status, str
         err = row_append(cluster, i, bytes);
     }
     size_t rows_length = bytes->length;
-    err = err ? err : cluster_append_alarms(cluster, &alarms);
-    err = err ? err : node_alarm_append(cluster, &alarms);
+    cluster_publish_alarms(cluster);
+    err = err ? err : alarms_list(cluster->service, &alarms);
     err = err ? err : buffer_append(bytes, buffer_bytes(&alarms));
     size_t phase_at = bytes->length;
     err = err ? err : buffer_append(bytes, bytes_of_text(phase));

@@ -241,7 +241,7 @@ void cluster_fill_sealed(struct cluster *cluster);
 void cluster_take_request(struct cluster *cluster, struct letter *letter);
 void cluster_answer(struct cluster *cluster, uint64_t token, int result, const char *text);
 void cluster_refuse_letters(struct cluster *cluster); // those that the replica has, at the end
-int cluster_append_alarms(const struct cluster *cluster, struct buffer *out) MUST_CHECK;
+void cluster_publish_alarms(struct cluster *cluster); // in the node, for alarms_list
 
 // NULL: it is gone.
 static inline struct peer *cluster_peer(struct cluster *cluster, link_id id)

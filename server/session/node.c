@@ -150,34 +150,3 @@ uint64_t node_requests_under_way(const struct node *node)
     }
     return sum;
 }
-
-void node_set_alarm(struct node *node, const char *text)
-{
-    pthread_mutex_lock(&node->why_lock);
-    reason_set(&node->alarm, 0, "%s", text);
-    pthread_mutex_unlock(&node->why_lock);
-}
-
-int line_append(struct buffer *out, const char *code, const char *text)
-{
-    int err = out->length > 0 ? buffer_append(out, bytes_of("\n", 1)) : 0;
-    err = err ? err : buffer_append(out, bytes_of_text(code));
-    err = err ? err : buffer_append(out, bytes_of(": ", 2));
-    return err ? err : buffer_append(out, bytes_of_text(text));
-}
-
-static void add_lines(struct bytes lines, struct buffer *out)
-{
-    if (lines.length > 0 && (out->length == 0 || buffer_append(out, bytes_of("\n", 1)) == 0) &&
-        buffer_append(out, lines)) {
-        // status without them is better than none
-    }
-}
-
-void node_add_alarms(struct node *node, struct buffer *out)
-{
-    pthread_mutex_lock(&node->why_lock);
-    add_lines(bytes_of_text(node->alarm.text), out);
-    add_lines(buffer_bytes(&node->cluster_alarms), out);
-    pthread_mutex_unlock(&node->why_lock);
-}

@@ -7,6 +7,7 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/instant.h"
+#include "proto/model/alarm.h"
 #include "server/session/cluster_view.h"
 #include "server/session/token_log.h"
 #include "storage/identity.h"
@@ -46,7 +47,7 @@ struct node {
     atomic_bool is_draining; // told to stop: not ready any more, but still serving
     pthread_mutex_t why_lock;
     struct reason why_not;        // under why_lock
-    struct reason alarm;          // under why_lock: of the node's own; empty: none
+    struct alarm_set alarms;      // under why_lock: raised by threads other than the loops
     struct buffer cluster_alarms; // under why_lock: lines, without the last newline
     struct token_log token_log;   // under why_lock
     struct access *access;        // under why_lock; NULL: off, without tokens
@@ -83,12 +84,3 @@ void node_return_counters(struct node_counters *counters);
 uint64_t node_connections(const struct node *node);
 uint64_t node_subscriptions(const struct node *node);
 uint64_t node_requests_under_way(const struct node *node);
-
-// An alarm that stays until the next call; "": none. Any thread.
-void node_set_alarm(struct node *node, const char *text);
-
-// Appends an alarm, "code: text", behind a newline where it is not the first.
-int line_append(struct buffer *out, const char *code, const char *text) MUST_CHECK;
-
-// Adds that alarm and those of the cluster to those of status, as lines. Any loop.
-void node_add_alarms(struct node *node, struct buffer *out);

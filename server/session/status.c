@@ -4,57 +4,10 @@
 
 #include <string.h>
 
+#include "server/session/alarms.h"
 #include "server/session/node.h"
 #include "server/session/service.h"
 #include "server/session/service_state.h"
-
-static void alarm_add(struct buffer *alarms, const char *text)
-{
-    if (alarms->length > 0 && buffer_append(alarms, bytes_of("\n", 1))) {
-        return;
-    }
-    if (buffer_append(alarms, bytes_of_text(text))) {
-        return; // status without its last alarm is better than none
-    }
-}
-
-static void alarms_fill(struct service *service, const struct store_status *store)
-{
-    struct buffer *alarms = &service->alarms;
-    struct reason text;
-    struct reason fatal;
-    buffer_clear(alarms);
-    if (service_is_fatal(service, &fatal)) {
-        alarm_add(alarms, fatal.text);
-    }
-    if (store_refusal(service->node->store, &text) != 0) {
-        alarm_add(alarms, text.text);
-    }
-    if (atomic_load(&service->node->view.is_catching_up)) {
-        alarm_add(alarms, "this node has not joined its cluster and caught up yet, so it serves no "
-                          "reads: see `weir cluster status`");
-    }
-    if (store->damaged_chunks > 0) {
-        reason_set(&text, 0, "reads have found damaged data %u times since the start, last: %s",
-                   store->corrupt_chunks, store->last_corruption.text);
-        alarm_add(alarms, text.text);
-    }
-    if (store->damaged_file.text[0] != '\0') {
-        reason_set(&text, 0,
-                   "%s is damaged: new events are stored, but reads may be slower or end with an "
-                   "error. Replace the data directory when convenient, or at once if they do",
-                   store->damaged_file.text);
-        alarm_add(alarms, text.text);
-    }
-    if (store_is_congested(service->node->store)) {
-        reason_set(
-            &text, 0,
-            "the index is %llu events behind the log: produce is slowed down until it catches up",
-            (unsigned long long)store->index_behind);
-        alarm_add(alarms, text.text);
-    }
-    node_add_alarms(service->node, alarms);
-}
 
 void status_fill(struct service *service, bool is_whole, struct reply_status *status_out)
 {
@@ -74,7 +27,9 @@ void status_fill(struct service *service, bool is_whole, struct reply_status *st
     }
     struct store_status store;
     store_status(node->store, &store);
-    alarms_fill(service, &store);
+    if (alarms_list(service, &service->alarms) != 0) {
+        // Out of memory: a status without its last alarms is better than no status.
+    }
     status_out->events = store.events;
     status_out->bytes = store.bytes;
     status_out->namespaces = store.namespaces;

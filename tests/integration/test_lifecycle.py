@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Signals, log files, stopping under load, the disk reserve, the systemd units."""
 
+import contextlib
 import glob
 import json
 import os
@@ -9,6 +10,7 @@ import shutil
 import signal
 import subprocess
 import time
+from http.client import HTTPConnection
 
 import wire
 from load import Producer, by_namespace, check_producer
@@ -124,6 +126,21 @@ def a_node_keeps_its_identity_and_its_ids_go_on(folder):
     expect_equal([e["data"] for e in server.events()], ["x", "y", "z"], "events")
 
 
+def expect_alarm_everywhere(server, code):
+    """Both status commands and both routes of HTTP list this alarm, and no other."""
+
+    def get(path):
+        with contextlib.closing(HTTPConnection("127.0.0.1", server.port, timeout=60)) as http:
+            http.request("GET", path)
+            return json.load(http.getresponse())
+
+    cluster = json.loads(server.weir("cluster", "status", "--output", "json").stdout)
+    for answer in (cluster, get("/cluster")):
+        expect_equal([alarm["code"] for alarm in answer["alarms"]], [code], "codes of the cluster")
+    for answer in (server.status(), get("/status")):
+        expect_equal([line.split(": ")[0] for line in answer["alarms"]], [code], "codes")
+
+
 @test
 def the_disk_reserve_refuses_produce_and_nothing_else(folder):
     server = Server(folder)
@@ -134,7 +151,7 @@ def the_disk_reserve_refuses_produce_and_nothing_else(folder):
     result = server.weir("produce", "-n", "/a", "-d", "refused", status=1)
     expect(re.search(r"disk|space", result.stderr), "the reason is not said", result)
     expect_equal([e["data"] for e in server.events()], ["before"], "events")
-    expect(server.status()["alarms"], "no alarm in status")
+    expect_alarm_everywhere(server, "disk_full")
     server.stop()
     server.env = {}
     server.start()
@@ -206,7 +223,7 @@ def a_node_whose_directory_is_removed_refuses_produce(folder):
     wait_until(refusal, "a refusal")
     for _ in range(50):  # what could not be written into a table does not end it
         expect(refusal(), "accepted", server.process.stderr.text())
-    expect("was removed" in str(server.status()["alarms"]), "no alarm", server.status())
+    expect_alarm_everywhere(server, "data_dir_removed")
     cluster = json.loads(server.weir("cluster", "status", "--output", "json").stdout)
     expect(not cluster["may_produce"] and cluster["why_not"], "it may produce", cluster)
     expect_equal([e["data"] for e in server.events("-n", "/a")], ["before"], "events")

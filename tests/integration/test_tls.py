@@ -135,7 +135,8 @@ def a_new_certificate_is_read_at_sighup_and_a_broken_one_is_an_alarm(folder):
         alarms = server.status()["alarms"]
         expect(len(alarms) == 1 and "certificate.pem" in alarms[0], "no alarm", alarms)
         shown = run_weir("cluster", "status", env={"WEIR_HOST": f"127.0.0.1:{server.port}"})
-        expect("certificate: " + alarms[0] in shown.stdout, "not in cluster status", shown)
+        expect(alarms[0].startswith("certificate: "), "no code", alarms)
+        expect(alarms[0] in shown.stdout, "not in cluster status", shown)
 
         expired = Authority(f"{folder}/authority").sign("old.example", end="20210101000000Z")
         for source, name in zip(expired, ("certificate.pem", "key.pem")):

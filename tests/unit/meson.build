@@ -17,6 +17,7 @@ unit_tests += {
     'names': [
       'access_event',
       'access_fold',
+      'alarm',
       'block',
       'chunk',
       'cluster_row',

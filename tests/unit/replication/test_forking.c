@@ -35,9 +35,9 @@ static struct network *network_of(int count)
 static const char *alarm_text(const struct network *network, int node, const char *code)
 {
     const struct replica *replica = network->nodes[node].replica;
-    for (uint32_t i = 0; i < replica_alarms_count(replica); i++) {
-        if (strcmp(replica_alarm_at(replica, i).code, code) == 0) {
-            return replica_alarm_at(replica, i).text;
+    for (uint32_t i = 0; i < replica_alarms(replica)->count; i++) {
+        if (strcmp(alarm_code(replica_alarms(replica)->alarms[i].kind), code) == 0) {
+            return replica_alarms(replica)->alarms[i].text.text;
         }
     }
     return NULL;

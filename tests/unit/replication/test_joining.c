@@ -53,8 +53,8 @@ static void assert_no_alarms(struct network *network)
 {
     for (int i = 0; i < network->count; i++) {
         const struct replica *replica = network->nodes[i].replica;
-        for (uint32_t k = 0; k < replica_alarms_count(replica); k++) {
-            ck_abort_msg("node %d: %s", i, replica_alarm_at(replica, k).text);
+        for (uint32_t k = 0; k < replica_alarms(replica)->count; k++) {
+            ck_abort_msg("node %d: %s", i, replica_alarms(replica)->alarms[k].text.text);
         }
     }
 }
@@ -319,7 +319,7 @@ START_TEST(taken_actor_is_refused_by_name)
     ck_assert(!replica_may_produce(network->nodes[1].replica, &why));
     ck_assert_ptr_nonnull(strstr(why.text, "actor 1 belongs to"));
     ck_assert_uint_eq(network->nodes[1].actor, 0);
-    ck_assert_uint_eq(replica_alarms_count(network->nodes[1].replica), 1);
+    ck_assert_uint_eq(replica_alarms(network->nodes[1].replica)->count, 1);
     network_free(network);
 }
 END_TEST

@@ -85,7 +85,7 @@ START_TEST(backup_founds_a_cluster_whatever_happens)
         ck_assert(!uuid_equal(&restored->cluster, &network->nodes[0].cluster));
         ck_assert_uint_gt(restored->actor, OLD);
         ck_assert_uint_gt(network->strands[restored->actor].counters[0], clock + UNHEARD);
-        ck_assert_uint_eq(replica_alarms_count(restored->replica), 0);
+        ck_assert_uint_eq(replica_alarms(restored->replica)->count, 0);
         network_produce(network, FRESH, NULL);
         network_run(network, 3000);
         uint64_t last = network_held(network, FRESH, network->nodes[FRESH].actor);
@@ -188,10 +188,11 @@ START_TEST(backup_with_another_branch_stays_out)
         network_start(network, RESTORED);
         network_run(network, SOON_MS);
         ck_assert_uint_eq(restored->actor, 0);
-        ck_assert_uint_eq(replica_alarms_count(restored->replica), 1);
-        ck_assert_str_eq(replica_alarm_at(restored->replica, 0).code, "forked_strand");
+        ck_assert_uint_eq(replica_alarms(restored->replica)->count, 1);
+        ck_assert_str_eq(alarm_code(replica_alarms(restored->replica)->alarms[0].kind),
+                         "forked_strand");
         ck_assert(may_produce(network, 0) && may_produce(network, 1));
-        ck_assert_uint_eq(replica_alarms_count(network->nodes[1].replica), 0);
+        ck_assert_uint_eq(replica_alarms(network->nodes[1].replica)->count, 0);
         network_free(network);
     }
 }
@@ -236,8 +237,8 @@ static struct network *network_with_leftovers(void)
 static bool stored_again(struct network *network, int node)
 {
     const struct replica *replica = network->nodes[node].replica;
-    for (uint32_t i = 0; i < replica_alarms_count(replica); i++) {
-        if (strcmp(replica_alarm_at(replica, i).code, "stored_again") == 0) {
+    for (uint32_t i = 0; i < replica_alarms(replica)->count; i++) {
+        if (strcmp(alarm_code(replica_alarms(replica)->alarms[i].kind), "stored_again") == 0) {
             return true;
         }
     }
@@ -282,7 +283,7 @@ START_TEST(events_behind_a_seal_are_issued_again)
         network->strands[2].length = network->nodes[0].held[2];
         ck_assert(network_run_until(network, network_is_level, SOON_MS));
         network_run(network, SOON_MS);
-        ck_assert_uint_eq(replica_alarms_count(restored->replica), 0);
+        ck_assert_uint_eq(replica_alarms(restored->replica)->count, 0);
         ck_assert_uint_eq(network->strands[restored->actor].length, issued);
         network_free(network);
     }

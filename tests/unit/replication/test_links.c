@@ -183,9 +183,10 @@ static uint32_t alarms(const struct network *network, int node, const char *code
 {
     const struct replica *replica = network->nodes[node].replica;
     uint32_t count = 0;
-    for (uint32_t i = 0; i < replica_alarms_count(replica); i++) {
-        struct replica_alarm alarm = replica_alarm_at(replica, i);
-        count += strcmp(alarm.code, code) == 0 && strstr(alarm.text, word) != NULL;
+    for (uint32_t i = 0; i < replica_alarms(replica)->count; i++) {
+        const struct alarm *alarm = &replica_alarms(replica)->alarms[i];
+        count +=
+            strcmp(alarm_code(alarm->kind), code) == 0 && strstr(alarm->text.text, word) != NULL;
     }
     return count;
 }

@@ -123,8 +123,8 @@ END_TEST
 static bool has_alarm(const struct network *network, int node, const char *code)
 {
     const struct replica *replica = network->nodes[node].replica;
-    for (uint32_t i = 0; i < replica_alarms_count(replica); i++) {
-        if (strcmp(replica_alarm_at(replica, i).code, code) == 0) {
+    for (uint32_t i = 0; i < replica_alarms(replica)->count; i++) {
+        if (strcmp(alarm_code(replica_alarms(replica)->alarms[i].kind), code) == 0) {
             return true;
         }
     }

@@ -290,7 +290,7 @@ START_TEST(chunks_that_nobody_asked_for_are_dropped)
         replica_may_apply(replica, link, other, 1, (uint64_t)1 << 50, &refusal, &reason),
         VERDICT_REFUSE);
     ck_assert_int_eq(refusal, REFUSAL_COUNTER);
-    ck_assert_uint_ge(replica_alarms_count(replica), 1);
+    ck_assert_uint_ge(replica_alarms(replica)->count, 1);
     network_free(network);
 }
 END_TEST

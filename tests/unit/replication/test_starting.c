@@ -26,8 +26,8 @@ static bool all_produce(struct network *network)
 static bool has_alarm(const struct network *network, int node, const char *code)
 {
     const struct replica *replica = network->nodes[node].replica;
-    for (uint32_t i = 0; i < replica_alarms_count(replica); i++) {
-        if (strcmp(replica_alarm_at(replica, i).code, code) == 0) {
+    for (uint32_t i = 0; i < replica_alarms(replica)->count; i++) {
+        if (strcmp(alarm_code(replica_alarms(replica)->alarms[i].kind), code) == 0) {
             return true;
         }
     }
@@ -47,7 +47,7 @@ START_TEST(first_start_of_all_compares_and_produces)
 {
     struct network *network = network_of(3);
     for (int i = 0; i < 3; i++) {
-        ck_assert_uint_eq(replica_alarms_count(network->nodes[i].replica), 0);
+        ck_assert_uint_eq(replica_alarms(network->nodes[i].replica)->count, 0);
     }
     network_free(network);
 }
@@ -280,7 +280,7 @@ START_TEST(restarts_are_no_copies)
     }
     ck_assert(network_run_until(network, all_produce, 20000));
     for (int i = 0; i < 3; i++) {
-        ck_assert_uint_eq(replica_alarms_count(network->nodes[i].replica), 0);
+        ck_assert_uint_eq(replica_alarms(network->nodes[i].replica)->count, 0);
     }
     network_free(network);
 }
@@ -517,7 +517,7 @@ START_TEST(ids_of_a_cluster_that_was_restored_jump)
         ck_assert(network_run_until(network, all_produce, 20000));
         for (int i = 0; i < 3; i++) {
             ck_assert_uint_ge(network->nodes[i].clock, UNHEARD);
-            ck_assert_uint_eq(replica_alarms_count(network->nodes[i].replica), 0);
+            ck_assert_uint_eq(replica_alarms(network->nodes[i].replica)->count, 0);
         }
         network_free(network);
     }

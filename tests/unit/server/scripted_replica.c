@@ -327,14 +327,11 @@ void replica_member_at(const struct replica *replica, uint32_t index,
     *member_out = (struct replica_member){0};
 }
 
-uint32_t replica_alarms_count(const struct replica *replica)
+const struct alarm_set *replica_alarms(const struct replica *replica)
 {
-    return 0;
-}
-
-struct replica_alarm replica_alarm_at(const struct replica *replica, uint32_t index)
-{
-    return (struct replica_alarm){.code = "", .text = ""};
+    static const struct alarm_set none;
+    (void)replica;
+    return &none;
 }
 
 struct replica_counts replica_counts(const struct replica *replica)
