@@ -94,8 +94,10 @@ text_library = static_library(
     'text/event_json_plain.c',
     'text/event_text.c',
     'text/json.c',
+    'text/json_writer.c',
     'text/moment.c',
     'text/parse.c',
+    'text/status_json.c',
   ),
   dependencies: [model, dependency('jansson')],
 )

@@ -6,6 +6,7 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
+#include "client-cli/common/views.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json.h"
 #include "proto/text/moment.h"
@@ -226,37 +227,34 @@ static int print_token(struct output *output, const struct weir_token *token)
     return err != 0 ? err : output_text(output, "\n");
 }
 
-static int append_names(struct buffer *out, const char *key, const struct weir_bytes *names,
+static void write_names(struct json_writer *to, const char *key, const struct weir_bytes *names,
                         size_t count)
 {
-    int err = json_append(out, key);
-    for (size_t i = 0; err == 0 && i < count; i++) {
-        err = i > 0 ? json_append(out, ",") : 0;
-        err = err != 0 ? err : status_append_text(out, names[i]);
+    json_write(to, key);
+    for (size_t i = 0; i < count; i++) {
+        json_write_field(to, i > 0 ? "," : "", bytes_from(names[i]));
     }
-    return err != 0 ? err : json_append(out, "]");
+    json_write(to, "]");
 }
 
 static int print_token_json(struct output *output, const struct weir_token *token)
 {
-    struct buffer *out = &output->buffer;
-    char expires[TIMESTAMP_TEXT_LENGTH + 1];
-    int err = status_append_field(out, "{\"name\":", token->name);
-    err =
-        err != 0 ? err : append_names(out, ",\"produce\":[", token->produce, token->produce_count);
-    err =
-        err != 0 ? err : append_names(out, ",\"consume\":[", token->consume, token->consume_count);
-    err = err != 0 ? err
-                   : output_text(output, ",\"admin\":%s,\"url\":%s,\"expires\":",
-                                 token->is_admin ? "true" : "false",
-                                 token->is_for_url ? "true" : "false");
-    if (err == 0 && token->expires_ms > 0) {
+    struct json_writer to = {.out = &output->buffer};
+    json_write_field(&to, "{\"name\":", bytes_from(token->name));
+    write_names(&to, ",\"produce\":[", token->produce, token->produce_count);
+    write_names(&to, ",\"consume\":[", token->consume, token->consume_count);
+    json_write_format(&to,
+                      ",\"admin\":%s,\"url\":%s,\"expires\":", token->is_admin ? "true" : "false",
+                      token->is_for_url ? "true" : "false");
+    if (token->expires_ms > 0) {
+        char expires[TIMESTAMP_TEXT_LENGTH + 1];
         timestamp_format(token->expires_ms, expires);
-        err = output_text(output, "\"%s\"", expires);
-    } else if (err == 0) {
-        err = json_append(out, "null");
+        json_write_string(&to, bytes_of_text(expires));
+    } else {
+        json_write(&to, "null");
     }
-    return err != 0 ? err : json_append(out, "}\n");
+    json_write(&to, "}\n");
+    return to.err;
 }
 
 static int print_list(const struct cli *cli, struct output *output, enum format format,
@@ -289,12 +287,13 @@ static int print_done(const struct cli *cli, struct output *output, const struct
     int length = (int)answer->text.length;
     const char *text = answer->text.data;
     if (options->format == FORMAT_JSON) {
-        struct buffer *out = &output->buffer;
-        int err = status_append_field(out, "{\"text\":", answer->text);
-        if (err == 0 && answer->token) {
-            err = output_text(output, ",\"token\":\"%s\"", answer->token);
+        struct json_writer to = {.out = &output->buffer};
+        json_write_field(&to, "{\"text\":", bytes_from(answer->text));
+        if (answer->token) {
+            json_write_field(&to, ",\"token\":", bytes_of_text(answer->token));
         }
-        return err != 0 ? err : json_append(out, "}\n");
+        json_write(&to, "}\n");
+        return to.err;
     }
     if (!answer->token) {
         return status_append_lines(&output->buffer, answer->text);

@@ -11,38 +11,6 @@
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
 
-static const char *state_name(enum weir_member_state state)
-{
-    switch (state) {
-    case WEIR_MEMBER_ACTIVE:
-        return "active";
-    case WEIR_MEMBER_JOINING:
-        return "joining";
-    case WEIR_MEMBER_RETIRING:
-        return "retiring";
-    case WEIR_MEMBER_RETIRED:
-        return "retired";
-    }
-    return "unknown"; // of a later version
-}
-
-static const char *verdict_name(const struct weir_member *row)
-{
-    switch (row->verdict) {
-    case WEIR_VERDICT_UNKNOWN:
-        return row->is_self ? "equal" : "unknown";
-    case WEIR_VERDICT_EQUAL:
-        return "equal";
-    case WEIR_VERDICT_BEHIND:
-        return "behind";
-    case WEIR_VERDICT_AHEAD:
-        return "ahead";
-    case WEIR_VERDICT_DIVERGED:
-        return "diverged";
-    }
-    return "unknown";
-}
-
 static bool is_equal(const struct weir_member *row)
 {
     return row->verdict == WEIR_VERDICT_EQUAL ||
@@ -58,12 +26,6 @@ static bool counts(const struct weir_member *row)
 static bool has_lag(const struct weir_member *row)
 {
     return row->claimed > row->held;
-}
-
-static double copies_per_event(const struct weir_cluster_status *cluster)
-{
-    double applied = (double)cluster->events_applied;
-    return applied > 0 ? (applied + (double)cluster->events_duplicate) / applied : 1;
 }
 
 static bool has_own_row(const struct cluster_table *table)
@@ -170,11 +132,11 @@ static int print_row(struct output *output, const struct weir_member *row)
     lag_format(row, behind);
     source_format(row, source);
     int err = output_text(output, "%c%5u  %-8s  %-4s  %-9s  %-6s  %-8s  ", row->is_self ? '*' : ' ',
-                          row->actor, state_name(row->state),
+                          row->actor, status_state_name((uint8_t)row->state),
                           row->is_self        ? "self"
                           : row->is_connected ? "up"
                                               : "down",
-                          behind, source, verdict_name(row));
+                          behind, source, status_verdict_name((uint8_t)row->verdict, row->is_self));
     if (err != 0 || status_append_plain(&output->buffer, row->address) != 0) {
         return ERR_MEMORY;
     }
@@ -275,7 +237,8 @@ int cluster_print_status(struct output *output, const struct cluster_table *tabl
                                  "Events:    %" PRIu64 " from other nodes, %" PRIu64
                                  " duplicates (%.3f copies per event)\n",
                                  cluster->events_applied, cluster->events_duplicate,
-                                 copies_per_event(cluster));
+                                 status_copies_per_event(cluster->events_applied,
+                                                         cluster->events_duplicate));
     err = err != 0 ? err : print_links(output, table);
     err = err != 0 ? err : print_scrub(output, cluster);
     err = err != 0 ? err : print_alarms(output, table);
@@ -333,112 +296,89 @@ int cluster_print_verdicts(struct output *output, const struct cluster_table *ta
 
 // --- JSON --------------------------------------------------------------------------------------
 
-static int append_number_or_null(struct output *output, const char *name, uint64_t number)
+// libweir's states and verdicts have the numbers of the protocol.
+static struct cluster_row row_from(const struct weir_member *member)
 {
-    return number > 0 ? output_text(output, "%s%" PRIu64, name, number)
-                      : output_text(output, "%snull", name);
+    return (struct cluster_row){
+        .node = status_uuid(member->node),
+        .actor = member->actor,
+        .state = (uint8_t)member->state,
+        .verdict = (uint8_t)member->verdict,
+        .flags = (member->is_self ? (uint32_t)CLUSTER_ROW_SELF : 0) |
+                 (member->is_connected ? (uint32_t)CLUSTER_ROW_CONNECTED : 0) |
+                 (member->is_source_direct ? (uint32_t)CLUSTER_ROW_SOURCE_DIRECT : 0) |
+                 (member->is_encrypted ? (uint32_t)CLUSTER_ROW_ENCRYPTED : 0),
+        .source = member->source,
+        .run = member->run,
+        .held = member->held,
+        .claimed = member->claimed,
+        .lag_ms = member->lag_ms,
+        .promised = member->promised,
+        .seal = member->seal,
+        .diverged_actor = member->diverged_actor,
+        .diverged_since = member->diverged_since,
+        .address = bytes_from(member->address),
+        .version = bytes_from(member->version),
+    };
 }
 
-static int append_diverged(struct output *output, const struct weir_member *row)
+static void write_members(struct json_writer *to, const struct cluster_table *table, bool has_all)
 {
-    return row->verdict == WEIR_VERDICT_DIVERGED
-               ? output_text(output, ",\"diverged\":{\"actor\":%u,\"since\":%" PRIu64 "}}",
-                             row->diverged_actor, row->diverged_since)
-               : output_text(output, ",\"diverged\":null}");
-}
-
-static int append_row(struct output *output, const struct weir_member *row)
-{
-    int err =
-        output_text(output,
-                    "{\"actor\":%u,\"node\":\"%s\",\"state\":\"%s\",\"is_self\":%s,"
-                    "\"is_connected\":%s,\"is_encrypted\":%s,\"is_source_direct\":%s",
-                    row->actor, row->node, state_name(row->state), row->is_self ? "true" : "false",
-                    row->is_connected ? "true" : "false", row->is_encrypted ? "true" : "false",
-                    row->is_source_direct ? "true" : "false");
-    err = err != 0 ? err : append_number_or_null(output, ",\"source\":", row->source);
-    err = err != 0 ? err : status_append_field(&output->buffer, ",\"address\":", row->address);
-    err = err != 0 ? err : status_append_field(&output->buffer, ",\"version\":", row->version);
-    err = err != 0 ? err
-                   : output_text(output,
-                                 ",\"run\":%" PRIu64 ",\"held\":%" PRIu64 ",\"claimed\":%" PRIu64
-                                 ",\"lag\":%d,\"lag_ms\":%" PRIu64 ",\"promised\":%" PRIu64,
-                                 row->run, row->held, row->claimed, has_lag(row), row->lag_ms,
-                                 row->promised);
-    err = err != 0 ? err : append_number_or_null(output, ",\"seal\":", row->seal);
-    err = err != 0 ? err : output_text(output, ",\"verified\":\"%s\"", verdict_name(row));
-    return err != 0 ? err : append_diverged(output, row);
-}
-
-static int append_rows(struct output *output, const struct cluster_table *table, bool has_all)
-{
-    bool is_first = true;
-    int err = json_append(&output->buffer, ",\"members\":[");
-    for (size_t i = 0; err == 0 && i < table->members_count; i++) {
-        const struct weir_member *row = &table->members[i];
-        if (has_all || counts(row)) {
-            err = is_first ? 0 : json_append(&output->buffer, ",");
-            err = err != 0 ? err : append_row(output, row);
-            is_first = false;
+    const char *comma = "";
+    json_write(to, ",\"members\":[");
+    for (size_t i = 0; i < table->members_count; i++) {
+        if (has_all || counts(&table->members[i])) {
+            const struct cluster_row row = row_from(&table->members[i]);
+            json_write(to, comma);
+            status_json_write_member(to, &row);
+            comma = ",";
         }
     }
-    return err != 0 ? err : json_append(&output->buffer, "]");
-}
-
-static int append_alarms(struct buffer *out, const struct cluster_table *table)
-{
-    int err = json_append(out, ",\"alarms\":[");
-    for (size_t i = 0; err == 0 && i < table->alarms_count; i++) {
-        const struct weir_alarm *alarm = &table->alarms[i];
-        err = status_append_field(out, i > 0 ? ",{\"code\":" : "{\"code\":", alarm->code);
-        err = err != 0 ? err : status_append_field(out, ",\"text\":", alarm->text);
-        err = err != 0 ? err : json_append(out, "}");
-    }
-    return err != 0 ? err : json_append(out, "]");
-}
-
-static int append_head(struct output *output, const struct weir_cluster_status *cluster)
-{
-    struct buffer *out = &output->buffer;
-    int err = status_append_field(out, "{\"cluster\":{\"name\":", cluster->cluster_name);
-    err = err != 0
-              ? err
-              : output_text(output, ",\"uuid\":\"%s\"},\"node\":{\"uuid\":\"%s\",\"actor\":%u}",
-                            cluster->cluster, cluster->node, cluster->actor);
-    err = err != 0 ? err : status_append_field(out, ",\"phase\":", cluster->phase);
-    err = err != 0
-              ? err
-              : output_text(output, ",\"may_produce\":%s", cluster->may_produce ? "true" : "false");
-    return err != 0 ? err : status_append_field(out, ",\"why_not\":", cluster->why_not);
+    json_write(to, "]");
 }
 
 int cluster_print_status_json(struct output *output, const struct cluster_table *table)
 {
-    const struct weir_cluster_status *cluster = table->status;
-    struct buffer *out = &output->buffer;
-    int err = append_head(output, cluster);
-    err = err != 0 ? err : output_text(output, ",\"frontier\":%" PRIu64, cluster->frontier);
-    err = err != 0 ? err : append_number_or_null(output, ",\"waits_for\":", cluster->waits_for);
-    err = err != 0
-              ? err
-              : output_text(output,
-                            ",\"events_applied\":%" PRIu64 ",\"events_duplicate\":%" PRIu64
-                            ",\"copies_per_event\":%.6f,\"damaged_chunks\":%" PRIu64
-                            ",\"repaired_chunks\":%" PRIu64 ",\"scrub\":{\"checked\":%" PRIu64
-                            ",\"total\":%" PRIu64 "}",
-                            cluster->events_applied, cluster->events_duplicate,
-                            copies_per_event(cluster), cluster->damaged_chunks,
-                            cluster->repaired_chunks, cluster->scrub_checked, cluster->scrub_total);
-    err = err != 0 ? err : status_append_field(out, ",\"text\":", cluster->text);
-    err = err != 0 ? err : append_rows(output, table, true);
-    err = err != 0 ? err : append_alarms(out, table);
-    return err != 0 ? err : json_append(out, "}\n");
+    const struct weir_cluster_status *status = table->status;
+    const struct uuid cluster = status_uuid(status->cluster);
+    const struct uuid node = status_uuid(status->node);
+    const struct reply_cluster reply = {
+        .cluster_name = bytes_from(status->cluster_name),
+        .cluster = bytes_of(cluster.bytes, sizeof cluster.bytes),
+        .node = bytes_of(node.bytes, sizeof node.bytes),
+        .actor = status->actor,
+        .phase = bytes_from(status->phase),
+        .may_produce = status->may_produce,
+        .why_not = bytes_from(status->why_not),
+        .frontier = status->frontier,
+        .waits_for = status->waits_for,
+        .events_applied = status->events_applied,
+        .events_duplicate = status->events_duplicate,
+        .damaged_chunks = status->damaged_chunks,
+        .repaired_chunks = status->repaired_chunks,
+        .scrub_checked = status->scrub_checked,
+        .scrub_total = status->scrub_total,
+        .text = bytes_from(status->text),
+    };
+    struct json_writer to = {.out = &output->buffer};
+    status_json_open_cluster(&to, &reply);
+    write_members(&to, table, true);
+    json_write(&to, ",\"alarms\":[");
+    for (size_t i = 0; i < table->alarms_count; i++) {
+        const struct weir_alarm *alarm = &table->alarms[i];
+        json_write(&to, i > 0 ? "," : "");
+        status_json_write_alarm(&to, bytes_from(alarm->code), bytes_from(alarm->text));
+    }
+    json_write(&to, "]}\n");
+    return to.err;
 }
 
 int cluster_print_verdicts_json(struct output *output, const struct cluster_table *table)
 {
-    int err = output_text(output, "{\"equal\":%s", cluster_are_equal(table) ? "true" : "false");
-    err = err != 0 ? err : status_append_field(&output->buffer, ",\"text\":", table->status->text);
-    err = err != 0 ? err : append_rows(output, table, false);
-    return err != 0 ? err : json_append(&output->buffer, "}\n");
+    struct json_writer to = {.out = &output->buffer};
+    json_write_format(&to, "{\"equal\":%s", cluster_are_equal(table) ? "true" : "false");
+    json_write_field(&to, ",\"text\":", bytes_from(table->status->text));
+    write_members(&to, table, false);
+    json_write(&to, "}\n");
+    return to.err;
 }

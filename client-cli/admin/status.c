@@ -7,6 +7,7 @@
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/format_options.h"
 #include "client-cli/common/status_text.h"
+#include "client-cli/common/views.h"
 
 static const struct argp status_argp = {
     .options = format_option_table,
@@ -19,53 +20,44 @@ static const struct argp status_argp = {
     .children = connection_children,
 };
 
-static int append_alarms(struct buffer *out, const struct weir_result *result)
-{
-    const struct weir_alarm *alarm;
-    int outcome = 0;
-    int err = json_append(out, ",\"alarms\":[");
-    for (bool is_first = true; err == 0; is_first = false) {
-        outcome = weir_result_alarm(result, &alarm);
-        if (outcome != 0) {
-            break;
-        }
-        err = is_first ? 0 : json_append(out, ",");
-        err = err != 0 ? err : status_append_text(out, alarm->line);
-    }
-    err = err == 0 && outcome < 0 ? outcome : err;
-    return err != 0 ? err : json_append(out, "]}\n");
-}
-
 static int print_json(struct output *output, const struct weir_result *result, const char *cursor,
                       const char *access)
 {
     const struct weir_node_status *status = result->status;
-    struct buffer *out = &output->buffer;
-    int err = status_append_field(out, "{\"version\":", status->version);
-    err = err != 0 ? err
-                   : output_text(output, ",\"uptime_seconds\":%" PRIu64 ".%03u",
-                                 status->uptime_ms / 1000, (unsigned)(status->uptime_ms % 1000));
-    err =
-        err != 0 ? err : status_append_field(out, ",\"cluster\":{\"name\":", status->cluster_name);
-    err = err != 0 ? err
-                   : output_text(output,
-                                 ",\"uuid\":\"%s\"},\"node\":{\"uuid\":\"%s\",\"actor\":%u}"
-                                 ",\"cursor\":\"%s\"",
-                                 status->cluster, status->node, status->actor, cursor);
-    err = err != 0
-              ? err
-              : output_text(output,
-                            ",\"events\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"namespaces\":%" PRIu64
-                            ",\"connections\":%" PRIu64 ",\"subscriptions\":%" PRIu64
-                            ",\"memory_bytes\":%" PRIu64 ",\"disk_used_bytes\":%" PRIu64
-                            ",\"disk_free_bytes\":%" PRIu64 ",\"index_behind\":%" PRIu64,
-                            status->events, status->bytes, status->namespaces, status->connections,
-                            status->subscriptions, status->memory_bytes, status->disk_used_bytes,
-                            status->disk_free_bytes, status->index_behind);
-    if (err == 0 && access) {
-        err = output_text(output, ",\"access\":\"%s\"", access);
+    const struct uuid cluster = status_uuid(status->cluster);
+    const struct uuid node = status_uuid(status->node);
+    const struct reply_status reply = {
+        .version = bytes_from(status->version),
+        .uptime_ms = status->uptime_ms,
+        .cluster_name = bytes_from(status->cluster_name),
+        .cluster = bytes_of(cluster.bytes, sizeof cluster.bytes),
+        .node = bytes_of(node.bytes, sizeof node.bytes),
+        .actor = status->actor,
+        .events = status->events,
+        .bytes = status->bytes,
+        .namespaces = status->namespaces,
+        .connections = status->connections,
+        .subscriptions = status->subscriptions,
+        .memory_bytes = status->memory_bytes,
+        .disk_used_bytes = status->disk_used_bytes,
+        .disk_free_bytes = status->disk_free_bytes,
+        .index_behind = status->index_behind,
+    };
+    struct json_writer to = {.out = &output->buffer};
+    status_json_open_node(&to, &reply);
+    json_write_field(&to, ",\"cursor\":", bytes_of_text(cursor));
+    status_json_write_numbers(&to, &reply);
+    if (access) {
+        json_write_field(&to, ",\"access\":", bytes_of_text(access));
     }
-    return err != 0 ? err : append_alarms(out, result);
+    json_write(&to, ",\"alarms\":[");
+    const struct weir_alarm *alarm;
+    int outcome;
+    for (const char *comma = ""; (outcome = weir_result_alarm(result, &alarm)) == 0; comma = ",") {
+        json_write_field(&to, comma, bytes_from(alarm->line));
+    }
+    json_write(&to, "]}\n");
+    return outcome < 0 ? outcome : to.err;
 }
 
 static void uptime_format(uint64_t ms, char out[64])

@@ -47,15 +47,10 @@ int status_append_lines(struct buffer *out, struct weir_bytes text)
     return err != 0 ? err : buffer_append(out, bytes_of_text("\n"));
 }
 
-int status_append_text(struct buffer *out, struct weir_bytes text)
+struct uuid status_uuid(const char *text)
 {
-    return weir_is_text(text) ? json_append_string(out, bytes_from(text)) : ERR_INVALID;
-}
-
-int status_append_field(struct buffer *out, const char *key, struct weir_bytes text)
-{
-    int err = json_append(out, key);
-    return err != 0 ? err : status_append_text(out, text);
+    struct uuid uuid;
+    return uuid_parse(text, &uuid) == 0 ? uuid : (struct uuid){0};
 }
 
 void bytes_format(uint64_t bytes, char out[BYTES_TEXT_SIZE])

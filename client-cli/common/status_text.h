@@ -2,7 +2,7 @@
 #pragma once
 
 #include "client/weir.h"
-#include "proto/text/json.h"
+#include "proto/text/status_json.h"
 
 // Text for people, in which nothing can drive a terminal, or run backwards: hidden characters, but
 // for those control characters that are in `kept`, and what is not UTF-8 come out as "\x1b".
@@ -17,11 +17,8 @@ int status_append_labelled(struct buffer *out, const char *before,
 // A node's message, which may have several lines, in that way, and a newline. ERR_MEMORY.
 int status_append_lines(struct buffer *out, struct weir_bytes text) MUST_CHECK;
 
-// A JSON string of what a node sent. ERR_INVALID when it is not UTF-8, ERR_MEMORY.
-int status_append_text(struct buffer *out, struct weir_bytes text) MUST_CHECK;
-
-// A JSON key, given with all its punctuation, and such a string.
-int status_append_field(struct buffer *out, const char *key, struct weir_bytes text) MUST_CHECK;
+// The value of a uuid that libweir gives as text; zero if the text is not a uuid.
+struct uuid status_uuid(const char *text);
 
 // "1.5 MiB".
 enum { BYTES_TEXT_SIZE = 32 };

@@ -57,23 +57,6 @@ static const char *status_text(unsigned status)
 
 // --- Text --------------------------------------------------------------------------------------
 
-void http_put_format(struct http_writer *to, const char *format, ...)
-{
-    char text[TEXT_LENGTH_MAX + 1];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(text, sizeof text, format, arguments);
-    va_end(arguments);
-    http_put(to, text);
-}
-
-void http_put_string(struct http_writer *to, struct bytes text)
-{
-    if (to->err == 0) {
-        to->err = utf8_is_valid(text) ? json_append_string(to->out, text) : ERR_INVALID;
-    }
-}
-
 // --- The head ----------------------------------------------------------------------------------
 
 // The first failure ends the connection.
@@ -94,16 +77,16 @@ static void end_part(struct http *http, int err)
 
 void http_add_header(struct http *http, const char *name, struct bytes value)
 {
-    struct http_writer to = {.out = &http->headers};
-    http_put(&to, name);
-    http_put(&to, ": ");
+    struct json_writer to = {.out = &http->headers};
+    json_write(&to, name);
+    json_write(&to, ": ");
     to.err = to.err != 0 ? to.err : buffer_reserve(to.out, value.length);
     for (size_t i = 0; i < value.length && to.err == 0; i++) {
         if (value.data[i] >= ' ' && value.data[i] != 0x7f) {
             to.out->data[to.out->length++] = value.data[i];
         }
     }
-    http_put(&to, "\r\n");
+    json_write(&to, "\r\n");
     note_error(http, to.err);
 }
 
@@ -129,25 +112,25 @@ static const char *date_of(struct http *http)
 // `more`: the last headers, and the end of the head.
 static void out_head(struct http *http, unsigned status, const char *type, const char *more)
 {
-    struct http_writer to = {.out = &http->out};
+    struct json_writer to = {.out = &http->out};
     assert(!http->has_begun);
     http->has_begun = true;
     http->piece_at = http->out.length;
-    http_put_format(&to,
-                    "HTTP/1.1 %u %s\r\nDate: %s\r\nX-Content-Type-Options: nosniff\r\n"
-                    "Cache-Control: no-store\r\n",
-                    status, status_text(status), date_of(http));
+    json_write_format(&to,
+                      "HTTP/1.1 %u %s\r\nDate: %s\r\nX-Content-Type-Options: nosniff\r\n"
+                      "Cache-Control: no-store\r\n",
+                      status, status_text(status), date_of(http));
     if (type != NULL) {
-        http_put(&to, "Content-Type: ");
-        http_put(&to, type);
-        http_put(&to, "\r\n");
+        json_write(&to, "Content-Type: ");
+        json_write(&to, type);
+        json_write(&to, "\r\n");
     }
-    http_put(&to, http->keeps_alive ? "Keep-Alive: timeout=100\r\n" : "Connection: close\r\n");
+    json_write(&to, http->keeps_alive ? "Keep-Alive: timeout=100\r\n" : "Connection: close\r\n");
     if (http->keeps_alive && http->is_1_0) {
-        http_put(&to, "Connection: keep-alive\r\n");
+        json_write(&to, "Connection: keep-alive\r\n");
     }
     to.err = to.err != 0 ? to.err : buffer_append(to.out, buffer_bytes(&http->headers));
-    http_put(&to, more);
+    json_write(&to, more);
     buffer_deinit(&http->headers);
     end_part(http, to.err);
 }
@@ -172,16 +155,16 @@ int http_answer_problem(struct http *http, const struct http_problem *problem, c
 {
     char detail[TEXT_LENGTH_MAX + 1];
     struct buffer body = {0};
-    struct http_writer to = {.out = &body};
+    struct json_writer to = {.out = &body};
     va_list arguments;
     va_start(arguments, format);
     message_format_list(detail, sizeof detail, format, arguments);
     va_end(arguments);
     utf8_clean(detail); // it may hold what the client sent, and be cut
-    http_put_format(&to, "{\"type\":\"urn:weir:%s\",\"title\":\"%s\",\"status\":%u,\"detail\":",
-                    problem->type, status_text(problem->status), problem->status);
-    http_put_string(&to, bytes_of_text(detail));
-    http_put(&to, "}\n");
+    json_write_format(&to, "{\"type\":\"urn:weir:%s\",\"title\":\"%s\",\"status\":%u,\"detail\":",
+                      problem->type, status_text(problem->status), problem->status);
+    json_write_string(&to, bytes_of_text(detail));
+    json_write(&to, "}\n");
     if (problem->status == 401) {
         http_add_header(http, "WWW-Authenticate", bytes_of_text("Bearer"));
     }
@@ -245,15 +228,15 @@ bool http_begin(struct http *http, unsigned status, const char *type)
     return !http->is_head;
 }
 
-struct http_writer http_piece(struct http *http)
+struct json_writer http_piece(struct http *http)
 {
-    struct http_writer piece = {.out = &http->out, .err = buffer_reserve(&http->out, PIECE_ROOM)};
+    struct json_writer piece = {.out = &http->out, .err = buffer_reserve(&http->out, PIECE_ROOM)};
     http->piece_at = http->out.length;
-    http_put(&piece, http->is_1_0 ? "" : "000000\r\n");
+    json_write(&piece, http->is_1_0 ? "" : "000000\r\n");
     return piece;
 }
 
-void http_piece_end(struct http *http, const struct http_writer *piece)
+void http_piece_end(struct http *http, const struct json_writer *piece)
 {
     struct buffer *out = &http->out;
     int err = piece->err;

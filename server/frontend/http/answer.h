@@ -2,6 +2,7 @@
 #pragma once
 
 #include "proto/text/json.h"
+#include "proto/text/json_writer.h"
 #include "server/frontend/http/http.h"
 
 // What went wrong, for programs: `type` is the last part of "urn:weir:not_found", and never
@@ -41,27 +42,8 @@ struct http_problem http_problem_of(enum wire_error code);
 // and that was all.
 bool http_begin(struct http *http, unsigned status, const char *type);
 // Where to put a piece, and its end; a piece that fails ends the connection.
-struct http_writer http_piece(struct http *http);
-void http_piece_end(struct http *http, const struct http_writer *piece);
+struct json_writer http_piece(struct http *http);
+void http_piece_end(struct http *http, const struct json_writer *piece);
 void http_end(struct http *http);
 // The client must notice that something is missing: the connection ends without the answer's end.
 void http_cut(struct http *http);
-
-// --- Text --------------------------------------------------------------------------------------
-
-// Text that is put together bit by bit. Behind the first failure nothing follows.
-struct http_writer {
-    struct buffer *out;
-    int err;
-};
-
-// As is: punctuation, keys.
-static inline void http_put(struct http_writer *to, const char *text)
-{
-    to->err = to->err != 0 ? to->err : json_append(to->out, text);
-}
-
-// At most 511 bytes, with no text of others in it.
-void http_put_format(struct http_writer *to, const char *format, ...) PRINTF_LIKE(2, 3);
-// A string of JSON. ERR_INVALID: it is not UTF-8.
-void http_put_string(struct http_writer *to, struct bytes text);

@@ -71,12 +71,12 @@ static int add_cloud_header(struct http *http, const struct attribute *attribute
 {
     char name[NAME_LENGTH_MAX + 1] = "";
     struct buffer value = {0};
-    struct http_writer to = {.out = &value};
+    struct json_writer to = {.out = &value};
     memcpy(name, attribute->key.data, attribute->key.length);
     for (size_t i = 0; i < attribute->value.length; i++) {
         uint8_t byte = attribute->value.data[i];
         bool is_plain = byte > ' ' && byte < 0x7f && byte != '"' && byte != '%';
-        http_put_format(&to, is_plain ? "%c" : "%%%02X", byte);
+        json_write_format(&to, is_plain ? "%c" : "%%%02X", byte);
     }
     if (to.err == 0) {
         http_add_header(http, name, buffer_bytes(&value));
@@ -128,7 +128,7 @@ static int begin_json(struct http *http, const struct slice *slice)
     if (!http_begin(http, 200, "application/json")) {
         return 0;
     }
-    struct http_writer to = http_piece(http);
+    struct json_writer to = http_piece(http);
     if (to.err == 0) {
         int outcome =
             event_text_begin(&sending->text, id, slice->timestamp_ms, 0, &sending->event, to.out);
@@ -179,7 +179,7 @@ bool http_event_make_more(struct http *http)
     if (sending->block == NULL) {
         return false;
     }
-    struct http_writer to = http_piece(http);
+    struct json_writer to = http_piece(http);
     int outcome = to.err != 0 ? to.err : append_piece(sending, to.out);
     to.err = outcome < 0 ? outcome : 0;
     http_piece_end(http, &to);

@@ -58,16 +58,16 @@ void http_status_take(struct http *http, struct session_item *item)
     if (reply->kind == REPLY_STATUS && !http_begin(http, 200, "application/json")) {
         return;
     }
-    struct http_writer to = http_piece(http);
+    struct json_writer to = http_piece(http);
     if (reply->kind == REPLY_STATUS) {
         info_put_status(http, reply, &to);
         http_piece_end(http, &to);
         return;
     }
     if (reply->kind == REPLY_ACCESS) {
-        http_put(&to, reply->access.is_on ? ",\"access\":\"on\"" : ",\"access\":\"off\"");
+        json_write(&to, reply->access.is_on ? ",\"access\":\"on\"" : ",\"access\":\"off\"");
     }
-    http_put(&to, "}\n");
+    json_write(&to, "}\n");
     http_piece_end(http, &to);
     http_end(http);
 }
@@ -85,7 +85,7 @@ void http_cluster_take(struct http *http, struct session_item *item)
     if (reply->kind == REPLY_ERROR) {
         http_answer_error(http, reply->error.code, reply->error.text);
     } else if (http_begin(http, 200, "application/json")) {
-        struct http_writer to = http_piece(http);
+        struct json_writer to = http_piece(http);
         info_put_cluster(&reply->cluster_status, &to);
         http_piece_end(http, &to);
         http_end(http);
@@ -157,17 +157,17 @@ void http_namespaces_take(struct http *http, struct session_item *item)
         !http_begin(http, 200, is_array ? "application/json" : "application/x-ndjson")) {
         return;
     }
-    struct http_writer to = http_piece(http);
-    http_put(&to, is_array && is_first ? "{\"namespaces\":[" : "");
+    struct json_writer to = http_piece(http);
+    json_write(&to, is_array && is_first ? "{\"namespaces\":[" : "");
     for (struct bytes rows = reply->namespaces.rows; to.err == 0 && rows.length > 0;) {
         to.err = namespace_row_next(&rows, &row);
-        http_put(&to, is_array && !is_first ? "," : "");
+        json_write(&to, is_array && !is_first ? "," : "");
         info_put_namespace(&row, &to);
-        http_put(&to, is_array ? "" : "\n");
+        json_write(&to, is_array ? "" : "\n");
         is_first = false;
     }
     bool has_more = reply->namespaces.more;
-    http_put(&to, is_array && !has_more ? "]}\n" : "");
+    json_write(&to, is_array && !has_more ? "]}\n" : "");
     if (to.err == 0 && has_more) {
         listing->request.namespaces.after_name = row.name;
         to.err =

@@ -6,6 +6,6 @@
 #include "server/frontend/http/answer.h"
 
 // Without its end: more keys may follow.
-void info_put_status(const struct http *http, const struct reply *reply, struct http_writer *to);
-void info_put_cluster(const struct reply_cluster *cluster, struct http_writer *to);
-void info_put_namespace(const struct namespace_row *row, struct http_writer *to);
+void info_put_status(const struct http *http, const struct reply *reply, struct json_writer *to);
+void info_put_cluster(const struct reply_cluster *cluster, struct json_writer *to);
+void info_put_namespace(const struct namespace_row *row, struct json_writer *to);

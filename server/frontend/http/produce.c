@@ -301,31 +301,31 @@ void http_produce_take(struct http *http, struct session_item *item)
     char location[] = "/event/0000000000000000000000000";
     char *id = location + strlen("/event/");
     struct buffer body = {0};
-    struct http_writer to = {.out = &body};
+    struct json_writer to = {.out = &body};
     if (reply->kind == REPLY_ERROR) {
         http_answer_error(http, reply->error.code, reply->error.text);
         return;
     }
     event_id_format(produced->first, id);
-    http_put(&to, "{\"id\":\"");
-    http_put(&to, id);
-    http_put(&to, "\"");
+    json_write(&to, "{\"id\":\"");
+    json_write(&to, id);
+    json_write(&to, "\"");
     if (http->note & NOTE_LINES) {
-        http_put_format(&to, ",\"count\":%u", produced->count);
+        json_write_format(&to, ",\"count\":%u", produced->count);
     }
     if (http->note & NOTE_REPLICAS) {
-        http_put_format(&to, ",\"nodes\":%u", produced->nodes_durable);
+        json_write_format(&to, ",\"nodes\":%u", produced->nodes_durable);
     }
     if (http->note & NOTE_NO_SLASH) {
-        http_put(&to, ",\"remark\":\"the namespace does not begin with /: is that meant?\"");
+        json_write(&to, ",\"remark\":\"the namespace does not begin with /: is that meant?\"");
     }
     if (produced->remarks & REMARK_NOT_AFTER_PARENT) {
-        http_put(&to, ",\"remark\":\"not ordered after its parent, which did not arrive here in "
-                      "time\"");
+        json_write(&to, ",\"remark\":\"not ordered after its parent, which did not arrive here in "
+                        "time\"");
     }
-    http_put(&to, ",\"cursor\":\"");
+    json_write(&to, ",\"cursor\":\"");
     to.err = to.err != 0 ? to.err : http_cursor_append(http, reply->cursor, &body);
-    http_put(&to, "\"}\n");
+    json_write(&to, "\"}\n");
     if (to.err != 0) {
         http_cut(http); // they are stored: no other answer would be true
     } else {

@@ -88,71 +88,71 @@ static int merge_cursor(struct http_stream *stream, struct bytes encoded)
     return err;
 }
 
-static void put_cursor(const struct http_stream *stream, struct http_writer *to)
+static void put_cursor(const struct http_stream *stream, struct json_writer *to)
 {
     to->err = to->err != 0 ? to->err : cursor_format(stream->mark, &stream->cursor, to->out);
 }
 
 // The last key of an object.
-static void put_cursor_key(const struct http_stream *stream, struct http_writer *to)
+static void put_cursor_key(const struct http_stream *stream, struct json_writer *to)
 {
-    http_put(to, "\"cursor\":\"");
+    json_write(to, "\"cursor\":\"");
     put_cursor(stream, to);
-    http_put(to, "\"}\n");
+    json_write(to, "\"}\n");
 }
 
 // "id: CURSOR.3.END": 3 events may still come, and none behind the cursor END, which is what the
 // first node had. A browser that connects again, perhaps to a node that is behind, sends the last
 // id that it got. The end of the line is for the caller.
-static void put_id(const struct http_stream *stream, struct http_writer *to)
+static void put_id(const struct http_stream *stream, struct json_writer *to)
 {
-    http_put(to, "id: ");
+    json_write(to, "id: ");
     put_cursor(stream, to);
     if (stream->options.limit > 0) {
-        http_put_format(to, ".%" PRIu64, stream->left);
+        json_write_format(to, ".%" PRIu64, stream->left);
     }
     if (stream->end.length > 0) {
-        http_put(to, ".");
+        json_write(to, ".");
         to->err = to->err != 0 ? to->err : buffer_append(to->out, buffer_bytes(&stream->end));
     }
 }
 
 enum place { PLACE_ON_THE_WAY, PLACE_CAUGHT_UP, PLACE_END };
 
-static void put_place(struct http_stream *stream, enum place place, struct http_writer *to)
+static void put_place(struct http_stream *stream, enum place place, struct json_writer *to)
 {
     static const char *const marks[] = {"heartbeat", "caught-up", "end"};
     stream->events_since_cursor = 0;
     stream->bytes_since_cursor = 0;
     if (stream->options.format == HTTP_NDJSON) {
-        http_put(to, "{\"mark\":\"");
-        http_put(to, marks[place]);
-        http_put(to, "\",");
+        json_write(to, "{\"mark\":\"");
+        json_write(to, marks[place]);
+        json_write(to, "\",");
         put_cursor_key(stream, to);
     } else if (stream->options.format == HTTP_JSON) {
-        http_put(to, place == PLACE_END ? "]," : "\n"); // white space means nothing there
+        json_write(to, place == PLACE_END ? "]," : "\n"); // white space means nothing there
         if (place == PLACE_END) {
             put_cursor_key(stream, to);
         }
     } else if (place == PLACE_END) {
-        http_put(to, "id: ");
+        json_write(to, "id: ");
         put_cursor(stream, to);
-        http_put(to, ".0\n\n"); // no more events
+        json_write(to, ".0\n\n"); // no more events
     } else {
         put_id(stream, to);
-        http_put(to, "\n");
+        json_write(to, "\n");
         if (place == PLACE_CAUGHT_UP) {
-            http_put(to, "event: caught-up\ndata: {");
+            json_write(to, "event: caught-up\ndata: {");
             put_cursor_key(stream, to);
         }
-        http_put(to, "\n");
+        json_write(to, "\n");
     }
 }
 
 // When an EventSource comes again: not all at the same moment after a crash.
-static void put_retry(const struct http *http, struct http_writer *to)
+static void put_retry(const struct http *http, struct json_writer *to)
 {
-    http_put_format(to, "retry: %u\n\n", http_retry_ms(http));
+    json_write_format(to, "retry: %u\n\n", http_retry_ms(http));
 }
 
 // --- Events ------------------------------------------------------------------------------------
@@ -171,7 +171,7 @@ static bool next_event(struct http_stream *stream, int *err)
     return *err == 0;
 }
 
-static void begin_event(struct http_stream *stream, struct http_writer *to)
+static void begin_event(struct http_stream *stream, struct json_writer *to)
 {
     struct slice *slice = &stream->slice;
     const struct event_id id = {.counter = slice->first++, .actor = slice->actor};
@@ -179,9 +179,9 @@ static void begin_event(struct http_stream *stream, struct http_writer *to)
     stream->left -= stream->left > 0;
     if (stream->options.format == HTTP_SSE) {
         put_id(stream, to);
-        http_put(to, "\ndata: ");
+        json_write(to, "\ndata: ");
     } else if (stream->options.format == HTTP_JSON && stream->has_events) {
-        http_put(to, ",");
+        json_write(to, ",");
     }
     stream->has_events = true;
     to->err = to->err != 0 ? to->err
@@ -189,7 +189,7 @@ static void begin_event(struct http_stream *stream, struct http_writer *to)
                                               &stream->event, to->out);
 }
 
-static void continue_event(struct http_stream *stream, struct http_writer *to)
+static void continue_event(struct http_stream *stream, struct json_writer *to)
 {
     to->err = event_text_continue(&stream->text, stream->event.data, DATA_BYTES, to->out);
     if (to->err != 0) {
@@ -198,11 +198,11 @@ static void continue_event(struct http_stream *stream, struct http_writer *to)
     stream->events_since_cursor++;
     if (stream->options.has_cursors) {
         to->out->length -= strlen("}\n"); // reopens the object
-        http_put(to, ",");
+        json_write(to, ",");
         put_cursor_key(stream, to);
     }
     if (stream->options.format == HTTP_SSE) {
-        http_put(to, "\n");
+        json_write(to, "\n");
     }
 }
 
@@ -215,7 +215,7 @@ static bool is_cursor_line_due(const struct http_stream *stream)
             stream->bytes_since_cursor >= CURSOR_PERIOD_BYTES);
 }
 
-static void put_events(struct http_stream *stream, struct http_writer *to)
+static void put_events(struct http_stream *stream, struct json_writer *to)
 {
     size_t full = to->out->length + HTTP_OUT_BYTES;
     while (to->err == 0 && to->out->length < full) {
@@ -261,7 +261,7 @@ bool http_stream_make_more(struct http *http)
     if (stream == NULL || stream->block == NULL) {
         return false;
     }
-    struct http_writer to = http_piece(http);
+    struct json_writer to = http_piece(http);
     put_events(stream, &to);
     if (to.err == 0 && !stream->is_within && stream->slice.events.length == 0 &&
         stream->slices.length == 0) {
@@ -299,14 +299,14 @@ static void take_start(struct http *http, struct bytes cursor)
     if (!http_begin(http, 200, types[options->format])) {
         return;
     }
-    struct http_writer to = http_piece(http);
+    struct json_writer to = http_piece(http);
     to.err = to.err != 0 ? to.err : err;
     if (options->format == HTTP_SSE) {
         put_id(stream, &to);
-        http_put(&to, "\n");
+        json_write(&to, "\n");
         put_retry(http, &to);
     } else if (options->format == HTTP_JSON) {
-        http_put(&to, "{\"events\":[\n");
+        json_write(&to, "{\"events\":[\n");
     }
     http_piece_end(http, &to);
 }
@@ -315,7 +315,7 @@ static void take_mark(struct http *http, const struct reply *reply)
 {
     struct http_stream *stream = http->kept;
     enum mark_kind kind = reply->mark.kind;
-    struct http_writer to = http_piece(http);
+    struct json_writer to = http_piece(http);
     to.err = to.err != 0 ? to.err : merge_cursor(stream, reply->cursor);
     put_off_telling(http);
     if (kind == MARK_CAUGHT_UP && stream->options.is_followed) {
@@ -333,14 +333,14 @@ static void end_badly(struct http *http, enum wire_error code, struct bytes text
         http_answer_error(http, code, text);
         return;
     }
-    struct http_writer to = http_piece(http);
+    struct json_writer to = http_piece(http);
     if (stream->options.format == HTTP_SSE) {
         put_retry(http, &to);
     } else if (stream->options.format == HTTP_NDJSON) {
-        http_put_format(
+        json_write_format(
             &to, "{\"mark\":\"error\",\"type\":\"%s\",\"detail\":", http_problem_of(code).type);
-        http_put_string(&to, text);
-        http_put(&to, ",");
+        json_write_string(&to, text);
+        json_write(&to, ",");
         put_cursor_key(stream, &to);
     }
     http_piece_end(http, &to);
@@ -359,7 +359,7 @@ static void take_end(struct http *http, const struct reply *end)
         end_badly(http, WIRE_SHUTTING_DOWN, bytes_of_text(TEXT_NODE_STOPPING));
         return;
     }
-    struct http_writer to = http_piece(http);
+    struct json_writer to = http_piece(http);
     to.err = to.err != 0 ? to.err : err;
     put_place(stream, PLACE_END, &to);
     http_piece_end(http, &to);

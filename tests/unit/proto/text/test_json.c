@@ -1,7 +1,7 @@
 // Strings of JSON and base64, byte by byte.
 
 #include "proto/base/random.h"
-#include "proto/text/json.h"
+#include "proto/text/json_writer.h"
 #include "tests/unit/check_main.h"
 
 // As the documentation of JSON has it, with the short forms.
@@ -64,10 +64,28 @@ START_TEST(base64_of_every_length_comes_back)
 }
 END_TEST
 
+START_TEST(a_writer_cuts_nothing_and_stops_at_its_first_error)
+{
+    struct buffer out = {0};
+    struct json_writer to = {.out = &out};
+    json_write_format(&to, "[%5000d", 7);
+    json_write_field(&to, ",", bytes_of_text("\""));
+    ck_assert_int_eq(to.err, 0);
+    json_write_string(&to, bytes_of_text("\xff"));
+    json_write(&to, ",");
+    json_write_format(&to, "%d]", 8);
+    ck_assert_int_eq(to.err, ERR_INVALID);
+    ck_assert_uint_eq(out.length, 5006);
+    ck_assert_mem_eq(out.data + 5000, "7,\"\\\"\"", 6);
+    buffer_deinit(&out);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("proto/text/json");
     suite_add(suite, what_must_be_escaped_is_escaped_wherever_it_is);
     suite_add(suite, base64_of_every_length_comes_back);
+    suite_add(suite, a_writer_cuts_nothing_and_stops_at_its_first_error);
     return check_main(suite);
 }
