@@ -104,7 +104,7 @@ void cluster_table_deinit(struct cluster_table *table)
 
 // --- For people --------------------------------------------------------------------------------
 
-enum { CELL_LENGTH = 16 };
+enum { CELL_LENGTH = 16, OVERDUE_MS = 1000 };
 
 static void lag_format(const struct weir_member *row, char out[CELL_LENGTH])
 {
@@ -159,13 +159,30 @@ static int print_rows(struct output *output, const struct cluster_table *table)
     return err;
 }
 
-static int print_frontier(struct output *output, const struct weir_cluster_status *cluster)
+// After every event, the frontier briefly waits for some member. That is worth a warning only if
+// the member has no link, or its events are overdue.
+static bool is_keeping_up(const struct cluster_table *table, uint16_t actor)
 {
-    int err = output_text(output, "Frontier:  %" PRIu64, cluster->frontier);
-    if (err == 0 && cluster->waits_for != 0) {
-        err = output_text(output, ", held back by actor %u", cluster->waits_for);
+    for (size_t i = 0; i < table->members_count; i++) {
+        const struct weir_member *row = &table->members[i];
+        if (row->actor == actor) {
+            return row->is_connected && row->lag_ms < OVERDUE_MS;
+        }
     }
-    return err != 0 ? err : output_text(output, "\n");
+    return false;
+}
+
+static int print_frontier(struct output *output, const struct cluster_table *table)
+{
+    const struct weir_cluster_status *cluster = table->status;
+    if (cluster->waits_for == 0) {
+        return output_text(output, "Frontier:  %" PRIu64 "\n", cluster->frontier);
+    }
+    return output_text(output, "Frontier:  %" PRIu64 ", %s actor %u\n", cluster->frontier,
+                       is_keeping_up(table, cluster->waits_for)
+                           ? "advances with the next update from"
+                           : "held back by",
+                       cluster->waits_for);
 }
 
 // Nothing if no member is connected.
@@ -231,7 +248,7 @@ int cluster_print_status(struct output *output, const struct cluster_table *tabl
 {
     const struct weir_cluster_status *cluster = table->status;
     int err = print_head(output, cluster);
-    err = err != 0 ? err : print_frontier(output, cluster);
+    err = err != 0 ? err : print_frontier(output, table);
     err = err != 0 ? err
                    : output_text(output,
                                  "Events:    %" PRIu64 " from other nodes, %" PRIu64

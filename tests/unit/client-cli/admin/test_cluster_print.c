@@ -231,6 +231,22 @@ START_TEST(every_member_has_its_verdict)
 }
 END_TEST
 
+START_TEST(only_a_member_in_trouble_holds_the_frontier_back)
+{
+    struct sample sample;
+    struct output output = {0};
+    sample_init(&sample);
+    add(&sample, SELF);
+    add(&sample, (struct weir_member){.actor = 2, .is_connected = true});
+    ck_assert_int_eq(cluster_print_status(&output, &sample.table), 0);
+    expect_text(&output, "39, advances with the next update from actor 2\n");
+    sample.members[1].is_connected = false;
+    ck_assert_int_eq(cluster_print_status(&output, &sample.table), 0);
+    expect_text(&output, "39, held back by actor 2\n");
+    output_deinit(&output);
+}
+END_TEST
+
 START_TEST(an_alarm_that_is_not_utf8_makes_no_json)
 {
     struct sample sample;
@@ -247,6 +263,7 @@ int main(void)
     Suite *suite = suite_create("client-cli/cluster_print");
     suite_add(suite, people_see_who_lags_who_is_waited_for_and_every_alarm);
     suite_add(suite, people_see_that_links_are_encrypted);
+    suite_add(suite, only_a_member_in_trouble_holds_the_frontier_back);
     suite_add(suite, json_has_everything);
     suite_add(suite, members_are_equal_when_all_that_count_are);
     suite_add(suite, every_member_has_its_verdict);
