@@ -18,6 +18,8 @@
 // send that again. A node that has died is noticed anyway.
 enum { IMPORT_SILENCE_MS = 3600000 };
 
+enum { START_REPORT_MS = 5000 }; // between two reports of why the first events are refused
+
 static int wait_for_start(struct producer *producer, struct weir_options *connection)
 {
     const struct producer_options *options = producer->options;
@@ -221,6 +223,28 @@ static int on_produced(struct producer *producer, const struct weir_produced *pr
     return 0;
 }
 
+// Whether the first events are waiting for a node that accepts them, and none was sent twice.
+static bool is_starting(const struct producer *producer)
+{
+    return producer->acknowledged == 0 && !producer->has_repeated &&
+           weir_pending(producer->weir) > 0;
+}
+
+// A cluster that is forming refuses with a new reason at each step, so not all are reported.
+static void report_loss(struct producer *producer, const char *text)
+{
+    if (is_starting(producer) && !instant_reached(producer->report_due, clock_now())) {
+        reason_set(&producer->unreported, 0, "%s", text);
+        producer->is_silent = true;
+        return;
+    }
+    producer->report_due = instant_add(clock_now(), duration_ms(START_REPORT_MS));
+    reason_set(&producer->lost_reason, 0, "%s", text);
+    producer->losses = (struct losses){0};
+    progress_clear(&producer->progress);
+    cli_say("%s; %s again", text, is_starting(producer) ? "trying" : "connecting");
+}
+
 // Patience begins anew with every event that is acknowledged, not with every connection: a node may
 // be there and accept nothing.
 static void on_lost(struct producer *producer, const char *text)
@@ -239,11 +263,9 @@ static void on_lost(struct producer *producer, const char *text)
                                    ? instant_add(clock_now(), duration_ms((int64_t)patience_ms))
                                    : INSTANT_NEVER;
     }
+    reason_clear(&producer->unreported);
     if (!producer->is_silent) {
-        reason_set(&producer->lost_reason, 0, "%s", text);
-        producer->losses = (struct losses){0};
-        progress_clear(&producer->progress);
-        cli_say("%s; connecting again", text);
+        report_loss(producer, text);
     }
 }
 
@@ -268,7 +290,7 @@ static void on_connection(struct producer *producer, const struct weir_notice *n
     }
     producer->is_refused = true; // until an event is acknowledged
     producer->is_stalled = producer->is_stalled && weir_pending(producer->weir) > 0;
-    if (producer->is_silent) {
+    if (producer->is_silent || is_starting(producer)) {
         return;
     }
     progress_clear(&producer->progress);
@@ -371,6 +393,9 @@ int producer_turn(struct producer *producer, const struct pollfd *other, bool wa
         return give_up(producer, cli_status_of_signal(producer->cli));
     }
     if (producer->is_lost && instant_reached(producer->lost_until, clock_now())) {
+        if (producer->unreported.text[0] != '\0') {
+            cli_say("%s", producer->unreported.text);
+        }
         cli_say("no node %s in time (--connect-timeout)",
                 producer->is_refused ? "has accepted events" : "could be reached");
         return give_up(producer, producer->is_refused ? STATUS_FAILURE : STATUS_CANNOT_CONNECT);

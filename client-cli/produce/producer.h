@@ -43,6 +43,8 @@ struct producer {
     bool is_refused;           // a node was reached since, in vain
     bool is_silent;            // the same was said before
     struct reason lost_reason; // that was said
+    struct reason unreported;  // the latest reason, if it was not said
+    struct instant report_due; // before the first event is stored: no new reason is said earlier
     struct losses losses;      // since then
     struct instant lost_until; // then it is given up
     uint64_t repeated;         // events that were sent again and may be there twice

@@ -133,6 +133,15 @@ def verify_names_where_members_diverged(_):
 
 
 @test
+def a_cluster_that_is_forming_costs_a_producer_one_line_and_the_last_reason(_):
+    node = Node(lambda _: [[R_ERROR, {}, NOT_MEMBER, f"step {min(len(node.taken), 3)}"]])
+    options = ("produce", "-n", "/a", "--lines", "-", "--connect-timeout", "3s")
+    said = node.weir(*options, stdin="eggs\n", status=FAILED).stderr.splitlines()
+    expect_equal(said[:2], ["weir: step 1; trying again", "weir: step 3"], "the first lines")
+    expect("again" not in str(said[1:]), "more than one line about trying", said)
+
+
+@test
 def status_succeeds_whatever_it_has_to_say(_):
     node = Node(
         lambda _: cluster(row(1, flags=SELF), why_not="it waits", alarms="clone: look\nsecret: no")
