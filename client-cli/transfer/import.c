@@ -40,7 +40,7 @@ static const struct argp_option option_table[] = {
      "empty or missing",
      0},
     {"force", OPTION_FORCE, NULL, 0,
-     "Import although a member cannot be reached, or the token may not read the namespaces. Events "
+     "Import although a member cannot be reached, or the token may not read all namespaces. Events "
      "that are there but cannot be seen are stored again",
      0},
     {0},

@@ -189,6 +189,11 @@ static int take_notice(struct reading *reading, const struct weir_notice *notice
     }
     if (notice->kind == WEIR_NOTICE_END) { // it has no other end than an error
         cli_say("%s", notice->end->text);
+        if (notice->end->err == WEIR_ERR_DENIED) {
+            cli_say(
+                "an import reads the cluster to skip the events that it has, so its token needs "
+                "--consume as well as --produce");
+        }
         return cli_status(notice->end->err);
     }
     if (notice->kind == WEIR_NOTICE_EVENT) {

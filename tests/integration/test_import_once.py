@@ -186,7 +186,8 @@ def a_token_must_read_what_it_imports(folder):
     expect("line 3: " in ended.stderr and "--consume" in ended.stderr, "why", ended)
     ended = target.weir("import", "-", "--force", stdin=text, env=tokens[0])
     expect("1 event imported, 1 were there" in ended.stderr, "what was stored", ended)
-    target.weir("import", "-", stdin=text, env=tokens[1], status=FAILED)
+    ended = target.weir("import", "-", "--force", stdin=text, env=tokens[1], status=FAILED)
+    expect("needs --consume" in ended.stderr, "the missing right is not named", ended)
 
 
 @test
