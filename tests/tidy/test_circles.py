@@ -22,6 +22,7 @@ LINES_MAX = {
     "storage": (1700, 1700),
 }
 SLACK = 200  # a circle this much smaller than its limit lowers the limit
+LIBRARY_CALLBACKS = {"parser"}  # argp calls it; command.c only passes that call on
 
 Calls = dict[str, dict[str, set[str]]]  # caller -> called file -> functions
 
@@ -42,7 +43,7 @@ class Source:
         own = {name for _, name in definitions}
         self.public = {name for static, name in definitions if not static}
         self.called = set(CALL.findall(text))
-        self.members_called = set(MEMBER_CALL.findall(text))
+        self.members_called = set(MEMBER_CALL.findall(text)) - LIBRARY_CALLBACKS
         self.registered = {pair for pair in REGISTERED.findall(text) if pair[1] in own}
         self.passed = {
             (taker_of(text, match.start()), match[1])
