@@ -171,7 +171,7 @@ enum key {
     KEY_ID,
     KEY_TIMESTAMP,
     KEY_ATTEMPT,
-    KEY_CURSOR, // of GET /events?cursors; ignored
+    KEY_CURSOR, // of GET /events?cursors; ignored, but alone it is not an event
     KEYS_COUNT,
 };
 
@@ -186,7 +186,7 @@ static int find_values(json_t *object, json_t *values_out[KEYS_COUNT], struct re
         while (i < KEYS_COUNT && strcasecmp(key, keys[i]) != 0) {
             i++;
         }
-        if (i == KEYS_COUNT) {
+        if (i == KEYS_COUNT || (i == KEY_CURSOR && json_object_size(object) == 1)) {
             return reason_set(reason, ERR_INVALID,
                               "unknown key '%.100s' (known: namespace, data, data_base64, parent, "
                               "attributes)",
