@@ -11,15 +11,17 @@ from weir_test import (
     SERVER, Process, event_key, expect, expect_equal, main, run_weir, test, wait_until,
 )  # fmt: skip
 
+NOT_CURRENT = 9
+
 
 def member(folder, name):
     return Member(os.path.join(folder, name))
 
 
-def restore(folder, source, name, *options):
+def restore(folder, source, name, *options, backup_status=0):
     """A member, not started, with the backup of another one."""
     backup = os.path.join(folder, "backup")
-    source.weir("backup", backup)
+    source.weir("backup", backup, status=backup_status)
     node = member(folder, name)
     path = os.path.dirname(SERVER) + ":" + os.environ["PATH"]
     run_weir("restore", backup, "--data-dir", node.data, *options, env={"PATH": path})
@@ -145,7 +147,7 @@ def lose_one_that_knows_more(folder, count):
     first.stop()
     known = second.produce("/a", "known to one")[0]
     second.produce_lines("/a", (f"line {n}" for n in range(count)))
-    restored = restore(folder, second, "restored", "--join")
+    restored = restore(folder, second, "restored", "--join", backup_status=NOT_CURRENT)
     actor = second.status()["node"]["actor"]
     second.process.kill()
     first.start_with()
