@@ -160,7 +160,7 @@ static const struct argp subscriptions_argp = {
            "create  create one; `consume --subscription' and `exec' do so by themselves\n"
            "reset   move it to another start; its consumers continue from there\n"
            "replay  put parked events back where they came from; events that were put\n"
-           "        back before are left out\n"
+           "        back before are left out. With tokens, only for administrators\n"
            "delete  delete it with its position, and stop its consumers\n\n"
            "Examples:\n"
            "  weir subscriptions list\n"

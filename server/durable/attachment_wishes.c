@@ -24,6 +24,14 @@ enum wire_error check_rights(const struct attachments *attachments, struct bytes
     if (may_have(attachments, rights, definition)) {
         return 0;
     }
+    for (uint32_t i = 0; i < definition->entries_count; i++) {
+        if (namespace_is_parked(definition->entries[i].text)) {
+            reason_set(reason, 0,
+                       "only administrators may replay parked events, or use a durable "
+                       "subscription to them: use a token that was made with --admin");
+            return WIRE_DENIED;
+        }
+    }
     reason_set(reason, 0,
                "the subscription wants more than this token has a right to read: ask an "
                "administrator for it");

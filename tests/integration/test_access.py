@@ -300,5 +300,28 @@ def a_token_is_not_shown_to_other_machines_without_tls(folder):
         expect("on the node's own machine" in ended.stderr, "no remedy", ended)
 
 
+@test
+def a_handler_needs_its_own_token_and_a_replay_an_administrator(folder):
+    server = Server(folder)
+    shop = add(server, "shop", *ORDERS)
+    with open(os.path.join(folder, "shop.token"), "w", encoding="utf-8") as file:
+        file.write(shop["WEIR_TOKEN"])
+    server.produce("/orders/7", "paid")
+    server.weir("access", "on")
+    expect("`weir --token-file FILE produce'" in " ".join(run_weir("help", "exec").stdout.split()),
+           "the help does not say how")  # fmt: skip
+    own = ("--token-file", file.name)
+    for name, options in (("without", ()), ("with", own)):
+        server.weir(*own, "exec", "--subscription", name, "-n", "/orders/7", "--attempts", "1",
+                    "--stop-when-empty", "--", CLI, *options, "produce", "-n", "/orders/done",
+                    "-d", name)  # fmt: skip
+    expect_equal(data(server, shop, "-n", "/orders/done"), ["with"], "events of the handlers")
+    replay, words = ("subscriptions", "replay", "without"), "only administrators may replay"
+    refused(server, shop, words, *replay)
+    ended = server.weir(*replay, env=add(server, "anna", "--admin"))
+    expect_equal(ended.lines, ["replayed 1 event"], "the administrator's replay")
+    refused(server, shop, words, *replay, "--dry-run")
+
+
 if __name__ == "__main__":
     main()
