@@ -3,11 +3,15 @@
 
 #include "client-cli/common/export_marks.h"
 
+#include <assert.h>
+
 #include "proto/text/json.h"
 
 static const char *const heads[] = {
     [EXPORT_MARK_BEGIN] = "{\"mark\":\"export\",\"cluster\":\"",
     [EXPORT_MARK_PATTERN] = "{\"mark\":\"pattern\",\"pattern\":\"",
+    [EXPORT_MARK_READS] = "{\"mark\":\"reads\",\"pattern\":\"",
+    [EXPORT_MARK_READS_ALL] = "{\"mark\":\"reads\",\"type\":\"",
     [EXPORT_MARK_CURSOR] = "{\"mark\":\"cursor\",\"cursor\":\"",
     [EXPORT_MARK_END] = "{\"mark\":\"end\",\"cursor\":\"",
 };
@@ -64,24 +68,75 @@ int export_mark_follow(struct bytes line, const char *cluster, bool *is_whole,
                : 0;
 }
 
-int export_mark_append(struct buffer *out, enum export_mark_kind kind, const char *value)
+static int append_mark(struct buffer *out, enum export_mark_kind kind, struct bytes value)
 {
     int err = buffer_append(out, bytes_of_text(heads[kind]));
-    err = err != 0 ? err : json_append_text(out, bytes_of_text(value));
+    err = err != 0 ? err : json_append_text(out, value);
     return err != 0 ? err : buffer_append(out, bytes_of_text(TAIL "\n"));
 }
 
-size_t export_marks_patterns(struct bytes text)
+int export_mark_append(struct buffer *out, enum export_mark_kind kind, const char *value)
+{
+    return append_mark(out, kind, bytes_of_text(value));
+}
+
+int export_marks_append_reads(struct buffer *out, const char *reads)
+{
+    if (!reads) {
+        return export_mark_append(out, EXPORT_MARK_READS_ALL, "all");
+    }
+    while (*reads) {
+        size_t length = strcspn(reads, "\n");
+        int err = append_mark(out, EXPORT_MARK_READS, bytes_of(reads, length));
+        if (err != 0) {
+            return err;
+        }
+        reads += length + (reads[length] == '\n');
+    }
+    return 0;
+}
+
+static bool has_all_marks(struct bytes text, struct bytes marks)
+{
+    while (marks.length > 0) {
+        const uint8_t *end = memchr(marks.data, '\n', marks.length);
+        assert(end);
+        size_t length = (size_t)(end - marks.data) + 1;
+        if (text.length < length || !memmem(text.data, text.length, marks.data, length)) {
+            return false;
+        }
+        marks = bytes_of(end + 1, marks.length - length);
+    }
+    return true;
+}
+
+bool export_marks_equal(struct bytes a, struct bytes b)
+{
+    return has_all_marks(a, b) && has_all_marks(b, a);
+}
+
+static size_t leading_length(struct bytes text, enum export_mark_kind kind)
 {
     size_t length = 0;
     const uint8_t *end;
     struct bytes pattern;
     while (length < text.length && (end = memchr(text.data + length, '\n', text.length - length)) &&
            export_mark_read(bytes_of(text.data + length, (size_t)(end - text.data) - length),
-                            &pattern) == EXPORT_MARK_PATTERN) {
+                            &pattern) == kind) {
         length = (size_t)(end - text.data) + 1;
     }
     return length;
+}
+
+size_t export_marks_patterns(struct bytes text)
+{
+    return leading_length(text, EXPORT_MARK_PATTERN);
+}
+
+size_t export_marks_reads(struct bytes text)
+{
+    size_t length = leading_length(text, EXPORT_MARK_READS);
+    return length > 0 ? length : leading_length(text, EXPORT_MARK_READS_ALL);
 }
 
 size_t export_mark_last(struct bytes text, struct bytes *cursor_out)

@@ -2,6 +2,8 @@
 // {"mark":"pattern","pattern":"/a/**"} for each that chose its namespaces, then now and again
 // {"mark":"cursor","cursor":"@..."}, and {"mark":"end","cursor":"@..."} behind the last.
 // A cursor covers all events before it, so an export goes on behind the last of them.
+// Without patterns, the token's rights choose the namespaces. They follow the first line (not in
+// 0.2.0): {"mark":"reads","pattern":"/a/**"} for each right, or {"mark":"reads","type":"all"}.
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -13,6 +15,8 @@ enum export_mark_kind {
     EXPORT_MARK_NONE, // any other line
     EXPORT_MARK_BEGIN,
     EXPORT_MARK_PATTERN,
+    EXPORT_MARK_READS,
+    EXPORT_MARK_READS_ALL,
     EXPORT_MARK_CURSOR,
     EXPORT_MARK_END,
 };
@@ -35,6 +39,15 @@ int export_mark_append(struct buffer *out, enum export_mark_kind kind,
 
 // How many bytes the patterns take in front of this text.
 size_t export_marks_patterns(struct bytes text);
+
+// The same for the rights.
+size_t export_marks_reads(struct bytes text);
+
+// Appends the marks for these rights: one per line, NULL for all. ERR_MEMORY.
+int export_marks_append_reads(struct buffer *out, const char *reads) MUST_CHECK;
+
+// Whether both have the same marks, in any order. Each ends with a newline.
+bool export_marks_equal(struct bytes a, struct bytes b);
 
 // Finds the last whole line with a cursor, and returns how many bytes end with it; 0: no cursor.
 size_t export_mark_last(struct bytes text, struct bytes *cursor_out);

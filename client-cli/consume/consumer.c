@@ -359,8 +359,16 @@ static void say_what_is_read(const struct consumer *consumer, const char *reads)
                (int)length, text, *reads ? "..." : "");
 }
 
-static void on_subscribed(struct consumer *consumer, const char *reads)
+static enum step on_subscribed(struct consumer *consumer, const char *reads)
 {
+    const struct consumer_options *options = consumer->options;
+    if (options->check_reads) {
+        progress_clear(&consumer->progress);
+        int status = options->check_reads(options->context, reads, &consumer->output.buffer);
+        if (status != 0) {
+            return done(consumer, status);
+        }
+    }
     // After a new connection, the token in the file may be another one, with other rights.
     if (reads && (!consumer->has_said_reads || consumer->cli->connection.token_file)) {
         say_what_is_read(consumer, reads);
@@ -374,6 +382,7 @@ static void on_subscribed(struct consumer *consumer, const char *reads)
     } else if (consumer->cli->connection.is_verbose) {
         say_cursor(consumer, "subscribed, starting after");
     }
+    return STEP_ON;
 }
 
 // A node that does not hold all of the cursor sends nothing that it has already, and so perhaps
@@ -499,8 +508,9 @@ static enum step on_notice(struct consumer *consumer, const struct weir_notice *
         return on_disconnected(consumer, notice->connection);
     }
     if (notice->kind == WEIR_NOTICE_SUBSCRIBED) {
-        on_subscribed(consumer, notice->reads);
-    } else if (notice->kind == WEIR_NOTICE_RESULT) {
+        return on_subscribed(consumer, notice->reads);
+    }
+    if (notice->kind == WEIR_NOTICE_RESULT) {
         if (consumer->rest_ticket != 0 && notice->result->ticket == consumer->rest_ticket) {
             return on_rest(consumer, notice->result);
         }

@@ -14,6 +14,10 @@ struct consumer_options {
     const char *cluster;   // uuid of the only one that will do; NULL: any, or that of the file
     uint64_t expected;     // events, for the progress; 0: not known
     uint64_t *printed_out; // events; NULL: not asked
+    // Called each time a node accepts the subscription, before its events, with the notice's
+    // `reads`. It may append to the output. Returns 0, or the exit status to end with. NULL: none.
+    int (*check_reads)(void *context, const char *reads, struct buffer *output);
+    void *context;
 };
 
 // Until its end, or forever. The exit status.

@@ -328,7 +328,8 @@ int copies_prepare(struct copies *copies, struct weir_id old, struct weir_bytes 
     }
     struct weir_id parent = draft->parent;
     draft->parent = new_id_of(copies, parent);
-    if (!id_is_none(parent) && id_is_none(draft->parent) && is_awaiting(copies, parent)) {
+    copies->is_orphan = !id_is_none(parent) && id_is_none(draft->parent);
+    if (copies->is_orphan && is_awaiting(copies, parent)) {
         return COPIES_WAIT;
     }
     for (size_t i = 0; i < draft->attributes_count; i++) {
@@ -357,6 +358,10 @@ int copies_sent(struct copies *copies, struct weir_id old, struct reason *reason
 {
     copies->incomplete += copies->is_incomplete;
     copies->unmarked += copies->is_unmarked;
+    if (copies->is_orphan) { // an import may send an event again on a new connection
+        copies->orphans +=
+            !copies->cluster || !identity_table_find(&copies->identities, &copies->identity);
+    }
     int err = buffer_append(&copies->awaiting, bytes_of(&old, sizeof old));
     return err == 0 && copies->cluster ? note_sent(copies, old, reason) : err;
 }

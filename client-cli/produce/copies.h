@@ -14,6 +14,7 @@ struct copies {
     uint64_t highest;       // counter of the last copy that was acknowledged
     uint64_t incomplete;    // events without room for all attributes that say where they are from
     uint64_t unmarked;      // of them, those that a later import can only compare by content
+    uint64_t orphans;       // events whose parent has no known copy, so that they have none
 
     // For an import, which stores nothing twice:
     const char *cluster;              // where the events are from; NULL: this is not an import
@@ -28,6 +29,7 @@ struct copies {
     struct event_identity identity;
     bool is_incomplete;
     bool is_unmarked;
+    bool is_orphan;
     struct weir_attribute attributes[ATTRIBUTES_MAX];
     char parent[WEIR_ID_TEXT_SIZE];
     char id[WEIR_ID_TEXT_SIZE];

@@ -326,6 +326,11 @@ static int say_what_is_missing(const struct stream *stream, int status)
         cli_say("%" PRIu64 " of them can only be recognised by content if you repeat the import",
                 copies->unmarked);
     }
+    if (copies && copies->orphans > 0) {
+        cli_say("%" PRIu64 " event%s parent, which was not copied before: copy parents first, or "
+                "together with their children",
+                copies->orphans, copies->orphans == 1 ? " has lost its" : "s have lost their");
+    }
     if (stream->skipped == 0) {
         return status;
     }

@@ -29,6 +29,8 @@ struct place {
     char cluster[EXPORT_CLUSTER_SIZE]; // "": it is empty
     char *cursor;                      // NULL: from the beginning
     struct buffer patterns;            // the marks of those that choose its namespaces
+    struct buffer reads;               // the marks of the token's rights; empty: not known yet
+    bool has_other_rights;             // the export was refused for that
     size_t kept;                       // bytes of the file that earlier runs have written
     struct freshness freshness;        // of the node that is read
 };
@@ -57,6 +59,7 @@ static const struct argp export_argp = {
     .doc = "Copy the events of a cluster to a file, for `weir import'.\v"
            "Each event is a line of JSON with its id, time, parent and attributes. If FILE exists, "
            "the export continues where the last one ended or was interrupted, with the same -n. "
+           "Without -n, it has what the token may read, and continues only with the same rights. "
            "Exit status 9: the events of the node are exported, but another member cannot be "
            "reached or is ahead, so newer events may be missing.\n"
            "\n"
@@ -96,7 +99,8 @@ static int find_place(const char *path, struct bytes text, struct place *place)
     size_t kept = export_mark_last(text, &value);
     if (kept > 0) {
         place->cursor = strndup((const char *)value.data, value.length);
-        if (!place->cursor) {
+        struct bytes reads = bytes_of(rest.data, export_marks_reads(rest));
+        if (!place->cursor || buffer_append(&place->reads, reads) != 0) {
             cli_say("%s", err_text(ERR_MEMORY));
             return STATUS_FAILURE;
         }
@@ -200,6 +204,32 @@ static int begin_export(const struct cli *cli, struct place *place, uint64_t *ev
     return status;
 }
 
+// A cursor also passes the events that the token may not read. With more rights, the export would
+// lack the older events of the new namespaces; with fewer, the newer events of the others.
+static int check_reads(void *context, const char *reads, struct buffer *output)
+{
+    struct place *place = context;
+    struct buffer marks = {0};
+    bool is_first = place->reads.length == 0;
+    if (export_marks_append_reads(&marks, reads) != 0 ||
+        (is_first && buffer_append(&place->reads, buffer_bytes(&marks)) != 0) ||
+        (is_first && !place->cursor && buffer_append(output, buffer_bytes(&marks)) != 0)) {
+        buffer_deinit(&marks);
+        cli_say("%s", err_text(ERR_MEMORY));
+        return STATUS_FAILURE;
+    }
+    place->has_other_rights =
+        !export_marks_equal(buffer_bytes(&marks), buffer_bytes(&place->reads));
+    buffer_deinit(&marks);
+    if (place->has_other_rights) {
+        cli_say("the export was begun with other rights to read, so continuing it would leave out "
+                "events: use a token with the rights that its first lines name, or export to a "
+                "new file");
+        return STATUS_FAILURE;
+    }
+    return 0;
+}
+
 static int export_events(const struct cli *cli, const struct options *options, struct place *place)
 {
     uint64_t events = 0;
@@ -231,6 +261,8 @@ static int export_events(const struct cli *cli, const struct options *options, s
         .expected = options->patterns.count == 0 && !place->cursor ? events : 0,
         .is_export = true,
         .printed_out = &printed,
+        .check_reads = options->patterns.count == 0 ? check_reads : NULL,
+        .context = place,
     };
     status = consumer_run(&place->freshness.cli, &consume);
     if (is_file && sync_file(options->common.argument, place) != 0) {
@@ -240,7 +272,7 @@ static int export_events(const struct cli *cli, const struct options *options, s
         cli_remark(cli, "%" PRIu64 "%s event%s exported", printed, place->cursor ? " new" : "",
                    printed == 1 ? "" : "s");
         status = freshness_status(&place->freshness, "export");
-    } else if (is_file) {
+    } else if (is_file && !place->has_other_rights) {
         cli_remark(cli, "the export is not complete: the same command continues it");
     }
     return status;
@@ -256,6 +288,7 @@ static int run(struct cli *cli, int argc, char **argv)
     int status = export_events(cli, &options, &place);
     free(place.cursor);
     buffer_deinit(&place.patterns);
+    buffer_deinit(&place.reads);
     return status;
 }
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/export_marks.h"
 #include "proto/model/glob.h"
 
 enum {
@@ -53,13 +54,13 @@ static void forget_readable(struct import_target *target)
 void import_target_deinit(struct import_target *target)
 {
     forget_readable(target);
+    buffer_deinit(&target->reads);
     free(target->cursor);
 }
 
 // `reads`: the patterns that the token may read, one per line; NULL: everything.
 static int note_readable(struct import_target *target, const char *reads, struct reason *reason)
 {
-    forget_readable(target);
     target->has_limited_reads = reads != NULL;
     while (reads && *reads) {
         struct glob *glob;
@@ -75,6 +76,28 @@ static int note_readable(struct import_target *target, const char *reads, struct
         reads += length + (reads[length] == '\n');
     }
     return 0;
+}
+
+// The cursor has passed the events that the first rights did not cover, so a token with other
+// rights cannot tell which events are there.
+static int check_same_reads(struct import_target *target, const char *reads, struct reason *reason)
+{
+    struct buffer marks = {0};
+    if (export_marks_append_reads(&marks, reads) != 0) {
+        buffer_deinit(&marks);
+        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    }
+    if (target->reads.length == 0) {
+        target->reads = marks;
+        return note_readable(target, reads, reason);
+    }
+    bool is_same = export_marks_equal(buffer_bytes(&marks), buffer_bytes(&target->reads));
+    buffer_deinit(&marks);
+    if (is_same || target->is_forced) {
+        return 0;
+    }
+    return reason_set(reason, ERR_DENIED,
+                      "the rights of the token have changed during the import: run it again");
 }
 
 int import_target_check_name(void *context, const char *name, struct reason *reason)
@@ -199,7 +222,7 @@ static int take_notice(struct reading *reading, const struct weir_notice *notice
     if (notice->kind == WEIR_NOTICE_EVENT) {
         err = copies_note_stored(reading->target->copies, notice->event, &is_progress, &reason);
     } else if (notice->kind == WEIR_NOTICE_SUBSCRIBED) {
-        err = note_readable(reading->target, notice->reads, &reason);
+        err = check_same_reads(reading->target, notice->reads, &reason);
     } else if (notice->kind == WEIR_NOTICE_MARK && notice->mark->kind == WEIR_MARK_CAUGHT_UP) {
         reading->has_caught_up = true;
         is_progress = true;

@@ -12,6 +12,7 @@ struct import_target {
     char *cursor;           // after the events that were read; NULL: none were
     bool has_limited_reads; // the token may read only what `readable` matches
     struct buffer readable; // of struct glob *
+    struct buffer reads;    // the rights at the first reading, as marks of an export
     bool is_unconfirmed;    // a member that has not answered may have the same events
 };
 

@@ -73,7 +73,7 @@ def everything_is_kept(folder):
     expect_equal(source.weir("export", path).stderr, "weir: 4 events exported\n", "last words")
     exported, marks = read(path)
     expect_equal(exported, source.events(), "what consume shows")
-    expect_equal([m["mark"] for m in marks], ["export", "end"], "marks")
+    expect_equal([m["mark"] for m in marks], ["export", "reads", "end"], "marks")
     ended = target.weir("import", path)
     expect_equal(ended.stderr, "weir: 4 events imported, 0 were there already\n", "last words")
     expect_copied(exported, target)
@@ -281,7 +281,7 @@ def what_cannot_be_right_is_refused(folder):
         ended = server.weir(*arguments, status=FAILED)
         expect(words in ended.stderr, f"{arguments} is refused", ended)
     with open(other, "w", encoding="utf-8") as file:
-        file.writelines(lines[:2])
+        file.writelines(lines[:3])
     ended = target.weir("import", other, status=FAILED)
     expect("not complete" in ended.stderr, "the missing end is noticed", ended)
     expect_equal(len(target.events()), 1, "events that were there are imported")
@@ -289,9 +289,110 @@ def what_cannot_be_right_is_refused(folder):
         file.writelines([*lines, lines[0].replace("-", "+"), *lines[1:]])
     for options in ((), ("--data-dir", os.path.join(folder, "new"))):
         ended = target.weir("import", other, *options, status=FAILED)
-        expect("line 4: the export of another cluster" in ended.stderr, "joined files", ended)
+        expect("line 5: the export of another cluster" in ended.stderr, "joined files", ended)
     for command in ("export", "import"):
         expect("missing file" in run_weir(command, status=2).stderr, "usage")
+    for server in (source, target):
+        server.stop()
+
+
+def token(server, name, *rights):
+    """The environment of a client with a new token."""
+    return {"WEIR_TOKEN": server.weir("access", "add", name, *rights).stdout.strip()}
+
+
+@test
+def an_export_continues_only_with_the_same_rights(folder):
+    server = Server(folder)
+    for namespace in ("/orders/1", "/stock", "/other"):
+        server.produce(namespace, "old")
+    both = ("--consume", "/orders/**", "--consume", "/stock")
+    shop, admin = token(server, "shop", *both), token(server, "admin", "--admin")
+    part, whole, chosen = (os.path.join(folder, name) for name in ("part", "whole", "chosen"))
+    server.weir("export", part, env=shop)
+    server.weir("export", whole, env=admin)
+    server.weir("export", chosen, "-n", "/stock", env=shop)
+    server.produce("/stock", "new")
+
+    def expect_refused(path, env):
+        before = read(path)
+        said = server.weir("export", path, env=env, status=FAILED).stderr
+        expect("other rights" in said and "same command" not in said, "the reason", said)
+        expect_equal(read(path), before, "the file")
+
+    expect_refused(part, admin)
+    expect_refused(whole, shop)
+    for rights in ((*both, "--consume", "/other"), both[:2]):
+        server.weir("access", "change", "shop", *rights)
+        expect_refused(part, shop)
+    server.weir("export", part, env=token(server, "rotated", *both[2:], *both[:2]))
+    expect_equal(read(part)[0], server.events("-n", "/orders/**", "-n", "/stock"), "same rights")
+    server.weir("export", whole)
+    expect_equal(read(whole)[0], server.events(), "without a token")
+    server.weir("export", chosen, "-n", "/stock", env=admin)
+    expect_equal(read(chosen)[0], server.events("-n", "/stock"), "with -n, rights do not matter")
+    server.stop()
+
+
+@test
+def an_export_that_does_not_record_its_rights_continues(folder):
+    """Version 0.2.0 wrote such files."""
+    server = Server(folder)
+    shop = token(server, "shop", "--consume", "/orders/**")
+    path = os.path.join(folder, "events")
+    for _ in range(2):
+        server.produce("/orders/1", "paid")
+        server.weir("export", path, env=shop)
+        with open(path, encoding="utf-8") as file:
+            lines = [line for line in file if '"mark":"reads"' not in line]
+        with open(path, "w", encoding="utf-8") as file:
+            file.writelines(lines)
+    expect_equal(read(path)[0], server.events(), "events")
+    server.stop()
+
+
+@test
+def an_import_stops_if_it_reconnects_with_other_rights(folder):
+    source, target = servers(folder)
+    path, pipe = os.path.join(folder, "events"), os.path.join(folder, "pipe")
+    source.produce("/b", "imported before")
+    source.weir("export", path)
+    target.weir("import", path)
+    source.produce("/a", "new")
+    source.weir("export", path)
+    with open(path, "rb") as file:
+        lines = file.readlines()
+    shop = token(target, "shop", "--produce", "**", "--consume", "/a")
+    os.mkfifo(pipe)
+    with open(pipe, "r+b", buffering=0) as feed:
+        importer = target.weir_start("import", pipe, env=shop)
+        feed.write(lines[0] + lines[-2])
+        wait_until(lambda: len(target.events()) == 2, "the event of /a")
+        target.weir("access", "change", "shop", "--produce", "**", "--consume", "**")
+        target.restart()
+        importer.stderr.wait_line("connecting again")
+        feed.write(b"".join(lines))
+        importer.stderr.wait_line("rights of the token have changed")
+    expect_equal(importer.wait(), FAILED, "exit")
+    target.weir("import", path, env=shop)
+    expect_copied(source.events(), target)
+    for server in (source, target):
+        server.stop()
+
+
+@test
+def children_that_lose_their_parent_are_counted(folder):
+    source, target = servers(folder)
+    parent = source.produce("/parents", "question")[0]
+    child = source.produce("/children", "one", "two", options=("-P", parent))[0]
+    source.produce("/children", "grandchild", options=("-P", child))
+    said = []
+    for name in ("children", "parents", "children"):
+        path = os.path.join(folder, name)
+        source.weir("export", path, "-n", f"/{name}")
+        said.append(target.weir("import", path).stderr)
+    expect("2 events have lost their parent" in said[0], "the count", said)
+    expect("parent" not in said[1] + said[2], "a warning without a loss", said)
     for server in (source, target):
         server.stop()
 
