@@ -23,6 +23,7 @@ enum {
     HUGE_BYTES = 1280 * 1024, // above the largest event that is allowed by default
     TICK_MS = 100,            // also how soon memory that other loops have freed is noticed
     PATIENCE_TICKS = 10,
+    NOISE_NS = 20 * 1000 * 1000, // a shorter time says nothing about the speed of a sender
     FAST_BYTES_PER_SECOND = 4 * 1024 * 1024, // others wait for a leader that is so fast
 };
 
@@ -83,6 +84,7 @@ bool uploads_are_scarce(const struct loop *loop)
 static void set_leader(struct uploads *uploads, struct connection *leader)
 {
     uploads->leader = leader;
+    uploads->has_refused = false;
     uploads->ticks = 0;
     publish_count(uploads);
 }
@@ -150,6 +152,7 @@ bool upload_may_read(struct connection *connection)
     uploads->has_waited = true;
     if (!ev_is_active(&uploads->timer)) {
         uploads->ticks = 0;
+        uploads->has_refused = false;
         ev_timer_again(loop->ev, &uploads->timer);
     }
     return false;
@@ -186,8 +189,9 @@ static int64_t time_taken_ns(const struct connection *connection)
     return connection->upload.waits_since.ns - connection->upload.began.ns;
 }
 
-// Each slow leader costs the others a second. So for a second after one was refused, the uploads
-// that have taken the least time go first: fast senders then pass a queue of slow ones.
+// Each slow leader costs the others a second. So for a second after one was found, the uploads
+// that have taken the least time go first, and of those the newest: fast senders then pass a queue
+// of slow ones.
 static struct connection *choose_leader(struct loop *loop)
 {
     struct uploads *uploads = &loop->uploads;
@@ -198,7 +202,8 @@ static struct connection *choose_leader(struct loop *loop)
     LIST_FOR_EACH(&uploads->all, node)
     {
         struct connection *connection = container_of(node, struct connection, upload.node);
-        if (is_waiting(connection) && time_taken_ns(connection) <= time_taken_ns(chosen)) {
+        if (is_waiting(connection) &&
+            time_taken_ns(connection) / NOISE_NS <= time_taken_ns(chosen) / NOISE_NS) {
             chosen = connection;
         }
     }
@@ -309,14 +314,21 @@ static bool is_blocked(const struct loop *loop)
 
 static void refuse_slowest(struct loop *loop)
 {
-    const struct connection *leader = loop->uploads.leader;
+    struct uploads *uploads = &loop->uploads;
+    struct connection *leader = uploads->leader;
     if (leader == NULL || waits_for_node(leader) || speed_of(leader) >= FAST_BYTES_PER_SECOND) {
         return;
     }
+    uploads->eager_until = instant_add(loop->now, duration_ms(PATIENCE_TICKS * TICK_MS));
+    // Refusing slower uploads has not helped: others in the queue took their memory.
+    if (uploads->has_refused && first_waiting(uploads, UPLOAD_ORDINARY) != NULL &&
+        is_blocked(loop)) {
+        refuse_upload(leader);
+    }
     struct connection *slowest;
-    while (is_blocked(loop) && (slowest = find_slowest(&loop->uploads)) != NULL) {
+    while (is_blocked(loop) && (slowest = find_slowest(uploads)) != NULL) {
+        uploads->has_refused = true;
         refuse_upload(slowest);
-        loop->uploads.eager_until = instant_add(loop->now, duration_ms(PATIENCE_TICKS * TICK_MS));
     }
 }
 

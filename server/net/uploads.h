@@ -34,6 +34,7 @@ struct uploads {
     struct instant eager_until;  // see choose_leader
     ev_timer timer;              // runs while uploads wait
     unsigned ticks;              // of the timer in the current measurement
+    bool has_refused;            // while this leader has kept others waiting
     bool has_waited;             // since the last tick
 };
 
