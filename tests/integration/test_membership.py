@@ -147,7 +147,7 @@ def what_nobody_has_any_more_is_given_up(folder):
         damage_tables(os.path.join(node.data, "log"))
         node.start()
         lost = give_up_what_is_damaged(node)
-        expect_equal(node.alarms(), [], "alarms")
+        expect_equal(other_alarms(node), [], "alarms")
         held = [event["id"] for event in node.events("-n", "/a")]
         gone = set(ids) - set(held)
         expect_equal(gone, {i for i in ids if is_in(i, lost)}, "what is gone")
@@ -166,7 +166,12 @@ def what_nobody_has_any_more_is_given_up(folder):
         for member in cluster.running():
             expect_equal([event["id"] for event in member.events("-n", "/a")], held, "events")
             member.weir("cluster", "verify")
-            expect_equal(member.alarms(), [], "alarms")
+            expect_equal(other_alarms(member) if member is node else member.alarms(), [], "alarms")
+
+
+def other_alarms(node):
+    """Giving up events does not repair the file that held them."""
+    return [alarm for alarm in node.alarms() if alarm["code"] != "damaged_file"]
 
 
 def give_up_what_is_damaged(node):
