@@ -174,7 +174,8 @@ static void begin_call(struct tls *tls, size_t may_receive)
 int tls_greet(struct tls *tls)
 {
     (void)tls_flush(tls); // what is wrong is found out by receiving
-    begin_call(tls, TLS_RECEIVE_MIN);
+    bool is_first_step = !SSL_is_server(tls->ssl) && SSL_in_before(tls->ssl);
+    begin_call(tls, is_first_step ? 0 : TLS_RECEIVE_MIN);
     return SSL_do_handshake(tls->ssl) == 1 ? 1 : not_done(tls);
 }
 

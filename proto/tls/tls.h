@@ -33,6 +33,7 @@ struct tls *tls_new(struct ssl_st *ssl, int fd);
 void tls_free(struct tls *tls); // NULL is fine
 
 // Goes on with the handshake, as tls_receive does too. 1: it is done. Else results as of recv.
+// A client's first call only sends, so the caller can always wait for the answer with poll.
 int tls_greet(struct tls *tls);
 
 // As recv, with room for TLS_RECEIVE_MIN bytes at least. Nothing is left behind that poll would not

@@ -499,6 +499,31 @@ START_TEST(both_ends_of_a_link_are_bound_to_the_same)
 }
 END_TEST
 
+// On a busy machine the answer can arrive before the sender runs again. If the first call read it,
+// the handshake would be over without the socket ever becoming readable.
+START_TEST(the_first_step_of_a_handshake_leaves_the_answer_in_the_socket)
+{
+    struct tls_context *context;
+    struct reason reason = {0};
+    int fds[2];
+    ck_assert_int_eq(tls_context_new(NULL, NULL, &context, &reason), 0);
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
+    const uint8_t answer = TLS_FIRST_BYTE;
+    ck_assert_int_eq(write(fds[1], &answer, 1), 1);
+    struct tls *tls = tls_context_connect(context, fds[0], true);
+    ck_assert_int_eq(tls_greet(tls), -1);
+    ck_assert_int_eq(errno, EAGAIN);
+    struct pollfd ends[] = {{.fd = fds[0], .events = POLLIN}, {.fd = fds[1], .events = POLLIN}};
+    ck_assert_int_eq(poll(ends, 2, 0), 2);
+    ck_assert_int_eq(tls_greet(tls), -1);
+    ck_assert_int_eq(poll(ends, 1, 0), 0);
+    tls_free(tls);
+    tls_context_free(context);
+    close(fds[0]);
+    close(fds[1]);
+}
+END_TEST
+
 static void count_key_update(int is_sent, int version, int type, const void *message, size_t length,
                              SSL *ssl, void *count)
 {
@@ -542,6 +567,7 @@ int main(void)
     suite_add(suite, a_new_certificate_is_for_new_connections_and_a_broken_one_for_none);
     suite_add(suite, a_certificate_is_untimely_early_and_in_its_last_tenth);
     suite_add(suite, both_ends_of_a_link_are_bound_to_the_same);
+    suite_add(suite, the_first_step_of_a_handshake_leaves_the_answer_in_the_socket);
     suite_add(suite, a_sender_updates_its_key_where_the_version_allows_it);
     return check_main(suite);
 }
