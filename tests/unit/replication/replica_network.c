@@ -749,7 +749,9 @@ void network_start(struct network *network, int i)
         struct replica_event event = {.kind = REPLICA_RECORD_FOUND};
         event.record.key = bytes_of(node->records[k].key, node->records[k].key_length);
         event.record.value = bytes_of(node->records[k].value, node->records[k].value_length);
-        network_step(network, i, &event);
+        if (event.record.value.length > 0) { // an empty value removes the record, as in the store
+            network_step(network, i, &event);
+        }
     }
     for (int actor = 1; actor <= NETWORK_NODES_MAX; actor++) {
         for (uint32_t k = 0; k < node->held[actor]; k++) {
