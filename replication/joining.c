@@ -143,8 +143,7 @@ static bool may_found(struct replica *replica, char *text, size_t size)
         // A restored node says hello like a fresh one. Its note has its events, or, if it founds a
         // cluster, it sends none and ends the link.
         if (!link || !link->is_noted) {
-            (void)snprintf(text, size, "waiting for %.200s to found the cluster",
-                           replica->peers[i].text);
+            (void)snprintf(text, size, "waiting for %.200s to answer", replica->peers[i].text);
             return false;
         }
         if (!uuid_is_zero(&link->cluster) || !founds_first(replica, link)) {

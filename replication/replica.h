@@ -412,6 +412,6 @@ struct replica_counts {
 };
 struct replica_counts replica_counts(const struct replica *replica);
 
-// The phase of this node as a member, in words for status: "waiting for 127.0.0.1:3001 to found
-// the cluster", "member".
+// The phase of this node as a member, in words for status: "waiting for 127.0.0.1:3001 to
+// answer", "member".
 const char *replica_phase(const struct replica *replica);

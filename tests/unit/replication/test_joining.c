@@ -131,7 +131,8 @@ START_TEST(fresh_node_alone_says_for_whom_it_waits)
     network_run(network, 30000);
     struct reason why = {0};
     ck_assert(!replica_may_produce(network->nodes[0].replica, &why));
-    ck_assert_ptr_nonnull(strstr(why.text, "node:1"));
+    ck_assert_ptr_nonnull(strstr(why.text, "waiting for node:1 to answer"));
+    ck_assert_ptr_null(strstr(why.text, "found")); // the peer may be in a cluster already
     ck_assert_uint_eq(network->nodes[0].actor, 0);
     network_start(network, 1);
     run_until_all_produce(network);
