@@ -419,9 +419,13 @@ void retiring_member_event(struct replica *replica, const struct member_event *e
         return;
     }
     if (retirement->command != 0) {
-        push_answer(replica, retirement->command, 0, "actor %u is retired, sealed at %llu%s",
+        bool is_held = version_vector_get(&replica->held, member->actor) >= member->seal;
+        push_answer(replica, retirement->command, 0, "actor %u is retired, sealed at %llu%s%s",
                     (unsigned)event->actor, (unsigned long long)member->seal,
-                    member->is_forced ? ", without asking every member" : "");
+                    member->is_forced ? ", without asking every member" : "",
+                    is_held ? ""
+                            : ". This node still lacks its last events: if the retired node runs, "
+                              "keep its data until weir cluster status shows no alarm for it");
     }
     struct link *link = link_find(replica, retirement->link);
     if (link && retirement->token != 0) {

@@ -484,6 +484,27 @@ static void retire_judge(struct scenario *scenario)
     next_step(scenario, retire_begin, 2000);
 }
 
+// A retired node that still runs seals its strand at its own head. If its disk is wiped before
+// anybody has fetched that, stable order must wait until the operator does what the alarm
+// sealed_tail says. Events of which any copy is left are never given up here.
+static void give_up_wiped_tails(struct world *world, const struct machine *machine)
+{
+    const struct replica *replica = machine->service->cluster->replica;
+    for (uint32_t i = 0; i < replica_members_count(replica); i++) {
+        struct replica_member member;
+        replica_member_at(replica, i, &member);
+        if (member.state != MEMBER_GONE || member.held >= member.seal ||
+            !history_strand(&world->history, member.actor)->is_lossy) {
+            continue;
+        }
+        uint64_t held = machines_hold(world, member.actor);
+        if (held < member.seal) {
+            world_trace(world, "lost", member.actor, held + 1, member.seal);
+            admin_order_lost(world->admin, member.actor, held + 1, member.seal);
+        }
+    }
+}
+
 static void retire_passed(struct scenario *scenario)
 {
     struct world *world = scenario->world;
@@ -497,7 +518,10 @@ static void retire_passed(struct scenario *scenario)
             scenario->frontier = held < scenario->frontier ? held : scenario->frontier;
         }
     }
-    if (!are_well) {
+    if (are_well) {
+        give_up_wiped_tails(world, scenario->other);
+    }
+    if (!are_well || !admin_is_idle(world->admin)) {
         next_step(scenario, retire_passed, SEALED_MS);
         return;
     }

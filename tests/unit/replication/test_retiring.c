@@ -212,6 +212,23 @@ START_TEST(member_that_is_alive_fences_itself)
 }
 END_TEST
 
+START_TEST(answer_warns_if_the_last_events_are_not_fetched_yet)
+{
+    for (int is_fetched = 0; is_fetched <= 1; is_fetched++) {
+        struct network *network = network_of(3);
+        network->is_dark_actor[3] = !is_fetched;
+        network_produce(network, 2, NULL);
+        network_run(network, 1000);
+        command(network, 0, COMMAND_RETIRE, 3, false);
+        ck_assert(network_run_until(network, first_has_answer, 20000));
+        ck_assert_int_eq(network->nodes[0].answer, 0);
+        bool warns = strstr(network->nodes[0].answer_text.text, "keep its data") != NULL;
+        ck_assert_int_eq(warns, !is_fetched);
+        network_free(network);
+    }
+}
+END_TEST
+
 START_TEST(absent_other_is_waited_for_unless_forced)
 {
     struct network *network = network_of(4);
@@ -546,6 +563,7 @@ int main(void)
     suite_add(suite, node_without_a_cluster_does_not_know_who_is_no_member);
     suite_add(suite, seal_is_the_highest_that_anybody_holds);
     suite_add(suite, member_that_is_alive_fences_itself);
+    suite_add(suite, answer_warns_if_the_last_events_are_not_fetched_yet);
     suite_add(suite, absent_other_is_waited_for_unless_forced);
     suite_add(suite, what_an_absent_member_has_behind_a_seal_is_issued_again);
     suite_add(suite, nothing_behind_a_fence_is_applied_also_after_a_restart);
