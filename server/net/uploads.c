@@ -6,8 +6,8 @@
 // not count. So a message that is larger than the budget can arrive, and half-received messages
 // cannot block each other. When the leader is done, the oldest waiting upload takes its place, so
 // fast senders only feel back-pressure. If others have waited for a second behind a leader that is
-// slow, the slowest uploads are refused until the others can go on. A complete message that waits
-// for other nodes or for a cursor counts as slow.
+// slow, all uploads that have paused are refused, and then the slowest until the others can go on.
+// A complete message that waits for other nodes or for a cursor counts as slow.
 //
 // Peers are charged, but never wait: their credit bounds them, and a waiting link would seem dead.
 #include "server/net/uploads.h"
@@ -24,6 +24,7 @@ enum {
     TICK_MS = 100,            // also how soon memory that other loops have freed is noticed
     PATIENCE_TICKS = 10,
     NOISE_NS = 20 * 1000 * 1000, // a shorter time says nothing about the speed of a sender
+    PAUSED_BYTES = 1024,         // an upload that grows by less in a measurement has paused
     FAST_BYTES_PER_SECOND = 4 * 1024 * 1024, // others wait for a leader that is so fast
 };
 
@@ -124,6 +125,7 @@ void upload_charge(struct connection *connection)
         list_append(&uploads->all, &upload->node);
         upload->began = connection->loop->now;
         upload->length_before = 0;
+        upload->was_read_throughout = false;
     }
 }
 
@@ -149,6 +151,7 @@ bool upload_may_read(struct connection *connection)
              connection->peer_name, message_bytes(connection));
     list_append(&uploads->waiting[size_of(connection)], &upload->waiting);
     upload->waits_since = loop->now;
+    upload->was_read_throughout = false;
     uploads->has_waited = true;
     if (!ev_is_active(&uploads->timer)) {
         uploads->ticks = 0;
@@ -301,6 +304,25 @@ static void refuse_upload(struct connection *connection)
     connection_feed(connection, bytes_of(NULL, 0)); // gives the memory back, and reads on
 }
 
+static bool has_paused(const struct connection *connection)
+{
+    const struct upload *upload = &connection->upload;
+    return upload->was_read_throughout && !connection->is_saturated &&
+           connection->inbox.length < upload->length_before + PAUSED_BYTES;
+}
+
+// All at once: the memory of only one would go to the next in the queue, which may pause as well.
+static void refuse_paused(struct uploads *uploads)
+{
+    LIST_FOR_EACH(&uploads->all, node)
+    {
+        struct connection *connection = container_of(node, struct connection, upload.node);
+        if (has_paused(connection) && may_be_refused(connection)) {
+            refuse_upload(connection);
+        }
+    }
+}
+
 // Whether some upload waits and cannot go on at the end of this turn.
 static bool is_blocked(const struct loop *loop)
 {
@@ -320,10 +342,13 @@ static void refuse_slowest(struct loop *loop)
         return;
     }
     uploads->eager_until = instant_add(loop->now, duration_ms(PATIENCE_TICKS * TICK_MS));
+    if (is_blocked(loop)) {
+        refuse_paused(uploads);
+    }
     // Refusing slower uploads has not helped: others in the queue took their memory.
     if (uploads->has_refused && first_waiting(uploads, UPLOAD_ORDINARY) != NULL &&
         is_blocked(loop)) {
-        refuse_upload(leader);
+        refuse_upload(uploads->leader); // has_refused ends with its leader
     }
     struct connection *slowest;
     while (is_blocked(loop) && (slowest = find_slowest(uploads)) != NULL) {
@@ -338,6 +363,7 @@ static void begin_measurement(struct uploads *uploads)
     {
         struct connection *connection = container_of(node, struct connection, upload.node);
         connection->upload.length_before = connection->inbox.length;
+        connection->upload.was_read_throughout = !is_waiting(connection);
     }
 }
 

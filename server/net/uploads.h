@@ -17,8 +17,9 @@ struct upload {
     struct list_node waiting; // in one of uploads->waiting while it is not read for lack of memory
     struct instant began;     // moved forward by the time that it has waited
     struct instant waits_since;
-    size_t length_before; // of the message, when the current measurement began
-    size_t charged_bytes; // of uploads->charged_bytes; also for messages that are not large
+    size_t length_before;     // of the message, when the current measurement began
+    size_t charged_bytes;     // of uploads->charged_bytes; also for messages that are not large
+    bool was_read_throughout; // the current measurement: it did not begin or wait during it
 };
 
 enum upload_size { UPLOAD_ORDINARY, UPLOAD_HUGE, UPLOAD_SIZES };

@@ -131,6 +131,30 @@ def a_fast_upload_does_not_wait_for_a_queue_of_slow_ones(folder):
 
 
 @test
+def a_fast_upload_passes_a_queue_of_uploads_that_will_pause(folder):
+    server = Server(folder)
+    post = post_lines(100)
+    queue = [server.connect() for _ in range(100)]
+    for connection in queue:
+        connection.send(post[:600000])
+    for count in (20, 100):
+        expect_equal(ask(server, post_lines(count)), 201, "the status of the fast upload")
+
+
+@test
+def paused_uploads_are_refused_together(folder):
+    server = Server(folder, env={"WEIR_IO_THREADS": "1"})
+    post = post_lines(100)
+    paused = [begin(server.connect(), post[:600000]) for _ in range(14)]  # they fill the budget
+    for _ in range(16):
+        paused.append(server.connect())
+        paused[-1].sendall(post[:600000])
+    expect_equal(ask(server, post_lines(20)), 201, "the status of the fast upload")
+    refused = select.select(paused[:14], [], [], 0)[0]
+    expect_equal([status_of(each) for each in refused], [503] * 14, "answers to the paused ones")
+
+
+@test
 def an_upload_behind_produces_that_wait_for_a_cursor_holds_up_no_others(folder):
     server = Server(folder)
     post = post_lines(900, "?wait-for=@999.7&timeout=10m")
