@@ -3,6 +3,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 import tempfile
 
@@ -32,9 +33,45 @@ CASES = [
     ("a test without TAP counts", [("a", "OK", ""), ("b", "TIMEOUT", "")], "1 passed, 1 failed"),
 ]
 
+# Logs one test that passes, and exits with $STATUS: not 0 if it was killed before the other tests.
+MESON = """#!/bin/sh
+[ "$1" = test ] || exit 0
+mkdir -p build-test/meson-logs
+echo '{"name": "a", "result": "OK"}' >build-test/meson-logs/tidy.json
+exit "$STATUS"
+"""
+
+
+def run_statuses(*runs):
+    """Exit statuses of a copy of tests/run, for runs given as (meson's status, options...)."""
+    with tempfile.TemporaryDirectory() as root:
+        os.mkdir(os.path.join(root, "tests"))
+        for name in ("run", "count"):
+            shutil.copy(os.path.join(tidy.ROOT, "tests", name), os.path.join(root, "tests"))
+        with open(os.path.join(root, "meson"), "w", encoding="utf-8") as file:
+            file.write(MESON)
+        os.chmod(file.name, 0o700)
+        statuses = []
+        for status, *options in runs:
+            command = [os.path.join(root, "tests", "run"), "--no-install", "tidy", *options]
+            env = {**os.environ, "PATH": f"{root}:{os.environ['PATH']}", "STATUS": str(status)}
+            ended = subprocess.run(command, env=env, capture_output=True, timeout=60, check=False)
+            statuses.append(ended.returncode)
+        return statuses
+
+
+RUNS = [
+    ("a part whose meson was killed fails", [(137,)], [1]),
+    ("--continue keeps a part that passed", [(0,), (137, "--continue")], [0, 0]),
+    ("--continue repeats an unfinished part", [(0,), (137,), (137, "--continue")], [0, 1, 1]),
+]
+
 if __name__ == "__main__":
     report = tidy.Report()
     for title, runs, line in CASES:
         got = summary(*runs)
         report.result(got == (line, 0 if line.endswith(" 0 failed") else 1), title, [got])
+    for title, runs, statuses in RUNS:
+        got = run_statuses(*runs)
+        report.result(got == statuses, title, [got])
     report.finish()
