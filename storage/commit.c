@@ -276,8 +276,10 @@ static void commit_publish(struct store *store)
     commit_complete(store, 0);
     store_wake_ports(store);
     pthread_mutex_unlock(&store->published.lock);
-    if (has_moved || has_repaired) {
+    if (has_repaired) {
         store_signal_index(store);
+    } else if (has_moved) {
+        store_note_commit(store, disk_batch_bytes(store->commit.batch));
     }
 }
 

@@ -14,7 +14,7 @@
 #include "proto/base/limits.h"
 #include "storage/store_state.h"
 
-enum { FLUSH_AFTER_MS = 1000, CHUNKS_PER_STEP = 256 };
+enum { FLUSH_AFTER_MS = 1000, CHUNKS_PER_STEP = 256, WAKE_BYTES = 32 * KIB };
 
 // Positive outcomes of adding chunks.
 enum {
@@ -29,6 +29,20 @@ void store_signal_index(struct store *store)
     store->indexer.has_news = true;
     pthread_mutex_unlock(&store->indexer.lock);
     pthread_cond_signal(&store->indexer.changed);
+}
+
+// Waking the indexer for every small commit takes a processor from the next one. Readers see only
+// what is flushed, so an indexer that will wake for its next flush anyway can sleep until then.
+void store_note_commit(struct store *store, size_t bytes)
+{
+    pthread_mutex_lock(&store->indexer.lock);
+    store->indexer.unseen_bytes += bytes;
+    bool must_wake = !store->indexer.wakes_by_itself || store->indexer.unseen_bytes >= WAKE_BYTES;
+    store->indexer.has_news |= must_wake;
+    pthread_mutex_unlock(&store->indexer.lock);
+    if (must_wake) {
+        pthread_cond_signal(&store->indexer.changed);
+    }
 }
 
 static uint64_t published_ordinal(struct store *store)
@@ -430,6 +444,7 @@ bool store_step_index(struct store *store)
     pthread_mutex_lock(&store->indexer.lock);
     bool is_wanted = store->indexer.is_wanted;
     store->indexer.has_news = false;
+    store->indexer.unseen_bytes = 0;
     pthread_mutex_unlock(&store->indexer.lock);
     if (!store_has_index(store)) {
         return indexer_renew(store);
@@ -507,12 +522,14 @@ void store_wait_index(struct store *store)
         due.tv_sec += store->indexer.rest_s;
     }
     pthread_mutex_lock(&store->indexer.lock);
+    store->indexer.wakes_by_itself = is_pending;
     while ((is_resting || (!store->indexer.has_news && !store->indexer.is_wanted)) &&
            !store->indexer.interrupted && result == 0) {
         result = is_pending || is_resting
                      ? pthread_cond_timedwait(&store->indexer.changed, &store->indexer.lock, &due)
                      : pthread_cond_wait(&store->indexer.changed, &store->indexer.lock);
     }
+    store->indexer.wakes_by_itself = false;
     pthread_mutex_unlock(&store->indexer.lock);
     store->indexer.rest_s = 0;
     store->indexer.is_flush_due = is_pending && is_due(&store->indexer.flush_due);

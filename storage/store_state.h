@@ -193,6 +193,8 @@ struct store {
         pthread_cond_t changed;
         struct read_list waiting; // pages of namespaces that wait for a flush
         bool has_news;            // something was published since the last step
+        size_t unseen_bytes;      // of commits since the last step
+        bool wakes_by_itself;     // it waits, but only until its next flush
         bool is_wanted;           // a reader waits
         atomic_int lost; // what is wrong with the index: an error, INDEX_KNOWS_LOST; 0: nothing
         atomic_bool is_broken;      // it cannot be built now: tried again later, reads scan
@@ -360,3 +362,4 @@ int block_of_event(const struct chunk_header *header, struct bytes chunk, uint64
 void store_complete_read(struct store *store, struct read *read);
 void store_wake_ports(struct store *store);
 void store_signal_index(struct store *store);
+void store_note_commit(struct store *store, size_t bytes); // wakes the indexer only if needed
