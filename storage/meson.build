@@ -42,6 +42,7 @@ storage_sources = files(
   'disk/disk_rocksdb_open.c',
   'disk/disk_rocksdb_tables.c',
   'disk/write_log.c',
+  'disk/write_log_space.c',
   'index/accumulator.c',
   'index/batch.c',
   'index/census.c',

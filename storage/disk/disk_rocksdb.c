@@ -203,7 +203,11 @@ static int disk_rocksdb_write(struct disk *base, struct disk_batch *batch)
 static int disk_rocksdb_write_synced(struct disk *base, struct disk_batch *batch)
 {
     struct rocksdb_disk *disk = disk_of(base);
-    return disk->has_write_log ? write_with(disk, disk->synced_options, batch) : ERR_UNSUPPORTED;
+    if (!disk->has_write_log) {
+        return ERR_UNSUPPORTED;
+    }
+    write_log_space_prepare(&disk->space, disk->directory_fd, batch_bytes(batch));
+    return write_with(disk, disk->synced_options, batch);
 }
 
 static int disk_rocksdb_flush(struct disk *base)

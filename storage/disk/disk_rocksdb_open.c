@@ -301,6 +301,11 @@ static int open_log(struct rocksdb_disk *disk, const struct disk_rocksdb_config 
 {
     struct write_log_damage ignored;
     char *message = open_database(disk, config, true);
+    if (message && rocksdb_error_of(message) == ERR_CORRUPT &&
+        write_log_cut_torn_end(config->path)) {
+        rocksdb_free(message);
+        message = open_database(disk, config, true);
+    }
     if (!message) {
         database_close(disk);
     } else if (rocksdb_error_of(message) != ERR_CORRUPT || !rocksdb_is_of_table(message) ||

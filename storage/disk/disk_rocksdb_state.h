@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "storage/disk/disk_rocksdb.h"
+#include "storage/disk/write_log_space.h"
 
 enum { COLUMNS_MAX = DISK_FAMILIES_MAX + 1 };
 
@@ -46,6 +47,7 @@ struct rocksdb_disk {
     char prefixes[DISK_FAMILIES_MAX + 1]; // prefixes[f] == f: first key bytes, bounds of iterators
     char *path;
     struct rocksdb_health health;
+    struct write_log_space space;
     int directory_fd;                  // of path; -1: no database is open
     struct disk_rocksdb_config config; // as it was opened
 };

@@ -20,6 +20,8 @@
 enum {
     BLOCK_BYTES = 32768,
     HEADER_BYTES = 7,
+    SECTOR_BYTES = 512, // the smallest piece that a disk writes whole or not at all
+    TYPE_FULL = 1,
     TYPE_FIRST = 2,
     TYPE_MIDDLE = 3,
     TYPE_LAST = 4,
@@ -55,6 +57,22 @@ static uint32_t record_checksum(const uint32_t table[256], const uint8_t *data, 
     return (crc >> 15 | crc << 17) + 0xa282ead8;
 }
 
+static size_t record_length(const uint8_t *header)
+{
+    return (size_t)header[4] | (size_t)header[5] << 8;
+}
+
+// Whether a record with a correct checksum begins at `header`, within `room` bytes.
+static bool record_is_whole(const uint32_t table[256], const uint8_t *header, size_t room)
+{
+    assert(room >= HEADER_BYTES);
+    uint32_t checksum = (uint32_t)header[0] | (uint32_t)header[1] << 8 | (uint32_t)header[2] << 16 |
+                        (uint32_t)header[3] << 24;
+    size_t length = record_length(header);
+    return header[6] <= TYPE_LAST && HEADER_BYTES + length <= room &&
+           record_checksum(table, header + 6, 1 + length) == checksum;
+}
+
 // Whether a block is damaged, and from where on the file is.
 static bool block_find_damage(struct scan *scan, const uint8_t *block, size_t length, bool is_last,
                               uint64_t *offset_out)
@@ -62,27 +80,25 @@ static bool block_find_damage(struct scan *scan, const uint8_t *block, size_t le
     size_t at = 0;
     while (at + HEADER_BYTES <= length) {
         const uint8_t *header = block + at;
-        uint32_t checksum = (uint32_t)header[0] | (uint32_t)header[1] << 8 |
-                            (uint32_t)header[2] << 16 | (uint32_t)header[3] << 24;
-        size_t record_length = (size_t)header[4] | (size_t)header[5] << 8;
+        size_t content_length = record_length(header);
         uint8_t type = header[6];
-        if (type == 0 && record_length == 0) {
+        if (type == 0 && content_length == 0) {
             *offset_out = scan->write_at;
             return scan->is_in_write;
         }
         *offset_out = scan->at + at;
-        if (at + HEADER_BYTES + record_length > length) {
+        if (at + HEADER_BYTES + content_length > length) {
             return !is_last;
         }
-        if (type > TYPE_LAST ||
-            record_checksum(scan->table, header + 6, 1 + record_length) != checksum) {
+        bool lacks_beginning = type >= TYPE_MIDDLE && !scan->is_in_write;
+        if (lacks_beginning || !record_is_whole(scan->table, header, length - at)) {
             return true;
         }
         if (type == TYPE_FIRST) {
             scan->write_at = scan->at + at;
         }
         scan->is_in_write = type == TYPE_FIRST || (scan->is_in_write && type == TYPE_MIDDLE);
-        at += HEADER_BYTES + record_length;
+        at += HEADER_BYTES + content_length;
     }
     return false;
 }
@@ -143,6 +159,91 @@ bool write_log_find_damage(const char *database_path, struct write_log_damage *d
     }
     free(entries);
     return is_found;
+}
+
+// --- A torn end ----------------------------------------------------------------------------------
+
+// Each write is synced before the next begins, so a crash can only tear the last one, and in space
+// that was allocated ahead its missing sectors read as zeros. A broken record without such a sector
+// is damage. So is one that a later write follows.
+struct tear_search {
+    uint32_t table[256];
+    uint64_t whole_bytes; // the length of the file up to the end of its last complete write
+    bool has_broken_record;
+    bool is_damaged;
+};
+
+// Whether the record at `at` has a sector that was never written. Its first sector may also hold
+// earlier records.
+static bool record_lacks_sector(const uint8_t *block, size_t length, size_t at)
+{
+    static const uint8_t ZEROS[SECTOR_BYTES];
+    size_t end = at + HEADER_BYTES + record_length(block + at);
+    while (at < end && at < length) {
+        size_t next = (at / SECTOR_BYTES + 1) * SECTOR_BYTES;
+        if (memcmp(block + at, ZEROS, (next < length ? next : length) - at) == 0) {
+            return true;
+        }
+        at = next;
+    }
+    return false;
+}
+
+static void tear_search_block(struct tear_search *search, const uint8_t *block, size_t length,
+                              uint64_t block_at)
+{
+    size_t at = 0;
+    while (at + HEADER_BYTES <= length && !search->is_damaged) {
+        const uint8_t *header = block + at;
+        uint8_t type = header[6];
+        if (search->has_broken_record) { // lengths cannot be trusted any more: try every offset
+            search->is_damaged = (type == TYPE_FULL || type == TYPE_FIRST) &&
+                                 record_is_whole(search->table, header, length - at);
+            at++;
+        } else if (record_is_whole(search->table, header, length - at)) {
+            at += HEADER_BYTES + record_length(header);
+            if (type == TYPE_FULL || type == TYPE_LAST) {
+                search->whole_bytes = block_at + at;
+            }
+        } else {
+            search->has_broken_record = true;
+            search->is_damaged = !record_lacks_sector(block, length, at);
+        }
+    }
+}
+
+// False also if the file cannot be read.
+static bool file_has_torn_end(FILE *file, uint64_t *whole_bytes_out)
+{
+    struct tear_search search = {0};
+    uint8_t block[BLOCK_BYTES];
+    size_t length;
+    crc_table_init(search.table);
+    for (uint64_t at = 0; (length = fread(block, 1, sizeof block, file)) > 0; at += length) {
+        tear_search_block(&search, block, length, at);
+    }
+    *whole_bytes_out = search.whole_bytes;
+    return search.has_broken_record && !search.is_damaged && !ferror(file);
+}
+
+bool write_log_cut_torn_end(const char *database_path)
+{
+    char path[PATH_MAX];
+    int directory_fd = open(database_path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory_fd < 0) {
+        return false;
+    }
+    snprintf(path, sizeof path, "%s/%06" PRIu64 ".log", database_path,
+             write_log_newest(directory_fd));
+    close(directory_fd);
+    FILE *file = fopen(path, "r+e");
+    if (file == NULL) {
+        return false;
+    }
+    uint64_t whole_bytes;
+    bool is_cut = file_has_torn_end(file, &whole_bytes) &&
+                  ftruncate(fileno(file), (off_t)whole_bytes) == 0 && fsync(fileno(file)) == 0;
+    return fclose(file) == 0 && is_cut;
 }
 
 // --- The newest file -----------------------------------------------------------------------------

@@ -16,6 +16,11 @@ struct write_log_damage {
 // record that is neither whole nor merely cut short by the end of its file.
 bool write_log_find_damage(const char *database_path, struct write_log_damage *damage_out);
 
+// Removes a torn end from the newest file of a database that is not open: a last write of which a
+// crash left some sectors zero. That write was never acknowledged. False: the file has no such end
+// (it is whole, or damaged in another way) and is unchanged, or it could not be cut.
+bool write_log_cut_torn_end(const char *database_path);
+
 // The newest file, NNNNNN.log, is remembered beside it in the file `newest-log`: without it RocksDB
 // opens, too, and what was written last is gone. 0: there is none, or nothing is remembered.
 uint64_t write_log_newest(int directory_fd);

@@ -120,16 +120,15 @@ def end_of_a_first_part(log):
 
 
 @test
-def zeros_behind_half_a_write_are_refused_and_what_follows_can_be_dropped(folder):
+def zeros_behind_half_a_write_lose_only_that_write(folder):
     """As a power failure leaves them, where the size of a file is on the disk before its data."""
-    server, logs = Loaded(folder, 600).copy()
+    loaded = Loaded(folder, 600)
+    server, logs = loaded.copy()
     with open(logs[-1], "r+b") as file:
-        file.truncate(end_of_a_first_part(file.read()))
+        end = file.truncate(end_of_a_first_part(file.read()))
         file.seek(0, os.SEEK_END)
         file.write(bytes(5000))
-    refused(server, logs[-1], "at byte", TORN)
-    said = start_with(server, TORN)
-    expect(f"of {logs[-1]} on" in said, "it does not say what it dropped", said)
+    loaded.check(server.start(), end // SIZE - 2 * 256)
 
 
 @test

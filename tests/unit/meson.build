@@ -133,6 +133,7 @@ unit_tests += {
       'disk/disk_memory',
       'disk/disk_rocksdb',
       'disk/disk_tables',
+      'disk/write_log',
       'identity',
       'log_cluster',
       'log_commit',
