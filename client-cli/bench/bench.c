@@ -10,6 +10,7 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/print_event.h"
+#include "proto/base/limits.h"
 
 enum {
     OPTION_PAYLOAD = 0x200,
@@ -22,6 +23,7 @@ enum {
     OPTION_DURATION,
     OPTION_RANDOM,
     OPTION_TO,
+    OPTION_REPLICAS,
     DURATION_DEFAULT = 10,
 };
 
@@ -46,6 +48,8 @@ static const struct argp_option option_table[] = {
     {"in", OPTION_IN_FLIGHT, "EVENTS", OPTION_HIDDEN, NULL, 1},
     {"batch", OPTION_BATCH, "EVENTS", 0,
      "produce: per request (default: 64, or what is in flight if that is less)", 1},
+    {"replicas", OPTION_REPLICAS, "N", 0,
+     "produce: an event counts when N nodes have stored it (default: 1)", 1},
     {"consumers", OPTION_CONSUMERS, "N", 0,
      "latency, replicate, fanout, subscriptions: each on a connection of its own (default: 1, 1, "
      "100 and 100)",
@@ -101,6 +105,9 @@ static void check_together(const struct options *options, struct argp_state *sta
     if (!bench->kind) {
         return;
     }
+    if (bench->replicas > 0 && strcmp(bench->kind, "produce") != 0) {
+        argp_error(state, "--replicas cannot be used with %s, only with produce", bench->kind);
+    }
     bool has_other = bench->is_replicate || bench->is_failover;
     if (has_other && !bench->to) {
         argp_error(state, "%s: missing --to HOST:PORT", bench->kind);
@@ -137,6 +144,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case OPTION_BATCH:
         bench->batch = option_number(argument, 1, 65536, "--batch", state);
+        return 0;
+    case OPTION_REPLICAS:
+        bench->replicas = option_number(argument, 1, REPLICAS_MAX, "--replicas", state);
         return 0;
     case OPTION_NAMESPACES:
         bench->namespaces = option_number(argument, 1, 100000000, "--namespaces", state);

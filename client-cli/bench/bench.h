@@ -12,6 +12,7 @@ struct bench_options {
     uint64_t connections;
     uint64_t in_flight; // events per connection
     uint64_t batch;     // events per request
+    uint64_t replicas;  // nodes that must have an event; 0: not given
     uint64_t namespaces;
     uint64_t consumers;
     uint64_t rate;       // events per second

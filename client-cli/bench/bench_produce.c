@@ -32,8 +32,11 @@ static int fill(struct produce_bench *bench, struct bench_connection *connection
             bench->drafts[i].name = bench_events_name(bench->events);
             bench->drafts[i].data = bench_events_payload(bench->events);
         }
-        struct weir_produce_options options = {.size = sizeof options};
-        options.context = (void *)(uintptr_t)clock_now().ns;
+        struct weir_produce_options options = {
+            .size = sizeof options,
+            .context = (void *)(uintptr_t)clock_now().ns,
+            .replicas = (uint32_t)bench->options->replicas,
+        };
         int err = weir_produce(connection->weir, bench->drafts, size, &options, NULL);
         if (err != 0) {
             int status = cli_failed(connection->weir, err);
@@ -51,6 +54,12 @@ static int on_notice(void *context, struct bench_connection *connection,
     struct produce_bench *bench = context;
     if (notice->kind != WEIR_NOTICE_PRODUCED) {
         return 0;
+    }
+    if (notice->produced->is_replicas_late) {
+        cli_say("only %" PRIu32 " of %" PRIu64
+                " nodes stored an event in time: see `weir cluster status'",
+                notice->produced->nodes_durable, bench->options->replicas);
+        return STATUS_FEWER_REPLICAS;
     }
     uint32_t count = notice->produced->count;
     uint64_t queued_ns = (uint64_t)(uintptr_t)notice->context;

@@ -404,6 +404,15 @@ def bench_prints_one_json_object(folder):
 
 
 @test
+def bench_counts_no_event_that_too_few_nodes_have(folder):
+    server = Server(folder)
+    load = ("bench", "produce", "--in-flight", "1", "--duration", "1", "--replicas")
+    expect(json.loads(server.weir(*load, "1").stdout)["events"] > 0, "no events")
+    result = server.weir(*load, "2", status=4)
+    expect("only 1 of 2 nodes" in result.stderr, "the reason is missing", result)
+
+
+@test
 def bench_measures_durable_subscriptions(folder):
     server = Server(folder)
     server.weir("bench", "produce", "--duration", "1", seconds=60)
