@@ -169,7 +169,7 @@ static void give_back_append(struct service *service, struct append *append)
     }
 }
 
-void service_turn(struct service *service, struct instant now)
+static void run_turn(struct service *service, struct instant now)
 {
     struct append *append;
     struct read *read;
@@ -198,7 +198,27 @@ void service_turn(struct service *service, struct instant now)
     if (IS_CHECKED) {
         subscriptions_check(service);
     }
+}
+
+void service_turn(struct service *service, struct instant now)
+{
+    run_turn(service, now);
     store_port_flush(service->port);
+}
+
+bool service_turn_or_claim(struct service *service, struct instant now)
+{
+    run_turn(service, now);
+    if (store_port_claim_commit(service->port)) {
+        return true;
+    }
+    store_port_flush(service->port);
+    return false;
+}
+
+void service_commit(struct service *service)
+{
+    (void)store_run_commit(service->node->store);
 }
 
 struct instant service_deadline(const struct service *service)

@@ -12,6 +12,13 @@ struct service;
 // submitted: takes completions, advances subscriptions, hands new appends to the commit.
 void service_turn(struct service *service, struct instant now);
 
+// The same for a caller that can afford to wait for the disk. True: a single small append was not
+// handed to the commit thread, and the caller must call service_commit soon.
+bool service_turn_or_claim(struct service *service, struct instant now);
+
+// Writes and syncs that append. It does not touch the service: another thread may run it meanwhile.
+void service_commit(struct service *service);
+
 // What the node knows of tokens counts for all sessions from now on. Each turn does that, but a new
 // session may be fed before the next one.
 void service_adopt_access(struct service *service);

@@ -19,6 +19,7 @@ static bool commit_collect(struct store *store)
     struct append_list *appends = &store->commit.appends;
     uint64_t bytes = 0;
     append_list_init(appends);
+    store->commit.appends_count = 0;
     pthread_mutex_lock(&store->queue.lock);
     uint64_t bytes_max = store->config.reserve_bytes / 8; // a small disk takes small commits
     bytes_max = bytes_max == 0 || bytes_max > COMMIT_BYTES_MAX ? COMMIT_BYTES_MAX : bytes_max;
@@ -28,6 +29,7 @@ static bool commit_collect(struct store *store)
         bytes += append->bytes.length;
         append->result = 0;
         append_list_add(appends, append);
+        store->commit.appends_count++;
     }
     pthread_mutex_unlock(&store->queue.lock);
     return appends->first != NULL;
@@ -349,15 +351,6 @@ bool store_step_commit(struct store *store, uint64_t now_ms)
     store->commit.lease = renewed > 0 ? renewed : store->commit.lease;
     commit_publish(store);
     return true;
-}
-
-void store_wait_commit(struct store *store)
-{
-    pthread_mutex_lock(&store->queue.lock);
-    while (store->queue.appends.first == NULL && !store->queue.interrupted) {
-        pthread_cond_wait(&store->queue.changed, &store->queue.lock);
-    }
-    pthread_mutex_unlock(&store->queue.lock);
 }
 
 void commit_deinit(struct store *store)

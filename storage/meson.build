@@ -8,6 +8,7 @@ storage_sources = files(
   'commit_build.c',
   'commit_cluster.c',
   'commit_repair.c',
+  'commit_turn.c',
   'damage.c',
   'heads.c',
   'identity.c',

@@ -168,6 +168,11 @@ void store_append(struct store_port *port, struct append *append);
 // Hands over everything queued since the last flush: one lock, one wake-up. Once per loop turn.
 void store_port_flush(struct store_port *port);
 
+// Instead of a flush, for an owner that can afford to wait for the disk. True: there was one small
+// append, and the caller has the turn to commit it: it must call store_run_commit soon. False:
+// nothing has changed.
+bool store_port_claim_commit(struct store_port *port);
+
 // The next completed append, in the order of submission of this port; NULL: none.
 struct append *store_port_take_append(struct store_port *port);
 
@@ -366,7 +371,14 @@ bool store_step_mend(struct store *store);
 // thread at a time.
 void store_step_census(struct store *store);
 
-// Blocks until there may be work for that step, or store_interrupt was called.
+// store_step_commit with the system's clock, for the thread that has the turn; it ends the turn.
+bool store_run_commit(struct store *store);
+
+// How long the current store_run_commit has taken so far; 0: none is running. Any thread.
+uint64_t store_commit_ms(struct store *store);
+
+// Blocks until there may be work for that step, or store_interrupt was called. After
+// store_wait_commit, the caller has the turn to commit.
 void store_wait_commit(struct store *store);
 void store_wait_read(struct store *store);
 void store_wait_index(struct store *store);

@@ -156,7 +156,8 @@ struct store {
         struct buffer body; // scratch: the body of the chunk being built
         void *compress_state;
         struct append_list appends; // of the commit being built
-        struct block **blocks;      // of the commit being built
+        size_t appends_count;
+        struct block **blocks; // of the commit being built
         size_t blocks_count;
         size_t blocks_capacity;
     } commit;
@@ -165,6 +166,8 @@ struct store {
         pthread_mutex_t lock;
         pthread_cond_t changed;
         struct append_list appends;
+        bool is_turn_taken;  // a thread runs a commit, or is about to
+        bool may_be_claimed; // the next turn, by the owner of a port
         bool interrupted;
     } queue;
 
@@ -232,6 +235,7 @@ struct store {
     uint64_t born_ms;                    // 0: not known
     atomic_uint_fast64_t appended_bytes; // queued and in commit
     atomic_uint_fast64_t index_behind;   // events published, not yet found by readers of the index
+    atomic_int_fast64_t commit_since_us; // monotonic; 0: no commit is running
     atomic_bool may_not_compress;        // somebody in the cluster could not read it
 };
 

@@ -16,7 +16,6 @@ enum { READERS_MAX = 64, SCRUB_CHUNKS_PER_STEP = 64, MEND_EVERY_MS = 5000 };
 struct store_threads {
     struct store *store;
     atomic_bool stopping;
-    atomic_int_fast64_t commit_step_since_ms; // monotonic; 0: in no step
     pthread_t commit;
     pthread_t index;
     pthread_t readers[READERS_MAX];
@@ -32,30 +31,13 @@ struct store_threads {
     bool has_scrub;
 };
 
-static uint64_t wall_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
-static int64_t monotonic_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
 static void *commit_run(void *context)
 {
     struct store_threads *threads = context;
     while (true) {
         store_wait_commit(threads->store);
         bool is_stopping = atomic_load(&threads->stopping);
-        atomic_store(&threads->commit_step_since_ms, monotonic_ms());
-        bool has_worked = store_step_commit(threads->store, wall_ms());
-        atomic_store(&threads->commit_step_since_ms, 0);
-        if (!has_worked && is_stopping) {
+        if (!store_run_commit(threads->store) && is_stopping) {
             return NULL;
         }
     }
@@ -63,9 +45,7 @@ static void *commit_run(void *context)
 
 uint64_t store_threads_commit_step_ms(struct store_threads *threads)
 {
-    int64_t since_ms = atomic_load(&threads->commit_step_since_ms);
-    int64_t now_ms = monotonic_ms();
-    return since_ms == 0 || since_ms > now_ms ? 0 : (uint64_t)(now_ms - since_ms);
+    return store_commit_ms(threads->store);
 }
 
 static void *read_run(void *context)

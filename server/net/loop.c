@@ -6,6 +6,9 @@
 //
 // With one request in flight a turn is one read, or one wake-up and one writev: watchers for
 // writing exist only while a socket is full, and timers are moved lazily.
+//
+// A loop that had nothing else to do commits a single small append itself, between two turns, which
+// saves two wake-ups. Should the disk stall, its second thread takes over (standby.h).
 #include "server/net/loop.h"
 
 #include <assert.h>
@@ -101,12 +104,18 @@ static void begin_shutdown(struct loop *loop)
     }
 }
 
+static void end_loop(struct loop *loop)
+{
+    loop->has_ended = true;
+    ev_break(loop->ev, EVBREAK_ALL);
+}
+
 // The time for orderly ends is over: first for the connections, then for the store.
 static void shutdown_is_over(struct loop *loop)
 {
     if (list_is_empty(&loop->connections)) {
         loop->is_stuck = !service_is_idle(loop->service);
-        ev_break(loop->ev, EVBREAK_ALL);
+        end_loop(loop);
         return;
     }
     LIST_FOR_EACH(&loop->connections, node)
@@ -207,7 +216,18 @@ static void look_for_the_end(struct loop *loop)
     }
     if (loop->is_shutting_down && list_is_empty(&loop->connections) &&
         service_is_idle(loop->service)) {
-        ev_break(loop->ev, EVBREAK_ALL);
+        end_loop(loop);
+    }
+}
+
+static void turn_service(struct loop *loop)
+{
+    loop->turn_wanted = false;
+    if (ev_is_active(&loop->busy) || loop->is_shutting_down) {
+        service_turn(loop->service, loop->now);
+    } else if (service_turn_or_claim(loop->service, loop->now)) {
+        loop->must_commit = true;
+        ev_break(loop->ev, EVBREAK_ALL); // after this turn, before libev waits
     }
 }
 
@@ -217,8 +237,7 @@ static void end_turn(struct loop *loop)
     resume_later(loop);
     for (int pass = 0; pass < PASSES_MAX; pass++) {
         if (loop->turn_wanted) {
-            loop->turn_wanted = false;
-            service_turn(loop->service, loop->now);
+            turn_service(loop);
         }
         take_ready(loop);
         is_all_sent = flush_some(loop);
@@ -328,26 +347,48 @@ void loop_deinit(struct loop *loop)
     pthread_mutex_destroy(&loop->arrivals_lock);
 }
 
-static void *run(void *context)
+static void commit_claimed(void *service)
+{
+    service_commit(service);
+}
+
+static bool run(void *context)
 {
     struct loop *loop = context;
-    loop->now = clock_now();
-    ev_now_update(loop->ev);
-    ev_run(loop->ev, 0);
+    while (!loop->has_ended) {
+        loop->now = clock_now();
+        ev_now_update(loop->ev);
+        ev_run(loop->ev, 0);
+        if (loop->must_commit) {
+            loop->must_commit = false;
+            loop->turn_wanted = true; // for its result
+            if (!standby_call(&loop->standby, commit_claimed, loop->service)) {
+                return false;
+            }
+        }
+    }
     atomic_fetch_sub(&loop->net->running_count, 1);
     net_notify(loop->net);
-    return NULL;
+    return true;
 }
 
 int loop_start(struct loop *loop)
 {
-    if (pthread_create(&loop->thread, NULL, run, loop) != 0) {
-        return ERR_MEMORY;
-    }
     char name[16] = "weir-io-";
     name[8] = (char)('0' + loop->index / 10);
     name[9] = (char)('0' + loop->index % 10);
-    pthread_setname_np(loop->thread, name);
-    loop->has_thread = true;
-    return 0;
+    int err = standby_start(&loop->standby, name, run, loop);
+    loop->has_thread = err == 0;
+    return err;
+}
+
+bool loop_join(struct loop *loop)
+{
+    assert(loop->has_thread);
+    bool is_in_commit = standby_wait_for_end(&loop->standby);
+    if (!is_in_commit || !loop->is_stuck) {
+        standby_join(&loop->standby);
+        loop->has_thread = false;
+    }
+    return !loop->is_stuck;
 }

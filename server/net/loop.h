@@ -8,6 +8,7 @@
 #include "proto/base/instant.h"
 #include "proto/base/list.h"
 #include "server/net/net.h"
+#include "server/net/standby.h"
 #include "server/net/uploads.h"
 
 struct connection;
@@ -30,7 +31,7 @@ struct loop {
     struct ev_loop *ev;
     struct service *service;
     struct node_env env;
-    pthread_t thread;
+    struct standby standby; // its two threads, of which one at a time runs it
     bool has_thread;
     struct instant now; // of this turn
 
@@ -43,6 +44,8 @@ struct loop {
     struct instant tick_armed;
     ev_timer over;    // the end of the shutdown's time
     bool turn_wanted; // the service has something to do
+    bool must_commit; // the service has claimed a commit
+    bool has_ended;
 
     struct list_node connections; // all that live here
     struct list_node flush;       // to be flushed at the end of this turn
@@ -70,6 +73,10 @@ struct loop {
 int loop_init(struct loop *loop, struct net *net, unsigned index) MUST_CHECK;
 void loop_deinit(struct loop *loop); // frees what connections are left
 int loop_start(struct loop *loop) MUST_CHECK;
+
+// Waits for its end. False: it ended with something in flight. A thread that hangs in the disk is
+// left behind then, and the process must end without freeing the loop.
+bool loop_join(struct loop *loop);
 
 // Any thread: lets the loop look at its arrivals, its ping, and whether to shut down.
 void loop_call(struct loop *loop);

@@ -251,9 +251,7 @@ bool net_join(struct net *net)
     for (unsigned i = 0; i < net->config.loops_count; i++) {
         struct loop *loop = &net->loops[i];
         if (loop->has_thread) {
-            pthread_join(loop->thread, NULL);
-            loop->has_thread = false;
-            is_idle = is_idle && !loop->is_stuck;
+            is_idle = loop_join(loop) && is_idle;
         }
     }
     return is_idle;

@@ -379,6 +379,17 @@ void service_turn(struct service *service, struct instant now)
     }
 }
 
+bool service_turn_or_claim(struct service *service, struct instant now)
+{
+    service_turn(service, now);
+    return false;
+}
+
+void service_commit(struct service *service)
+{
+    abort(); // it has claimed none
+}
+
 struct instant service_deadline(const struct service *service)
 {
     return INSTANT_NEVER;

@@ -1,0 +1,76 @@
+// Which thread runs the next commit. Usually the commit thread does, while loops collect the next
+// appends. But a client that sends one event and waits gains nothing from that, and pays for two
+// wake-ups. So the owner of a port may claim the turn for a single small append, if the last commit
+// was alone and quick too. After a slow or shared commit, the commit thread has the next one.
+#include <assert.h>
+#include <time.h>
+
+#include "proto/base/limits.h"
+#include "storage/store_state.h"
+
+enum { CLAIM_BYTES_MAX = 16 * KIB, QUICK_US_MAX = 1000 };
+
+static int64_t clock_us(clockid_t clock)
+{
+    struct timespec now;
+    clock_gettime(clock, &now);
+    return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+}
+
+void store_wait_commit(struct store *store)
+{
+    pthread_mutex_lock(&store->queue.lock);
+    while (store->queue.is_turn_taken ||
+           (store->queue.appends.first == NULL && !store->queue.interrupted)) {
+        pthread_cond_wait(&store->queue.changed, &store->queue.lock);
+    }
+    store->queue.is_turn_taken = true;
+    pthread_mutex_unlock(&store->queue.lock);
+}
+
+bool store_port_claim_commit(struct store_port *port)
+{
+    struct store *store = port->store;
+    const struct append *append = port->submitted.first;
+    if (append == NULL || append->next != NULL || port->submitted_bytes > CLAIM_BYTES_MAX) {
+        return false;
+    }
+    pthread_mutex_lock(&store->queue.lock);
+    bool is_claimed = store->queue.may_be_claimed && !store->queue.is_turn_taken &&
+                      store->queue.appends.first == NULL;
+    if (is_claimed) {
+        store->queue.is_turn_taken = true;
+        atomic_fetch_add(&store->appended_bytes, port->submitted_bytes);
+        port->submitted_bytes = 0;
+        append_list_move(&store->queue.appends, &port->submitted);
+    }
+    pthread_mutex_unlock(&store->queue.lock);
+    return is_claimed;
+}
+
+bool store_run_commit(struct store *store)
+{
+    int64_t begun_us = clock_us(CLOCK_MONOTONIC);
+    atomic_store(&store->commit_since_us, begun_us);
+    bool has_worked = store_step_commit(store, (uint64_t)clock_us(CLOCK_REALTIME) / 1000);
+    atomic_store(&store->commit_since_us, 0);
+    bool was_quick = clock_us(CLOCK_MONOTONIC) - begun_us <= QUICK_US_MAX;
+
+    pthread_mutex_lock(&store->queue.lock);
+    assert(store->queue.is_turn_taken);
+    bool has_more = store->queue.appends.first != NULL || store->queue.interrupted;
+    store->queue.is_turn_taken = false;
+    store->queue.may_be_claimed = was_quick && store->commit.appends_count == 1 && !has_more;
+    pthread_mutex_unlock(&store->queue.lock);
+    if (has_more) {
+        pthread_cond_signal(&store->queue.changed);
+    }
+    return has_worked;
+}
+
+uint64_t store_commit_ms(struct store *store)
+{
+    int64_t since_us = atomic_load(&store->commit_since_us);
+    int64_t now_us = clock_us(CLOCK_MONOTONIC);
+    return since_us == 0 || since_us > now_us ? 0 : (uint64_t)(now_us - since_us) / 1000;
+}
