@@ -376,6 +376,15 @@ void connection_on_writable(struct connection *connection)
     connection_touch(connection);
 }
 
+// Faster than writev, which goes through the file layer first.
+static ssize_t send_pieces(int fd, struct iovec *pieces, size_t count)
+{
+    if (count == 1) {
+        return send(fd, pieces[0].iov_base, pieces[0].iov_len, MSG_NOSIGNAL);
+    }
+    return sendmsg(fd, &(struct msghdr){.msg_iov = pieces, .msg_iovlen = count}, MSG_NOSIGNAL);
+}
+
 // Sends up to a turn's share. Returns whether the front end has nothing more to send.
 static bool send_some(struct connection *connection, size_t *sent_out)
 {
@@ -398,7 +407,7 @@ static bool send_some(struct connection *connection, size_t *sent_out)
         }
         struct tls *tls = connection->tls;
         ssize_t sent =
-            tls != NULL ? tls_send(tls, pieces, count) : writev(connection->fd, pieces, (int)count);
+            tls != NULL ? tls_send(tls, pieces, count) : send_pieces(connection->fd, pieces, count);
         if (sent < 0 && errno != EAGAIN && errno != EINTR) {
             connection_kill(connection);
             return false;

@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -216,7 +217,8 @@ static size_t receive_once(struct connection *connection, bool *is_more_out)
         pieces[count++].iov_len = uploads_are_scarce(loop) ? RECEIVE_BYTES_SCARCE : RECEIVE_BYTES;
     }
     size_t asked = pieces[0].iov_len + (count == 2 ? pieces[1].iov_len : 0);
-    ssize_t got = readv(connection->fd, pieces, count);
+    ssize_t got = count == 1 ? recv(connection->fd, pieces[0].iov_base, asked, 0) // a bit faster
+                             : readv(connection->fd, pieces, count);
     *is_more_out = got == (ssize_t)asked;
     if (got <= 0) {
         receive_end(connection, got);

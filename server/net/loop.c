@@ -4,7 +4,7 @@
 // flushed, waiting frames get memory, and what has died is freed. This is the only place that
 // frees connections.
 //
-// With one request in flight a turn is one read, or one wake-up and one writev: watchers for
+// With one request in flight a turn is one read, or one wake-up and one send: watchers for
 // writing exist only while a socket is full, and timers are moved lazily.
 //
 // A loop that had nothing else to do commits a single small append itself, between two turns, which
