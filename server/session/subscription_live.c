@@ -197,11 +197,23 @@ static bool take_block(struct subscription *subscription, struct block *block,
     return selected != NULL;
 }
 
+// Whether several blocks are waiting, beginning with a small one. As one joined block they cost
+// the node and the client much less than each with its own message and checksums.
+static bool is_behind_small_blocks(const struct subscription *subscription,
+                                   const struct live_block *next)
+{
+    enum { SMALL_BYTES_MAX = 1024, LATER_BLOCKS_MIN = 3 };
+    const struct live_blocks *live = &subscription->session->service->live_blocks;
+    return next->block->length <= SMALL_BYTES_MAX &&
+           live->sequence - next->sequence >= LATER_BLOCKS_MIN;
+}
+
 // Whether what its filter selects from whole blocks is what it gets.
 static bool may_join(const struct subscription *subscription, const struct live_block *next)
 {
     return next && next->ordinal_first == subscription->ordinal_next && subscription->limit == 0 &&
-           !takes_whole_blocks(subscription) && !subscription_must_cut(subscription, 0);
+           !subscription_must_cut(subscription, 0) &&
+           (!takes_whole_blocks(subscription) || is_behind_small_blocks(subscription, next));
 }
 
 // Takes what there is in the next blocks. False: without memory for that they are taken one by one.
