@@ -19,6 +19,7 @@
 #include "storage/disk/write_log.h"
 
 #define TABLE_BYTES (64 * MIB)
+#define TABLE_PIECE_BYTES (1 * MIB)
 #define LEVEL_BYTES (256 * MIB)
 #define BLOCK_BYTES_LARGE (16 * KIB) // one or two chunks
 #define BLOCK_BYTES_SMALL (4 * KIB)
@@ -65,6 +66,8 @@ static void set_housekeeping(rocksdb_options_t *options)
     rocksdb_options_set_stats_persist_period_sec(options, 0);
     rocksdb_options_set_max_manifest_file_size(options, MANIFEST_BYTES_MAX);
     rocksdb_options_set_manifest_preallocation_size(options, MANIFEST_BYTES_AHEAD);
+    // A table that goes to the disk in one piece holds up the syncs of commits meanwhile.
+    rocksdb_options_set_bytes_per_sync(options, TABLE_PIECE_BYTES);
     rocksdb_options_set_max_open_files(options, TABLES_OPEN_MAX);
     // A start opens 16 tables at most. The default is 15 more threads per family and start.
     rocksdb_options_set_max_file_opening_threads(options, 1);
