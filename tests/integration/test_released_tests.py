@@ -57,7 +57,8 @@ def failures(version, tests, name):
         capture_output=True, text=True, errors="replace", timeout=180, check=False,
     )  # fmt: skip
     results = re.split(r"^(?=ok |not ok )", ended.stdout, flags=re.MULTILINE)
-    expect(len(results) > 3, f"test_{name}.py did not run", ended.stderr[-2000:])
+    is_complete = len(results) > 3 and results[0].strip() == f"1..{len(results) - 1}"
+    expect(is_complete, f"test_{name}.py did not run to its end", ended.stderr[-2000:])
     for result in results:
         title = re.match(r"not ok \d+ - (.*)", result)
         if title and title[1] not in CORRECTED[version]:
