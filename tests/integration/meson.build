@@ -64,6 +64,7 @@ integration_tests = {
   'rolling_restart': 120,
   'session': 60,
   'slow': 240,
+  'stalled_disk': 120,
   'subscriptions': 60,
   'supervision': 60,
   'tables': 180,
@@ -74,7 +75,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'kill', 'lifecycle', 'restart', 'session', 'slow', 'subscriptions']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'kill', 'lifecycle', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

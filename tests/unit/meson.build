@@ -353,7 +353,7 @@ unit_tests += {
   },
   'server/net': {
     'dependencies': [net, model, libssl, libcrypto, threads],
-    'names': ['address', 'dialer', 'inbox', 'listener', 'net', 'net_end', 'resolver', 'tls', 'vanished'],
+    'names': ['address', 'dialer', 'inbox', 'listener', 'net', 'net_end', 'resolver', 'standby', 'tls', 'vanished'],
     'sources': files('server/net/echo_clock.c', 'server/net/echo_frontend.c', 'server/net/echo_server.c'),
     'suites': ['threads'],
   },

@@ -118,6 +118,24 @@ START_TEST(client_with_features_gets_chunks_when_live)
 }
 END_TEST
 
+START_TEST(small_blocks_that_wait_for_a_tail_come_as_one_delivery)
+{
+    begin();
+    struct request request = subscribe_request(1, NULL);
+    struct stream *stream = client_subscribe(&client, &request);
+    client_run(&client);
+    for (unsigned i = 0; i < 10; i++) {
+        (void)fixture_produce(&fixture.log, 1);
+        node_settle(&fixture);
+    }
+    client_run(&client);
+    ck_assert_uint_eq(stream->chunk_deliveries + stream->slice_deliveries, 1);
+    stream_check(stream, &fixture.log, NULL, NULL, 0);
+    stream_check_cursor(stream, &fixture.log, NULL);
+    end();
+}
+END_TEST
+
 START_TEST(start_at_the_end_brings_only_what_comes)
 {
     begin();
@@ -712,6 +730,7 @@ int main(void)
     suite_add(suite, filters_replay_and_live);
     suite_add(suite, client_without_features_gets_slices_alone);
     suite_add(suite, client_with_features_gets_chunks_when_live);
+    suite_add(suite, small_blocks_that_wait_for_a_tail_come_as_one_delivery);
     suite_add(suite, start_at_the_end_brings_only_what_comes);
     suite_add(suite, start_at_an_id_includes_it_and_after_an_id_does_not);
     suite_add(suite, start_at_a_time_brings_that_time_and_later);

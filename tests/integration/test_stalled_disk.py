@@ -1,0 +1,108 @@
+#!/usr/bin/env python3
+"""The disk stalls during a commit that an I/O loop runs itself: only produces have to wait."""
+
+import os
+import socket
+import subprocess
+import urllib.request
+
+from cluster import Member, wait_for_one_cluster
+from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, wait_until
+
+# Syncs return at once, so that loops commit on any machine. But if the socket $GATE exists, the next
+# sync in a loop's thread connects to it, and hangs until the test closes that connection.
+STALLING_SYNC = r"""
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+int fdatasync(int fd)
+{
+    char name[16] = "";
+    struct sockaddr_un gate = {.sun_family = AF_UNIX};
+    prctl(PR_GET_NAME, name);
+    if (strncmp(name, "weir-io", 7) == 0) {
+        strncpy(gate.sun_path, getenv("GATE"), sizeof gate.sun_path - 1);
+        int waiting = socket(AF_UNIX, SOCK_STREAM, 0);
+        if (connect(waiting, (struct sockaddr *)&gate, sizeof gate) == 0) {
+            read(waiting, name, 1);
+        }
+        close(waiting);
+    }
+    return 0;
+}
+"""
+COUNT = 2000
+
+
+def stalling_disk(folder):
+    """The environment of a node with such a disk."""
+    library = os.path.join(folder, "stall.so")
+    command = ["cc", "-shared", "-fPIC", "-w", "-xc", "-", "-o", library]
+    subprocess.run(command, input=STALLING_SYNC, text=True, timeout=60, check=True)
+    return {"LD_PRELOAD": library, "GATE": os.path.join(folder, "gate")}
+
+
+def stall(node, namespace):
+    """Returns a producer that waits for the disk, and the socket whose closing ends the stall."""
+    with socket.socket(socket.AF_UNIX) as gate:
+        gate.bind(node.env["GATE"])
+        gate.listen()
+        gate.settimeout(30 * SLOWNESS)
+        options = ("-n", namespace, "--lines", "-", "--in-flight", "1")
+        producer = node.weir_start("produce", *options, stdin=subprocess.PIPE)
+        producer.popen.stdin.write("".join(f"{i}\n" for i in range(COUNT)).encode())
+        producer.popen.stdin.close()
+        held, _ = gate.accept()
+    os.unlink(node.env["GATE"])
+    return producer, held
+
+
+def probe(node, path):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://127.0.0.1:{node.port}{path}", timeout=10 * SLOWNESS) as answer:
+        return answer.status
+
+
+@test
+def reads_probes_and_links_go_on_and_no_event_is_lost(folder):
+    node, other = Member(f"{folder}/1", env=stalling_disk(folder)), Member(f"{folder}/2")
+    node.start_with(other, options=["--io-threads=1"])
+    other.start_with(node)
+    wait_for_one_cluster(node, other)
+    before = node.produce("/before", "x")
+    for namespace in ("/first", "/second", "/third"):  # the two threads change places each time
+        producer, held = stall(node, namespace)
+        with held:
+            expect_equal(probe(node, "/livez"), 200, "/livez")
+            expect_equal([event["id"] for event in node.events("-n", "/before")], before, "events")
+            members = other.weir("cluster", "verify", "--output", "json", status=None).json_lines()
+            expect("1 of 1 other members answered" in members[0]["text"], "no answer", members)
+            waiting = node.weir_start("produce", "-n", "/meanwhile", "-d", "x")
+            wait_until(lambda: node.status()["connections"] >= 3, "a second producer")
+            expect(producer.is_running() and waiting.is_running(), "acknowledged without a sync")
+        expect_equal((producer.wait(60), waiting.wait(60)), (0, 0), "exit statuses")
+        stored = [event["data"] for event in node.events("-n", namespace)]
+        expect_equal(stored, [str(i) for i in range(COUNT)], "events")
+    wait_for_one_cluster(node, other)
+    node.stop()
+
+
+@test
+def the_node_stops_although_the_disk_never_answers(folder):
+    node = Server(folder, env=stalling_disk(folder))
+    producer, held = stall(node, "/a")
+    with held:
+        node.stop(20)
+    expect("without closing the store" in node.process.stderr.text(), "the stall is not named")
+    producer.kill()
+    acknowledged = producer.stdout.lines()
+    stored = [event["id"] for event in node.start().events()]
+    expect_equal(stored[: len(acknowledged)], acknowledged, "acknowledged events")
+
+
+if __name__ == "__main__":
+    main()
