@@ -303,6 +303,9 @@ static int open_log(struct rocksdb_disk *disk, const struct disk_rocksdb_config 
                     struct reason *reason)
 {
     struct write_log_damage ignored;
+    if (!config->drop_torn_log && write_log_has_bad_header(config->path)) {
+        return explain_corruption(config, "a record has a bad header", reason);
+    }
     char *message = open_database(disk, config, true);
     if (message && rocksdb_error_of(message) == ERR_CORRUPT &&
         write_log_cut_torn_end(config->path)) {

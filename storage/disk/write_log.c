@@ -2,8 +2,8 @@
 // type 1; little-endian; the checksum is CRC-32C over type and content, rotated and offset) and
 // does not cross a block; what is left of a block below a header's length is zeros. Types 1 to 4
 // are parts of writes: all of one, its first, a middle one, its last. A header of zeros begins
-// space that was reserved and never written, but within a write RocksDB refuses it. This is read
-// once, when opening was refused, so a table-driven checksum is fast enough.
+// space that was reserved and never written, but within a write RocksDB refuses it. Checksums are
+// computed only when something is wrong, so a table-driven one is fast enough.
 
 #include "storage/disk/write_log.h"
 
@@ -32,6 +32,7 @@ struct scan {
     uint64_t at;         // where the block begins
     uint64_t write_at;   // where the write begins whose last part has not come
     bool is_in_write;
+    bool skips_checksums;
 };
 
 #define CRC_POLYNOMIAL UINT32_C(0x82f63b78)
@@ -47,14 +48,22 @@ static void crc_table_init(uint32_t table[256])
     }
 }
 
-static uint32_t record_checksum(const uint32_t table[256], const uint8_t *data, size_t length)
+static uint32_t crc_add(const uint32_t table[256], uint32_t crc, uint8_t byte)
 {
-    uint32_t crc = UINT32_MAX;
-    for (size_t i = 0; i < length; i++) {
-        crc = table[(crc ^ data[i]) & 0xff] ^ crc >> 8;
-    }
+    return table[(crc ^ byte) & 0xff] ^ crc >> 8;
+}
+
+static bool record_has_checksum(const uint8_t *header, uint32_t crc)
+{
+    uint32_t checksum = (uint32_t)header[0] | (uint32_t)header[1] << 8 | (uint32_t)header[2] << 16 |
+                        (uint32_t)header[3] << 24;
     crc = ~crc;
-    return (crc >> 15 | crc << 17) + 0xa282ead8;
+    return (crc >> 15 | crc << 17) + 0xa282ead8 == checksum;
+}
+
+static bool is_all_zeros(const uint8_t *data, size_t length)
+{
+    return length == 0 || (data[0] == 0 && memcmp(data, data + 1, length - 1) == 0);
 }
 
 static size_t record_length(const uint8_t *header)
@@ -66,11 +75,29 @@ static size_t record_length(const uint8_t *header)
 static bool record_is_whole(const uint32_t table[256], const uint8_t *header, size_t room)
 {
     assert(room >= HEADER_BYTES);
-    uint32_t checksum = (uint32_t)header[0] | (uint32_t)header[1] << 8 | (uint32_t)header[2] << 16 |
-                        (uint32_t)header[3] << 24;
-    size_t length = record_length(header);
-    return header[6] <= TYPE_LAST && HEADER_BYTES + length <= room &&
-           record_checksum(table, header + 6, 1 + length) == checksum;
+    size_t end = HEADER_BYTES + record_length(header);
+    if (header[6] > TYPE_LAST || end > room) {
+        return false;
+    }
+    uint32_t crc = UINT32_MAX;
+    for (size_t i = 6; i < end; i++) {
+        crc = crc_add(table, crc, header[i]);
+    }
+    return record_has_checksum(header, crc);
+}
+
+// Whether a broken record would be whole with a shorter length. Then it only seems to be cut short.
+static bool record_has_wrong_length(const uint32_t table[256], const uint8_t *header, size_t room)
+{
+    size_t end = HEADER_BYTES + record_length(header);
+    uint32_t crc = UINT32_MAX;
+    for (size_t i = 6; i + 1 < end && i < room; i++) {
+        crc = crc_add(table, crc, header[i]);
+        if (record_has_checksum(header, crc)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 // Whether a block is damaged, and from where on the file is.
@@ -83,15 +110,17 @@ static bool block_find_damage(struct scan *scan, const uint8_t *block, size_t le
         size_t content_length = record_length(header);
         uint8_t type = header[6];
         if (type == 0 && content_length == 0) {
-            *offset_out = scan->write_at;
-            return scan->is_in_write;
+            *offset_out = scan->is_in_write ? scan->write_at : scan->at + at;
+            return scan->is_in_write ||
+                   !is_all_zeros(header + HEADER_BYTES, length - at - HEADER_BYTES);
         }
         *offset_out = scan->at + at;
         if (at + HEADER_BYTES + content_length > length) {
-            return !is_last;
+            return !is_last || record_has_wrong_length(scan->table, header, length - at);
         }
         bool lacks_beginning = type >= TYPE_MIDDLE && !scan->is_in_write;
-        if (lacks_beginning || !record_is_whole(scan->table, header, length - at)) {
+        if (lacks_beginning || type > TYPE_LAST ||
+            (!scan->skips_checksums && !record_is_whole(scan->table, header, length - at))) {
             return true;
         }
         if (type == TYPE_FIRST) {
@@ -138,7 +167,7 @@ static int is_log_name(const struct dirent *entry)
 
 bool write_log_find_damage(const char *database_path, struct write_log_damage *damage_out)
 {
-    struct scan scan;
+    struct scan scan = {0};
     crc_table_init(scan.table);
     struct dirent **entries = NULL;
     int count = scandir(database_path, &entries, is_log_name, versionsort);
@@ -163,12 +192,13 @@ bool write_log_find_damage(const char *database_path, struct write_log_damage *d
 
 // --- A torn end ----------------------------------------------------------------------------------
 
-// Each write is synced before the next begins, so a crash can only tear the last one, and in space
-// that was allocated ahead its missing sectors read as zeros. A broken record without such a sector
-// is damage. So is one that a later write follows.
+// A commit is synced before the next write begins, so a crash can only tear the last one, and in
+// space that was allocated ahead its missing sectors read as zeros. A broken record without such a
+// sector is damage. So is one that a later write follows, or a part of one.
 struct tear_search {
     uint32_t table[256];
     uint64_t whole_bytes; // the length of the file up to the end of its last complete write
+    uint64_t zeros_from;  // the end of the broken write; 0: not known
     bool has_broken_record;
     bool is_damaged;
 };
@@ -177,11 +207,10 @@ struct tear_search {
 // earlier records.
 static bool record_lacks_sector(const uint8_t *block, size_t length, size_t at)
 {
-    static const uint8_t ZEROS[SECTOR_BYTES];
     size_t end = at + HEADER_BYTES + record_length(block + at);
     while (at < end && at < length) {
         size_t next = (at / SECTOR_BYTES + 1) * SECTOR_BYTES;
-        if (memcmp(block + at, ZEROS, (next < length ? next : length) - at) == 0) {
+        if (is_all_zeros(block + at, (next < length ? next : length) - at)) {
             return true;
         }
         at = next;
@@ -207,8 +236,17 @@ static void tear_search_block(struct tear_search *search, const uint8_t *block, 
             }
         } else {
             search->has_broken_record = true;
-            search->is_damaged = !record_lacks_sector(block, length, at);
+            search->is_damaged = !record_lacks_sector(block, length, at) ||
+                                 record_has_wrong_length(search->table, header, length - at);
+            bool is_in_one_sector = at % SECTOR_BYTES + HEADER_BYTES <= SECTOR_BYTES;
+            if (is_in_one_sector && (type == TYPE_FULL || type == TYPE_LAST)) {
+                search->zeros_from = block_at + at + HEADER_BYTES + record_length(header);
+            }
         }
+    }
+    if (search->zeros_from > 0 && search->zeros_from < block_at + length) {
+        size_t from = search->zeros_from > block_at ? (size_t)(search->zeros_from - block_at) : 0;
+        search->is_damaged |= !is_all_zeros(block + from, length - from);
     }
 }
 
@@ -226,17 +264,40 @@ static bool file_has_torn_end(FILE *file, uint64_t *whole_bytes_out)
     return search.has_broken_record && !search.is_damaged && !ferror(file);
 }
 
-bool write_log_cut_torn_end(const char *database_path)
+static bool newest_path(const char *database_path, char path_out[PATH_MAX])
 {
-    char path[PATH_MAX];
     int directory_fd = open(database_path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory_fd < 0) {
         return false;
     }
-    snprintf(path, sizeof path, "%s/%06" PRIu64 ".log", database_path,
+    snprintf(path_out, PATH_MAX, "%s/%06" PRIu64 ".log", database_path,
              write_log_newest(directory_fd));
     close(directory_fd);
-    FILE *file = fopen(path, "r+e");
+    return true;
+}
+
+bool write_log_has_bad_header(const char *database_path)
+{
+    char path[PATH_MAX];
+    uint64_t ignored;
+    struct scan scan = {.skips_checksums = true};
+    crc_table_init(scan.table);
+    if (!newest_path(database_path, path) || !file_find_damage(&scan, path, &ignored)) {
+        return false;
+    }
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return true;
+    }
+    bool is_torn = file_has_torn_end(file, &ignored);
+    fclose(file);
+    return !is_torn;
+}
+
+bool write_log_cut_torn_end(const char *database_path)
+{
+    char path[PATH_MAX];
+    FILE *file = newest_path(database_path, path) ? fopen(path, "r+e") : NULL;
     if (file == NULL) {
         return false;
     }

@@ -16,6 +16,11 @@ struct write_log_damage {
 // record that is neither whole nor merely cut short by the end of its file.
 bool write_log_find_damage(const char *database_path, struct write_log_damage *damage_out);
 
+// Whether the header of a record in the newest file is damaged, and not by a torn end. RocksDB
+// takes some such headers for the end of the file or block, and drops what follows without an
+// error. Takes about as long as reading the file.
+bool write_log_has_bad_header(const char *database_path);
+
 // Removes a torn end from the newest file of a database that is not open: a last write of which a
 // crash left some sectors zero. That write was never acknowledged. False: the file has no such end
 // (it is whole, or damaged in another way) and is unchanged, or it could not be cut.

@@ -13,6 +13,7 @@
 #include "tests/unit/storage/disk/disk_fixture.h"
 
 enum { SECTOR_BYTES = 512, SMALL_WRITES = 40, VALUE_BYTES_MAX = 70000 };
+enum { LENGTH_HIGH_AT = 5, TYPE_AT = 6, HEADER_BYTES = 7 }; // of a record
 
 static struct disk_fixture fixture;
 static struct random random_source;
@@ -85,6 +86,18 @@ static size_t begin_with_small_writes(void)
         write_value(number, 300 + random_below(&random_source, 1000));
     }
     return load_log();
+}
+
+// The same with fixed lengths: the next header is within one sector, and far from a block's end.
+static size_t begin_in_one_block(void)
+{
+    disk_fixture_init(&fixture, DISK_KIND_LOG);
+    for (uint32_t number = 1; number <= SMALL_WRITES; number++) {
+        write_value(number, 100);
+    }
+    size_t written = load_log();
+    ck_assert_uint_lt(written % SECTOR_BYTES, SECTOR_BYTES - HEADER_BYTES);
+    return written;
 }
 
 static void expect_refusal(void)
@@ -179,6 +192,54 @@ START_TEST(a_zeroed_sector_before_a_later_write_is_damage)
 }
 END_TEST
 
+// The longer record reaches into the zeros behind it.
+START_TEST(a_flipped_bit_in_the_length_of_the_last_write_is_damage)
+{
+    size_t begin = begin_in_one_block();
+    write_value(SMALL_WRITES + 1, 100);
+    (void)load_log();
+    log_bytes[begin + LENGTH_HIGH_AT] ^= 0x08;
+    expect_refusal();
+}
+END_TEST
+
+START_TEST(a_zeroed_sector_before_the_rest_of_a_later_write_is_damage)
+{
+    size_t begin = begin_in_one_block();
+    for (uint32_t i = 1; i <= 5; i++) {
+        write_value(SMALL_WRITES + i, i == 1 || i == 5 ? 600 : 50);
+    }
+    size_t end = load_log();
+    size_t from = (begin + HEADER_BYTES) / SECTOR_BYTES * SECTOR_BYTES + SECTOR_BYTES;
+    memset(log_bytes + from, 0, (end - 1) / SECTOR_BYTES * SECTOR_BYTES - from);
+    expect_refusal();
+}
+END_TEST
+
+// RocksDB takes that type for what an earlier use of the file left, and stops without an error.
+START_TEST(a_flipped_bit_in_the_type_of_a_record_is_damage)
+{
+    size_t begin = begin_in_one_block();
+    write_value(SMALL_WRITES + 1, 100);
+    write_value(SMALL_WRITES + 2, 100);
+    (void)load_log();
+    log_bytes[begin + TYPE_AT] ^= 0x04;
+    expect_refusal();
+}
+END_TEST
+
+// RocksDB skips the rest of that block without an error.
+START_TEST(a_zeroed_header_before_a_later_write_is_damage)
+{
+    size_t begin = begin_in_one_block();
+    write_value(SMALL_WRITES + 1, 2000);
+    write_value(SMALL_WRITES + 2, 100);
+    (void)load_log();
+    memset(log_bytes + begin, 0, SECTOR_BYTES);
+    expect_refusal();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("write_log");
@@ -187,5 +248,9 @@ int main(void)
     suite_add(suite, a_power_failure_loses_only_the_write_that_it_interrupts);
     suite_add(suite, a_flipped_bit_in_the_last_write_is_damage);
     suite_add(suite, a_zeroed_sector_before_a_later_write_is_damage);
+    suite_add(suite, a_flipped_bit_in_the_length_of_the_last_write_is_damage);
+    suite_add(suite, a_zeroed_sector_before_the_rest_of_a_later_write_is_damage);
+    suite_add(suite, a_flipped_bit_in_the_type_of_a_record_is_damage);
+    suite_add(suite, a_zeroed_header_before_a_later_write_is_damage);
     return check_main(suite);
 }
