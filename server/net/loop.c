@@ -362,6 +362,8 @@ static bool run(void *context)
         if (loop->must_commit) {
             loop->must_commit = false;
             loop->turn_wanted = true; // for its result
+            // That turn comes before libev looks at the sockets, so it must not claim again.
+            ev_idle_start(loop->ev, &loop->busy);
             if (!standby_call(&loop->standby, commit_claimed, loop->service)) {
                 return false;
             }

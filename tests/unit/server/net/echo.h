@@ -6,6 +6,7 @@
 //   "soon"      sets a deadline in 20 ms, at which "soon" is sent
 //   "late"      the same, but the connection ends then, after "late" was sent
 //   "done"      the connection ends in good order once everything is sent, as with HTTP
+//   "commit"    is echoed; the service claims a commit in every turn from now on, until "enough"
 //   "refuse"    answers "refused" and gives up
 // When more than ECHO_OUT_MAX bytes wait to be sent, the session is saturated.
 //

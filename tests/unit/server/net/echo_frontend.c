@@ -22,6 +22,7 @@ struct service {
     atomic_bool fails;
     atomic_bool is_held;
     bool is_shut_down;
+    bool claims;
     pthread_mutex_t dials_lock;
     uint64_t dial; // to be made; 0: none
     char address[300];
@@ -121,6 +122,8 @@ static int take(struct echo *echo, struct bytes payload, struct instant now)
         echo->due = instant_add(now, duration_ms(20));
         echo->ends_when_due = is_command(payload, "late");
     } else {
+        echo->service->claims |= is_command(payload, "commit");
+        echo->service->claims &= !is_command(payload, "enough");
         answer(echo, payload);
     }
     return 0;
@@ -382,12 +385,12 @@ void service_turn(struct service *service, struct instant now)
 bool service_turn_or_claim(struct service *service, struct instant now)
 {
     service_turn(service, now);
-    return false;
+    return service->claims;
 }
 
 void service_commit(struct service *service)
 {
-    abort(); // it has claimed none
+    service->env->wake(service->env->context);
 }
 
 struct instant service_deadline(const struct service *service)

@@ -380,6 +380,21 @@ START_TEST(connections_beyond_the_maximum_are_told)
 }
 END_TEST
 
+// As when each completed append lets the service take the next of many buffered requests.
+START_TEST(commits_in_a_row_do_not_keep_the_loop_from_its_sockets)
+{
+    struct echo_server server;
+    echo_server_start(&server, (struct echo_options){0});
+    int fd = echo_connect(&server);
+    echo_send_text(fd, "commit");
+    echo_expect_text(fd, "commit");
+    echo_send_text(fd, "enough");
+    echo_expect_text(fd, "enough");
+    close(fd);
+    ck_assert(echo_server_stop(&server));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("net");
@@ -390,6 +405,7 @@ int main(void)
     suite_add(suite, a_client_that_does_not_read_is_not_read_from);
     suite_add(suite, connections_are_spread_over_the_loops);
     suite_add(suite, a_wake_from_the_service_is_answered);
+    suite_add(suite, commits_in_a_row_do_not_keep_the_loop_from_its_sockets);
     suite_add(suite, deadlines_are_kept);
     suite_add(suite, the_last_answer_arrives_although_more_was_sent);
     suite_add(suite, a_client_that_has_said_all_still_gets_its_answers);
