@@ -100,6 +100,7 @@ int supervisor_init(struct supervisor *supervisor)
     sigaddset(&signals, SIGINT);
     sigaddset(&signals, SIGHUP);
     signal(SIGPIPE, SIG_IGN);
+    signal(SIGXFSZ, SIG_IGN); // the write fails instead, and that is reported
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
     supervisor->signal_fd = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
     supervisor->started_fd = eventfd(0, EFD_CLOEXEC);

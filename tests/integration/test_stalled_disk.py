@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""The disk stalls during a commit that an I/O loop runs itself: only produces have to wait."""
+"""The disk stalls or fails during a commit that an I/O loop runs itself."""
 
 import os
+import resource
 import socket
 import subprocess
 import urllib.request
@@ -9,8 +10,8 @@ import urllib.request
 from cluster import Member, wait_for_one_cluster
 from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, wait_until
 
-# Syncs return at once, so that loops commit on any machine. But if the socket $GATE exists, the next
-# sync in a loop's thread connects to it, and hangs until the test closes that connection.
+# Syncs return at once, so that loops commit on any machine. But if the socket $GATE exists, the
+# next sync in a loop's thread connects to it, and hangs until the test closes that connection.
 STALLING_SYNC = r"""
 #include <stdlib.h>
 #include <string.h>
@@ -100,6 +101,22 @@ def the_node_stops_although_the_disk_never_answers(folder):
     expect("without closing the store" in node.process.stderr.text(), "the stall is not named")
     producer.kill()
     acknowledged = producer.stdout.lines()
+    stored = [event["id"] for event in node.start().events()]
+    expect_equal(stored[: len(acknowledged)], acknowledged, "acknowledged events")
+
+
+@test
+def a_limit_on_the_size_of_files_ends_the_node_with_a_message(folder):
+    node = Server(folder, env=stalling_disk(folder))
+    resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (100_000, 100_000))
+    options = ("-n", "/a", "--lines", "-", "--in-flight", "1")
+    producer = node.weir_start("produce", *options, stdin=subprocess.PIPE)
+    producer.popen.stdin.write(b"x\n" * COUNT)
+    producer.popen.stdin.close()
+    expect_equal(node.process.wait(60), 1, "exit status")
+    producer.kill()
+    acknowledged = producer.stdout.lines()
+    expect(len(acknowledged) > 100, "it ended before the log had reached the limit", acknowledged)
     stored = [event["id"] for event in node.start().events()]
     expect_equal(stored[: len(acknowledged)], acknowledged, "acknowledged events")
 
