@@ -8,6 +8,7 @@ import re
 import socket
 import subprocess
 
+from cluster import Cluster
 from weir_test import CLI, Server, expect, expect_equal, free_port, main, run_weir, test
 
 OK, FAILED, USAGE, NO_CONNECTION, NOT_FOUND = 0, 1, 2, 3, 5
@@ -405,10 +406,12 @@ def bench_prints_one_json_object(folder):
 
 @test
 def bench_counts_no_event_that_too_few_nodes_have(folder):
-    server = Server(folder)
-    load = ("bench", "produce", "--in-flight", "1", "--duration", "1", "--replicas")
-    expect(json.loads(server.weir(*load, "1").stdout)["events"] > 0, "no events")
-    result = server.weir(*load, "2", status=4)
+    load = ("bench", "produce", "--in-flight", "1", "--duration", "1", "--replicas", "2")
+    with Cluster(folder, 2) as cluster:
+        cluster.wait_equal()
+        expect(json.loads(cluster[1].weir(*load).stdout)["events"] > 0, "no events")
+        cluster[2].kill()
+        result = cluster[1].weir(*load, status=4)
     expect("only 1 of 2 nodes" in result.stderr, "the reason is missing", result)
 
 

@@ -96,7 +96,8 @@ def a_server_that_waits_for_its_disk_is_alive(folder):
     server, notify = watched(folder)
     next_sign_of_life(notify)
     with held(server, "weir-commit") as thread:
-        waiting = server.weir_start("produce", "-n", "/a", "-d", "x")
+        large = os.urandom(30000).hex()  # a small event may be committed by its loop
+        waiting = server.weir_start("produce", "-n", "/a", "-d", large)
         go_on_until_sync(thread)
         server.process.stderr.wait_line("a commit has been waiting for")
         for _ in range(5):
