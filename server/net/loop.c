@@ -388,9 +388,11 @@ bool loop_join(struct loop *loop)
 {
     assert(loop->has_thread);
     bool is_in_commit = standby_wait_for_end(&loop->standby);
-    if (!is_in_commit || !loop->is_stuck) {
+    if (is_in_commit && loop->is_stuck) {
+        standby_abandon(&loop->standby);
+    } else {
         standby_join(&loop->standby);
-        loop->has_thread = false;
     }
+    loop->has_thread = false;
     return !loop->is_stuck;
 }

@@ -119,6 +119,13 @@ bool standby_wait_for_end(struct standby *standby)
     return is_in_call;
 }
 
+void standby_abandon(struct standby *standby)
+{
+    for (unsigned i = 0; i < standby->threads_count; i++) {
+        pthread_detach(standby->threads[i]);
+    }
+}
+
 void standby_join(struct standby *standby)
 {
     for (unsigned i = 0; i < standby->threads_count; i++) {

@@ -38,5 +38,9 @@ bool standby_call(struct standby *standby, void (*function)(void *), void *argum
 // Waits for the end of the loop. Returns whether a thread is still in a call.
 bool standby_wait_for_end(struct standby *standby);
 
+// After the end, if a call may never return: the threads are left behind, and the process must
+// exit.
+void standby_abandon(struct standby *standby);
+
 // After the end: waits for both threads, and releases what standby_start made.
 void standby_join(struct standby *standby);
