@@ -132,6 +132,8 @@ def a_fast_upload_does_not_wait_for_a_queue_of_slow_ones(folder):
 
 @test
 def a_fast_upload_passes_a_queue_of_uploads_that_will_pause(folder):
+    if REDUCED:
+        raise Skip("a node under a sanitizer is too slow to tell fast senders from slow ones")
     server = Server(folder)
     post = post_lines(100)
     queue = [server.connect() for _ in range(100)]

@@ -33,26 +33,26 @@ def wait_stopped(thread):
     wait_until(lambda: os.waitpid(thread, WALL | os.WNOHANG)[0], "a thread to stand still")
 
 
-def thread_named(server, name):
+def threads_named(server, name):
     threads = f"/proc/{server.process.pid}/task"
     for thread in map(int, os.listdir(threads)):
-        with open(f"{threads}/{thread}/comm", encoding="ascii") as file:
-            if file.read().strip() == name:
-                return thread
-    raise AssertionError(f"no thread {name}")
+        with contextlib.suppress(OSError), open(f"{threads}/{thread}/comm", "rb") as file:
+            if file.read().decode().strip() == name:
+                yield thread
 
 
 @contextlib.contextmanager
 def held(server, name):
-    """One thread of the server stands still."""
-    thread = thread_named(server, name)
-    trace(PTRACE_SEIZE, thread, data=ctypes.c_void_p(PTRACE_O_TRACESYSGOOD))
-    trace(PTRACE_INTERRUPT, thread)
-    wait_stopped(thread)
-    try:
-        yield thread
-    finally:
-        trace(PTRACE_DETACH, thread)
+    """The server's threads of this name stand still. Yields the first."""
+    threads = list(threads_named(server, name))[:2]  # later ones have only inherited the name
+    expect(threads, f"no thread {name}")
+    with contextlib.ExitStack() as stack:
+        for thread in threads:
+            trace(PTRACE_SEIZE, thread, data=ctypes.c_void_p(PTRACE_O_TRACESYSGOOD))
+            trace(PTRACE_INTERRUPT, thread)
+            wait_stopped(thread)
+            stack.callback(trace, PTRACE_DETACH, thread)
+        yield threads[0]
 
 
 def go_on_until_sync(thread):

@@ -153,11 +153,14 @@ static void check_echo(SSL *ssl, const uint8_t *bytes, size_t length, struct ran
     uint8_t *back = malloc(length);
     size_t sent = 0;
     size_t received = 0;
+    size_t cut = 0;
     ck_assert_ptr_nonnull(back);
     SSL_set_mode(ssl, SSL_MODE_AUTO_RETRY);
     BIO_socket_nbio(SSL_get_fd(ssl), 1);
     while (received < length) {
-        size_t cut = 1 + (size_t)random_below(random, 1ULL << random_below(random, 18));
+        if (cut == 0) { // OpenSSL refuses to continue a blocked write with fewer bytes
+            cut = 1 + (size_t)random_below(random, 1ULL << random_below(random, 18));
+        }
         size_t done = 0;
         size_t got = 0;
         ERR_clear_error();
@@ -166,12 +169,14 @@ static void check_echo(SSL *ssl, const uint8_t *bytes, size_t length, struct ran
             ck_assert_int_eq(SSL_get_error(ssl, 0), SSL_ERROR_WANT_WRITE);
         }
         sent += done;
+        cut = done > 0 ? 0 : cut;
         if (random_below(random, 50) == 0 && SSL_version(ssl) == TLS1_3_VERSION) {
             (void)SSL_key_update(ssl, SSL_KEY_UPDATE_REQUESTED); // not while a write is half done
         }
         ERR_clear_error();
         if (SSL_read_ex(ssl, back + received, length - received, &got) != 1) {
-            ck_assert_int_eq(SSL_get_error(ssl, 0), SSL_ERROR_WANT_READ);
+            int error = SSL_get_error(ssl, 0); // a read may have to send a key update
+            ck_assert(error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE);
         }
         received += got;
         if (done == 0 && got == 0) {
