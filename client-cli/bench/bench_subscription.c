@@ -119,6 +119,9 @@ static int consume(struct subscription_bench *bench, uint64_t attachment)
                 return status;
             }
         }
+        if (notice && notice->subscription != attachment) {
+            continue; // the rest of a replay that --duration has ended
+        }
         if (notice && notice->kind == WEIR_NOTICE_EVENT) {
             bench->consumed++;
             last = notice->event->id;
