@@ -8,7 +8,7 @@ import subprocess
 import urllib.request
 
 from cluster import Member, wait_for_one_cluster
-from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, wait_until
+from weir_test import SLOWNESS, Server, event_key, expect, expect_equal, main, test, wait_until
 
 # Syncs return at once, so that loops commit on any machine. But if the socket $GATE exists, the
 # next sync in a loop's thread connects to it, and hangs until the test closes that connection.
@@ -44,7 +44,9 @@ def stalling_disk(folder):
     library = os.path.join(folder, "stall.so")
     command = ["cc", "-shared", "-fPIC", "-w", "-xc", "-", "-o", library]
     subprocess.run(command, input=STALLING_SYNC, text=True, timeout=60, check=True)
-    return {"LD_PRELOAD": library, "GATE": os.path.join(folder, "gate")}
+    # A node whose disk fails exits without waiting for its threads.
+    sanitizer = os.environ.get("TSAN_OPTIONS", "") + ":report_thread_leaks=0"
+    return {"LD_PRELOAD": library, "GATE": os.path.join(folder, "gate"), "TSAN_OPTIONS": sanitizer}
 
 
 def stall(node, namespace):
@@ -68,6 +70,12 @@ def probe(node, path):
         return answer.status
 
 
+def has_heard_of(node, event):
+    counter, actor = event_key(event)
+    members = node.cluster_status()["members"]
+    return any(row["actor"] == actor and row["claimed"] >= counter for row in members)
+
+
 @test
 def reads_probes_and_links_go_on_and_no_event_is_lost(folder):
     node, other = Member(f"{folder}/1", env=stalling_disk(folder)), Member(f"{folder}/2")
@@ -80,8 +88,8 @@ def reads_probes_and_links_go_on_and_no_event_is_lost(folder):
         with held:
             expect_equal(probe(node, "/livez"), 200, "/livez")
             expect_equal([event["id"] for event in node.events("-n", "/before")], before, "events")
-            members = other.weir("cluster", "verify", "--output", "json", status=None).json_lines()
-            expect("1 of 1 other members answered" in members[0]["text"], "no answer", members)
+            [new] = other.produce("/elsewhere", "x")
+            wait_until(lambda: has_heard_of(node, new), "word of the other member's event")
             waiting = node.weir_start("produce", "-n", "/meanwhile", "-d", "x")
             wait_until(lambda: node.status()["connections"] >= 3, "a second producer")
             expect(producer.is_running() and waiting.is_running(), "acknowledged without a sync")
