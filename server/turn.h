@@ -19,8 +19,8 @@ bool service_turn_or_claim(struct service *service, struct instant now);
 // Writes and syncs that append. It does not touch the service: another thread may run it meanwhile.
 void service_commit(struct service *service);
 
-// What the node knows of tokens counts for all sessions from now on. Each turn does that, but a new
-// session may be fed before the next one.
+// Applies the node's current tokens and rights to all sessions. Every turn does this too, but a new
+// session may receive requests before the next turn.
 void service_adopt_access(struct service *service);
 
 // When service_tick wants to be called next (heartbeats, `after` that times out).

@@ -14,8 +14,8 @@ struct store_threads;
 int store_threads_start(struct store *store, unsigned readers_count, uint64_t scrub_interval_s,
                         struct store_threads **threads_out) MUST_CHECK;
 
-// How long the current commit step has taken, in whichever thread; 0: there is none. A step that
-// takes many seconds hangs, in the disk for example. Any thread.
+// Returns the milliseconds that the running commit has taken so far, or 0 if none is running. Many
+// seconds mean that it hangs, usually on the disk. May be called from any thread.
 uint64_t store_threads_commit_step_ms(struct store_threads *threads);
 
 // Lets the commit finish what was flushed to it, then stops and joins all.

@@ -36,7 +36,7 @@ struct cli {
     int (*help)(void);                     // prints that of `weir' itself
 };
 
-// What the word after a command or an action names, so that shells can complete it.
+// The kind of argument that follows a command or an action, for shell completion.
 enum operand { OPERAND_OTHER, OPERAND_FILE, OPERAND_DIRECTORY, OPERAND_SUBSCRIPTION };
 
 // A word that selects what a command does: the `list' of `weir access list'.

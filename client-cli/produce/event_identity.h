@@ -1,6 +1,6 @@
-// What stays the same when an event is exported, imported, restored or stored again: its content,
-// and the id and time that it had first. The cluster is not part of it, because a restore founds a
-// new cluster with the same events. The id alone is not enough, because clusters count alike.
+// The identity of an event is its content with its original id and time. It survives export,
+// import, restore and being stored again. The cluster is not part of it, because a restore founds a
+// new cluster with the same events. The id alone is not enough, because clusters reuse ids.
 #pragma once
 
 #include "client/weir.h"

@@ -145,7 +145,7 @@ static int store_events(struct import *import, struct producer *producer)
     }
     copies_restart(copies);
     status = send_lines(import, producer);
-    // What this command stored on earlier connections was not "there already".
+    // Events that this command stored before it reconnected do not count as "there already".
     copies->present -= copies->present < import->imported ? copies->present : import->imported;
     import->imported += producer->acknowledged;
     if (status != 0 || import->imported == 0) {

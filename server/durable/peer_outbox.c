@@ -1,6 +1,6 @@
-// What forwards.c and guests.c leave for the cluster to do with a link: ends of channels to send,
-// and a request to close it. The cluster collects both in the same turn, so the outbox holds at
-// most one end for each channel, and the cluster's own limit on queued messages bounds the rest.
+// The outbox of a link: forwards.c and guests.c queue channel-end messages here, and may ask for
+// the link to be closed. The cluster collects both in the same turn, so the outbox holds at most
+// one message for each channel, and the cluster's own limit on queued messages bounds the rest.
 
 #include <assert.h>
 #include <stdlib.h>

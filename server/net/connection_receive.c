@@ -4,8 +4,8 @@
 // end of that message and goes on in the shared buffer, with one system call (readv), so a stream
 // of messages of any size is copied at most once and an idle connection owns no buffer at all.
 //
-// What is kept is charged to the loop (uploads.c). When its budget is used up, reads shrink to a
-// few KiB, so what saturated connections leave lying stays small as well.
+// Buffered bytes count against the loop's memory budget (uploads.c). When that is used up, reads
+// shrink to a few KiB, so that saturated connections also buffer little.
 #include <assert.h>
 #include <errno.h>
 #include <string.h>

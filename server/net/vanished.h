@@ -1,4 +1,4 @@
-// What the kernel knows about the other end of a TCP connection.
+// Queries the kernel for the state of a TCP connection's remote end.
 #pragma once
 
 #include <stdbool.h>

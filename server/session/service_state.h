@@ -86,7 +86,7 @@ void frontier_latch(struct service *service);
 // Lets those go on that wait for it, if it has moved.
 void frontier_wake(struct service *service, bool has_chunks);
 
-// Whose a read or an append is: service_turn gives it back to him (server/turn.c).
+// The owner of a read or append, who gets its completion from service_turn (server/turn.c).
 enum read_owner {
     READ_OF_QUERY,
     READ_OF_SUBSCRIPTION,
