@@ -1,5 +1,5 @@
-// What all files of the replica share: pushing actions, memory of one step, questions, and
-// vectors with a hash beside every entry.
+// Functions shared by the replica's files: queuing actions, scratch memory for one step, requests
+// to other members, and version vectors with a hash for each entry.
 //
 // Memory of a step is a chain of blocks, so that what was handed out never moves. A step begins by
 // giving back all but one block; that one is kept, for most steps need none or little.
