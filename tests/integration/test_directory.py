@@ -64,11 +64,11 @@ def others_cannot_read_events_in_a_directory_that_they_may_enter(folder):
         closed = modes(data, "log", "index")
         expect_equal(closed, ["0o700", "0o700"], "modes")
         expect_equal(modes(data, ".", "socket"), ["0o755", "0o660"], "modes that stay")
+        server.stop()  # a running server deletes files
         for path, _, files in os.walk(data):
             for name in files:
                 mode = os.lstat(os.path.join(path, name)).st_mode
-                expect(name == "socket" or mode & 0o007 == 0, f"others may read {name}")
-        server.stop()
+                expect(mode & 0o007 == 0, f"others may read {name}")
         for name in ("log", "index"):
             os.chmod(os.path.join(data, name), 0o755)  # as 0.1.0 made them
         server.start()

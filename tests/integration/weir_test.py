@@ -264,7 +264,7 @@ class Server:
         self.data = os.path.join(folder, "data")
         self.options = list(options)
         self.memory = memory
-        self.port = 0
+        self.port = free_port()
         self.env = env or {}
         self.prefix = prefix
         self.process = None
@@ -350,10 +350,19 @@ def test_seed(usual):
     return int(given) if given else usual
 
 
+reserved_ports = []
+
+
 def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+    """Reserves a port until this process ends, so that tests running beside it cannot take it.
+
+    The kernel does not hand out a bound port, but a server that sets SO_REUSEADDR may listen on it.
+    """
+    holder = socket.socket()
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    reserved_ports.append(holder)
+    return holder.getsockname()[1]
 
 
 def event_key(text):
