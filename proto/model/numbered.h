@@ -1,0 +1,85 @@
+// Numbered events: the requests' conditions, the leader's verdicts, and the attributes that the
+// leader writes into events (docs/event-sourcing.md; the layouts are in docs/protocol.md).
+#pragma once
+
+#include "proto/base/bytes.h"
+#include "proto/model/event.h"
+#include "proto/model/event_id.h"
+
+// Every series has an actor from here on. A node may have one too, so this is only a quick first
+// test for whether a chunk can hold the attributes below.
+enum { SERIES_ACTOR_MIN = 60001 };
+
+enum {
+    PRODUCER_BYTES_MAX = 255, // of a producer's name, or of a key
+    KEY_HASH_LENGTH = 16,
+};
+#define SEQUENCE_MAX (((uint64_t)1 << 53) - 1) // also of epochs and versions: exact in JSON
+
+// --- Requests ----------------------------------------------------------------------------------
+
+enum expect_kind {
+    EXPECT_NO_NUMBER = 0, // the events get no numbers; the request must have a key or a producer
+    EXPECT_ANY = 1,
+    EXPECT_EXISTS = 2,  // the version is above 0
+    EXPECT_VERSION = 3, // "none" is version 0
+};
+
+enum producer_kind {
+    PRODUCER_NONE = 0,
+    PRODUCER_KEY = 1, // epoch and sequence are 0
+    PRODUCER_NAMED = 2,
+};
+
+// The conditions under which the leader stores a produce. Its events have one namespace.
+struct produce_conditions {
+    enum expect_kind expect;
+    uint64_t version; // EXPECT_VERSION
+    enum producer_kind producer_kind;
+    struct bytes producer; // the key or name as the client gave it: 1 to PRODUCER_BYTES_MAX bytes
+    uint64_t epoch;
+    uint64_t sequence;
+};
+
+// Frozen numbers of the protocol. Only STORED stores anything.
+enum produce_outcome {
+    OUTCOME_STORED = 0,
+    OUTCOME_REPEATED = 1,     // an earlier request with this key or sequence stored the events
+    OUTCOME_CONFLICT = 2,     // the namespace is not at the expected version
+    OUTCOME_STALE_EPOCH = 3,  // the producer has used a higher epoch
+    OUTCOME_SEQUENCE_GAP = 4, // the sequence is not the next one, or a new epoch is not at 0
+};
+
+struct produce_verdict {
+    enum produce_outcome outcome;
+    // STORED, REPEATED: the events. `first` is none if a repeated sequence is too old to be found.
+    struct event_id first;
+    uint32_t count;
+    uint64_t number; // of the first event; 0: they have no numbers
+    uint64_t time_ms;
+    uint64_t version; // CONFLICT: the namespace's last number, or 0
+    // With a named producer: its epoch and the last sequence stored in that epoch, if it has any.
+    bool has_sequence;
+    uint64_t epoch;
+    uint64_t sequence;
+};
+
+// --- Attributes --------------------------------------------------------------------------------
+
+#define ATTRIBUTE_NUMBER "$n"
+#define ATTRIBUTE_BY "$by"
+
+// "$n", in every numbered event.
+struct event_number {
+    uint64_t number; // from 1
+    uint64_t time_ms;
+};
+
+// "$by", in the last event of a request that has a key or a producer.
+struct event_origin {
+    enum producer_kind kind;
+    struct bytes producer; // the name, or KEY_HASH_LENGTH bytes of the key's SHA-256
+    uint64_t epoch;
+    uint64_t sequence;
+    uint32_t count; // events of the request
+};
