@@ -1,0 +1,48 @@
+// The series as this node sees it: the strand of numbered events, which a majority of voters writes
+// (docs/replication.md, "The series"). The server uses this to find the leader, and on the leader
+// to propose slots and to learn when it may answer.
+#pragma once
+
+#include "proto/model/series_event.h"
+
+struct replica;
+
+enum series_phase {
+    SERIES_ABSENT,     // there is none, or it is sealed: REPLICA_WANT_SERIES admits one
+    SERIES_LEADERLESS, // this node has no link to a leader
+    SERIES_FOLLOWING,  // the leader is at the other end of `link`
+    SERIES_OPENING,    // this node was elected, and its TERM is not in its log yet
+    SERIES_LEADING,
+};
+
+struct series_status {
+    enum series_phase phase;
+    uint16_t actor;       // of the series; 0 if ABSENT
+    uint16_t leader;      // FOLLOWING, OPENING, LEADING: the leader's actor
+    uint64_t link;        // FOLLOWING
+    struct ballot ballot; // FOLLOWING, OPENING, LEADING: names the term; never used twice
+    struct voters voters; // as of the newest TERM here
+
+    // The rest is for LEADING. When that phase begins, this node's log holds all earlier numbered
+    // events, and until the ballot changes, only the slots that it proposes follow them.
+    //
+    // Slots are chosen in rounds, one round at a time. The answer to a request that was judged
+    // before round R began, and that depends on events up to counter C, may leave when
+    // confirmed_round >= R and confirmed_head >= C.
+    uint64_t round;           // the last that began; the next REPLICA_PROPOSE begins round + 1
+    uint64_t confirmed_round; // the last that a majority has voted for
+    uint64_t confirmed_head;  // a majority, including this node, has the series up to here
+    bool may_propose;         // no round is open
+    bool must_propose;        // a chosen slot enters the logs only with the next round, even empty
+
+    // The next slot is whole chunks of `actor`, chained by `open` like one produce and within its
+    // limits. It follows `head` and `hash`, and its counters are consecutive and above `counter`.
+    uint64_t head;
+    struct hash128 hash;
+    uint64_t counter;
+};
+
+void replica_series(const struct replica *replica, struct series_status *status_out);
+
+// Why there is no leader now, and the remedy; for ABSENT and LEADERLESS.
+void replica_series_why_not(const struct replica *replica, struct reason *why_out);
