@@ -6,6 +6,7 @@
 
 #include "proto/base/err.h"
 #include "proto/base/limits.h"
+#include "proto/model/format.h"
 
 struct node;
 
@@ -21,6 +22,7 @@ struct cluster_view {
     atomic_uint_fast64_t held_by[REPLICAS_MAX + 1]; // [n]: own counter that n nodes hold, from 1 on
     atomic_uint held_actor;                         // whose counters those are; set before them
     atomic_uint members;                            // not retired, this one included
+    atomic_uint format; // of the cluster (format.h); it rises only after it is durable here
 
     // what loops want to be woken for
     atomic_uint stable_readers;  // subscriptions in stable order, or with marks of the frontier
