@@ -16,6 +16,10 @@ enum {
 };
 #define SEQUENCE_MAX (((uint64_t)1 << 53) - 1) // also of epochs and versions: exact in JSON
 
+// The encoded events of one request. With the leader's attributes and the headers of their chunks,
+// they stay within PRODUCE_BYTES_MAX.
+#define NUMBERED_BYTES_MAX (14 * MIB)
+
 // --- Requests ----------------------------------------------------------------------------------
 
 enum expect_kind {

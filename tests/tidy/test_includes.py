@@ -31,13 +31,17 @@ TABLE = {
     "server/durable": MODEL
     + ["storage/store.h", "server/durable/core/group.h", "server/session/"]
     + ["replication/replica.h"],  # for the list of links that the cluster passes in
+    "server/numbered": MODEL
+    + ["storage/store.h", "replication/series_status.h", "server/session/"],
     "server/cluster": MODEL
     + [
         "storage/store.h",
         "storage/identity.h",
         "replication/replica.h",
+        "replication/series_status.h",
         "server/durable/core/group.h",
         "server/durable/",
+        "server/numbered/",
         "server/session/",
     ],
     "server/frontend": PROTO

@@ -1,0 +1,91 @@
+// The leader's service: judges numbered produces in the order of their submission, builds the slots
+// of the series from them, and finishes each request once a majority has confirmed its verdict.
+// First loop only.
+#pragma once
+
+#include "proto/base/list.h"
+#include "proto/model/block.h"
+#include "proto/model/numbered.h"
+#include "proto/model/reply.h"
+#include "replication/series_status.h"
+
+struct leader;
+struct read;
+
+// Ties the requests of one connection together: after one has failed without being judged, the
+// later ones fail with WIRE_NO_LEADER. It starts zeroed, and must outlive its requests.
+struct leader_chain {
+    uint64_t failed_at; // the serial of the first such request; 0: none
+};
+
+// The submitter owns the request and the bytes that it points to, and leaves both alone from
+// leader_submit until `done` is called.
+struct leader_request {
+    struct ballot ballot; // of the term that is to judge it
+    uint64_t clock;       // the new ids lie above this counter
+    bool is_barrier;      // stores nothing; the next four fields are not read
+    struct bytes name;
+    struct bytes events; // validated, all of `name`, at most NUMBERED_BYTES_MAX
+    uint32_t events_count;
+    struct produce_conditions conditions; // checked
+    struct leader_chain *chain;           // may be NULL
+    // Called by leader_turn or leader_shut_down, never by leader_submit. It may free the request,
+    // and submit others.
+    void (*done)(struct leader_request *request);
+
+    // Results. WIRE_UNKNOWN_OUTCOME: the events may have been stored. After any other error they
+    // were not: WIRE_NO_LEADER, WIRE_BUSY, WIRE_DISK_FULL, WIRE_CORRUPT, WIRE_INTERNAL, and
+    // WIRE_REFUSED, which is a verdict and does not break the chain.
+    enum wire_error error; // 0: `verdict` holds
+    struct reason reason;  // set only with an error
+    struct produce_verdict verdict;
+    struct event_id head; // the asking node answers once its log holds this id
+
+    // The leader's; leader_submit sets them.
+    struct list_node link;
+    uint64_t serial;
+    uint64_t round;
+    struct cached_row *version_row;
+    struct cached_row *producer_row;
+    uint8_t key_hash[KEY_HASH_LENGTH];
+};
+
+// The leader's view of the node. The cluster's driver implements it, and tests script it.
+struct leader_env {
+    void *context;
+    void (*series)(void *context, struct series_status *status_out);
+    void (*propose)(void *context, struct block *slot); // see cluster_propose
+    void (*read)(void *context, struct read *read);     // comes back through leader_read
+    uint64_t (*ordinal)(
+        void *context);               // of the newest chunk in the log; `series` is not ahead of it
+    uint64_t (*clock)(void *context); // see store_clock
+    int (*refusal)(void *context, struct reason *reason); // see store_refusal
+    uint64_t (*wall_ms)(void *context);
+    void *(*compress_state)(void *context); // NULL: chunks stay plain
+    void (*wake)(void *context);            // asks for another turn
+};
+
+struct leader_config {
+    struct leader_env env;
+    uint64_t seed;            // for keyed hashes
+    size_t cache_bytes_max;   // of rows
+    size_t request_bytes_max; // of all unfinished requests; further ones fail with WIRE_BUSY
+};
+
+// ERR_MEMORY.
+int leader_new(const struct leader_config *config, struct leader **leader_out) MUST_CHECK;
+
+// Takes a request. The next leader_turn goes on with it, so submit before that call of a turn.
+void leader_submit(struct leader *leader, struct leader_request *request);
+
+// Finishes confirmed requests, looks rows up, judges, and proposes the next slot.
+void leader_turn(struct leader *leader);
+
+// Takes back a read of `env.read`.
+void leader_read(struct leader *leader, struct read *read);
+
+// Finishes all requests. Those submitted later fail in the next leader_turn.
+void leader_shut_down(struct leader *leader);
+
+// No request and no read may be unfinished. NULL is fine.
+void leader_free(struct leader *leader);
