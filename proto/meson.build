@@ -56,6 +56,7 @@ model = declare_dependency(link_with: model_library, dependencies: [base])
 wire_sources = files(
   'wire/envelope.c',
   'wire/frame.c',
+  'wire/numbered_fields.c',
   'wire/pack.c',
   'wire/peer_decode.c',
   'wire/peer_encode.c',

@@ -225,8 +225,10 @@ int refusal_err(uint32_t wire_error)
     case WIRE_SHUTTING_DOWN:
         return ERR_CLOSED;
     case WIRE_BUSY:
+    case WIRE_NO_LEADER:
         return ERR_BUSY;
     case WIRE_UNSUPPORTED:
+    case WIRE_NEEDS_UPGRADE:
     case WIRE_UNKNOWN_MESSAGE:
         return ERR_UNSUPPORTED;
     case WIRE_VERSION:

@@ -113,6 +113,9 @@ static bool fits(const struct client_subscription *subscription, uint32_t kind)
         return true;
     case REPLY_HELLO:
     case REPLY_PONG:
+    case REPLY_NUMBERED:
+    case REPLY_BARRIER:
+    case REPLY_VERSION:
     case REPLY_PRODUCED:
     case REPLY_EVENTS:
     case REPLY_NAMESPACES:

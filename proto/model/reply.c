@@ -61,6 +61,10 @@ const char *wire_error_name(enum wire_error error)
         return "exists";
     case WIRE_DENIED:
         return "denied";
+    case WIRE_NO_LEADER:
+        return "no_leader";
+    case WIRE_NEEDS_UPGRADE:
+        return "needs_upgrade";
     }
     return "unknown_error";
 }

@@ -4,6 +4,7 @@
 
 #include "proto/base/bytes.h"
 #include "proto/model/event_id.h"
+#include "proto/model/numbered.h"
 #include "proto/model/version_vector.h"
 
 enum reply_kind {
@@ -20,13 +21,16 @@ enum reply_kind {
     REPLY_ACKED = 75, // to ACK and NACK
     REPLY_SUBSCRIPTIONS = 76,
     REPLY_ACCESS = 77,
-    REPLY_STRAND = 78,             // whole chunks back to back
+    REPLY_STRAND = 78, // whole chunks back to back
+    REPLY_NUMBERED = 79,
     DELIVERY_CHUNKS = 80,          // of a subscription: whole chunks back to back
     DELIVERY_SLICES = 81,          // of a subscription: slices back to back
     DELIVERY_MARK = 82,            // of a subscription: see mark_kind
     DELIVERY_END = 83,             // the subscription's last message
     DELIVERY_ASSIGNED = 84,        // to a consumer of a durable subscription: slices
     DELIVERY_ASSIGNED_CHUNKS = 85, // the same: whole chunks back to back
+    REPLY_BARRIER = 86,            // has only the cursor
+    REPLY_VERSION = 87,
 };
 
 // Errors on the wire: frozen numbers, never reused (docs/protocol.md).
@@ -59,6 +63,8 @@ enum wire_error {
     WIRE_NOT_IN_FLIGHT = 43, // none of these events is in flight at this consumer
     WIRE_EXISTS = 44,        // there is a durable subscription, or a token, of that name
     WIRE_DENIED = 45,        // the client has no right to it: the text says what to do
+    WIRE_NO_LEADER = 46,     // nothing was stored: the client may try again, here or elsewhere
+    WIRE_NEEDS_UPGRADE = 47, // the cluster's format is too old: `weir cluster upgrade`
 };
 const char *wire_error_name(enum wire_error error); // "invalid_glob"; never NULL
 
@@ -84,6 +90,18 @@ struct reply_produced {
     uint32_t count;
     uint32_t nodes_durable; // on how many nodes the events are known to be durable
     uint32_t remarks;
+};
+
+struct reply_numbered {
+    struct produce_verdict verdict;
+    uint32_t remarks; // enum produce_remark
+};
+
+struct reply_version {
+    uint64_t version;  // the namespace's last number, or 0
+    bool has_producer; // the named producer has stored events in the namespace
+    uint64_t epoch;    // its last epoch
+    uint64_t sequence; // the last sequence stored in that epoch
 };
 
 enum mark_kind {
@@ -165,6 +183,8 @@ struct reply {
     union {
         struct reply_hello hello;
         struct reply_produced produced;
+        struct reply_numbered numbered;
+        struct reply_version version;
         struct bytes events; // EVENTS, STRAND, CHUNKS, SLICES
         struct {
             struct bytes rows; // namespace rows (namespace_row.h)

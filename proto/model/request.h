@@ -7,6 +7,7 @@
 #include "proto/model/attribute_match.h"
 #include "proto/model/event_id.h"
 #include "proto/model/filter.h"
+#include "proto/model/numbered.h"
 #include "proto/model/subscription_definition.h"
 #include "proto/model/version_vector.h"
 
@@ -30,6 +31,9 @@ enum request_kind {
     REQUEST_EXTEND = 17,        // the client works on events that were delivered
     REQUEST_ACCESS = 18,        // who may do what
     REQUEST_STRAND = 19,        // chunks of one actor, as they are stored
+    REQUEST_NUMBERED = 20,      // a produce that the leader judges
+    REQUEST_BARRIER = 21, // wait until this node holds all numbered events acknowledged so far
+    REQUEST_VERSION = 22, // a namespace's last number, and the state of a producer in it
 };
 
 // Features that a client announces in hello; bits.
@@ -62,6 +66,19 @@ struct request_produce {
     struct bytes events; // encoded events back to back (event.h)
     uint32_t replicas;   // answered when so many nodes hold it durably, this one included; 0: 1
     uint32_t replicas_timeout_ms; // then it is answered anyway; 0: the default (5 s)
+};
+
+struct request_numbered {
+    struct request_after after;
+    uint32_t events_count;
+    struct bytes events;                  // as in request_produce; all have the same namespace
+    struct produce_conditions conditions; // to be checked: produce_conditions_check
+};
+
+struct request_version {
+    struct request_after after;
+    struct bytes name;     // of the namespace; to be checked
+    struct bytes producer; // its name; empty: none; to be checked
 };
 
 enum start_kind {
@@ -265,5 +282,7 @@ struct request {
         struct request_subscriptions subscriptions;
         struct request_access access;
         struct request_strand strand;
+        struct request_numbered numbered;
+        struct request_version version;
     };
 };

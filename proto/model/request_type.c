@@ -103,6 +103,20 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
         .name = "strand", .elements = 2, .reply = REPLY_STRAND,
         .permission = PERMISSION_ADMINISTRATOR, .handler = HANDLER_QUERY,
     },
+    [REQUEST_NUMBERED] = {
+        .name = "numbered", .elements = 5, .reply = REPLY_NUMBERED,
+        .permission = PERMISSION_CLIENT, .handler = HANDLER_NUMBERED,
+        .after_offset = AFTER(numbered),
+    },
+    [REQUEST_BARRIER] = {
+        .name = "barrier", .elements = 0, .reply = REPLY_BARRIER,
+        .permission = PERMISSION_CLIENT, .handler = HANDLER_NUMBERED,
+    },
+    [REQUEST_VERSION] = {
+        .name = "version", .elements = 3, .reply = REPLY_VERSION,
+        .permission = PERMISSION_CLIENT, .handler = HANDLER_NONE,
+        .after_offset = AFTER(version),
+    },
 };
 // clang-format on
 

@@ -24,6 +24,7 @@ enum request_handler {
     HANDLER_ATTACH,
     HANDLER_ACK,        // the attachment that the request names
     HANDLER_FIRST_LOOP, // the loop that has the cluster's state
+    HANDLER_NUMBERED,   // the leader of the series
 };
 
 struct request_type {

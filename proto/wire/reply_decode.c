@@ -3,6 +3,7 @@
 
 #include "proto/wire/envelope.h"
 #include "proto/wire/message.h"
+#include "proto/wire/numbered_fields.h"
 
 enum { UUID_LENGTH = 16 };
 
@@ -45,6 +46,28 @@ static void unpack_produced(struct unpack *unpack, struct reply_produced *produc
     produced->count = unpack_u32(unpack, "count");
     produced->nodes_durable = unpack_u32(unpack, "durable nodes");
     produced->remarks = unpack_u32(unpack, "remarks");
+}
+
+static void unpack_numbered(struct unpack *unpack, struct reply_numbered *numbered)
+{
+    unpack_verdict(unpack, &numbered->verdict);
+    numbered->remarks = unpack_u32(unpack, "remarks");
+}
+
+static void unpack_version(struct unpack *unpack, struct reply_version *version)
+{
+    version->version = unpack_u64(unpack, "version");
+    version->has_producer = unpack_bool(unpack, "whether the producer is known");
+    version->epoch = unpack_u64(unpack, "epoch");
+    version->sequence = unpack_u64(unpack, "sequence");
+}
+
+static void unpack_subscriptions(struct unpack *unpack, struct reply *reply)
+{
+    reply->subscriptions.text = unpack_text(unpack, "text");
+    reply->subscriptions.more = unpack_bool(unpack, "more");
+    reply->subscriptions.rows = unpack_bin(unpack, "rows");
+    reply->subscriptions.consumers = (struct bytes){0};
 }
 
 static void unpack_status(struct unpack *unpack, struct reply_status *status)
@@ -122,6 +145,8 @@ static const char *describe(uint64_t kind, uint32_t *elements_out)
         [REPLY_ACKED] = {"acked", 2},          [REPLY_SUBSCRIPTIONS] = {"subscriptions", 4},
         [DELIVERY_ASSIGNED] = {"assigned", 3}, [DELIVERY_ASSIGNED_CHUNKS] = {"assigned chunks", 3},
         [REPLY_ACCESS] = {"access", 5},        [REPLY_STRAND] = {"strand", 2},
+        [REPLY_NUMBERED] = {"numbered", 9},    [REPLY_BARRIER] = {"barrier", 1},
+        [REPLY_VERSION] = {"version", 5},
     };
     if (kind >= sizeof KINDS / sizeof KINDS[0]) {
         return NULL;
@@ -137,6 +162,13 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
         unpack_hello(unpack, &reply->hello);
         return;
     case REPLY_PONG:
+    case REPLY_BARRIER:
+        return;
+    case REPLY_NUMBERED:
+        unpack_numbered(unpack, &reply->numbered);
+        return;
+    case REPLY_VERSION:
+        unpack_version(unpack, &reply->version);
         return;
     case REPLY_SUBSCRIBED:
         reply->subscribed.entries = (struct bytes){0};
@@ -170,10 +202,7 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
         reply->acked.count = unpack_u64(unpack, "count");
         return;
     case REPLY_SUBSCRIPTIONS:
-        reply->subscriptions.text = unpack_text(unpack, "text");
-        reply->subscriptions.more = unpack_bool(unpack, "more");
-        reply->subscriptions.rows = unpack_bin(unpack, "rows");
-        reply->subscriptions.consumers = (struct bytes){0};
+        unpack_subscriptions(unpack, reply);
         return;
     case DELIVERY_ASSIGNED:
     case DELIVERY_ASSIGNED_CHUNKS:

@@ -5,6 +5,7 @@
 
 #include "proto/wire/envelope.h"
 #include "proto/wire/message.h"
+#include "proto/wire/numbered_fields.h"
 
 enum { UUID_LENGTH = 16 };
 
@@ -44,6 +45,14 @@ static void pack_produced(struct pack *pack, const struct reply_produced *produc
     pack_uint(pack, produced->count);
     pack_uint(pack, produced->nodes_durable);
     pack_uint(pack, produced->remarks);
+}
+
+static void pack_version(struct pack *pack, const struct reply_version *version)
+{
+    pack_uint(pack, version->version);
+    pack_bool(pack, version->has_producer);
+    pack_uint(pack, version->epoch);
+    pack_uint(pack, version->sequence);
 }
 
 static void pack_status(struct pack *pack, const struct reply_status *status)
@@ -130,7 +139,17 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
 {
     switch ((enum reply_kind)reply->kind) {
     case REPLY_PONG:
+    case REPLY_BARRIER:
         pack_front(pack, reply, 0, out);
+        return;
+    case REPLY_NUMBERED:
+        pack_front(pack, reply, VERDICT_ELEMENTS + 1, out);
+        pack_verdict(pack, &reply->numbered.verdict);
+        pack_uint(pack, reply->numbered.remarks);
+        return;
+    case REPLY_VERSION:
+        pack_front(pack, reply, 4, out);
+        pack_version(pack, &reply->version);
         return;
     case REPLY_SUBSCRIBED:
         pack_front(pack, reply, reply->subscribed.entries.length > 0 ? 1 : 0, out);
@@ -229,6 +248,9 @@ int reply_encode(const struct reply *reply, struct buffer *out)
         pack_raw(&pack, reply->assigned.slices);
         break;
     case REPLY_PONG:
+    case REPLY_NUMBERED:
+    case REPLY_BARRIER:
+    case REPLY_VERSION:
     case REPLY_SUBSCRIBED:
     case REPLY_ACKED:
     case REPLY_ERROR:

@@ -9,6 +9,7 @@
 #include "proto/model/request_type.h"
 #include "proto/wire/envelope.h"
 #include "proto/wire/message.h"
+#include "proto/wire/numbered_fields.h"
 
 _Static_assert(PATTERNS_TOTAL_MAX == PATTERNS_MAX, "a request holds as many as a filter takes");
 
@@ -292,6 +293,21 @@ static void unpack_produce(struct unpack *unpack, struct request_produce *produc
     produce->replicas_timeout_ms = 0;
 }
 
+static void unpack_numbered(struct unpack *unpack, struct request_numbered *numbered)
+{
+    unpack_after(unpack, &numbered->after);
+    unpack_conditions(unpack, &numbered->conditions);
+    numbered->events_count = unpack_u32(unpack, "the number of events");
+    numbered->events = unpack_bin(unpack, "events");
+}
+
+static void unpack_version(struct unpack *unpack, struct request_version *version)
+{
+    unpack_after(unpack, &version->after);
+    version->name = unpack_text(unpack, "namespace");
+    version->producer = unpack_bin(unpack, "the producer's name");
+}
+
 static void unpack_cluster(struct unpack *unpack, struct request_cluster *cluster)
 {
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
@@ -534,12 +550,19 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
     case REQUEST_PING:
     case REQUEST_STOP:
     case REQUEST_STATUS:
+    case REQUEST_BARRIER:
         return;
     case REQUEST_HELLO:
         unpack_hello(unpack, &request->hello);
         return;
     case REQUEST_PRODUCE:
         unpack_produce(unpack, &request->produce);
+        return;
+    case REQUEST_NUMBERED:
+        unpack_numbered(unpack, &request->numbered);
+        return;
+    case REQUEST_VERSION:
+        unpack_version(unpack, &request->version);
         return;
     case REQUEST_SUBSCRIBE:
         unpack_subscribe(unpack, &request->subscribe);

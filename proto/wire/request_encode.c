@@ -6,6 +6,7 @@
 #include "proto/model/request_type.h"
 #include "proto/wire/envelope.h"
 #include "proto/wire/message.h"
+#include "proto/wire/numbered_fields.h"
 
 static const uint8_t EMPTY_MAP[] = {0x80};
 
@@ -187,6 +188,23 @@ static void pack_produce_head(struct pack *pack, const struct request *request, 
     pack_after(pack, &request->produce.after);
     pack_uint(pack, request->produce.events_count);
     pack_bin_head(pack, events_length);
+}
+
+static void pack_numbered(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    pack_envelope(pack, request, out, 0);
+    pack_after(pack, &request->numbered.after);
+    pack_conditions(pack, &request->numbered.conditions);
+    pack_uint(pack, request->numbered.events_count);
+    pack_bin(pack, request->numbered.events);
+}
+
+static void pack_version(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    pack_envelope(pack, request, out, 0);
+    pack_after(pack, &request->version.after);
+    pack_text(pack, request->version.name);
+    pack_bin(pack, request->version.producer);
 }
 
 static void pack_subscribe(struct pack *pack, const struct request *request, struct buffer *out)
@@ -442,6 +460,13 @@ static void pack_access(struct pack *pack, const struct request *request, struct
     pack_uint(pack, access->expires_ms);
 }
 
+static void pack_strand(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    pack_envelope(pack, request, out, 0);
+    pack_uint(pack, request->strand.actor);
+    pack_uint(pack, request->strand.after);
+}
+
 // --- All of them -------------------------------------------------------------------------------
 
 int request_encode(const struct request *request, struct buffer *out)
@@ -455,12 +480,19 @@ int request_encode(const struct request *request, struct buffer *out)
     case REQUEST_PING:
     case REQUEST_STOP:
     case REQUEST_STATUS:
+    case REQUEST_BARRIER:
         pack_envelope(&pack, request, out, 0);
         break;
     case REQUEST_PRODUCE:
         pack_produce_head(&pack, request, out, request->produce.events.length);
         pack_raw(&pack, request->produce.events);
         pack_produce_tail(&pack, &request->produce);
+        break;
+    case REQUEST_NUMBERED:
+        pack_numbered(&pack, request, out);
+        break;
+    case REQUEST_VERSION:
+        pack_version(&pack, request, out);
         break;
     case REQUEST_SUBSCRIBE:
         pack_subscribe(&pack, request, out);
@@ -503,9 +535,7 @@ int request_encode(const struct request *request, struct buffer *out)
         pack_access(&pack, request, out);
         break;
     case REQUEST_STRAND:
-        pack_envelope(&pack, request, out, 0);
-        pack_uint(&pack, request->strand.actor);
-        pack_uint(&pack, request->strand.after);
+        pack_strand(&pack, request, out);
         break;
     }
     return envelope_finish(&pack, 0);

@@ -134,6 +134,9 @@ static size_t views_length(const struct reply *reply)
         return reply->subscribed.entries.length;
     case REPLY_ACKED:
     case REPLY_PONG:
+    case REPLY_NUMBERED:
+    case REPLY_BARRIER:
+    case REPLY_VERSION:
     case REPLY_PRODUCED:
     case REPLY_EVENTS:
     case REPLY_STRAND:

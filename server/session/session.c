@@ -82,6 +82,9 @@ static void answer_release(struct answer *answer)
         break;
     case REPLY_HELLO:
     case REPLY_PONG:
+    case REPLY_NUMBERED:
+    case REPLY_BARRIER:
+    case REPLY_VERSION:
     case REPLY_PRODUCED:
     case REPLY_SUBSCRIBED:
     case REPLY_STATUS:
@@ -480,6 +483,7 @@ static void submit_admitted(struct session *session, const struct request *reque
     case HANDLER_FIRST_LOOP:
         consumer_ask(session, request);
         return;
+    case HANDLER_NUMBERED:
     case HANDLER_NONE:
     case HANDLER_FLOW_CONTROL:
         break;
@@ -556,6 +560,9 @@ static void fill_head(struct session *session, struct session_item *item)
         return;
     case REPLY_HELLO:
     case REPLY_PONG:
+    case REPLY_NUMBERED:
+    case REPLY_BARRIER:
+    case REPLY_VERSION:
     case REPLY_SUBSCRIBED:
     case DELIVERY_CHUNKS:
     case DELIVERY_SLICES:

@@ -185,7 +185,8 @@ struct http_problem http_problem_of(enum wire_error code)
         [WIRE_DISK_FULL] = 507,        [WIRE_UNKNOWN_OUTCOME] = 520,
         [WIRE_SHUTTING_DOWN] = 503,    [WIRE_BUSY] = 503,
         [WIRE_UNSUPPORTED] = 501,      [WIRE_NOT_MEMBER] = 503,
-        [WIRE_DENIED] = 403,
+        [WIRE_DENIED] = 403,           [WIRE_NO_LEADER] = 503,
+        [WIRE_NEEDS_UPGRADE] = 501,
     };
     unsigned status = code < sizeof statuses / sizeof *statuses ? statuses[code] : 0;
     return (struct http_problem){.status = status != 0 ? status : 500,

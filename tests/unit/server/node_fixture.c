@@ -306,6 +306,9 @@ static void record_stream(struct stream *stream, const struct session_item *item
         return;
     case REPLY_HELLO:
     case REPLY_PONG:
+    case REPLY_NUMBERED:
+    case REPLY_BARRIER:
+    case REPLY_VERSION:
     case REPLY_PRODUCED:
     case REPLY_EVENTS:
     case REPLY_NAMESPACES:

@@ -185,12 +185,33 @@ static void assert_same_strand(const struct request_strand *a, const struct requ
     ck_assert_uint_eq(a->after, b->after);
 }
 
+static void assert_same_numbered(const struct request_numbered *a, const struct request_numbered *b)
+{
+    assert_same_after(&a->after, &b->after);
+    ck_assert_uint_eq(a->events_count, b->events_count);
+    assert_same_bytes(a->events, b->events);
+    ck_assert_int_eq(a->conditions.expect, b->conditions.expect);
+    ck_assert_uint_eq(a->conditions.version, b->conditions.version);
+    ck_assert_int_eq(a->conditions.producer_kind, b->conditions.producer_kind);
+    assert_same_bytes(a->conditions.producer, b->conditions.producer);
+    ck_assert_uint_eq(a->conditions.epoch, b->conditions.epoch);
+    ck_assert_uint_eq(a->conditions.sequence, b->conditions.sequence);
+}
+
+static void assert_same_version(const struct request_version *a, const struct request_version *b)
+{
+    assert_same_after(&a->after, &b->after);
+    assert_same_bytes(a->name, b->name);
+    assert_same_bytes(a->producer, b->producer);
+}
+
 void assert_same_request(const struct request *a, const struct request *b)
 {
     ck_assert_int_eq(a->kind, b->kind);
     ck_assert_uint_eq(a->id, b->id);
     switch (a->kind) {
     case REQUEST_PING:
+    case REQUEST_BARRIER:
     case REQUEST_STOP:
     case REQUEST_STATUS:
         return;
@@ -250,6 +271,12 @@ void assert_same_request(const struct request *a, const struct request *b)
         return;
     case REQUEST_ACCESS:
         assert_same_access_request(&a->access, &b->access);
+        return;
+    case REQUEST_NUMBERED:
+        assert_same_numbered(&a->numbered, &b->numbered);
+        return;
+    case REQUEST_VERSION:
+        assert_same_version(&a->version, &b->version);
         return;
     case REQUEST_STRAND:
         assert_same_strand(&a->strand, &b->strand);
@@ -327,6 +354,28 @@ static void assert_same_produced(const struct reply_produced *a, const struct re
     ck_assert_uint_eq(a->remarks, b->remarks);
 }
 
+static void assert_same_verdict(const struct reply_numbered *a, const struct reply_numbered *b)
+{
+    ck_assert_int_eq(a->verdict.outcome, b->verdict.outcome);
+    assert_same_id(a->verdict.first, b->verdict.first);
+    ck_assert_uint_eq(a->verdict.count, b->verdict.count);
+    ck_assert_uint_eq(a->verdict.number, b->verdict.number);
+    ck_assert_uint_eq(a->verdict.time_ms, b->verdict.time_ms);
+    ck_assert_uint_eq(a->verdict.version, b->verdict.version);
+    ck_assert_int_eq(a->verdict.has_sequence, b->verdict.has_sequence);
+    ck_assert_uint_eq(a->verdict.epoch, b->verdict.epoch);
+    ck_assert_uint_eq(a->verdict.sequence, b->verdict.sequence);
+    ck_assert_uint_eq(a->remarks, b->remarks);
+}
+
+static void assert_same_version_reply(const struct reply_version *a, const struct reply_version *b)
+{
+    ck_assert_uint_eq(a->version, b->version);
+    ck_assert_int_eq(a->has_producer, b->has_producer);
+    ck_assert_uint_eq(a->epoch, b->epoch);
+    ck_assert_uint_eq(a->sequence, b->sequence);
+}
+
 void assert_same_reply(const struct reply *a, const struct reply *b)
 {
     ck_assert_uint_eq(a->kind, b->kind);
@@ -334,6 +383,13 @@ void assert_same_reply(const struct reply *a, const struct reply *b)
     assert_same_bytes(a->cursor, b->cursor);
     switch ((enum reply_kind)a->kind) {
     case REPLY_PONG:
+    case REPLY_BARRIER:
+        return;
+    case REPLY_NUMBERED:
+        assert_same_verdict(&a->numbered, &b->numbered);
+        return;
+    case REPLY_VERSION:
+        assert_same_version_reply(&a->version, &b->version);
         return;
     case REPLY_SUBSCRIBED:
         assert_same_bytes(a->subscribed.entries, b->subscribed.entries);

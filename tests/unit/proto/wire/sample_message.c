@@ -15,7 +15,8 @@ const enum request_kind REQUEST_KINDS[] = {
     REQUEST_HELLO,         REQUEST_PING,    REQUEST_PRODUCE, REQUEST_SUBSCRIBE, REQUEST_CREDIT,
     REQUEST_STOP,          REQUEST_GET,     REQUEST_LAST,    REQUEST_NEIGHBOR,  REQUEST_NAMESPACES,
     REQUEST_STATUS,        REQUEST_CLUSTER, REQUEST_ATTACH,  REQUEST_ACK,       REQUEST_NACK,
-    REQUEST_SUBSCRIPTIONS, REQUEST_EXTEND,  REQUEST_ACCESS,  REQUEST_STRAND,
+    REQUEST_SUBSCRIPTIONS, REQUEST_EXTEND,  REQUEST_ACCESS,  REQUEST_STRAND,    REQUEST_NUMBERED,
+    REQUEST_BARRIER,       REQUEST_VERSION,
 };
 const size_t REQUEST_KINDS_COUNT = sizeof REQUEST_KINDS / sizeof REQUEST_KINDS[0];
 
@@ -26,7 +27,8 @@ const enum reply_kind REPLY_KINDS[] = {
     DELIVERY_SLICES,     DELIVERY_MARK,     DELIVERY_END,
     REPLY_CLUSTER,       REPLY_ATTACHED,    REPLY_ACKED,
     REPLY_SUBSCRIPTIONS, DELIVERY_ASSIGNED, DELIVERY_ASSIGNED_CHUNKS,
-    REPLY_ACCESS,        REPLY_STRAND,
+    REPLY_ACCESS,        REPLY_STRAND,      REPLY_NUMBERED,
+    REPLY_BARRIER,       REPLY_VERSION,
 };
 const size_t REPLY_KINDS_COUNT = sizeof REPLY_KINDS / sizeof REPLY_KINDS[0];
 
@@ -285,6 +287,35 @@ static void sample_namespaces(struct sample *sample, struct request_namespaces *
     };
 }
 
+static void sample_numbered(struct sample *sample, struct request_numbered *numbered)
+{
+    numbered->after = after(sample);
+    numbered->events_count = number32(sample);
+    numbered->events = bytes_up_to(sample, 65536);
+    struct produce_conditions *conditions = &numbered->conditions;
+    *conditions = (struct produce_conditions){0};
+    conditions->expect = (enum expect_kind)random_below(&sample->random, EXPECT_VERSION + 1);
+    if (conditions->expect == EXPECT_VERSION) {
+        conditions->version = number(sample, 64);
+    }
+    conditions->producer_kind =
+        (enum producer_kind)random_below(&sample->random, PRODUCER_NAMED + 1);
+    if (conditions->producer_kind != PRODUCER_NONE) {
+        conditions->producer = bytes_up_to(sample, 300);
+    }
+    if (conditions->producer_kind == PRODUCER_NAMED) {
+        conditions->epoch = number(sample, 64);
+        conditions->sequence = number(sample, 64);
+    }
+}
+
+static void sample_version(struct sample *sample, struct request_version *version)
+{
+    version->after = after(sample);
+    version->name = bytes_up_to(sample, 300);
+    version->producer = bytes_up_to(sample, 300);
+}
+
 void sample_request(struct sample *sample, enum request_kind kind, struct request *request_out)
 {
     sample->used = 0;
@@ -293,6 +324,7 @@ void sample_request(struct sample *sample, enum request_kind kind, struct reques
     request_out->id = number(sample, 64) | 1;
     switch (kind) {
     case REQUEST_PING:
+    case REQUEST_BARRIER:
     case REQUEST_STOP:
     case REQUEST_STATUS:
         return;
@@ -346,6 +378,12 @@ void sample_request(struct sample *sample, enum request_kind kind, struct reques
         return;
     case REQUEST_ACCESS:
         sample_access(sample, &request_out->access);
+        return;
+    case REQUEST_NUMBERED:
+        sample_numbered(sample, &request_out->numbered);
+        return;
+    case REQUEST_VERSION:
+        sample_version(sample, &request_out->version);
         return;
     case REQUEST_STRAND:
         request_out->strand.actor = (uint16_t)number(sample, 16);
@@ -434,6 +472,46 @@ static void sample_produced(struct sample *sample, struct reply_produced *produc
     };
 }
 
+static void sample_numbered_reply(struct sample *sample, struct reply_numbered *numbered)
+{
+    struct produce_verdict *verdict = &numbered->verdict;
+    verdict->outcome =
+        (enum produce_outcome)random_below(&sample->random, OUTCOME_SEQUENCE_GAP + 1);
+    verdict->first = toss(sample) ? event_id(sample) : (struct event_id){0};
+    verdict->count = number32(sample);
+    verdict->number = number(sample, 64);
+    verdict->time_ms = number(sample, 64);
+    verdict->version = number(sample, 64);
+    verdict->has_sequence = toss(sample);
+    verdict->epoch = verdict->has_sequence ? number(sample, 64) : 0;
+    verdict->sequence = verdict->has_sequence ? number(sample, 64) : 0;
+    numbered->remarks = number32(sample);
+}
+
+static void sample_version_reply(struct sample *sample, struct reply_version *version)
+{
+    version->version = number(sample, 64);
+    version->has_producer = toss(sample);
+    version->epoch = number(sample, 64);
+    version->sequence = number(sample, 64);
+}
+
+static void sample_attached(struct sample *sample, struct reply_attached *attached)
+{
+    attached->generation = event_id(sample);
+    attached->is_created = toss(sample);
+    attached->remark = bytes_up_to(sample, 300);
+    attached->coordinator = keep(sample, 16);
+}
+
+static void sample_subscriptions_reply(struct sample *sample, struct reply *reply)
+{
+    reply->subscriptions.text = bytes_up_to(sample, 300);
+    reply->subscriptions.more = toss(sample);
+    reply->subscriptions.rows = bytes_up_to(sample, 65536);
+    reply->subscriptions.consumers = bytes_up_to(sample, 1000);
+}
+
 void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *reply_out)
 {
     sample->used = 0;
@@ -441,6 +519,13 @@ void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *rep
     reply_out->cursor = toss(sample) ? cursor(sample) : (struct bytes){0};
     switch (kind) {
     case REPLY_PONG:
+    case REPLY_BARRIER:
+        return;
+    case REPLY_NUMBERED:
+        sample_numbered_reply(sample, &reply_out->numbered);
+        return;
+    case REPLY_VERSION:
+        sample_version_reply(sample, &reply_out->version);
         return;
     case REPLY_SUBSCRIBED:
         reply_out->subscribed.entries = bytes_up_to(sample, 300);
@@ -468,10 +553,7 @@ void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *rep
         reply_out->cluster_status = reply_cluster(sample);
         return;
     case REPLY_ATTACHED:
-        reply_out->attached.generation = event_id(sample);
-        reply_out->attached.is_created = toss(sample);
-        reply_out->attached.remark = bytes_up_to(sample, 300);
-        reply_out->attached.coordinator = keep(sample, 16);
+        sample_attached(sample, &reply_out->attached);
         return;
     case REPLY_ACKED:
         reply_out->acked.count = number(sample, 64);
@@ -480,10 +562,7 @@ void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *rep
         sample_access_reply(sample, &reply_out->access);
         return;
     case REPLY_SUBSCRIPTIONS:
-        reply_out->subscriptions.text = bytes_up_to(sample, 300);
-        reply_out->subscriptions.more = toss(sample);
-        reply_out->subscriptions.rows = bytes_up_to(sample, 65536);
-        reply_out->subscriptions.consumers = bytes_up_to(sample, 1000);
+        sample_subscriptions_reply(sample, reply_out);
         return;
     case DELIVERY_ASSIGNED:
     case DELIVERY_ASSIGNED_CHUNKS:
