@@ -32,6 +32,7 @@ model_sources = files(
   'model/member_event.c',
   'model/namespace.c',
   'model/namespace_row.c',
+  'model/numbered.c',
   'model/peer_message.c',
   'model/position.c',
   'model/reply.c',

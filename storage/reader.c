@@ -28,6 +28,7 @@ void read_deinit(struct read *read)
     version_vector_deinit(&read->vector);
     buffer_deinit(&read->after_name);
     buffer_deinit(&read->names);
+    buffer_deinit(&read->versions);
     block_unref(read->block);
     *read = (struct read){0};
 }
@@ -113,6 +114,8 @@ static int read_step(struct store *store, struct read *read)
         return read_step_strand(store, read);
     case READ_CHUNK:
         return read_step_chunk(store, read);
+    case READ_ROWS:
+        return ERR_UNSUPPORTED;
     }
     return ERR_INVALID;
 }

@@ -8,7 +8,8 @@
 #include "storage/identity.h"
 
 const char *const LOG_FAMILY_NAMES[LOG_FAMILIES] = {"chunks", "strands", "arrivals", "meta"};
-const char *const INDEX_FAMILY_NAMES[INDEX_FAMILIES] = {"meta", "namespaces", "postings", "sheets"};
+const char *const INDEX_FAMILY_NAMES[INDEX_FAMILIES] = {"meta", "namespaces", "postings", "sheets",
+                                                        "rows"};
 
 static void condition_init(pthread_cond_t *condition)
 {

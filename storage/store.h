@@ -16,12 +16,13 @@
 
 struct data_dir;
 struct disk;
+struct row_lookup;
 struct store;
 struct store_port;
 
 // The families of the two disks, in this order.
 enum { LOG_CHUNKS, LOG_STRANDS, LOG_ARRIVALS, LOG_META, LOG_FAMILIES };
-enum { INDEX_META, INDEX_NAMESPACES, INDEX_POSTINGS, INDEX_SHEETS, INDEX_FAMILIES };
+enum { INDEX_META, INDEX_NAMESPACES, INDEX_POSTINGS, INDEX_SHEETS, INDEX_ROWS, INDEX_FAMILIES };
 extern const char *const LOG_FAMILY_NAMES[LOG_FAMILIES];
 extern const char *const INDEX_FAMILY_NAMES[INDEX_FAMILIES];
 
@@ -241,6 +242,7 @@ enum read_kind {
                      // block ends before a hollow range, and the next begins behind it: whoever
                      // pulls finds a gap there until it has made the range hollow too
     READ_CHUNK,      // the one chunk of position.actor that begins at position.counter
+    READ_ROWS,       // answers `lookups` (row_lookup.h); see below
 };
 
 enum read_start {
@@ -271,8 +273,8 @@ struct read {
                                  // EVENT, NEIGHBOR, READ_START, CHUNK: the id; STRAND: see there
                                  // (advanced by reads; the counter is 0 or the last of a chunk,
                                  // else STORE_NOT_FOUND), inside `upper`
-    uint64_t ordinal;            // ARRIVAL: next to read (advanced by reads)
-    uint64_t ordinal_end;        // ARRIVAL: last to read
+    uint64_t ordinal;            // ARRIVAL: next to read (advanced by reads); ROWS: a result
+    uint64_t ordinal_end;        // ARRIVAL: last to read; ROWS: the answers must cover it
     enum read_start start;
     uint64_t time_ms;    // START_TIME
     int direction;       // NEIGHBOR: -1 previous, +1 next
@@ -281,8 +283,11 @@ struct read {
     bool slices_only;    // CANONICAL, ARRIVAL: the reader of these takes no encoded chunks
     bool takes_halves;   // STRAND: also of a produce whose rest is hollow, and what follows
     bool tells_hollow;   // STRAND: a step that meets a hollow range first brings `hollow` alone
-    struct buffer after_name; // NAMESPACES: names behind this one
-    uint32_t page_max;        // NAMESPACES
+    struct buffer after_name;   // NAMESPACES: names behind this one
+    uint32_t page_max;          // NAMESPACES
+    bool tells_versions;        // NAMESPACES: fill `versions`
+    struct row_lookup *lookups; // ROWS: the submitter's array, which also takes the answers
+    uint32_t lookups_count;     // ROWS: may be 0
 
     // results
     int result;           // 0, STORE_NOT_FOUND (EVENT, NEIGHBOR); ERR_*; ERR_CORRUPT names the
@@ -293,8 +298,9 @@ struct read {
     struct version_vector vector; // CANONICAL, ARRIVAL: see below; READ_START: the answer
     struct event_id found;        // LAST: the first of the last N (none id: fewer than N exist);
                                   // EVENT, NEIGHBOR: the id
-    struct buffer names; // NAMESPACES: namespace_row entries (namespace_row.h), back to back
-    struct hash128 hash; // STRAND: of the chunk that ends at position, before the step; or zero
+    struct buffer names;    // NAMESPACES: namespace_row entries (namespace_row.h), back to back
+    struct buffer versions; // NAMESPACES: for each of `names` its version, 8 bytes, big-endian
+    struct hash128 hash;    // STRAND: of the chunk that ends at position, before the step; or zero
     struct {
         uint64_t last;       // 0: none was met; else it goes from behind `position` up to here
         struct hash128 hash; // that the next chunk names
@@ -307,6 +313,11 @@ struct read {
 // delivered or did not match (so: raise the cursor by it). Always ids of their strands. When
 // `done`, everything in `upper` is passed. A step may pass many chunks without any match: it ends
 // after a bounded amount of work, with block NULL and not done.
+//
+// ROWS waits until the rows cover `ordinal_end`. Its answers are exactly those of the chunks up to
+// the resulting `ordinal`. That ordinal falls back while the index is rebuilt, so `ordinal_end`
+// must include every chunk that the submitter relies on. If a chunk of a series is damaged or the
+// index cannot be written, the read fails: it never answers "no row" instead.
 
 enum { STORE_NOT_FOUND = 3 };
 

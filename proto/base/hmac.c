@@ -1,6 +1,8 @@
 // The only file that sees OpenSSL. The algorithm is fetched for each use: that costs microseconds,
 // twice per connection between members, and leaves nothing that would have to be kept or shared.
 
+#define OPENSSL_SUPPRESS_DEPRECATED // for sha256
+
 #include "proto/base/hmac.h"
 
 #include <assert.h>
@@ -8,6 +10,7 @@
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/params.h>
+#include <openssl/sha.h>
 
 static bool authenticate(EVP_MAC_CTX *state, struct bytes key, const struct bytes *pieces,
                          size_t count, uint8_t out[HMAC_LENGTH])
@@ -43,9 +46,14 @@ int hmac_sha256(struct bytes key, const struct bytes *pieces, size_t count,
     return is_done ? 0 : ERR_MEMORY;
 }
 
+// Every keyed produce is hashed. EVP_Digest would fetch the algorithm under a lock and allocate for
+// each of them; the older functions do neither.
 int sha256(struct bytes data, uint8_t out[HMAC_LENGTH])
 {
-    return EVP_Digest(data.data, data.length, out, NULL, EVP_sha256(), NULL) == 1 ? 0 : ERR_MEMORY;
+    SHA256_CTX state;
+    bool is_done = SHA256_Init(&state) == 1 && SHA256_Update(&state, data.data, data.length) == 1 &&
+                   SHA256_Final(out, &state) == 1;
+    return is_done ? 0 : ERR_MEMORY;
 }
 
 bool hmac_equal(const uint8_t a[HMAC_LENGTH], const uint8_t b[HMAC_LENGTH])

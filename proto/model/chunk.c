@@ -10,6 +10,7 @@
 
 #include "proto/base/compress.h"
 #include "proto/base/limits.h"
+#include "proto/model/numbered.h"
 
 enum {
     EVENT_ENCODED_LENGTH_MIN = 5, // [str of one byte, empty bin]
@@ -185,7 +186,9 @@ static int events_validate(const struct chunk_header *header, struct bytes body,
                               "system chunk %llu.%u contains an event of another namespace",
                               (unsigned long long)header->first, header->actor);
         }
-        int err = event_validate(&event, data_bytes_max, is_system, reason);
+        int err = header->actor >= SERIES_ACTOR_MIN && !is_system
+                      ? event_validate_numbered(&event, data_bytes_max, reason)
+                      : event_validate(&event, data_bytes_max, is_system, reason);
         if (err) {
             return err;
         }

@@ -68,6 +68,14 @@ struct produce_verdict {
     uint64_t sequence;
 };
 
+// Checks conditions from outside: kinds, lengths and ranges, and that a produce without numbers has
+// a key or a producer. ERR_INVALID, with a reason.
+int produce_conditions_check(const struct produce_conditions *conditions,
+                             struct reason *reason) MUST_CHECK;
+
+// The first bytes of the key's SHA-256.
+void key_hash(struct bytes key, uint8_t out[KEY_HASH_LENGTH]);
+
 // --- Attributes --------------------------------------------------------------------------------
 
 #define ATTRIBUTE_NUMBER "$n"
@@ -87,3 +95,29 @@ struct event_origin {
     uint64_t sequence;
     uint32_t count; // events of the request
 };
+
+// The leader adds at most so much to an event.
+enum { NUMBERED_ATTRIBUTES = 2, NUMBERED_ATTRIBUTES_BYTES_MAX = 320 };
+
+// Read the attribute of a well-formed event; false if it has none. The producer points into the
+// event.
+bool event_number_of(const struct event *event, struct event_number *number_out);
+bool event_origin_of(const struct event *event, struct event_origin *origin_out);
+
+// Checks that a valid event from a client leaves room for the leader's attributes. ERR_LIMIT, with
+// a reason.
+int event_check_room(const struct event *event, struct reason *reason) MUST_CHECK;
+
+// Appends an event that passed event_check_room, with "$n" and "$by" in front of its own
+// attributes. Either may be NULL. ERR_MEMORY leaves `out` as it was.
+int event_append_numbered(struct buffer *out, const struct event *event,
+                          const struct event_number *number,
+                          const struct event_origin *origin) MUST_CHECK;
+
+// Appends a well-formed event without "$n" and "$by". ERR_MEMORY leaves `out` as it was.
+int event_append_stripped(struct buffer *out, const struct event *event) MUST_CHECK;
+
+// As event_validate, for an event in a chunk of a series: it may begin with well-formed "$n" and
+// "$by", and has no other attribute of the system.
+int event_validate_numbered(const struct event *event, uint64_t data_bytes_max,
+                            struct reason *reason) MUST_CHECK;

@@ -264,6 +264,7 @@ static int last_advance(struct query *query)
     case READ_NAMESPACES:
     case READ_STRAND:
     case READ_CHUNK:
+    case READ_ROWS:
         break;
     }
     assert(false);

@@ -19,7 +19,7 @@ import tidy
 
 # Static libraries, each with what it alone may use. Those of the others are no outside.
 LIBRARIES = {
-    "libweir-base.a": r"XXH\w+|LZ4_\w+|EVP_(MAC\w*|Digest|sha256)|OSSL_PARAM_\w+|CRYPTO_memcmp",
+    "libweir-base.a": r"XXH\w+|LZ4_\w+|EVP_MAC\w*|SHA256_\w+|OSSL_PARAM_\w+|CRYPTO_memcmp",
     "libweir-model.a": r"",
     "libweir-wire.a": r"msgpack_\w+",
     "libweir-text.a": r"json_\w+|strptime|localtime_r|mktime|strcasecmp|__ctype_b_loc",

@@ -1,0 +1,42 @@
+// A question to the rows that the index derives from numbered events, and its answer. READ_ROWS
+// (store.h) takes a batch of them.
+#pragma once
+
+#include "proto/model/numbered.h"
+
+enum row_kind {
+    ROW_VERSION,  // the last numbered event of the namespace
+    ROW_NUMBER,   // the event with `number`; if it was given up as lost, the next numbered event
+    ROW_PRODUCER, // the newest request of a producer or key in the namespace
+};
+
+// An older sequence is found if the producer has stored at most so many requests since.
+enum { ROW_SEQUENCES_BACK_MAX = 4096 };
+
+struct row {
+    struct event_id id; // of the event; PRODUCER: of the request's last event
+    uint64_t number;    // of that event; PRODUCER: 0 if the request has no numbers
+    uint64_t time_ms;   // of its "$n"; 0 without a number
+    // PRODUCER
+    uint64_t epoch;
+    uint64_t sequence;
+    uint32_t count; // events of the request
+};
+
+struct row_lookup {
+    enum row_kind kind;
+    struct bytes name;                // a valid namespace
+    uint64_t number;                  // NUMBER
+    enum producer_kind producer_kind; // PRODUCER: KEY or NAMED
+    struct bytes producer;            // PRODUCER: the name, or the result of key_hash
+    uint64_t epoch;                   // PRODUCER: of the request that is asked about
+    uint64_t sequence;
+
+    // results
+    bool is_found; // `row` is set
+    bool is_known; // VERSION: the namespace has events; without a row, they are all plain
+    // PRODUCER: `row` has this epoch and a higher sequence, and `older` is the request asked about.
+    bool has_older;
+    struct row row;
+    struct row older;
+};
