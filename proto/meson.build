@@ -38,6 +38,7 @@ model_sources = files(
   'model/reply.c',
   'model/request_type.c',
   'model/rights.c',
+  'model/series_event.c',
   'model/slice.c',
   'model/subscription_definition.c',
   'model/subscription_event.c',

@@ -183,6 +183,7 @@ static void on_ask(struct replica *replica, struct link *link, const struct peer
         notes_send_whole(replica, link);
         answer_text(replica, link, ask->token, ANSWER_OK, "");
         break;
+    case ASK_SERIES:
     case ASK_CHUNK: // the driver's
         break;
     }
@@ -217,6 +218,7 @@ static void on_answer(struct replica *replica, struct link *link, const struct p
     case ASK_RETIRE: // the event decides
     case ASK_HOLDS:
     case ASK_CHUNK:
+    case ASK_SERIES:
         break;
     }
     if (found->token == ask.token) {
@@ -270,6 +272,7 @@ static void on_message(struct replica *replica, link_id id, const struct peer_me
     case PEER_FORWARD:
     case PEER_FORWARDED:
     case PEER_FORWARD_END:
+    case PEER_VOTING:
         return;
     }
 }

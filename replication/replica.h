@@ -356,6 +356,7 @@ struct replica_member {
     uint16_t actor;
     enum member_state state;
     const char *address;
+    bool is_series; // it has no node
     bool is_self;
     bool is_connected;
     link_id link;                // 0: none

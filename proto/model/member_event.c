@@ -9,6 +9,7 @@ enum {
     LAYOUT_VERSION = 1,
     FIXED_LENGTH = 80, // what stands before the address
     FLAG_FORCED = 1 << 0,
+    FLAG_SERIES = 1 << 1,
 };
 
 int member_event_encode(const struct member_event *event, struct buffer *out)
@@ -22,7 +23,7 @@ int member_event_encode(const struct member_event *event, struct buffer *out)
     at[0] = LAYOUT_VERSION;
     at[1] = (uint8_t)event->kind;
     store_be16(at + 2, event->actor);
-    store_be16(at + 4, event->is_forced ? FLAG_FORCED : 0);
+    store_be16(at + 4, (event->is_forced ? FLAG_FORCED : 0) | (event->is_series ? FLAG_SERIES : 0));
     memcpy(at + 6, event->node.bytes, sizeof event->node.bytes);
     memcpy(at + 22, event->by.bytes, sizeof event->by.bytes);
     store_be64(at + 38, event->seal);
@@ -30,8 +31,16 @@ int member_event_encode(const struct member_event *event, struct buffer *out)
     store_be64(at + 62, event->first);
     store_be64(at + 70, event->last);
     store_be16(at + 78, (uint16_t)event->address.length);
+    size_t before = out->length;
     out->length += FIXED_LENGTH;
-    return buffer_append(out, event->address);
+    err = buffer_append(out, event->address);
+    if (err == 0 && event->is_series) {
+        err = term_event_encode(&event->term, out);
+    }
+    if (err) {
+        out->length = before;
+    }
+    return err;
 }
 
 static bool makes_sense(const struct member_event *event)
@@ -82,6 +91,14 @@ int member_event_decode(struct bytes data, struct member_event *event_out)
     memcpy(event.seal_hash.bytes, at + 46, sizeof event.seal_hash.bytes);
     if (!makes_sense(&event)) {
         return ERR_INVALID;
+    }
+    event.is_series = event.kind == MEMBER_ADMITTED && (load_be16(at + 4) & FLAG_SERIES) != 0;
+    if (event.is_series) {
+        size_t length = FIXED_LENGTH + address_length;
+        int err = term_event_decode(bytes_of(at + length, data.length - length), &event.term);
+        if (err) {
+            return err;
+        }
     }
     *event_out = event;
     return 0;

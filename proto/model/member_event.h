@@ -1,13 +1,14 @@
 // Events of the namespace `/$weir/members`: who is a member is decided by them alone. Their data
 // has a fixed layout (docs/peer-protocol.md, "Members"): version 1, kind 1, actor 2, flags 2, node
 // 16, by 16, seal 8, seal hash 16, first 8, last 8, length of the address 2, the address;
-// big-endian. What follows is ignored.
+// big-endian. The admission of a series ends with a TERM. Any further bytes are ignored.
 #pragma once
 
 #include "proto/base/bytes.h"
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
 #include "proto/model/event_id.h"
+#include "proto/model/series_event.h"
 #include "proto/model/uuid.h"
 
 #define MEMBERS_NAMESPACE "/$weir/members"
@@ -31,6 +32,8 @@ struct member_event {
     struct hash128 seal_hash; // RETIRED: of the chunk that ends there
     uint64_t first;           // LOST
     uint64_t last;            // LOST
+    bool is_series;           // ADMITTED: a series, whose `node` is random
+    struct term_event term;   // of a series: its first voters and its predecessor
 };
 
 // ERR_MEMORY leaves `out` as it was. The address may be at most PEER_ADDRESS_BYTES_MAX bytes.

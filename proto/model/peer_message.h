@@ -7,6 +7,7 @@
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
 #include "proto/model/event_id.h"
+#include "proto/model/series_event.h"
 #include "proto/model/uuid.h"
 
 enum peer_message_kind {
@@ -27,6 +28,7 @@ enum peer_message_kind {
     PEER_FORWARDED = 110, // what that node says to the client
     PEER_FORWARD_END = 111,
     PEER_LOST = 112, // instead of chunks: the cluster has given them up, and the sender lacks them
+    PEER_VOTING = 113, // between the voters of a series
 };
 
 enum { PEER_VERSION_MIN = 1, PEER_VERSION_MAX = 1 };
@@ -153,6 +155,32 @@ struct peer_lost {
     struct hash128 hash; // of the chunk that ended there: the next one names it
 };
 
+enum voting_step {
+    VOTING_STATUS = 0,  // to every member, when it changes: which voter this is, whether it leads
+    VOTING_PREPARE = 1, // a candidate asks for a promise
+    VOTING_ACCEPT = 2,  // a leader begins a round
+    VOTING_VOTE = 3,    // answers PREPARE and ACCEPT
+};
+
+enum voting_flag {
+    VOTING_GRANTED = 1 << 0,   // VOTE
+    VOTING_ABLE = 1 << 1,      // STATUS: the sender can vote in this series now
+    VOTING_DISK_FULL = 1 << 2, // STATUS
+};
+
+struct peer_voting {
+    enum voting_step step;
+    uint16_t series;      // STATUS: 0 if the sender knows no open series
+    uint32_t flags;       // enum voting_flag
+    uint64_t incarnation; // STATUS, VOTE: the sender's
+    struct ballot ballot; // STATUS: the ballot with which the sender leads, if it does
+    uint64_t serial;      // of the round; a VOTE repeats it
+    uint64_t head;        // PREPARE, ACCEPT: the slot follows this head; VOTE: the sender's head
+    struct hash128 hash;  // PREPARE, ACCEPT: of the chunk that ends at the head
+    struct ballot other;  // VOTE: the ballot that accepted `slot`, or the higher one that refuses
+    struct bytes slot;    // ACCEPT, VOTE to a PREPARE: whole chunks; may be empty
+};
+
 enum peer_ask_kind {
     ASK_ADMIT = 1,   // a newcomer wants to become a member: actor (0: any), node, address
     ASK_CONSENT = 2, // may `node` become `actor`?
@@ -163,6 +191,7 @@ enum peer_ask_kind {
     ASK_NOTE = 7,    // your whole note, now
     ASK_RETIRE = 8,  // a member that leaves: retire me
     ASK_HOLDS = 9,   // do you hold `actor` up to `counter`? Answered when it does
+    ASK_SERIES = 10, // may `actor` become the next series? The answer's counter is an incarnation
 };
 
 struct peer_ask {
@@ -252,5 +281,6 @@ struct peer_message {
         struct peer_forward forward; // FORWARDED, too
         struct peer_forward_end forward_end;
         struct peer_lost lost;
+        struct peer_voting voting;
     };
 };

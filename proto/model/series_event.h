@@ -45,6 +45,8 @@ struct term_event {
     uint16_t leader;
     uint64_t lease; // the leader promises no counter above this
     struct voters voters;
+    uint16_t previous; // the last series with events before this one; 0: none
+    uint64_t previous_seal;
 };
 
 // NULL: this actor is not among them.
@@ -59,11 +61,6 @@ static inline uint32_t voters_majority(const struct voters *voters)
 }
 
 // ERR_MEMORY.
-int voters_encode(const struct voters *voters, struct buffer *out) MUST_CHECK;
-// Ignores the bytes after them. ERR_INVALID, also if there are no voters.
-int voters_decode(struct bytes data, struct voters *voters_out) MUST_CHECK;
-
-// ERR_MEMORY.
 int term_event_encode(const struct term_event *event, struct buffer *out) MUST_CHECK;
-// ERR_INVALID, ERR_VERSION.
+// Ignores bytes after the event. ERR_INVALID, ERR_VERSION.
 int term_event_decode(struct bytes data, struct term_event *event_out) MUST_CHECK;

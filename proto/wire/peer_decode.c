@@ -222,6 +222,7 @@ static bool asks_about_an_actor(enum peer_ask_kind kind)
     case ASK_FENCE:
     case ASK_CHUNK:
     case ASK_HOLDS:
+    case ASK_SERIES:
         return true;
     case ASK_ADMIT:
     case ASK_NOTE:
@@ -265,6 +266,28 @@ static void unpack_lost(struct unpack *unpack, struct peer_lost *lost)
     if (lost->first == 0 || lost->first > lost->last) {
         unpack_fail(unpack, ERR_INVALID, "first", "is 0 or above the last");
     }
+}
+
+static struct ballot unpack_ballot(struct unpack *unpack)
+{
+    struct ballot ballot;
+    ballot.round = unpack_counter(unpack, "ballot");
+    ballot.random = unpack_uint(unpack, UINT64_MAX, "ballot");
+    return ballot;
+}
+
+static void unpack_voting(struct unpack *unpack, struct peer_voting *voting)
+{
+    voting->step = (enum voting_step)unpack_uint(unpack, VOTING_VOTE, "step");
+    voting->series = unpack_actor_or_none(unpack);
+    voting->flags = unpack_u32(unpack, "flags");
+    voting->incarnation = unpack_counter(unpack, "incarnation");
+    voting->ballot = unpack_ballot(unpack);
+    voting->serial = unpack_uint(unpack, UINT64_MAX, "serial");
+    voting->head = unpack_counter(unpack, "head");
+    voting->hash = unpack_hash(unpack);
+    voting->other = unpack_ballot(unpack);
+    voting->slot = unpack_bin(unpack, "slot");
 }
 
 static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scratch *scratch,
@@ -325,6 +348,9 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
     case PEER_LOST:
         unpack_lost(unpack, &message->lost);
         return;
+    case PEER_VOTING:
+        unpack_voting(unpack, &message->voting);
+        return;
     }
 }
 
@@ -350,6 +376,7 @@ static const struct {
     [PEER_FORWARDED - PEER_HELLO] = {"forwarded", 1},
     [PEER_FORWARD_END - PEER_HELLO] = {"forward end", 1},
     [PEER_LOST - PEER_HELLO] = {"lost", 4},
+    [PEER_VOTING - PEER_HELLO] = {"voting", 12},
 };
 
 // What earlier versions leave out of it. Returns how many elements there are.
@@ -387,7 +414,7 @@ int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_
     if (envelope.unpack.err) {
         return envelope_close(&envelope, 0, "message", reason);
     }
-    if (envelope.kind < PEER_HELLO || envelope.kind > PEER_LOST) {
+    if (envelope.kind < PEER_HELLO || envelope.kind - PEER_HELLO >= sizeof KINDS / sizeof *KINDS) {
         int err = envelope_close(&envelope, 0, "message", reason);
         return err ? err
                    : reason_set(reason, MESSAGE_UNKNOWN_KIND, "unknown kind of peer message: %llu",

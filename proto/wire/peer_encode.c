@@ -115,6 +115,22 @@ static void pack_answer(struct pack *pack, const struct peer_answer *answer)
     pack_bin(pack, answer->chunk);
 }
 
+static void pack_voting(struct pack *pack, const struct peer_voting *voting)
+{
+    pack_uint(pack, voting->step);
+    pack_uint(pack, voting->series);
+    pack_uint(pack, voting->flags);
+    pack_uint(pack, voting->incarnation);
+    pack_uint(pack, voting->ballot.round);
+    pack_uint(pack, voting->ballot.random);
+    pack_uint(pack, voting->serial);
+    pack_uint(pack, voting->head);
+    pack_hash(pack, &voting->hash);
+    pack_uint(pack, voting->other.round);
+    pack_uint(pack, voting->other.random);
+    pack_bin(pack, voting->slot);
+}
+
 static void pack_elements(struct pack *pack, const struct peer_message *message)
 {
     switch (message->kind) {
@@ -179,6 +195,9 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         pack_uint(pack, message->lost.last);
         pack_hash(pack, &message->lost.hash);
         return;
+    case PEER_VOTING:
+        pack_voting(pack, &message->voting);
+        return;
     }
     assert(!"a kind of message between members");
 }
@@ -212,6 +231,8 @@ static uint32_t elements_of(enum peer_message_kind kind)
         return 5;
     case PEER_ANSWER:
         return 8;
+    case PEER_VOTING:
+        return 12;
     }
     assert(!"a kind of message between members");
     return 0;
@@ -242,6 +263,7 @@ static uint64_t id_of(const struct peer_message *message)
     case PEER_HEARTBEAT:
     case PEER_REFUSE:
     case PEER_LOST:
+    case PEER_VOTING:
         break;
     }
     return 0;

@@ -410,6 +410,7 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
     case PEER_MEMBERS:
     case PEER_HEARTBEAT:
     case PEER_LOST:
+    case PEER_VOTING:
         break;
     case PEER_FORWARD_END:
         peer_forwards_take_end(&peer->forwards, &message->forward_end);

@@ -85,6 +85,9 @@ static void pack_message(struct packer *packer, struct peer_message *message)
     case PEER_FORWARD_END:
         pack(packer, &message->forward_end.untaken);
         return;
+    case PEER_VOTING:
+        pack(packer, &message->voting.slot);
+        return;
     case PEER_PULL:
     case PEER_UNPULL:
     case PEER_CREDIT:

@@ -100,6 +100,8 @@ static size_t views_length(const struct peer_message *message)
     case PEER_FORWARD:
     case PEER_FORWARDED:
         return message->forward.message.length;
+    case PEER_VOTING:
+        return message->voting.slot.length;
     case PEER_PULL:
     case PEER_UNPULL:
     case PEER_CREDIT:

@@ -17,6 +17,7 @@ static const char *const ASKS[] = {
     [ASK_NOTE] = "all that you hold",
     [ASK_RETIRE] = "retire me",
     [ASK_HOLDS] = "tell me when you hold it",
+    [ASK_SERIES] = "may it become the series?",
 };
 #define ASKS_COUNT (sizeof ASKS / sizeof ASKS[0])
 
@@ -83,6 +84,13 @@ static void say_message(const struct peer_message *message)
     } else if (message->kind == PEER_LOST) {
         printf("says that %" PRIu64 " to %" PRIu64 " of actor %u are lost", message->lost.first,
                message->lost.last, message->lost.actor);
+    } else if (message->kind == PEER_VOTING) {
+        static const char *const steps[] = {"status", "prepare", "accept", "vote"};
+        const struct peer_voting *voting = &message->voting;
+        printf("%s of series %u: ballot %" PRIu64 ", serial %" PRIu64 ", head %" PRIu64
+               ", flags %u, slot of %zu bytes",
+               steps[voting->step], voting->series, voting->ballot.round, voting->serial,
+               voting->head, voting->flags, voting->slot.length);
     } else if (message->kind == PEER_CREDIT) {
         printf("can take %" PRIu64 " bytes more; holds %" PRIu64 ".%u", message->credit.bytes,
                message->credit.counter, message->credit.actor);

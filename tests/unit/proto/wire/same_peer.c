@@ -90,6 +90,14 @@ static void assert_same_answer(const struct peer_answer *a, const struct peer_an
     assert_same_text(a->chunk, b->chunk);
 }
 
+static void assert_same_voting(const struct peer_voting *a, const struct peer_voting *b)
+{
+    ck_assert(a->step == b->step && a->series == b->series && a->flags == b->flags);
+    ck_assert(a->incarnation == b->incarnation && a->serial == b->serial && a->head == b->head);
+    ck_assert(ballot_equal(a->ballot, b->ballot) && ballot_equal(a->other, b->other));
+    ck_assert(hash128_equal(&a->hash, &b->hash) && bytes_equal(a->slot, b->slot));
+}
+
 void assert_same_peer(const struct peer_message *a, const struct peer_message *b)
 {
     ck_assert_int_eq(a->kind, b->kind);
@@ -154,6 +162,9 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
         ck_assert_uint_eq(a->lost.first, b->lost.first);
         ck_assert_uint_eq(a->lost.last, b->lost.last);
         ck_assert(hash128_equal(&a->lost.hash, &b->lost.hash));
+        return;
+    case PEER_VOTING:
+        assert_same_voting(&a->voting, &b->voting);
         return;
     }
 }

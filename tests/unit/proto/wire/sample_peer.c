@@ -10,7 +10,7 @@
 const enum peer_message_kind PEER_KINDS[] = {
     PEER_HELLO,  PEER_PROOF,   PEER_NOTE,      PEER_PROMISES,    PEER_MEMBERS, PEER_PULL,
     PEER_UNPULL, PEER_CREDIT,  PEER_CHUNKS,    PEER_HEARTBEAT,   PEER_ASK,     PEER_ANSWER,
-    PEER_REFUSE, PEER_FORWARD, PEER_FORWARDED, PEER_FORWARD_END, PEER_LOST,
+    PEER_REFUSE, PEER_FORWARD, PEER_FORWARDED, PEER_FORWARD_END, PEER_LOST,    PEER_VOTING,
 };
 const size_t PEER_KINDS_COUNT = sizeof PEER_KINDS / sizeof PEER_KINDS[0];
 
@@ -171,6 +171,22 @@ static void sample_forward_end(struct sample *sample, struct peer_forward_end *e
     end->received = number(sample, 64);
 }
 
+static void sample_voting(struct sample *sample, struct peer_voting *voting)
+{
+    *voting = (struct peer_voting){
+        .step = (enum voting_step)number(sample, 2),
+        .series = actor(sample),
+        .flags = (uint32_t)number(sample, 32),
+        .incarnation = number(sample, 62),
+        .ballot = {.round = number(sample, 62), .random = number(sample, 64)},
+        .serial = number(sample, 64),
+        .head = number(sample, 62),
+        .hash = hash(sample),
+        .other = {.round = number(sample, 62), .random = number(sample, 64)},
+        .slot = text(sample, 700),
+    };
+}
+
 static void sample_lost(struct sample *sample, struct peer_lost *lost)
 {
     *lost = (struct peer_lost){
@@ -244,6 +260,9 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
         return;
     case PEER_FORWARD_END:
         sample_forward_end(sample, &message_out->forward_end);
+        return;
+    case PEER_VOTING:
+        sample_voting(sample, &message_out->voting);
         return;
     case PEER_LOST:
         sample_lost(sample, &message_out->lost);
