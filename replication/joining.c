@@ -162,6 +162,7 @@ static void found_cluster(struct replica *replica)
     state->become = (struct replica_become){
         .actor = replica->config.wanted != 0 ? replica->config.wanted : 1,
         .clock = replica->clock,
+        .is_founding = true,
     };
     random_bytes(&replica->random, state->become.cluster.bytes, sizeof state->become.cluster.bytes);
     state->become.cluster.bytes[6] = (state->become.cluster.bytes[6] & 0x0f) | 0x40;

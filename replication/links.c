@@ -42,8 +42,15 @@ void links_start(struct replica *replica)
 
 // --- A new one ---------------------------------------------------------------------------------
 
-// Whether the other side's cluster and ours can be one. Of two founders that issued nothing the one
-// with the higher uuid gives way; a founder gives way to a cluster.
+// Of two founders that issued nothing, the one with the higher uuid gives way; a founder gives way
+// to a cluster.
+bool replica_takes_founder(const struct replica *replica, const struct peer_hello *hello)
+{
+    return hello->is_founder &&
+           (!replica_is_founder(replica) || uuid_compare(&hello->node, &replica->config.node) > 0);
+}
+
+// Whether the other side's cluster and ours can be one.
 static bool cluster_fits(struct replica *replica, const struct replica_link_up *up,
                          bool *is_newcomer_out)
 {
@@ -54,11 +61,8 @@ static bool cluster_fits(struct replica *replica, const struct replica_link_up *
         uuid_equal(&hello->cluster, cluster)) {
         return true;
     }
-    bool is_ours_founder = replica_is_founder(replica);
-    bool theirs_gives_way =
-        hello->is_founder &&
-        (!is_ours_founder || uuid_compare(&hello->node, &replica->config.node) > 0);
-    if (theirs_gives_way || is_ours_founder) {
+    bool theirs_gives_way = replica_takes_founder(replica, hello);
+    if (theirs_gives_way || replica_is_founder(replica)) {
         *is_newcomer_out = theirs_gives_way;
         return true;
     }

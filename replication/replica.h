@@ -225,6 +225,7 @@ struct replica_become {
     // Only if nothing was issued under the actor that this node has, in what the driver has taken
     // from clients neither: from before the identity is written none of that may be any more.
     bool must_be_idle;
+    bool is_founding; // the cluster is new
 };
 
 struct replica_action {
@@ -317,6 +318,9 @@ uint64_t replica_send_limit(const struct replica *replica, uint16_t actor);
 
 // Whether this node founded its cluster, and nothing has happened there yet: it may give way.
 bool replica_is_founder(const struct replica *replica);
+
+// Whether the sender of this hello is such a founder, and would give way to this node's cluster.
+bool replica_takes_founder(const struct replica *replica, const struct peer_hello *hello);
 
 // Whether this node may accept produce; if not, why and what to do.
 bool replica_may_produce(const struct replica *replica, struct reason *why);

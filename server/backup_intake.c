@@ -245,7 +245,7 @@ uint64_t backup_intake_clock(const struct backup_intake *intake)
 
 struct identity backup_intake_identity(const struct backup_intake *intake, bool joins)
 {
-    struct identity identity = {.run_randoms_count = 1};
+    struct identity identity = {.run_randoms_count = 1, .format = intake->list.format};
     memcpy(identity.cluster_name, intake->list.cluster_name, sizeof identity.cluster_name);
     if (joins) {
         identity.cluster = intake->list.cluster;

@@ -74,6 +74,7 @@ node_sources = files(
   'cluster/cluster_replica.c',
   'cluster/cluster_reply.c',
   'cluster/dispatch.c',
+  'cluster/format_gate.c',
   'cluster/peer.c',
   'cluster/peer_check.c',
   'cluster/peer_chunk.c',

@@ -19,8 +19,10 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-// Format 1 has no line of runs.
-enum { IDENTITY_FORMAT = 2, FILE_BYTES_MAX = 1024 };
+// The format of this file. Format 1 has no line of runs. Format 3 adds the format of the cluster,
+// and is written only when that is above FORMAT_FIRST: versions 0.1.0 and 0.2.0 then refuse the
+// file.
+enum { IDENTITY_FORMAT = 3, FILE_BYTES_MAX = 1024 };
 
 #define RESTORING "a backup is being restored\n"
 
@@ -34,7 +36,7 @@ struct data_dir {
 };
 
 static const char *const KEYS[] = {"format", "cluster-name", "cluster", "node",
-                                   "actor",  "run",          "runs"};
+                                   "actor",  "run",          "runs",    "cluster-format"};
 enum key {
     KEY_FORMAT,
     KEY_CLUSTER_NAME,
@@ -43,6 +45,7 @@ enum key {
     KEY_ACTOR,
     KEY_RUN,
     KEY_RUNS,
+    KEY_CLUSTER_FORMAT,
     KEYS_COUNT
 };
 
@@ -401,7 +404,24 @@ static int parse_format(struct parse *parse, const char *value)
                           "version that wrote it",
                           parse->dir->path, format, IDENTITY_FORMAT);
     }
-    parse->lines = format == 1 ? KEY_RUNS : KEYS_COUNT;
+    parse->lines = format == 1 ? KEY_RUNS : format == 2 ? KEY_CLUSTER_FORMAT : KEYS_COUNT;
+    return 0;
+}
+
+static int parse_cluster_format(const struct parse *parse, const char *value, uint32_t *format_out)
+{
+    uint64_t format;
+    if (!parse_number(value, UINT32_MAX, &format) || format == 0) {
+        return complain(parse, "the format of the cluster is not a number");
+    }
+    if (format > FORMAT_NEWEST) {
+        return reason_set(parse->reason, ERR_VERSION,
+                          "%s belongs to a cluster of format %" PRIu64
+                          ", but this version of weir only knows formats up to %d: start the "
+                          "version that wrote it",
+                          parse->dir->path, format, FORMAT_NEWEST);
+    }
+    *format_out = (uint32_t)format;
     return 0;
 }
 
@@ -435,6 +455,8 @@ static int parse_value(struct parse *parse, enum key key, const char *value,
                                                                : complain(parse, "not a number");
     case KEY_RUNS:
         return parse_runs(value, identity) ? 0 : complain(parse, "not a list of runs");
+    case KEY_CLUSTER_FORMAT:
+        return parse_cluster_format(parse, value, &identity->format);
     case KEYS_COUNT:
         break;
     }
@@ -613,11 +635,17 @@ int identity_write(struct data_dir *dir, const struct identity *identity, struct
     char text[FILE_BYTES_MAX];
     char runs[RUNS_BYTES_MAX];
     format_runs(identity, runs);
+    char last_line[32] = "";
+    int file_format = 2;
+    if (identity_format(identity) > FORMAT_FIRST) {
+        snprintf(last_line, sizeof last_line, "cluster-format: %" PRIu32 "\n", identity->format);
+        file_format = IDENTITY_FORMAT;
+    }
     int length = snprintf(text, sizeof text,
                           "format: %d\ncluster-name: %s\ncluster: %s\nnode: %s\nactor: %u\n"
-                          "run: %" PRIu64 "\nruns: %s\n",
-                          IDENTITY_FORMAT, identity->cluster_name, cluster, node,
-                          (unsigned)identity->actor, identity->run, runs);
+                          "run: %" PRIu64 "\nruns: %s\n%s",
+                          file_format, identity->cluster_name, cluster, node,
+                          (unsigned)identity->actor, identity->run, runs, last_line);
     assert(length > 0 && (size_t)length < sizeof text);
     int error = write_file(dir, "identity.new", text, (size_t)length);
     if (error == 0 &&

@@ -7,6 +7,7 @@
 
 #include "proto/base/err.h"
 #include "proto/base/limits.h"
+#include "proto/model/format.h"
 #include "proto/model/uuid.h"
 
 // A random one (version 4) from the system's source. ERR_IO.
@@ -20,7 +21,13 @@ struct identity {
     uint64_t run;                              // raised and synced at each start
     uint64_t run_randoms[RUNS_REMEMBERED_MAX]; // of this run, of the one before, ...
     uint32_t run_randoms_count;
+    uint32_t format; // of the cluster (format.h); 0 means FORMAT_FIRST
 };
+
+static inline uint32_t identity_format(const struct identity *identity)
+{
+    return identity->format > FORMAT_FIRST ? identity->format : FORMAT_FIRST;
+}
 
 struct data_dir; // an open, locked data directory
 

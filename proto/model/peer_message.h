@@ -7,6 +7,7 @@
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
 #include "proto/model/event_id.h"
+#include "proto/model/format.h"
 #include "proto/model/series_event.h"
 #include "proto/model/uuid.h"
 
@@ -48,8 +49,15 @@ enum peer_ability {
     // Says LOST and understands it, and takes chunks that end within a produce in front of it; of
     // each link alone, too.
     PEER_TELLS_LOST = 1 << 5,
+    PEER_READS_FORMAT_2 = 1 << 6, // format.h; the gate decides, so not among PEER_ABILITIES
 };
 #define PEER_ABILITIES ((uint32_t)(PEER_READS_CHUNK_1 | PEER_READS_LZ4 | PEER_COORDINATES))
+
+// The highest format of a cluster that a node with these abilities reads.
+static inline uint32_t peer_format_max(uint32_t abilities)
+{
+    return abilities & PEER_READS_FORMAT_2 ? FORMAT_NUMBERED : FORMAT_FIRST;
+}
 
 // One start of a node. A run that is the successor of another names it in its history.
 struct run {
@@ -75,6 +83,7 @@ struct peer_hello {
     uint8_t nonce[32];                  // for the other side's proof
     struct uuid access_on;              // the ON by which clients need a token; zeros: they do not
     struct bytes access_held;           // while they do: a vector of the events of access held
+    uint32_t format;                    // of its cluster, if that is above FORMAT_FIRST; else 0
 };
 
 // HMAC-SHA-256 with the cluster secret over a label, the role of the sender, both hellos as they

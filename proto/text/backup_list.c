@@ -14,7 +14,6 @@
 #define TITLE "weir backup "
 #define CHECK "check "
 enum {
-    FORMAT = 1,
     CHECK_DIGITS = 16,
     CHECK_LINE_LENGTH = sizeof CHECK - 1 + CHECK_DIGITS + 1,
     LINE_LENGTH_MAX = 255,
@@ -140,7 +139,8 @@ static int format_head(const struct backup_list *list, struct buffer *out)
     uuid_format(&list->cluster, cluster);
     uuid_format(&list->node, node);
     timestamp_format(list->time_ms, time);
-    int err = append_line(out, TITLE "%d\ncluster %s\n", FORMAT, cluster);
+    uint32_t format = list->format > FORMAT_FIRST ? list->format : FORMAT_FIRST;
+    int err = append_line(out, TITLE "%" PRIu32 "\ncluster %s\n", format, cluster);
     err = err ? err : append_line(out, "name %s\n", list->cluster_name);
     return err ? err : append_line(out, "node %s\ntime %s\n", node, time);
 }
@@ -329,10 +329,11 @@ int backup_list_parse(struct bytes text, struct backup_list *out, struct reason 
     if (!parse_number(number, 1, UINT64_MAX, &format)) {
         return reason_set(reason, ERR_FOREIGN, "this is not the list of a backup of weir");
     }
-    if (format > FORMAT) {
+    if (format > FORMAT_NEWEST) {
         return reason_set(reason, ERR_VERSION,
                           "a newer version of weir has written this backup: use that one");
     }
+    out->format = (uint32_t)format;
     int err = parse_text(text, out);
     if (!err) {
         return 0;

@@ -1,7 +1,7 @@
 // The file `backup` in the directory of a backup: what the files beside it must hold. Text, one
 // fact a line, in this order:
 //
-//    weir backup 1
+//    weir backup 2                                            the format of the cluster
 //    cluster 2f6c1e0a-8d3b-4c57-9a41-0b7e5d2c9f13
 //    name weir
 //    node 81b0f7c2-5e1d-4f0a-b6c8-3a9d7e4f2b60
@@ -18,6 +18,7 @@
 #include "proto/base/bytes.h"
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
+#include "proto/model/format.h"
 #include "proto/model/uuid.h"
 
 #define BACKUP_LIST_NAME "backup"
@@ -48,6 +49,7 @@ struct backup_lost {
 
 // Owns its arrays. Zero-initialised is empty and valid.
 struct backup_list {
+    uint32_t format; // of the cluster (format.h); 0 means FORMAT_FIRST
     struct uuid cluster;
     char cluster_name[NAME_BYTES_MAX + 1];
     struct uuid node; // that the last run has read from

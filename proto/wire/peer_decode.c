@@ -390,12 +390,13 @@ static uint32_t unpack_forward_end(struct unpack *unpack, uint32_t there,
     return there < 4 ? there : 4;
 }
 
-// The last element, which is there only while access is on.
-static uint32_t unpack_access(struct unpack *unpack, uint32_t there, struct peer_hello *hello)
+// The optional elements: access, then the format. Returns how many elements were read in all.
+static uint32_t unpack_hello_tail(struct unpack *unpack, uint32_t there, struct peer_hello *hello)
 {
     uint32_t elements = KINDS[PEER_HELLO - PEER_HELLO].elements;
     hello->access_on = (struct uuid){{0}};
     hello->access_held = bytes_of(NULL, 0);
+    hello->format = 0;
     if (there == elements) {
         return elements;
     }
@@ -403,7 +404,11 @@ static uint32_t unpack_access(struct unpack *unpack, uint32_t there, struct peer
     hello->access_on = unpack_uuid(unpack, "access");
     hello->access_held = unpack_bin(unpack, "held access events");
     unpack_skip(unpack, more, "access");
-    return elements + 1;
+    if (there == elements + 1) {
+        return there;
+    }
+    hello->format = unpack_u32(unpack, "format");
+    return elements + 2;
 }
 
 int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_message *out,
@@ -425,7 +430,7 @@ int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_
     envelope_require(&envelope, elements);
     unpack_elements(&envelope.unpack, envelope.id, scratch, out);
     if (out->kind == PEER_HELLO && !envelope.unpack.err) {
-        elements = unpack_access(&envelope.unpack, envelope.elements, &out->hello);
+        elements = unpack_hello_tail(&envelope.unpack, envelope.elements, &out->hello);
     } else if (out->kind == PEER_FORWARD_END && !envelope.unpack.err) {
         elements = unpack_forward_end(&envelope.unpack, envelope.elements, &out->forward_end);
     }

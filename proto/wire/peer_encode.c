@@ -24,6 +24,12 @@ static void pack_text_within(struct pack *pack, struct bytes text, size_t length
     pack_text(pack, text);
 }
 
+// The format follows the element about access, so it needs that element too.
+static uint32_t hello_tail_elements(const struct peer_hello *hello)
+{
+    return hello->format != 0 ? 2 : !uuid_is_zero(&hello->access_on);
+}
+
 static void pack_hello(struct pack *pack, const struct peer_hello *hello)
 {
     assert(hello->runs_count >= 1 && hello->runs_count <= RUNS_REMEMBERED_MAX);
@@ -44,10 +50,13 @@ static void pack_hello(struct pack *pack, const struct peer_hello *hello)
     }
     pack_text_within(pack, hello->address, PEER_ADDRESS_BYTES_MAX);
     pack_bin(pack, bytes_of(hello->nonce, sizeof hello->nonce));
-    if (!uuid_is_zero(&hello->access_on)) {
+    if (hello_tail_elements(hello) > 0) {
         pack_array(pack, 2);
         pack_uuid(pack, &hello->access_on);
         pack_bin(pack, hello->access_held);
+    }
+    if (hello->format != 0) {
+        pack_uint(pack, hello->format);
     }
 }
 
@@ -273,7 +282,7 @@ int peer_encode(const struct peer_message *message, struct buffer *out)
 {
     struct pack pack;
     uint32_t elements = elements_of(message->kind);
-    elements += message->kind == PEER_HELLO && !uuid_is_zero(&message->hello.access_on);
+    elements += message->kind == PEER_HELLO ? hello_tail_elements(&message->hello) : 0;
     envelope_pack(&pack, out, 2 + elements, message->kind, id_of(message));
     pack_elements(&pack, message);
     return envelope_finish(&pack, 0);

@@ -491,6 +491,7 @@ static struct identity identity_after(const struct cluster *cluster,
     struct identity identity = *node_identity(cluster->node);
     identity.cluster = become->cluster;
     identity.actor = become->actor;
+    identity.format = cluster->next_format;
     memcpy(identity.cluster_name, become->cluster_name, sizeof identity.cluster_name);
     return identity;
 }
@@ -509,6 +510,9 @@ static bool become_submit(struct cluster *cluster, const struct deferred *deferr
     if (become->must_be_idle && !deferred->has_yielded) {
         cluster->durable = (struct append){.kind = APPEND_YIELD};
         return true;
+    }
+    if (cluster->next_format == 0) {
+        cluster->next_format = format_gate_choose(cluster, become);
     }
     struct identity identity = identity_after(cluster, become);
     int err = cluster->config.save_identity
@@ -578,6 +582,7 @@ static void become_done(struct cluster *cluster, struct deferred *deferred, bool
         cluster_fail(cluster, "out of memory");
         return;
     }
+    cluster->next_format = 0;
     if (!is_kept && is_other) {
         cluster_access_joined(&cluster->access);
     }

@@ -101,6 +101,7 @@ struct cluster {
     bool is_over;     // shutting down, or failed
     struct reason failure;
     bool has_own_directory; // that was told
+    uint32_t next_format;   // of an identity that is saved and not yet published; 0: there is none
 
     struct list_node peers;
     uint32_t peers_count;
@@ -174,6 +175,18 @@ void cluster_complain(struct cluster *cluster, const char *name, const char *tex
 
 // Routes the letters that have reached the first loop; also after the cluster has shut down.
 void cluster_dispatch(struct cluster *cluster);
+
+// --- format_gate.c -----------------------------------------------------------------------------
+
+// Makes a higher format durable, publishes it and ends all links. ERR_BUSY: this node is changing
+// its identity; ERR_MEMORY, or an error of the disk.
+int format_gate_raise(struct cluster *cluster, uint32_t format) MUST_CHECK;
+// False if a proven peer would be in this node's cluster, and cannot read its format.
+bool format_gate_accepts(const struct peer *peer, struct reason *why_not);
+// Adopts a higher format of a linked peer, which ends the link. To be called before each message.
+void format_gate_follow(struct peer *peer, bool brings_chunks);
+// The format that this node has after it has founded or joined that cluster.
+uint32_t format_gate_choose(const struct cluster *cluster, const struct replica_become *become);
 
 // --- cluster_replica.c -------------------------------------------------------------------------
 

@@ -187,7 +187,7 @@ static void send_hello(struct peer *peer)
                 .version_min = PEER_VERSION_MIN,
                 .version_max = PEER_VERSION_MAX,
                 .abilities = PEER_ABILITIES | PEER_CHECKS_TOKENS | PEER_TELLS_LOST |
-                             (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
+                             PEER_READS_FORMAT_2 | (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
                 .server_version = bytes_of_text("weir " WEIR_VERSION),
                 .cluster_name = bytes_of_text(identity->cluster_name),
                 .cluster = identity->cluster,
@@ -199,6 +199,7 @@ static void send_hello(struct peer *peer)
                 .runs_count = identity->run_randoms_count,
                 .address = bytes_of_text(cluster->config.advertise.text),
                 .access_on = has_on ? access->heard : (struct uuid){{0}},
+                .format = identity->format > FORMAT_FIRST ? identity->format : 0,
             },
     };
     struct peer_hello *hello = &message.hello;
@@ -341,6 +342,11 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
         refuse(peer, REFUSAL_SECRET, peer->binding_length > 0 ? OTHER_BINDING : OTHER_SECRET);
         return;
     }
+    struct reason why_not; // after the proof, because only then does a listening node log the text
+    if (!format_gate_accepts(peer, &why_not)) {
+        refuse(peer, REFUSAL_VERSION, why_not.text);
+        return;
+    }
     if (!is_dialer(peer)) {
         send_proof(peer);
     }
@@ -369,6 +375,7 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     if (!uuid_is_zero(&peer->hello->message.hello.access_on)) {
         peer->cluster->access.is_stale = true; // the next turn looks whether that counts
     }
+    format_gate_follow(peer, false);
 }
 
 // --- What comes in -----------------------------------------------------------------------------
@@ -381,6 +388,10 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
         .message = {.link = peer->id, .message = message},
     };
     int err = 0;
+    format_gate_follow(peer, message->kind == PEER_CHUNKS);
+    if (peer->state == PEER_ENDED) {
+        return ERR_CLOSED;
+    }
     switch (message->kind) {
     case PEER_CHUNKS:
         return peer_take_chunks(peer, &message->chunks);

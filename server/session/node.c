@@ -68,6 +68,7 @@ int node_become(struct node *node, const struct identity *identity)
     fresh->identity = *identity;
     fresh->previous = atomic_load(&node->identity);
     atomic_store_explicit(&node->identity, fresh, memory_order_release);
+    atomic_store(&node->view.format, identity_format(identity));
     return 0;
 }
 

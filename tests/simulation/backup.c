@@ -45,7 +45,8 @@ static void take_strand(struct machine *machine, uint16_t actor, struct backup_l
 
 void backup_take(struct machine *machine, struct backup *backup_out)
 {
-    struct backup_list list = {.cluster = machine->identity.cluster,
+    struct backup_list list = {.format = machine->identity.format,
+                               .cluster = machine->identity.cluster,
                                .cluster_name = "simulated",
                                .node = machine->identity.node};
     struct buffer chunks = {0};

@@ -87,6 +87,10 @@ static int save_identity(void *context, const struct identity *identity)
         machine->dies_at_save = false;
         return ERR_IO;
     }
+    if (identity->actor == 0) { // only the format has risen
+        machine->identity.format = identity->format;
+        return 0;
+    }
     if (machine->identity.actor == 0) {
         machine->has_actor_since = machine->world->schedule.now;
     }

@@ -407,6 +407,7 @@ void cluster_node_open(struct cluster_fixture *fixture, unsigned index, uint16_t
     }
     if (actor != 0) {
         node->identity.actor = actor;
+        node->identity.format = fixture->has_first_format ? FORMAT_FIRST : FORMAT_NEWEST;
         memset(node->identity.cluster.bytes, 0xc1, sizeof node->identity.cluster.bytes);
     }
     struct identity *identity = &node->identity;

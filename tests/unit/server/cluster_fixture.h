@@ -60,6 +60,7 @@ struct cluster_pipe {
 };
 
 struct cluster_fixture {
+    bool has_first_format; // for nodes that are opened with an actor; else they have the newest
     struct random random;
     struct instant now;
     uint64_t wall_ms;

@@ -324,7 +324,8 @@ START_TEST(what_is_wrong_is_named_with_its_line)
         int err;
         const char *word;
     } CASES[] = {
-        {"format: 2", "format: 3", ERR_VERSION, "format 3"},
+        {"format: 2", "format: 4", ERR_VERSION, "format 4"},
+        {"format: 2", "format: 3", ERR_CORRUPT, "line 8:"},
         {"format: 2", "format: 1", ERR_CORRUPT, "line 7:"},
         {"format: 2", "format: 0", ERR_CORRUPT, "line 1:"},
         {"format: 2", "format: 02", ERR_CORRUPT, "line 1:"},

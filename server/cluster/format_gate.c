@@ -1,0 +1,166 @@
+// The format of the cluster (proto/model/format.h) at this node. It is part of the identity file,
+// so older versions refuse the directory, and it changes together with the cluster.
+//
+// It spreads by hellos, because an event could arrive after the chunks that need it. A node ends
+// all its links when its format rises, so the hello of a live link covers every chunk on that link.
+
+#include <assert.h>
+
+#include "server/cluster/cluster_state.h"
+
+static uint32_t own_format(const struct cluster *cluster)
+{
+    return identity_format(node_identity(cluster->node));
+}
+
+int format_gate_raise(struct cluster *cluster, uint32_t format)
+{
+    assert(format > own_format(cluster) && format <= FORMAT_NEWEST);
+    if (cluster->next_format != 0) {
+        return ERR_BUSY; // the file has this node's next identity already
+    }
+    struct identity identity = *node_identity(cluster->node);
+    identity.format = format;
+    struct identity stored = identity;
+    if (stored.actor == 0) {
+        stored.cluster = cluster->config.home;
+    }
+    const struct cluster_config *config = &cluster->config;
+    int err = config->save_identity ? config->save_identity(config->save_context, &stored) : 0;
+    if (err) {
+        return err;
+    }
+    err = node_become(cluster->node, &identity);
+    if (err) {
+        return err;
+    }
+    if (identity.actor != 0) {
+        service_log(cluster->service, LOG_INFO, "the cluster now has format %u", format);
+    }
+    LIST_FOR_EACH(&cluster->peers, link)
+    {
+        peer_end(container_of(link, struct peer, link), 0, "the format of the cluster has changed");
+    }
+    return 0;
+}
+
+// --- Links -------------------------------------------------------------------------------------
+
+static bool is_of_other_cluster(const struct cluster *cluster, const struct peer_hello *hello)
+{
+    const struct uuid *own = &node_identity(cluster->node)->cluster;
+    return !uuid_is_zero(own) && !uuid_is_zero(&hello->cluster) &&
+           !uuid_equal(own, &hello->cluster);
+}
+
+bool format_gate_accepts(const struct peer *peer, struct reason *why_not)
+{
+    const struct cluster *cluster = peer->cluster;
+    const struct peer_hello *hello = &peer->hello->message.hello;
+    if (peer_format_max(hello->abilities) >= own_format(cluster) ||
+        node_actor(cluster->node) == 0) {
+        return true;
+    }
+    // The replica refuses a node that stays in another cluster, unless this node moves there.
+    if (is_of_other_cluster(cluster, hello) && !replica_takes_founder(cluster->replica, hello)) {
+        return true;
+    }
+    reason_set(why_not, 0,
+               "the cluster has format %u, which %.*s cannot read: upgrade that node to "
+               "weir " WEIR_VERSION " or later",
+               own_format(cluster), (int)hello->server_version.length,
+               (const char *)hello->server_version.data);
+    return false;
+}
+
+static bool is_member_link(const struct peer *peer)
+{
+    struct replica_link links[LINKS_MAX];
+    uint32_t count = replica_links(peer->cluster->replica, links);
+    for (uint32_t i = 0; i < count; i++) {
+        if (links[i].id == peer->id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// A copy of a member, or a cluster that this node only might join, must not end the way back to an
+// older version. So their format counts only when their chunks arrive.
+void format_gate_follow(struct peer *peer, bool brings_chunks)
+{
+    struct cluster *cluster = peer->cluster;
+    const struct peer_hello *hello = &peer->hello->message.hello;
+    if (hello->format <= own_format(cluster) || peer->state != PEER_LINKED ||
+        is_of_other_cluster(cluster, hello)) {
+        return;
+    }
+    if (!brings_chunks && (node_actor(cluster->node) == 0 || !is_member_link(peer))) {
+        return;
+    }
+    struct reason text;
+    if (hello->format > FORMAT_NEWEST) {
+        reason_set(&text, 0,
+                   "the cluster has format %u, which weir " WEIR_VERSION
+                   " cannot read: upgrade that node",
+                   hello->format);
+        cluster_complain(cluster, peer->name, text.text);
+        peer_end(peer, REFUSAL_VERSION, text.text);
+        return;
+    }
+    int err = format_gate_raise(cluster, hello->format);
+    if (err && err != ERR_BUSY) {
+        reason_set(&text, 0, "cannot write format %u to this node's identity (%s): trying again",
+                   hello->format, err_text(err));
+        cluster_complain(cluster, peer->name, text.text);
+    }
+    peer_end(peer, 0, "this node does not have the format of the cluster yet");
+}
+
+// --- A new identity ----------------------------------------------------------------------------
+
+// The nodes that found a cluster together are all linked to the founder, and must be able to join.
+static uint32_t format_to_found(const struct cluster *cluster)
+{
+    uint32_t format = FORMAT_NEWEST;
+    LIST_FOR_EACH(&cluster->peers, link)
+    {
+        const struct peer *peer = container_of(link, struct peer, link);
+        if (peer->is_up && peer_format_max(peer->hello->message.hello.abilities) < format) {
+            format = peer_format_max(peer->hello->message.hello.abilities);
+        }
+    }
+    return format;
+}
+
+// If the link to the admitting member has just ended, the next hello raises the format.
+static uint32_t format_to_join(const struct cluster *cluster, const struct uuid *joined)
+{
+    uint32_t format = FORMAT_FIRST;
+    LIST_FOR_EACH(&cluster->peers, link)
+    {
+        const struct peer *peer = container_of(link, struct peer, link);
+        const struct peer_hello *hello = peer->is_up ? &peer->hello->message.hello : NULL;
+        if (hello && uuid_equal(&hello->cluster, joined) && hello->format > format &&
+            hello->format <= FORMAT_NEWEST) {
+            format = hello->format;
+        }
+    }
+    return format;
+}
+
+uint32_t format_gate_choose(const struct cluster *cluster, const struct replica_become *become)
+{
+    uint32_t strands_count;
+    (void)store_port_ends(cluster->service->port, &strands_count);
+    if (uuid_equal(&become->cluster, &node_identity(cluster->node)->cluster)) {
+        return own_format(cluster);
+    }
+    if (become->is_founding) {
+        return strands_count > 0 ? own_format(cluster) : format_to_found(cluster);
+    }
+    // A founder that gives way has no events, and leaves its format behind with its cluster.
+    uint32_t needed = strands_count > 0 ? own_format(cluster) : FORMAT_FIRST;
+    uint32_t joined = format_to_join(cluster, &become->cluster);
+    return joined > needed ? joined : needed;
+}
