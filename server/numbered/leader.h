@@ -47,7 +47,7 @@ struct leader_request {
     uint64_t round;
     struct cached_row *version_row;
     struct cached_row *producer_row;
-    uint8_t key_hash[KEY_HASH_LENGTH];
+    struct cached_row *older_row;
 };
 
 // The leader's view of the node. The cluster's driver implements it, and tests script it.
@@ -69,6 +69,7 @@ struct leader_config {
     struct leader_env env;
     uint64_t seed;            // for keyed hashes
     size_t cache_bytes_max;   // of rows
+    uint64_t lag_events_max;  // stored events that the index may lack; then further ones wait
     size_t request_bytes_max; // of all unfinished requests; further ones fail with WIRE_BUSY
 };
 

@@ -32,7 +32,8 @@ TABLE = {
     + ["storage/store.h", "server/durable/core/group.h", "server/session/"]
     + ["replication/replica.h"],  # for the list of links that the cluster passes in
     "server/numbered": MODEL
-    + ["storage/store.h", "replication/series_status.h", "server/session/"],
+    + ["storage/store.h", "storage/row_lookup.h"]
+    + ["replication/series_status.h", "server/session/"],
     "server/cluster": MODEL
     + [
         "storage/store.h",

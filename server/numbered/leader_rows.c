@@ -1,0 +1,335 @@
+// Gets the rows that the judge needs, and keeps the cache and the index consistent.
+//
+// Two reads can be under way. One looks up the rows that the cache lacks, while a round is open.
+// The other has no lookups: it returns once the index has caught up, and then rows are unpinned.
+// Every lookup waits for the coverage that the cache relies on. That is at least the log as it was
+// when the term began, and the index can fall behind it again when it is rebuilt.
+
+#include <stdlib.h>
+
+#include "proto/base/planted.h"
+#include "server/numbered/leader_state.h"
+
+void leader_rows_reset(struct leader *leader)
+{
+    assert(!leader->is_looking_up && !leader->is_covering);
+    const struct leader_env *env = &leader->config.env;
+    row_cache_clear(&leader->cache);
+    leader->covered = (struct coverage){
+        .ordinal = IS_PLANTED(PLANTED_JUDGE_BEFORE_INDEX) ? 0 : env->ordinal(env->context),
+    };
+    leader->stored_events = 0;
+    leader->confirmed_events = 0;
+}
+
+// --- The rows of a request ---------------------------------------------------------------------
+
+static int hold_rows(struct leader *leader, struct leader_request *request)
+{
+    const struct produce_conditions *conditions = &request->conditions;
+    if (!leader->batch && (leader->batch = malloc(sizeof *leader->batch)) == NULL) {
+        return ERR_MEMORY;
+    }
+    struct cached_key key = {.kind = CACHED_VERSION, .name = request->name};
+    if (conditions->expect != EXPECT_NO_NUMBER &&
+        (request->version_row = row_cache_get(&leader->cache, &key)) == NULL) {
+        return ERR_MEMORY;
+    }
+    if (conditions->producer_kind == PRODUCER_NONE) {
+        return 0;
+    }
+    uint8_t hash[KEY_HASH_LENGTH];
+    key.kind = CACHED_PRODUCER;
+    key.producer_kind = conditions->producer_kind;
+    key.producer = conditions->producer;
+    if (conditions->producer_kind == PRODUCER_KEY) {
+        key_hash(conditions->producer, hash);
+        key.producer = bytes_of(hash, sizeof hash);
+    }
+    request->producer_row = row_cache_get(&leader->cache, &key);
+    return request->producer_row ? 0 : ERR_MEMORY;
+}
+
+// Waiting requests get at most half of the cache, so that the other half can take their changes.
+static bool has_room(const struct row_cache *cache)
+{
+    return !row_cache_is_full(cache) && cache->held_bytes <= cache->bytes_max / 2;
+}
+
+void leader_rows_prepare(struct leader *leader)
+{
+    LIST_FOR_EACH(&leader->submitted, link)
+    {
+        struct leader_request *request = container_of(link, struct leader_request, link);
+        if (!has_room(&leader->cache) && !list_is_empty(&leader->prepared)) {
+            return;
+        }
+        if (!request->is_barrier && hold_rows(leader, request) != 0) {
+            request_fail_for_memory(leader, request);
+            continue;
+        }
+        list_remove(link);
+        list_append(&leader->prepared, link);
+    }
+}
+
+static struct cached_row *get_sequence(struct leader *leader, const struct cached_row *producer,
+                                       uint64_t epoch, uint64_t sequence)
+{
+    struct cached_key key = producer->key;
+    key.kind = CACHED_SEQUENCE;
+    key.epoch = epoch;
+    key.sequence = sequence;
+    return row_cache_get(&leader->cache, &key);
+}
+
+// Fails the request if there is no memory.
+static void hold_older_row(struct leader *leader, struct leader_request *request)
+{
+    request->older_row = get_sequence(leader, request->producer_row, request->conditions.epoch,
+                                      request->conditions.sequence);
+    if (!request->older_row) {
+        request_fail_for_memory(leader, request);
+    }
+}
+
+static bool lacks_older(const struct leader_request *request)
+{
+    const struct cached_row *row = request->producer_row;
+    return row && !request->older_row && row->state == CACHED_KNOWN &&
+           judge_needs_older(&request->conditions, &row->stored);
+}
+
+// A client repeats its whole pipeline, so one read fetches the rows of all its requests.
+static void hold_older_rows(struct leader *leader)
+{
+    LIST_FOR_EACH(&leader->prepared, link)
+    {
+        struct leader_request *request = container_of(link, struct leader_request, link);
+        if (!has_room(&leader->cache)) {
+            return;
+        }
+        if (lacks_older(request)) {
+            hold_older_row(leader, request);
+        }
+    }
+}
+
+static bool is_pending(const struct cached_row *row)
+{
+    return row && row->state != CACHED_KNOWN;
+}
+
+bool leader_rows_are_known(struct leader *leader, struct leader_request *request)
+{
+    if (lacks_older(request)) {
+        hold_older_row(leader, request);
+        if (is_pending(request->older_row)) {
+            hold_older_rows(leader);
+        }
+    }
+    return request->error == 0 && !is_pending(request->version_row) &&
+           !is_pending(request->producer_row) && !is_pending(request->older_row);
+}
+
+// --- Changing rows -----------------------------------------------------------------------------
+
+static uint64_t lag_events(const struct leader *leader)
+{
+    return leader->stored_events - leader->covered.events;
+}
+
+bool leader_rows_are_behind(const struct leader *leader)
+{
+    return (row_cache_is_full(&leader->cache) && leader->cache.pinned_bytes > 0) ||
+           lag_events(leader) > leader->config.lag_events_max;
+}
+
+// A retry may ask for the producer's previous request before the index has it.
+static int keep_previous(struct leader *leader, const struct cached_row *producer, uint64_t counter)
+{
+    const struct stored_request *previous = &producer->stored;
+    struct cached_row *row = get_sequence(leader, producer, previous->epoch, previous->sequence);
+    if (!row) {
+        return ERR_MEMORY;
+    }
+    row->stored = *previous;
+    row_cache_pin(&leader->cache, row, counter);
+    row_cache_unref(&leader->cache, row);
+    return 0;
+}
+
+int leader_rows_store(struct leader *leader, struct leader_request *request)
+{
+    const struct produce_verdict *verdict = &request->verdict;
+    uint64_t counter = verdict->first.counter + verdict->count - 1;
+    struct cached_row *producer = request->producer_row;
+    if (producer && producer->pinned_at != 0 && verdict->sequence > 0) {
+        int err = keep_previous(leader, producer, counter);
+        if (err) {
+            return err;
+        }
+    }
+    if (producer) {
+        producer->stored = (struct stored_request){
+            .first = verdict->first,
+            .count = verdict->count,
+            .number = verdict->number,
+            .time_ms = verdict->time_ms,
+            .epoch = verdict->epoch,
+            .sequence = verdict->sequence,
+        };
+        row_cache_pin(&leader->cache, producer, counter);
+    }
+    if (request->version_row) {
+        request->version_row->last = (struct last_number){
+            .number = verdict->number + verdict->count - 1,
+            .time_ms = verdict->time_ms,
+        };
+        row_cache_pin(&leader->cache, request->version_row, counter);
+    }
+    leader->stored_events += verdict->count;
+    return 0;
+}
+
+// --- Reads -------------------------------------------------------------------------------------
+
+static void begin_lookups(struct leader *leader)
+{
+    struct lookup_batch *batch = leader->batch;
+    uint32_t count = 0;
+    struct cached_row *row;
+    while (count < LOOKUPS_MAX && (row = row_cache_take_wanted(&leader->cache)) != NULL) {
+        batch->rows[count] = row;
+        batch->lookups[count++] = (struct row_lookup){
+            .kind = row->key.kind == CACHED_VERSION ? ROW_VERSION : ROW_PRODUCER,
+            .name = row->key.name,
+            .producer_kind = row->key.producer_kind,
+            .producer = row->key.producer,
+            .epoch = row->key.epoch,
+            // No sequence is above the highest, so the index does not search for an older row.
+            .sequence = row->key.kind == CACHED_PRODUCER ? SEQUENCE_MAX : row->key.sequence,
+        };
+    }
+    read_init(&leader->lookup, READ_ROWS);
+    leader->lookup.lookups = batch->lookups;
+    leader->lookup.lookups_count = count;
+    leader->lookup.ordinal_end = leader->covered.ordinal;
+    leader->is_looking_up = true;
+    leader->config.env.read(leader->config.env.context, &leader->lookup);
+}
+
+// The read begins long before the limits are reached, so requests seldom wait for it.
+static bool wants_cover(const struct leader *leader)
+{
+    return leader->confirmed_events > leader->covered.events &&
+           (leader_rows_are_behind(leader) ||
+            leader->cache.pinned_bytes > leader->cache.bytes_max / 4 ||
+            lag_events(leader) > leader->config.lag_events_max / 4);
+}
+
+static void begin_cover(struct leader *leader)
+{
+    const struct leader_env *env = &leader->config.env;
+    leader->covering = (struct coverage){
+        .ordinal = env->ordinal(env->context),
+        .counter = leader->series.confirmed_head,
+        .events = leader->confirmed_events,
+    };
+    read_init(&leader->cover, READ_ROWS);
+    leader->cover.ordinal_end = leader->covering.ordinal;
+    leader->is_covering = true;
+    env->read(env->context, &leader->cover);
+}
+
+void leader_rows_read(struct leader *leader)
+{
+    if (!leader->is_looking_up && !list_is_empty(&leader->cache.wanted)) {
+        begin_lookups(leader);
+    }
+    // Only requests cause the read, so a broken index is not asked in a loop.
+    bool has_requests = !list_is_empty(&leader->prepared) || !list_is_empty(&leader->judged);
+    if (!leader->is_covering && has_requests && wants_cover(leader)) {
+        begin_cover(leader);
+    }
+}
+
+static struct stored_request stored_of(const struct row *row)
+{
+    return (struct stored_request){
+        .first = {.counter = row->id.counter - (row->count - 1), .actor = row->id.actor},
+        .count = row->count,
+        .number = row->number > 0 ? row->number - (row->count - 1) : 0,
+        .time_ms = row->time_ms,
+        .epoch = row->epoch,
+        .sequence = row->sequence,
+    };
+}
+
+static void fill_row(struct cached_row *row, const struct row_lookup *lookup)
+{
+    const struct row *newest = &lookup->row;
+    row->state = CACHED_KNOWN;
+    if (!lookup->is_found) {
+        if (row->key.kind == CACHED_VERSION) {
+            row->last.has_plain_events = lookup->is_known;
+        }
+    } else if (row->key.kind == CACHED_VERSION) {
+        row->last = (struct last_number){.number = newest->number, .time_ms = newest->time_ms};
+    } else if (row->key.kind == CACHED_PRODUCER ||
+               (newest->epoch == row->key.epoch && newest->sequence == row->key.sequence)) {
+        row->stored = stored_of(newest);
+    } else if (lookup->has_older) {
+        row->stored = stored_of(&lookup->older);
+    }
+}
+
+static bool is_loading(const struct cached_row *row)
+{
+    return row && row->state == CACHED_LOADING;
+}
+
+// Fails the requests that wait for this read. A failed lookup leaves its rows without references,
+// so they are freed and the next request looks them up again.
+static void fail_waiting(struct leader *leader, const struct read *read)
+{
+    bool are_all_waiting = read == &leader->cover && leader_rows_are_behind(leader);
+    LIST_FOR_EACH(&leader->prepared, link)
+    {
+        struct leader_request *request = container_of(link, struct leader_request, link);
+        bool needs_lookup = is_loading(request->version_row) || is_loading(request->producer_row) ||
+                            is_loading(request->older_row);
+        if (read == &leader->lookup ? needs_lookup : are_all_waiting && !request->is_barrier) {
+            request_fail(leader, request,
+                         read->result == ERR_CORRUPT ? WIRE_CORRUPT : WIRE_INTERNAL,
+                         "nothing was stored: the leader cannot read its index: %s",
+                         read->reason.text[0] != '\0' ? read->reason.text : err_text(read->result));
+        }
+    }
+}
+
+void leader_read(struct leader *leader, struct read *read)
+{
+    // A new term is not served before the reads of the previous one are back, and it empties the
+    // cache, so their results do no harm.
+    if (read->result != 0) {
+        fail_waiting(leader, read);
+    }
+    if (read == &leader->cover) {
+        leader->is_covering = false;
+        if (read->result == 0) {
+            leader->covered = leader->covering;
+            row_cache_unpin(&leader->cache, leader->covered.counter);
+        }
+    } else {
+        assert(read == &leader->lookup);
+        leader->is_looking_up = false;
+        for (uint32_t i = 0; i < read->lookups_count; i++) {
+            if (read->result == 0) {
+                fill_row(leader->batch->rows[i], &read->lookups[i]);
+            }
+            row_cache_unref(&leader->cache, leader->batch->rows[i]);
+        }
+    }
+    read_deinit(read);
+}

@@ -1,0 +1,112 @@
+// The inside of the leader's service, shared by leader*.c.
+//
+// A request passes through four lists, in the order of submission:
+//   submitted  it holds no rows yet
+//   prepared   it holds its rows, which may still be looked up
+//   judged     its round has begun
+//   finished   `done` is due; a request that fails comes here from any list
+#pragma once
+
+#include "server/numbered/leader.h"
+#include "server/numbered/row_cache.h"
+#include "server/numbered/slot.h"
+#include "storage/row_lookup.h"
+#include "storage/store.h"
+
+enum { LOOKUPS_MAX = 512 }; // of one read
+
+struct lookup_batch {
+    struct row_lookup lookups[LOOKUPS_MAX];
+    struct cached_row *rows[LOOKUPS_MAX];
+};
+
+// A point in the term, up to which the index has the rows.
+struct coverage {
+    uint64_t ordinal;
+    uint64_t counter;
+    uint64_t events; // stored in this term up to there
+};
+
+enum term_state {
+    TERM_NONE,    // this node does not lead
+    TERM_OPENING, // requests wait for the term's first event, or for reads of the previous term
+    TERM_SERVING,
+};
+
+struct leader {
+    struct leader_config config;
+    bool is_shut_down;
+    enum term_state term;
+    struct series_status series; // as of this turn
+
+    struct list_node submitted;
+    struct list_node prepared;
+    struct list_node judged;
+    struct list_node finished;
+    uint64_t serial;         // of the last request
+    size_t request_bytes;    // of all four lists
+    uint64_t clock;          // the highest of the requests so far
+    uint64_t checked_serial; // the submitted requests up to it have the ballot of this term
+
+    struct slot_builder slot;
+    uint64_t stored_events;    // in this term
+    uint64_t confirmed_events; // of those
+
+    struct row_cache cache;
+    struct read lookup;         // answers `batch`
+    struct lookup_batch *batch; // allocated with the first request
+    bool is_looking_up;
+    struct read cover; // waits until the index has reached `covering`
+    bool is_covering;
+    struct coverage covering;
+    struct coverage covered;
+};
+
+static inline struct leader_request *request_first(const struct list_node *list)
+{
+    struct list_node *link = list_first(list);
+    return link ? container_of(link, struct leader_request, link) : NULL;
+}
+
+// --- leader_request.c --------------------------------------------------------------------------
+
+// Releases the request's rows, and moves it to the end of `list`.
+void request_move(struct leader *leader, struct leader_request *request, struct list_node *list);
+
+// Finishes a request with an error, and breaks its chain.
+void request_fail(struct leader *leader, struct leader_request *request, enum wire_error error,
+                  const char *format, ...) PRINTF_LIKE(4, 5);
+void request_fail_for_memory(struct leader *leader, struct leader_request *request);
+
+// Fails the request if an earlier one of its chain has failed, and returns whether it did.
+bool request_fail_if_chain_broken(struct leader *leader, struct leader_request *request);
+
+// --- leader_rows.c -----------------------------------------------------------------------------
+
+// Empties the cache for a new term. No read may be under way.
+void leader_rows_reset(struct leader *leader);
+
+// Gives submitted requests their rows, as far as the cache has room.
+void leader_rows_prepare(struct leader *leader);
+
+// Whether the first prepared request has all rows that the judge needs. It may ask for more rows,
+// and fail requests if there is no memory for them.
+bool leader_rows_are_known(struct leader *leader, struct leader_request *request);
+
+// Whether new events must wait for the index.
+bool leader_rows_are_behind(const struct leader *leader);
+
+// Changes and pins the rows of a request whose verdict is OUTCOME_STORED. ERR_MEMORY changes
+// nothing.
+int leader_rows_store(struct leader *leader, struct leader_request *request) MUST_CHECK;
+
+// Begins the reads that are due.
+void leader_rows_read(struct leader *leader);
+
+// --- leader_round.c ----------------------------------------------------------------------------
+
+// Judges prepared requests and begins a round; `may_propose` must hold. False: no round was needed.
+bool leader_round_begin(struct leader *leader);
+
+// Finishes the judged requests that a majority has confirmed.
+void leader_round_confirm(struct leader *leader);

@@ -1,0 +1,82 @@
+// The leader's cache of rows. A row that the leader has changed is pinned until the index covers
+// the change, so the index has the newest value of every row that is not in the cache. A row stays
+// in the cache while it is being looked up, so the result of the lookup cannot be out of date.
+#pragma once
+
+#include "proto/base/list.h"
+#include "server/numbered/judge.h"
+
+enum cached_kind {
+    CACHED_VERSION,  // the last number of `name`
+    CACHED_PRODUCER, // the newest request of a key or a producer
+    CACHED_SEQUENCE, // an older request of a named producer
+};
+
+// The fields that a kind does not use are zero.
+struct cached_key {
+    enum cached_kind kind;
+    enum producer_kind producer_kind;
+    struct bytes name;
+    struct bytes producer; // as in struct event_origin
+    uint64_t epoch;
+    uint64_t sequence;
+};
+
+enum cached_state {
+    CACHED_WANTED, // waits for row_cache_take_wanted
+    CACHED_LOADING,
+    CACHED_KNOWN,
+};
+
+struct cached_row {
+    struct cached_row *next; // in its bucket
+    uint64_t hash;
+    struct list_node link; // of the wanted, the pinned or the idle rows, or of none
+    uint32_t references;
+    enum cached_state state;
+    uint64_t pinned_at; // the counter that the index must cover; 0: the row is not pinned
+    union {
+        struct last_number last;      // CACHED_VERSION
+        struct stored_request stored; // the other kinds
+    };
+    struct cached_key key; // points into `bytes`
+    uint8_t bytes[];
+};
+
+struct row_cache {
+    struct cached_row **buckets;
+    size_t buckets_count; // 0 or a power of two
+    size_t rows_count;
+    uint64_t seed;
+    struct list_node wanted;
+    struct list_node pinned; // by pinned_at
+    struct list_node idle;   // the least recently used first
+    size_t bytes_max;        // idle rows are evicted above it; the caller limits the others
+    size_t pinned_bytes;
+    size_t held_bytes; // of rows that are referenced and not pinned
+    size_t idle_bytes;
+};
+
+void row_cache_init(struct row_cache *cache, size_t bytes_max, uint64_t seed);
+
+// Frees all rows, also the pinned ones; none may be referenced. The cache can be used again.
+void row_cache_clear(struct row_cache *cache);
+
+// Returns the row with a reference. A row that was not cached is CACHED_WANTED. NULL: no memory.
+struct cached_row *row_cache_get(struct row_cache *cache, const struct cached_key *key);
+void row_cache_unref(struct row_cache *cache, struct cached_row *row); // NULL is fine
+
+// Returns the next row to look up, now CACHED_LOADING, with a reference. NULL: there is none.
+struct cached_row *row_cache_take_wanted(struct row_cache *cache);
+
+// The caller has changed a referenced row by events up to `counter`, which never decreases.
+void row_cache_pin(struct row_cache *cache, struct cached_row *row, uint64_t counter);
+
+// The index covers the events up to `counter`.
+void row_cache_unpin(struct row_cache *cache, uint64_t counter);
+
+// Whether the rows that cannot be evicted exceed the limit.
+static inline bool row_cache_is_full(const struct row_cache *cache)
+{
+    return cache->pinned_bytes + cache->held_bytes > cache->bytes_max;
+}
