@@ -8,6 +8,7 @@
 #include "proto/base/limits.h"
 #include "proto/model/event_id.h"
 #include "proto/model/format.h"
+#include "proto/model/numbered.h"
 #include "proto/model/series_event.h"
 #include "proto/model/uuid.h"
 
@@ -29,7 +30,9 @@ enum peer_message_kind {
     PEER_FORWARDED = 110, // what that node says to the client
     PEER_FORWARD_END = 111,
     PEER_LOST = 112, // instead of chunks: the cluster has given them up, and the sender lacks them
-    PEER_VOTING = 113, // between the voters of a series
+    PEER_VOTING = 113,   // between the voters of a series
+    PEER_NUMBERED = 114, // a numbered produce or a barrier, to the leader
+    PEER_JUDGED = 115,   // the leader's answer
 };
 
 enum { PEER_VERSION_MIN = 1, PEER_VERSION_MAX = 1 };
@@ -190,6 +193,30 @@ struct peer_voting {
     struct bytes slot;    // ACCEPT, VOTE to a PREPARE: whole chunks; may be empty
 };
 
+enum peer_numbered_flag {
+    NUMBERED_BARRIER = 1 << 0,   // it has no conditions and no events
+    NUMBERED_CHAINED = 1 << 1,   // it is not judged after a chained request has failed
+    NUMBERED_NEW_CHAIN = 1 << 2, // all earlier requests are answered, and their failures forgotten
+};
+
+struct peer_numbered {
+    uint64_t token;       // unique on this link
+    uint32_t flags;       // enum peer_numbered_flag
+    struct ballot ballot; // of the term that is to judge it
+    uint64_t clock;       // the new ids lie above this counter
+    struct produce_conditions conditions;
+    uint32_t events_count;
+    struct bytes events; // not validated yet
+};
+
+struct peer_judged {
+    uint64_t token;
+    uint32_t error;       // enum wire_error; 0: the head and the verdict hold
+    struct bytes text;    // of the error
+    struct event_id head; // the asking node answers once its log holds this id
+    struct produce_verdict verdict;
+};
+
 enum peer_ask_kind {
     ASK_ADMIT = 1,   // a newcomer wants to become a member: actor (0: any), node, address
     ASK_CONSENT = 2, // may `node` become `actor`?
@@ -291,5 +318,7 @@ struct peer_message {
         struct peer_forward_end forward_end;
         struct peer_lost lost;
         struct peer_voting voting;
+        struct peer_numbered numbered;
+        struct peer_judged judged;
     };
 };

@@ -9,6 +9,7 @@
 #include "proto/base/hmac.h"
 #include "proto/base/limits.h"
 #include "proto/wire/envelope.h"
+#include "proto/wire/numbered_fields.h"
 #include "proto/wire/peer_wire.h"
 
 void peer_scratch_deinit(struct peer_scratch *scratch)
@@ -290,6 +291,27 @@ static void unpack_voting(struct unpack *unpack, struct peer_voting *voting)
     voting->slot = unpack_bin(unpack, "slot");
 }
 
+static void unpack_numbered(struct unpack *unpack, uint64_t token, struct peer_numbered *numbered)
+{
+    numbered->token = token;
+    numbered->flags = unpack_u32(unpack, "flags");
+    numbered->ballot = unpack_ballot(unpack);
+    numbered->clock = unpack_counter(unpack, "clock");
+    unpack_conditions(unpack, &numbered->conditions);
+    numbered->events_count = unpack_u32(unpack, "the number of events");
+    numbered->events = unpack_bin(unpack, "events");
+}
+
+static void unpack_judged(struct unpack *unpack, uint64_t token, struct peer_judged *judged)
+{
+    judged->token = token;
+    judged->error = unpack_u32(unpack, "error");
+    judged->text = unpack_text_within(unpack, PEER_TEXT_BYTES_MAX, "text");
+    judged->head.actor = unpack_actor_or_none(unpack);
+    judged->head.counter = unpack_counter(unpack, "head");
+    unpack_verdict(unpack, &judged->verdict);
+}
+
 static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scratch *scratch,
                             struct peer_message *message)
 {
@@ -351,6 +373,12 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
     case PEER_VOTING:
         unpack_voting(unpack, &message->voting);
         return;
+    case PEER_NUMBERED:
+        unpack_numbered(unpack, id, &message->numbered);
+        return;
+    case PEER_JUDGED:
+        unpack_judged(unpack, id, &message->judged);
+        return;
     }
 }
 
@@ -377,6 +405,8 @@ static const struct {
     [PEER_FORWARD_END - PEER_HELLO] = {"forward end", 1},
     [PEER_LOST - PEER_HELLO] = {"lost", 4},
     [PEER_VOTING - PEER_HELLO] = {"voting", 12},
+    [PEER_NUMBERED - PEER_HELLO] = {"numbered", 6 + CONDITIONS_ELEMENTS},
+    [PEER_JUDGED - PEER_HELLO] = {"judged", 4 + VERDICT_ELEMENTS},
 };
 
 // What earlier versions leave out of it. Returns how many elements there are.

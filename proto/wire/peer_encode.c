@@ -6,6 +6,7 @@
 #include "proto/base/hmac.h"
 #include "proto/base/limits.h"
 #include "proto/wire/envelope.h"
+#include "proto/wire/numbered_fields.h"
 #include "proto/wire/peer_wire.h"
 
 static void pack_uuid(struct pack *pack, const struct uuid *uuid)
@@ -140,6 +141,42 @@ static void pack_voting(struct pack *pack, const struct peer_voting *voting)
     pack_bin(pack, voting->slot);
 }
 
+static void pack_forward_end(struct pack *pack, const struct peer_forward_end *end)
+{
+    pack_bool(pack, end->is_senders);
+    pack_bin(pack, end->untaken);
+    pack_uint(pack, end->farewell);
+    pack_uint(pack, end->received);
+}
+
+static void pack_lost(struct pack *pack, const struct peer_lost *lost)
+{
+    pack_uint(pack, lost->actor);
+    pack_uint(pack, lost->first);
+    pack_uint(pack, lost->last);
+    pack_hash(pack, &lost->hash);
+}
+
+static void pack_numbered(struct pack *pack, const struct peer_numbered *numbered)
+{
+    pack_uint(pack, numbered->flags);
+    pack_uint(pack, numbered->ballot.round);
+    pack_uint(pack, numbered->ballot.random);
+    pack_uint(pack, numbered->clock);
+    pack_conditions(pack, &numbered->conditions);
+    pack_uint(pack, numbered->events_count);
+    pack_bin(pack, numbered->events);
+}
+
+static void pack_judged(struct pack *pack, const struct peer_judged *judged)
+{
+    pack_uint(pack, judged->error);
+    pack_text_within(pack, judged->text, PEER_TEXT_BYTES_MAX);
+    pack_uint(pack, judged->head.actor);
+    pack_uint(pack, judged->head.counter);
+    pack_verdict(pack, &judged->verdict);
+}
+
 static void pack_elements(struct pack *pack, const struct peer_message *message)
 {
     switch (message->kind) {
@@ -193,19 +230,19 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         pack_bin(pack, message->forward.message);
         return;
     case PEER_FORWARD_END:
-        pack_bool(pack, message->forward_end.is_senders);
-        pack_bin(pack, message->forward_end.untaken);
-        pack_uint(pack, message->forward_end.farewell);
-        pack_uint(pack, message->forward_end.received);
+        pack_forward_end(pack, &message->forward_end);
         return;
     case PEER_LOST:
-        pack_uint(pack, message->lost.actor);
-        pack_uint(pack, message->lost.first);
-        pack_uint(pack, message->lost.last);
-        pack_hash(pack, &message->lost.hash);
+        pack_lost(pack, &message->lost);
         return;
     case PEER_VOTING:
         pack_voting(pack, &message->voting);
+        return;
+    case PEER_NUMBERED:
+        pack_numbered(pack, &message->numbered);
+        return;
+    case PEER_JUDGED:
+        pack_judged(pack, &message->judged);
         return;
     }
     assert(!"a kind of message between members");
@@ -242,6 +279,10 @@ static uint32_t elements_of(enum peer_message_kind kind)
         return 8;
     case PEER_VOTING:
         return 12;
+    case PEER_NUMBERED:
+        return 6 + CONDITIONS_ELEMENTS;
+    case PEER_JUDGED:
+        return 4 + VERDICT_ELEMENTS;
     }
     assert(!"a kind of message between members");
     return 0;
@@ -260,6 +301,10 @@ static uint64_t id_of(const struct peer_message *message)
         return message->forward.channel;
     case PEER_FORWARD_END:
         return message->forward_end.channel;
+    case PEER_NUMBERED:
+        return message->numbered.token;
+    case PEER_JUDGED:
+        return message->judged.token;
     case PEER_HELLO:
     case PEER_PROOF:
     case PEER_NOTE:

@@ -426,6 +426,8 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
     case PEER_FORWARD_END:
         peer_forwards_take_end(&peer->forwards, &message->forward_end);
         return 0;
+    case PEER_NUMBERED:
+    case PEER_JUDGED:
     case PEER_HELLO:
     case PEER_PROOF:
     case PEER_REFUSE:

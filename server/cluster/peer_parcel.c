@@ -88,6 +88,13 @@ static void pack_message(struct packer *packer, struct peer_message *message)
     case PEER_VOTING:
         pack(packer, &message->voting.slot);
         return;
+    case PEER_NUMBERED:
+        pack(packer, &message->numbered.conditions.producer);
+        pack(packer, &message->numbered.events);
+        return;
+    case PEER_JUDGED:
+        pack(packer, &message->judged.text);
+        return;
     case PEER_PULL:
     case PEER_UNPULL:
     case PEER_CREDIT:

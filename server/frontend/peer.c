@@ -102,6 +102,10 @@ static size_t views_length(const struct peer_message *message)
         return message->forward.message.length;
     case PEER_VOTING:
         return message->voting.slot.length;
+    case PEER_NUMBERED:
+        return message->numbered.conditions.producer.length + message->numbered.events.length;
+    case PEER_JUDGED:
+        return message->judged.text.length;
     case PEER_PULL:
     case PEER_UNPULL:
     case PEER_CREDIT:

@@ -84,6 +84,16 @@ static void say_message(const struct peer_message *message)
     } else if (message->kind == PEER_LOST) {
         printf("says that %" PRIu64 " to %" PRIu64 " of actor %u are lost", message->lost.first,
                message->lost.last, message->lost.actor);
+    } else if (message->kind == PEER_NUMBERED) {
+        printf("passes request %" PRIu64 " to the leader of ballot %" PRIu64
+               ": %u events, flags %u",
+               message->numbered.token, message->numbered.ballot.round,
+               message->numbered.events_count, message->numbered.flags);
+    } else if (message->kind == PEER_JUDGED) {
+        printf("answers request %" PRIu64 ": error %u, outcome %u, number %" PRIu64
+               ", head %" PRIu64,
+               message->judged.token, message->judged.error, message->judged.verdict.outcome,
+               message->judged.verdict.number, message->judged.head.counter);
     } else if (message->kind == PEER_VOTING) {
         static const char *const steps[] = {"status", "prepare", "accept", "vote"};
         const struct peer_voting *voting = &message->voting;

@@ -185,17 +185,22 @@ static void assert_same_strand(const struct request_strand *a, const struct requ
     ck_assert_uint_eq(a->after, b->after);
 }
 
+void assert_same_conditions(const struct produce_conditions *a, const struct produce_conditions *b)
+{
+    ck_assert_int_eq(a->expect, b->expect);
+    ck_assert_uint_eq(a->version, b->version);
+    ck_assert_int_eq(a->producer_kind, b->producer_kind);
+    assert_same_bytes(a->producer, b->producer);
+    ck_assert_uint_eq(a->epoch, b->epoch);
+    ck_assert_uint_eq(a->sequence, b->sequence);
+}
+
 static void assert_same_numbered(const struct request_numbered *a, const struct request_numbered *b)
 {
     assert_same_after(&a->after, &b->after);
     ck_assert_uint_eq(a->events_count, b->events_count);
     assert_same_bytes(a->events, b->events);
-    ck_assert_int_eq(a->conditions.expect, b->conditions.expect);
-    ck_assert_uint_eq(a->conditions.version, b->conditions.version);
-    ck_assert_int_eq(a->conditions.producer_kind, b->conditions.producer_kind);
-    assert_same_bytes(a->conditions.producer, b->conditions.producer);
-    ck_assert_uint_eq(a->conditions.epoch, b->conditions.epoch);
-    ck_assert_uint_eq(a->conditions.sequence, b->conditions.sequence);
+    assert_same_conditions(&a->conditions, &b->conditions);
 }
 
 static void assert_same_version(const struct request_version *a, const struct request_version *b)
@@ -354,18 +359,17 @@ static void assert_same_produced(const struct reply_produced *a, const struct re
     ck_assert_uint_eq(a->remarks, b->remarks);
 }
 
-static void assert_same_verdict(const struct reply_numbered *a, const struct reply_numbered *b)
+void assert_same_verdict(const struct produce_verdict *a, const struct produce_verdict *b)
 {
-    ck_assert_int_eq(a->verdict.outcome, b->verdict.outcome);
-    assert_same_id(a->verdict.first, b->verdict.first);
-    ck_assert_uint_eq(a->verdict.count, b->verdict.count);
-    ck_assert_uint_eq(a->verdict.number, b->verdict.number);
-    ck_assert_uint_eq(a->verdict.time_ms, b->verdict.time_ms);
-    ck_assert_uint_eq(a->verdict.version, b->verdict.version);
-    ck_assert_int_eq(a->verdict.has_sequence, b->verdict.has_sequence);
-    ck_assert_uint_eq(a->verdict.epoch, b->verdict.epoch);
-    ck_assert_uint_eq(a->verdict.sequence, b->verdict.sequence);
-    ck_assert_uint_eq(a->remarks, b->remarks);
+    ck_assert_int_eq(a->outcome, b->outcome);
+    assert_same_id(a->first, b->first);
+    ck_assert_uint_eq(a->count, b->count);
+    ck_assert_uint_eq(a->number, b->number);
+    ck_assert_uint_eq(a->time_ms, b->time_ms);
+    ck_assert_uint_eq(a->version, b->version);
+    ck_assert_int_eq(a->has_sequence, b->has_sequence);
+    ck_assert_uint_eq(a->epoch, b->epoch);
+    ck_assert_uint_eq(a->sequence, b->sequence);
 }
 
 static void assert_same_version_reply(const struct reply_version *a, const struct reply_version *b)
@@ -386,7 +390,8 @@ void assert_same_reply(const struct reply *a, const struct reply *b)
     case REPLY_BARRIER:
         return;
     case REPLY_NUMBERED:
-        assert_same_verdict(&a->numbered, &b->numbered);
+        assert_same_verdict(&a->numbered.verdict, &b->numbered.verdict);
+        ck_assert_uint_eq(a->numbered.remarks, b->numbered.remarks);
         return;
     case REPLY_VERSION:
         assert_same_version_reply(&a->version, &b->version);

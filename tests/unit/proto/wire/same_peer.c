@@ -98,6 +98,44 @@ static void assert_same_voting(const struct peer_voting *a, const struct peer_vo
     ck_assert(hash128_equal(&a->hash, &b->hash) && bytes_equal(a->slot, b->slot));
 }
 
+static void assert_same_forward_end(const struct peer_forward_end *a,
+                                    const struct peer_forward_end *b)
+{
+    ck_assert_uint_eq(a->channel, b->channel);
+    ck_assert_int_eq(a->is_senders, b->is_senders);
+    assert_same_text(a->untaken, b->untaken);
+    ck_assert_uint_eq(a->farewell, b->farewell);
+}
+
+static void assert_same_lost(const struct peer_lost *a, const struct peer_lost *b)
+{
+    ck_assert_uint_eq(a->actor, b->actor);
+    ck_assert_uint_eq(a->first, b->first);
+    ck_assert_uint_eq(a->last, b->last);
+    ck_assert(hash128_equal(&a->hash, &b->hash));
+}
+
+static void assert_same_numbered(const struct peer_numbered *a, const struct peer_numbered *b)
+{
+    ck_assert_uint_eq(a->token, b->token);
+    ck_assert_uint_eq(a->flags, b->flags);
+    ck_assert(ballot_equal(a->ballot, b->ballot));
+    ck_assert_uint_eq(a->clock, b->clock);
+    assert_same_conditions(&a->conditions, &b->conditions);
+    ck_assert_uint_eq(a->events_count, b->events_count);
+    assert_same_text(a->events, b->events);
+}
+
+static void assert_same_judged(const struct peer_judged *a, const struct peer_judged *b)
+{
+    ck_assert_uint_eq(a->token, b->token);
+    ck_assert_uint_eq(a->error, b->error);
+    assert_same_text(a->text, b->text);
+    ck_assert_uint_eq(a->head.actor, b->head.actor);
+    ck_assert_uint_eq(a->head.counter, b->head.counter);
+    assert_same_verdict(&a->verdict, &b->verdict);
+}
+
 void assert_same_peer(const struct peer_message *a, const struct peer_message *b)
 {
     ck_assert_int_eq(a->kind, b->kind);
@@ -152,16 +190,16 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
         assert_same_text(a->forward.message, b->forward.message);
         return;
     case PEER_FORWARD_END:
-        ck_assert_uint_eq(a->forward_end.channel, b->forward_end.channel);
-        ck_assert_int_eq(a->forward_end.is_senders, b->forward_end.is_senders);
-        assert_same_text(a->forward_end.untaken, b->forward_end.untaken);
-        ck_assert_uint_eq(a->forward_end.farewell, b->forward_end.farewell);
+        assert_same_forward_end(&a->forward_end, &b->forward_end);
         return;
     case PEER_LOST:
-        ck_assert_uint_eq(a->lost.actor, b->lost.actor);
-        ck_assert_uint_eq(a->lost.first, b->lost.first);
-        ck_assert_uint_eq(a->lost.last, b->lost.last);
-        ck_assert(hash128_equal(&a->lost.hash, &b->lost.hash));
+        assert_same_lost(&a->lost, &b->lost);
+        return;
+    case PEER_NUMBERED:
+        assert_same_numbered(&a->numbered, &b->numbered);
+        return;
+    case PEER_JUDGED:
+        assert_same_judged(&a->judged, &b->judged);
         return;
     case PEER_VOTING:
         assert_same_voting(&a->voting, &b->voting);

@@ -287,12 +287,8 @@ static void sample_namespaces(struct sample *sample, struct request_namespaces *
     };
 }
 
-static void sample_numbered(struct sample *sample, struct request_numbered *numbered)
+void sample_conditions(struct sample *sample, struct produce_conditions *conditions)
 {
-    numbered->after = after(sample);
-    numbered->events_count = number32(sample);
-    numbered->events = bytes_up_to(sample, 65536);
-    struct produce_conditions *conditions = &numbered->conditions;
     *conditions = (struct produce_conditions){0};
     conditions->expect = (enum expect_kind)random_below(&sample->random, EXPECT_VERSION + 1);
     if (conditions->expect == EXPECT_VERSION) {
@@ -307,6 +303,14 @@ static void sample_numbered(struct sample *sample, struct request_numbered *numb
         conditions->epoch = number(sample, 64);
         conditions->sequence = number(sample, 64);
     }
+}
+
+static void sample_numbered(struct sample *sample, struct request_numbered *numbered)
+{
+    numbered->after = after(sample);
+    numbered->events_count = number32(sample);
+    numbered->events = bytes_up_to(sample, 65536);
+    sample_conditions(sample, &numbered->conditions);
 }
 
 static void sample_version(struct sample *sample, struct request_version *version)
@@ -472,9 +476,8 @@ static void sample_produced(struct sample *sample, struct reply_produced *produc
     };
 }
 
-static void sample_numbered_reply(struct sample *sample, struct reply_numbered *numbered)
+void sample_verdict(struct sample *sample, struct produce_verdict *verdict)
 {
-    struct produce_verdict *verdict = &numbered->verdict;
     verdict->outcome =
         (enum produce_outcome)random_below(&sample->random, OUTCOME_SEQUENCE_GAP + 1);
     verdict->first = toss(sample) ? event_id(sample) : (struct event_id){0};
@@ -485,6 +488,11 @@ static void sample_numbered_reply(struct sample *sample, struct reply_numbered *
     verdict->has_sequence = toss(sample);
     verdict->epoch = verdict->has_sequence ? number(sample, 64) : 0;
     verdict->sequence = verdict->has_sequence ? number(sample, 64) : 0;
+}
+
+static void sample_numbered_reply(struct sample *sample, struct reply_numbered *numbered)
+{
+    sample_verdict(sample, &numbered->verdict);
     numbered->remarks = number32(sample);
 }
 

@@ -28,3 +28,9 @@ void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *rep
 // Compare what the message's kind, and in a subscription its start and end, make part of it.
 void assert_same_request(const struct request *a, const struct request *b);
 void assert_same_reply(const struct reply *a, const struct reply *b);
+
+// Parts that the messages between members have too.
+void sample_conditions(struct sample *sample, struct produce_conditions *conditions);
+void sample_verdict(struct sample *sample, struct produce_verdict *verdict);
+void assert_same_conditions(const struct produce_conditions *a, const struct produce_conditions *b);
+void assert_same_verdict(const struct produce_verdict *a, const struct produce_verdict *b);

@@ -8,9 +8,10 @@
 #include "proto/base/limits.h"
 
 const enum peer_message_kind PEER_KINDS[] = {
-    PEER_HELLO,  PEER_PROOF,   PEER_NOTE,      PEER_PROMISES,    PEER_MEMBERS, PEER_PULL,
-    PEER_UNPULL, PEER_CREDIT,  PEER_CHUNKS,    PEER_HEARTBEAT,   PEER_ASK,     PEER_ANSWER,
-    PEER_REFUSE, PEER_FORWARD, PEER_FORWARDED, PEER_FORWARD_END, PEER_LOST,    PEER_VOTING,
+    PEER_HELLO,       PEER_PROOF,  PEER_NOTE,   PEER_PROMISES, PEER_MEMBERS,
+    PEER_PULL,        PEER_UNPULL, PEER_CREDIT, PEER_CHUNKS,   PEER_HEARTBEAT,
+    PEER_ASK,         PEER_ANSWER, PEER_REFUSE, PEER_FORWARD,  PEER_FORWARDED,
+    PEER_FORWARD_END, PEER_LOST,   PEER_VOTING, PEER_NUMBERED, PEER_JUDGED,
 };
 const size_t PEER_KINDS_COUNT = sizeof PEER_KINDS / sizeof PEER_KINDS[0];
 
@@ -197,6 +198,40 @@ static void sample_lost(struct sample *sample, struct peer_lost *lost)
     lost->last = lost->first + number(sample, 62);
 }
 
+static void sample_ask(struct sample *sample, struct peer_ask *ask)
+{
+    *ask = (struct peer_ask){
+        .token = number(sample, 64),
+        .kind = (enum peer_ask_kind)number(sample, 32),
+        .actor = actor(sample),
+        .counter = number(sample, 63),
+        .node = uuid(sample),
+        .address = text(sample, PEER_ADDRESS_BYTES_MAX),
+    };
+}
+
+static void sample_numbered(struct sample *sample, struct peer_numbered *numbered)
+{
+    numbered->token = number(sample, 64);
+    numbered->flags = (uint32_t)number(sample, 32);
+    numbered->ballot.round = number(sample, 63);
+    numbered->ballot.random = number(sample, 64);
+    numbered->clock = number(sample, 63);
+    sample_conditions(sample, &numbered->conditions);
+    numbered->events_count = (uint32_t)number(sample, 32);
+    numbered->events = text(sample, 70000);
+}
+
+static void sample_judged(struct sample *sample, struct peer_judged *judged)
+{
+    judged->token = number(sample, 64);
+    judged->error = (uint32_t)number(sample, 32);
+    judged->text = text(sample, PEER_TEXT_BYTES_MAX);
+    judged->head.actor = (uint16_t)number(sample, 16);
+    judged->head.counter = number(sample, 63);
+    sample_verdict(sample, &judged->verdict);
+}
+
 void sample_peer(struct sample *sample, enum peer_message_kind kind,
                  struct peer_message *message_out)
 {
@@ -237,14 +272,7 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
             (struct peer_chunks){.actor = actor(sample), .chunks = text(sample, 70000)};
         return;
     case PEER_ASK:
-        message_out->ask = (struct peer_ask){
-            .token = number(sample, 64),
-            .kind = (enum peer_ask_kind)number(sample, 32),
-            .actor = actor(sample),
-            .counter = number(sample, 63),
-            .node = uuid(sample),
-            .address = text(sample, PEER_ADDRESS_BYTES_MAX),
-        };
+        sample_ask(sample, &message_out->ask);
         return;
     case PEER_ANSWER:
         sample_answer(sample, &message_out->answer);
@@ -260,6 +288,12 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
         return;
     case PEER_FORWARD_END:
         sample_forward_end(sample, &message_out->forward_end);
+        return;
+    case PEER_NUMBERED:
+        sample_numbered(sample, &message_out->numbered);
+        return;
+    case PEER_JUDGED:
+        sample_judged(sample, &message_out->judged);
         return;
     case PEER_VOTING:
         sample_voting(sample, &message_out->voting);
