@@ -3,6 +3,7 @@
 // What damages an index again and again must not keep the disk busy: from the second time on the
 // thread rests before, longer each time.
 #include "proto/base/limits.h"
+#include "storage/index/rows.h"
 #include "storage/store_state.h"
 
 enum {
@@ -100,7 +101,8 @@ static bool index_is_of_log(struct store *store)
     struct disk_iterator *strands;
     uint64_t ordinal = index_ordinal(store->index);
     const struct version_vector *vector = &store->published.vector;
-    bool is_same = ordinal <= store->commit.ordinal;
+    bool is_same = ordinal <= store->commit.ordinal &&
+                   version_vector_covers(vector, index_newest_row(store->index));
     if (!is_same || disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands) != 0) {
         return is_same;
     }

@@ -3,7 +3,7 @@
 // passed over and remembered, so that readers do not take the index's silence for its absence, and
 // is added when it is repaired. A full window is flushed at once; what is less than a window is
 // flushed when a reader waits for it, or after a second, so that single events do not cost a flush
-// each.
+// each. The rows of numbered events need no flush: readers get them after each step.
 //
 // It believes no list to be whole. Every chunk names the one before it, and the published vector
 // the last of each actor: what is missing between is looked for in the strands, and until it is
@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "proto/base/limits.h"
+#include "storage/index/rows.h"
 #include "storage/store_state.h"
 
 enum { FLUSH_AFTER_MS = 1000, CHUNKS_PER_STEP = 256, WAKE_BYTES = 32 * KIB };
@@ -353,6 +354,13 @@ static int indexer_add_arrivals(struct store *store, uint64_t from)
 
 // --- Flushing ------------------------------------------------------------------------------------
 
+bool indexer_covers(const struct store *store, const struct read *read)
+{
+    bool needs_rows = read->kind == READ_ROWS || read->tells_versions;
+    return (!needs_rows || index_rows_cover(store->index, read->ordinal_end)) &&
+           (read->kind == READ_ROWS || index_ordinal(store->index) >= read->ordinal_end);
+}
+
 void indexer_flushed(struct store *store)
 {
     struct read_list ready;
@@ -363,10 +371,12 @@ void indexer_flushed(struct store *store)
     struct read_list waiting = {0};
     read_list_init(&waiting);
     while ((read = read_list_take(&store->indexer.waiting)) != NULL) {
-        bool is_ready = is_broken || index_ordinal(store->index) >= read->ordinal_end;
+        bool is_ready = is_broken || indexer_covers(store, read);
         read_list_add(is_ready ? &ready : &waiting, read);
     }
+    store->indexer.is_flush_wanted = false;
     while ((read = read_list_take(&waiting)) != NULL) {
+        store->indexer.is_flush_wanted |= read->kind == READ_NAMESPACES;
         read_list_add(&store->indexer.waiting, read);
     }
     store->indexer.is_wanted = store->indexer.waiting.first != NULL;
@@ -404,6 +414,20 @@ static void indexer_fail(struct store *store, int error)
     store->indexer.must_retry = true;
 }
 
+// Moves the watermark of rows, unless that would show a part of a slot. A slot that is still open
+// at the end of the log has lost its rest.
+static int indexer_show_rows(struct store *store)
+{
+    uint64_t added = index_added_ordinal(store->index);
+    if (index_rows_cover(store->index, added) && !index_has_new_rows(store->index)) {
+        return 0;
+    }
+    if (index_is_inside_slot(store->index) && added < published_ordinal(store)) {
+        return 0;
+    }
+    return index_show_rows(store->index);
+}
+
 static bool indexer_flush(struct store *store)
 {
     store->indexer.is_flush_due = false;
@@ -416,6 +440,9 @@ static bool indexer_flush(struct store *store)
         return false;
     }
     int result = index_flush(store->index, false);
+    if (result == 0) {
+        result = indexer_show_rows(store);
+    }
     if (result != 0) {
         indexer_fail(store, result);
         return true;
@@ -439,10 +466,38 @@ static int indexer_add_next(struct store *store, uint64_t next)
     return result;
 }
 
+// Shows new rows, and lets the readers go on for whom that is enough.
+static int indexer_serve_rows(struct store *store, bool is_wanted)
+{
+    if (!is_wanted && !index_has_new_rows(store->index)) {
+        return 0;
+    }
+    int result = indexer_show_rows(store);
+    if (result == 0 && is_wanted) {
+        indexer_flushed(store);
+    }
+    return result;
+}
+
+// A step when everything published has been added.
+static bool indexer_step_idle(struct store *store, bool is_wanted, bool is_flush_wanted)
+{
+    bool is_unflushed = index_added_ordinal(store->index) > index_ordinal(store->index);
+    if (is_unflushed && (is_flush_wanted || store->indexer.is_flush_due)) {
+        return indexer_flush(store);
+    }
+    int result = indexer_serve_rows(store, is_wanted);
+    if (result != 0) {
+        indexer_fail(store, result);
+    }
+    return result != 0 || is_wanted;
+}
+
 bool store_step_index(struct store *store)
 {
     pthread_mutex_lock(&store->indexer.lock);
     bool is_wanted = store->indexer.is_wanted;
+    bool is_flush_wanted = store->indexer.is_flush_wanted;
     store->indexer.has_news = false;
     store->indexer.unseen_bytes = 0;
     pthread_mutex_unlock(&store->indexer.lock);
@@ -455,7 +510,6 @@ bool store_step_index(struct store *store)
     }
     uint64_t next = index_added_ordinal(store->index) + 1;
     uint64_t end = published_ordinal(store);
-    bool is_unflushed = index_added_ordinal(store->index) > index_ordinal(store->index);
     struct damaged_chunk mended;
     bool is_mended = damage_mended(&store->damage, &mended);
     bool is_reached = is_mended && index_has_reached(store->index, mended.actor, mended.last);
@@ -466,11 +520,11 @@ bool store_step_index(struct store *store)
         result = indexer_add_next(store, next);
     } else if (is_mended && !is_reached) {
         result = indexer_forget_passed(store, mended);
-    } else if (is_wanted && !is_unflushed) { // a repaired chunk took the rest with it to the disk
-        indexer_flushed(store);
-        return false;
     } else {
-        return is_unflushed && (is_wanted || store->indexer.is_flush_due) && indexer_flush(store);
+        return indexer_step_idle(store, is_wanted, is_flush_wanted);
+    }
+    if (result == 0 || result == INDEXER_PAUSES) {
+        result = indexer_serve_rows(store, is_wanted);
     }
     if (result < 0) {
         indexer_fail(store, result);

@@ -34,18 +34,19 @@ void read_deinit(struct read *read)
 }
 
 // A page of namespaces is exact: it waits until the index holds all that was visible when it was
-// asked for (read->ordinal_end), and is put back into the queue by the indexer.
+// asked for (read->ordinal_end), and is put back into the queue by the indexer. So are rows.
 static bool read_waits_for_index(struct store *store, struct read *read)
 {
     bool waits = false;
-    if (read->kind != READ_NAMESPACES) {
+    if (read->kind != READ_NAMESPACES && read->kind != READ_ROWS) {
         return false;
     }
     pthread_mutex_lock(&store->indexer.lock);
     waits = !atomic_load(&store->indexer.is_broken) &&
-            (!store_has_index(store) || index_ordinal(store->index) < read->ordinal_end);
+            (!store_has_index(store) || !indexer_covers(store, read));
     if (waits) {
         store->indexer.is_wanted = true;
+        store->indexer.is_flush_wanted |= read->kind == READ_NAMESPACES;
         read_list_add(&store->indexer.waiting, read);
         pthread_cond_signal(&store->indexer.changed);
     }
@@ -53,24 +54,33 @@ static bool read_waits_for_index(struct store *store, struct read *read)
     return waits;
 }
 
+int read_fail_without_index(struct read *read)
+{
+    return reason_set(&read->reason, ERR_IO,
+                      "cannot write the index of namespaces (see the server's log). Once the "
+                      "cause is gone, the index is rebuilt automatically");
+}
+
 static int read_step_page(struct store *store, struct read *read)
 {
     bool more = false;
     struct buffer next_name = {0};
     if (atomic_load(&store->indexer.is_broken)) {
-        return reason_set(&read->reason, ERR_IO,
-                          "cannot write the index of namespaces (see the server's log). Once the "
-                          "cause is gone, the index is rebuilt automatically");
+        return read_fail_without_index(read);
     }
     buffer_clear(&read->names);
     int result = index_names_page(store->index, read->filter, buffer_bytes(&read->after_name),
                                   read->page_max, &read->names, &more, &next_name);
+    if (result != 0 && result != ERR_MEMORY) {
+        store_lose_index(store, result);
+    }
+    if (result == 0 && read->tells_versions) {
+        result = read_step_rows(store, read);
+    }
     if (result == 0) {
         buffer_clear(&read->after_name);
         result = buffer_append(&read->after_name, buffer_bytes(&next_name));
         read->done = !more;
-    } else if (result != ERR_MEMORY) {
-        store_lose_index(store, result);
     }
     buffer_deinit(&next_name);
     return result;
@@ -115,7 +125,7 @@ static int read_step(struct store *store, struct read *read)
     case READ_CHUNK:
         return read_step_chunk(store, read);
     case READ_ROWS:
-        return ERR_UNSUPPORTED;
+        return read_step_rows(store, read);
     }
     return ERR_INVALID;
 }
@@ -128,11 +138,13 @@ bool store_step_read(struct store *store)
     if (read == NULL) {
         return false;
     }
-    if (read_waits_for_index(store, read)) {
-        return true;
-    }
-    read->reason.text[0] = '\0';
-    read->result = read_step(store, read);
+    do {
+        if (read_waits_for_index(store, read)) {
+            return true;
+        }
+        read->reason.text[0] = '\0';
+        read->result = read_step(store, read);
+    } while (read->result == READ_AGAIN);
     if (read->result < 0 && read_waits_for_index(store, read)) {
         return true; // it was damaged, and is built again
     }

@@ -194,11 +194,12 @@ struct store {
     struct {
         pthread_mutex_t lock;
         pthread_cond_t changed;
-        struct read_list waiting; // pages of namespaces that wait for a flush
+        struct read_list waiting; // reads of namespaces and of rows
         bool has_news;            // something was published since the last step
         size_t unseen_bytes;      // of commits since the last step
         bool wakes_by_itself;     // it waits, but only until its next flush
         bool is_wanted;           // a reader waits
+        bool is_flush_wanted;     // a reader of namespaces waits; rows need no flush
         atomic_int lost; // what is wrong with the index: an error, INDEX_KNOWS_LOST; 0: nothing
         atomic_bool is_broken;      // it cannot be built now: tried again later, reads scan
         atomic_bool is_catching_up; // far behind, but not because much is produced
@@ -296,6 +297,8 @@ void actor_set(struct store *store, uint16_t actor);
 int indexer_load_passed(struct store *store) MUST_CHECK;
 // Reads that wait for the index go on, if they can now.
 void indexer_flushed(struct store *store);
+// Whether the index holds everything that a read of namespaces or rows waits for.
+bool indexer_covers(const struct store *store, const struct read *read);
 
 // --- index_renewal.c ---------------------------------------------------------------------------
 
@@ -350,6 +353,11 @@ int read_step_namespaces(struct store *store, struct read *read) MUST_CHECK;
 int read_step_strand(struct store *store, struct read *read) MUST_CHECK;
 int read_step_chunk(struct store *store, struct read *read) MUST_CHECK;
 int read_step_stable(struct store *store, struct read *read) MUST_CHECK;
+// Answers READ_ROWS, or adds the versions to a page of namespaces. READ_AGAIN: the index is being
+// rebuilt, and the read must wait for it once more.
+enum { READ_AGAIN = 100 };
+int read_step_rows(struct store *store, struct read *read) MUST_CHECK;
+int read_fail_without_index(struct read *read); // sets the reason and returns its error
 
 // The vector of everything at or before `id` in canonical order (strictly before: `exclusive`),
 // inside `upper`. Its entries are ids of their strands.

@@ -85,6 +85,7 @@ static int begin_at_state(struct index *index)
     err = err ? err : version_vector_copy(&index->added.vector, &index->state.vector);
     err = err ? err : name_table_init(&index->known, index->memory_bytes_max / 2);
     err = err ? err : name_table_init(&index->fresh, 0);
+    err = err ? err : index_rows_begin(index);
     struct index_view *view;
     err = err ? err : index_view_new(index, NULL, 0, &view);
     if (!err) {
@@ -100,6 +101,7 @@ static int begin_anew(struct index *index)
     index_state_deinit(&index->state);
     index->redo_ordinal = 0;
     index->redo_vector_hash = 0;
+    index->rows.newest = (struct event_id){0};
     buffer_clear(value);
     int err = index_state_encode(&index->state, value);
     err = err ? err : index_batch_put(index, INDEX_META, INDEX_STATE_KEY, buffer_bytes(value));
@@ -166,6 +168,9 @@ int index_resume(struct index *index)
     }
     index_state_deinit(&state);
     if (result == 0) {
+        result = index_rows_load(index);
+    }
+    if (result == 0) {
         result = begin_at_state(index);
     }
     result = result == DISK_NOT_FOUND ? ERR_CORRUPT : result;
@@ -195,6 +200,9 @@ static int recover(struct index *index)
         if (result == 0) {
             return is_new ? begin_anew(index) : ERR_CORRUPT;
         }
+    }
+    if (result == 0) {
+        result = index_rows_load(index);
     }
     return result ? result : begin_at_state(index);
 }
@@ -267,6 +275,7 @@ void index_close(struct index *index)
     buffer_deinit(&index->fresh_names);
     buffer_deinit(&index->number_value);
     buffer_deinit(&index->census.next);
+    version_vector_deinit(&index->rows.shown.vector);
     struct part_scratch *scratch = &index->scratch;
     free(scratch->events[0]);
     free(scratch->events[1]);

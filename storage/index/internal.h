@@ -9,6 +9,7 @@
 #include "storage/index/index.h"
 #include "storage/index/name_table.h"
 #include "storage/index/posting.h"
+#include "storage/index/rows.h"
 #include "storage/store.h"
 
 enum {
@@ -171,6 +172,15 @@ struct name_census {
     struct buffer next; // to go on at
 };
 
+// row_writer.c
+struct index_rows {
+    struct event_id newest; // see index_newest_row
+    atomic_bool has_any;    // false saves readers the disk
+    bool has_new;
+    bool is_inside_slot;
+    struct row_watermark shown; // under the index's lock
+};
+
 struct index {
     struct disk *disk;
     uint64_t memory_bytes_max;
@@ -196,6 +206,7 @@ struct index {
     pthread_mutex_t lock;       // view and the references of views
     struct index_view *view;
     struct name_census census;
+    struct index_rows rows;
     _Atomic uint64_t ordinal;
     _Atomic uint64_t namespaces;
     _Atomic uint64_t memory_bytes;
@@ -233,8 +244,20 @@ int index_number(struct index *index, struct bytes name, const struct hash128 *h
 // Puts the fresh names into the batch; and, once that is written, among the known.
 int index_numbers_put(struct index *index) MUST_CHECK;
 int index_numbers_settle(struct index *index) MUST_CHECK;
+// Does both, and writes the batch between them.
+int index_numbers_write(struct index *index) MUST_CHECK;
 // The value under a name. ERR_CORRUPT.
 int index_number_decode(struct bytes value, uint32_t *number_out) MUST_CHECK;
+
+// --- Rows (row_writer.c) -----------------------------------------------------------------
+
+// Reads the note of the newest row. ERR_MEMORY, ERR_IO, ERR_CORRUPT.
+int index_rows_load(struct index *index) MUST_CHECK;
+// Puts the rows of a chunk into the batch, if it has any.
+int index_rows_add(struct index *index, const struct chunk_header *header,
+                   struct bytes body) MUST_CHECK;
+// Sets the watermark of rows back to the state on the disk. ERR_MEMORY.
+int index_rows_begin(struct index *index) MUST_CHECK;
 
 // --- Names (names.c) ---------------------------------------------------------------------
 

@@ -185,3 +185,13 @@ int index_numbers_settle(struct index *index)
     }
     return 0;
 }
+
+int index_numbers_write(struct index *index)
+{
+    int err = index_numbers_put(index);
+    if (err) {
+        return err;
+    }
+    err = index_batch_write(index);
+    return err ? err : index_numbers_settle(index);
+}

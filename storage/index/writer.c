@@ -71,6 +71,7 @@ static int append_chunk(struct index *index, const struct chunk_header *header, 
     }
     parse_chunk(index, header->count, body, &names);
     err = append_events(index, &names, header->count);
+    err = err ? err : index_rows_add(index, header, body);
     err = err ? err : version_vector_raise(&added->vector, header->actor, chunk_last(header));
     if (err) {
         return err;
@@ -124,8 +125,11 @@ int index_add_late(struct index *index, const struct chunk_header *header, struc
     assert(index->redo_ordinal == 0);
     // the vector would cover what lies before the chunk, and is not there
     assert(index_has_reached(index, header->actor, chunk_last(header)));
+    bool was_inside_slot = index->rows.is_inside_slot;
     int err = index->failed;
     err = err ? err : append_chunk(index, header, body);
+    index->rows.is_inside_slot = was_inside_slot;
+    index->rows.has_new = true; // also a plain chunk may bring names
     if (!err) {
         index->scratch.note = &note;
         err = index_part_write(index);
@@ -198,9 +202,7 @@ static int show_tail(struct index *index)
     }
     assert(kept < TAIL_SEGMENTS_MAX);
     struct index_view *view;
-    int err = index_numbers_put(index);
-    err = err ? err : index_batch_write(index);
-    err = err ? err : index_numbers_settle(index);
+    int err = index_numbers_write(index);
     err = err ? err : index_view_new(index, old, kept, &view);
     if (err) {
         return err;

@@ -28,6 +28,7 @@ unit_tests += {
       'member_event',
       'namespace',
       'namespace_row',
+      'numbered',
       'position',
       'rights',
       'slice',
@@ -142,6 +143,7 @@ unit_tests += {
       'log_read',
       'log_recovery',
       'mend',
+      'rows',
       'stamp',
     ],
     'sources': files(

@@ -44,6 +44,7 @@ static void fixture_close_disks(struct log_fixture *fixture)
     disk_close(fixture->log);
     disk_close(fixture->index);
     fixture->log = NULL;
+    fixture->index = NULL;
 }
 
 int fixture_try_open(struct log_fixture *fixture, struct reason *reason)
@@ -51,7 +52,10 @@ int fixture_try_open(struct log_fixture *fixture, struct reason *reason)
     if (!fixture->log) {
         ck_assert_int_eq(disk_memory_open(fixture->log_medium, LOG_FAMILIES, &fixture->log), 0);
     }
-    ck_assert_int_eq(disk_memory_open(fixture->index_medium, INDEX_FAMILIES, &fixture->index), 0);
+    if (!fixture->index) {
+        ck_assert_int_eq(disk_memory_open(fixture->index_medium, INDEX_FAMILIES, &fixture->index),
+                         0);
+    }
     int result = store_open(&fixture->config, fixture->log, fixture->index, &fixture->store,
                             &fixture->recovery, reason);
     if (result != 0) {

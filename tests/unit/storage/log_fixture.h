@@ -49,7 +49,7 @@ struct log_fixture {
 void fixture_init(struct log_fixture *fixture, uint64_t seed);
 void fixture_deinit(struct log_fixture *fixture);
 
-// Opens the store over the media, or over the log that is set; asserts that it succeeds unless
+// Opens the store over the media, or over the disks that are set; asserts that it succeeds unless
 // result_out is given.
 void fixture_open(struct log_fixture *fixture);
 int fixture_try_open(struct log_fixture *fixture, struct reason *reason);

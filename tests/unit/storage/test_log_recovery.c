@@ -458,6 +458,7 @@ START_TEST(a_hole_above_a_damaged_table_costs_no_more_than_both)
     disk_close(fixture.log);
     fixture.log = NULL;
     disk_close(fixture.index);
+    fixture.index = NULL;
     fixture_open(&fixture);
     fixture.events_count = 40;
     check_all(&fixture);

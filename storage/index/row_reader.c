@@ -1,0 +1,206 @@
+// A key costs one get, and every other lookup one seek. Rows above the reader's watermark are
+// skipped: the indexer may be in the middle of a slot, and half a request must never be seen.
+
+#include "storage/index/internal.h"
+
+#include "storage/index/row_format.h"
+
+enum { ROW_NONE = 1 };
+
+int row_reader_open(struct row_reader *reader, struct index *index)
+{
+    *reader = (struct row_reader){.index = index};
+    index_read_begin_new(index);
+    pthread_mutex_lock(&index->lock);
+    reader->watermark = index->rows.shown;
+    reader->watermark.vector = (struct version_vector){0};
+    int err = version_vector_copy(&reader->watermark.vector, &index->rows.shown.vector);
+    pthread_mutex_unlock(&index->lock);
+    return err;
+}
+
+void row_reader_close(struct row_reader *reader)
+{
+    if (reader->iterator != NULL) {
+        disk_iterator_close(reader->iterator);
+    }
+    index_read_end(reader->index);
+    version_vector_deinit(&reader->watermark.vector);
+    buffer_deinit(&reader->value);
+}
+
+static bool is_visible(const struct row_reader *reader, const struct row *row)
+{
+    return version_vector_covers(&reader->watermark.vector, row->id);
+}
+
+static int iterator_prepare(struct row_reader *reader)
+{
+    if (reader->iterator != NULL) {
+        return 0;
+    }
+    return disk_iterator_open(reader->index->disk, INDEX_ROWS, DISK_READ_POINT, &reader->iterator);
+}
+
+// The row at the iterator, if it has the prefix of `key`. 0, ROW_NONE, ERR_*.
+static int row_at(const struct row_reader *reader, const struct row_key *key, struct row *row_out)
+{
+    if (!disk_iterator_is_valid(reader->iterator)) {
+        int err = disk_iterator_status(reader->iterator);
+        return err ? err : ROW_NONE;
+    }
+    struct bytes found = disk_iterator_key(reader->iterator);
+    if (found.length != key->length || memcmp(found.data, key->bytes, key->prefix_length) != 0) {
+        return ROW_NONE;
+    }
+    return row_decode(found, disk_iterator_value(reader->iterator), row_out);
+}
+
+// The newest visible row with the prefix of `key`; the iterator stays there. 0, ROW_NONE, ERR_*.
+static int find_newest(struct row_reader *reader, const struct row_key *key, struct row *row_out)
+{
+    int result = iterator_prepare(reader);
+    if (result != 0) {
+        return result;
+    }
+    disk_iterator_seek(reader->iterator, bytes_of(key->bytes, key->prefix_length));
+    while ((result = row_at(reader, key, row_out)) == 0 && !is_visible(reader, row_out)) {
+        disk_iterator_next(reader->iterator);
+    }
+    return result;
+}
+
+static int find_version(struct row_reader *reader, struct bytes name, struct row *row_out)
+{
+    struct row_key key;
+    row_key_of_number(&key, name, 0);
+    return find_newest(reader, &key, row_out);
+}
+
+static int find_number(struct row_reader *reader, struct row_lookup *lookup)
+{
+    struct row_key key;
+    struct row *row = &lookup->row;
+    int result = iterator_prepare(reader);
+    if (result != 0) {
+        return result;
+    }
+    row_key_of_number(&key, lookup->name, lookup->number);
+    disk_iterator_seek_for_prev(reader->iterator, row_key_bytes(&key));
+    result = row_at(reader, &key, row);
+    if (result != 0) {
+        return result;
+    }
+    if (!is_visible(reader, row)) {
+        return ROW_NONE;
+    }
+    uint64_t back = row->number - lookup->number;
+    back = back < row->count ? back : row->count - 1;
+    row->number -= back;
+    row->id.counter -= back;
+    return 0;
+}
+
+static int find_key(struct row_reader *reader, const struct row_key *key, struct row *row_out)
+{
+    buffer_clear(&reader->value);
+    int result = disk_get(reader->index->disk, INDEX_ROWS, row_key_bytes(key), &reader->value);
+    if (result != 0) {
+        return result == DISK_NOT_FOUND ? ROW_NONE : result;
+    }
+    result = row_decode(row_key_bytes(key), buffer_bytes(&reader->value), row_out);
+    return result == 0 && !is_visible(reader, row_out) ? ROW_NONE : result;
+}
+
+// Walks from the producer's newest row, where the iterator stands, to the wanted sequence.
+static int find_older(struct row_reader *reader, const struct row_key *key,
+                      struct row_lookup *lookup)
+{
+    struct row row = lookup->row;
+    if (row.epoch != lookup->epoch || row.sequence <= lookup->sequence ||
+        row.sequence - lookup->sequence > ROW_SEQUENCES_BACK_MAX) {
+        return 0;
+    }
+    while (row.sequence > lookup->sequence) {
+        uint64_t newer = row.sequence;
+        disk_iterator_next(reader->iterator);
+        int result = row_at(reader, key, &row);
+        if (result != 0) {
+            return result == ROW_NONE ? 0 : result;
+        }
+        if (row.epoch != lookup->epoch || row.sequence >= newer) {
+            return 0;
+        }
+    }
+    if (row.sequence == lookup->sequence) {
+        lookup->has_older = true;
+        lookup->older = row;
+    }
+    return 0;
+}
+
+static int find_producer(struct row_reader *reader, struct row_lookup *lookup)
+{
+    struct row_key key;
+    row_key_of_producer(&key, lookup->name, lookup->producer_kind, lookup->producer,
+                        (struct event_id){0});
+    if (lookup->producer_kind == PRODUCER_KEY) {
+        return find_key(reader, &key, &lookup->row);
+    }
+    int result = find_newest(reader, &key, &lookup->row);
+    return result != 0 ? result : find_older(reader, &key, lookup);
+}
+
+static int find_row(struct row_reader *reader, struct row_lookup *lookup)
+{
+    if (!atomic_load(&reader->index->rows.has_any)) {
+        return ROW_NONE;
+    }
+    switch (lookup->kind) {
+    case ROW_VERSION:
+        return find_version(reader, lookup->name, &lookup->row);
+    case ROW_NUMBER:
+        return find_number(reader, lookup);
+    case ROW_PRODUCER:
+        return find_producer(reader, lookup);
+    }
+    return ERR_INVALID;
+}
+
+static int find_name(struct row_reader *reader, struct row_lookup *lookup)
+{
+    uint32_t number;
+    buffer_clear(&reader->value);
+    int result = disk_get(reader->index->disk, INDEX_NAMESPACES, lookup->name, &reader->value);
+    if (result != 0) {
+        return result == DISK_NOT_FOUND ? 0 : result;
+    }
+    result = index_number_decode(buffer_bytes(&reader->value), &number);
+    lookup->is_known = result == 0 && number < reader->watermark.names;
+    return result;
+}
+
+int row_reader_find(struct row_reader *reader, struct row_lookup *lookup)
+{
+    lookup->has_older = false;
+    lookup->older = (struct row){0};
+    int result = find_row(reader, lookup);
+    lookup->is_found = result == 0;
+    lookup->is_known = result == 0;
+    if (result != ROW_NONE) {
+        return result;
+    }
+    lookup->row = (struct row){0};
+    return lookup->kind == ROW_VERSION ? find_name(reader, lookup) : 0;
+}
+
+int row_reader_version(struct row_reader *reader, struct bytes name, uint64_t *version_out)
+{
+    struct row_lookup lookup = {.kind = ROW_VERSION, .name = name};
+    int result = find_row(reader, &lookup);
+    if (result < 0) {
+        return result;
+    }
+    *version_out = result == 0 ? lookup.row.number : 0;
+    return 0;
+}

@@ -1,0 +1,52 @@
+// Rows: the numbers and producers of numbered events, derived from their attributes. They are part
+// of the index, but have a watermark of their own, which moves without a flush.
+#pragma once
+
+#include "proto/model/version_vector.h"
+#include "storage/row_lookup.h"
+
+struct disk_iterator;
+struct index;
+
+// --- The indexing thread -----------------------------------------------------------------------
+
+// Whether index_show_rows has rows to show, or names of a late chunk.
+bool index_has_new_rows(const struct index *index);
+// Whether the last chunk added may be of a slot that continues in the next chunk.
+bool index_is_inside_slot(const struct index *index);
+// Moves the watermark of rows to everything added. Errors of index_flush.
+int index_show_rows(struct index *index) MUST_CHECK;
+// The last event of the newest chunk that has rows on the disk, perhaps above the index's state;
+// the none id if there are no rows.
+struct event_id index_newest_row(const struct index *index);
+
+// --- Any thread --------------------------------------------------------------------------------
+
+// Whether readers see the rows of every chunk up to this arrival ordinal.
+bool index_rows_cover(struct index *index, uint64_t ordinal);
+
+// The chunks whose rows readers see.
+struct row_watermark {
+    bool is_usable; // false from a start until the end of a slot is known
+    uint64_t ordinal;
+    struct version_vector vector;
+    uint32_t names; // namespaces in these chunks
+};
+
+// Answers lookups as of one watermark. The index cannot be emptied while a reader is open.
+struct row_reader {
+    struct index *index;
+    struct row_watermark watermark;
+    struct disk_iterator *iterator; // opened by the first lookup that needs it
+    struct buffer value;
+};
+
+// ERR_MEMORY. The reader must be closed after a failure too.
+int row_reader_open(struct row_reader *reader, struct index *index) MUST_CHECK;
+void row_reader_close(struct row_reader *reader);
+
+// Sets the results of the lookup. ERR_MEMORY; ERR_IO, ERR_CORRUPT: the index is damaged.
+int row_reader_find(struct row_reader *reader, struct row_lookup *lookup) MUST_CHECK;
+// The last number of the namespace, or 0. The same errors.
+int row_reader_version(struct row_reader *reader, struct bytes name,
+                       uint64_t *version_out) MUST_CHECK;

@@ -1,0 +1,91 @@
+// Reads of rows: READ_ROWS, and the versions of a page of namespaces. The leader decides by these
+// answers, so a read fails whenever a row could be missing.
+#include <assert.h>
+
+#include "storage/index/rows.h"
+#include "storage/store_state.h"
+
+static int check_passed_chunks(struct store *store, struct reason *reason)
+{
+    struct buffer passed = {0};
+    uint64_t changes;
+    int result = damage_unindexed(&store->damage, &passed, &changes);
+    for (size_t at = 0; result == 0 && at < passed.length; at += sizeof(struct damaged_chunk)) {
+        struct damaged_chunk chunk;
+        memcpy(&chunk, passed.data + at, sizeof chunk);
+        if (chunk.actor >= SERIES_ACTOR_MIN) {
+            result = reason_set(reason, ERR_CORRUPT,
+                                "versions and keys are unknown on this node until the damaged "
+                                "chunk %llu.%u is repaired: use another node, or restore the data "
+                                "directory",
+                                (unsigned long long)chunk.first, chunk.actor);
+        }
+    }
+    buffer_deinit(&passed);
+    return result;
+}
+
+// Chunks that were passed over are looked for after the watermark is taken: a chunk that is no
+// longer listed then has its rows on the disk.
+static int check_coverage(struct store *store, const struct row_reader *reader, struct read *read)
+{
+    if (store_has_index(store) && reader->watermark.is_usable &&
+        reader->watermark.ordinal >= read->ordinal_end) {
+        return check_passed_chunks(store, &read->reason);
+    }
+    return atomic_load(&store->indexer.is_broken) ? read_fail_without_index(read) : READ_AGAIN;
+}
+
+static int answer_lookups(struct row_reader *reader, struct read *read)
+{
+    for (uint32_t i = 0; i < read->lookups_count; i++) {
+        int err = row_reader_find(reader, &read->lookups[i]);
+        if (err) {
+            return err;
+        }
+    }
+    read->ordinal = reader->watermark.ordinal;
+    read->done = true;
+    return 0;
+}
+
+static int answer_versions(struct row_reader *reader, struct read *read)
+{
+    buffer_clear(&read->versions);
+    for (struct bytes rest = buffer_bytes(&read->names); rest.length > 0;) {
+        struct namespace_row row;
+        uint64_t version;
+        uint8_t encoded[sizeof version];
+        int err = namespace_row_next(&rest, &row);
+        assert(err == 0);
+        err = row_reader_version(reader, row.name, &version);
+        if (err) {
+            return err;
+        }
+        store_be64(encoded, version);
+        err = buffer_append(&read->versions, bytes_of(encoded, sizeof encoded));
+        if (err) {
+            return err;
+        }
+    }
+    return 0;
+}
+
+int read_step_rows(struct store *store, struct read *read)
+{
+    struct row_reader reader;
+    int result = row_reader_open(&reader, store->index);
+    if (result == 0) {
+        result = check_coverage(store, &reader, read);
+    }
+    if (result == 0) {
+        result = read->kind == READ_ROWS ? answer_lookups(&reader, read)
+                                         : answer_versions(&reader, read);
+        if (result != 0 && result != ERR_MEMORY) {
+            store_lose_index(store, result);
+            result = READ_AGAIN;
+        }
+    }
+    row_reader_close(&reader);
+    return result;
+}
