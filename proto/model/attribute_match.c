@@ -31,6 +31,9 @@ int attribute_matches_check(const struct attribute_match *matches, uint32_t coun
 
 static bool match_one(const struct attribute_match *match, struct bytes pairs, size_t count)
 {
+    if (attribute_key_is_system(match->name)) {
+        return false;
+    }
     for (; count > 0; count--) {
         struct attribute attribute;
         if (attributes_next(&pairs, &attribute)) {

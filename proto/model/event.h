@@ -28,6 +28,12 @@ struct attribute {
 
 #define ATTRIBUTE_PARENT "p"
 
+// Keys that begin with '$' belong to the system. Users neither see nor match such attributes.
+static inline bool attribute_key_is_system(struct bytes key)
+{
+    return key.length > 0 && key.data[0] == '$';
+}
+
 // event_next for any form that msgpack allows; called where the inlined usual form is not met.
 int event_next_any(struct bytes *rest, struct event *event_out) MUST_CHECK;
 

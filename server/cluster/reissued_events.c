@@ -8,7 +8,8 @@
 #include "server/cluster/cluster_state.h"
 
 // The event's attributes and one more; the parent has a place of its own. An event that has no room
-// for one more is stored without: beyond the limits no member would take it.
+// for one more is stored without: beyond the limits no member would take it. The system's
+// attributes are left out, so the copy of a numbered event is a plain event.
 static int attributes_with_was(struct reissue *reissue, const struct event *event,
                                struct event_id id)
 {
@@ -20,7 +21,9 @@ static int attributes_with_was(struct reissue *reissue, const struct event *even
     int err = rest.length > 0 ? attributes_begin(&rest, &left) : 0;
     for (; err == 0 && left > 0 && count < ATTRIBUTES_MAX; left--) {
         err = attributes_next(&rest, &attributes[count]);
-        count += !bytes_equal(attributes[count].key, bytes_of_text(ATTRIBUTE_PARENT));
+        struct bytes name = attributes[count].key;
+        count +=
+            !attribute_key_is_system(name) && !bytes_equal(name, bytes_of_text(ATTRIBUTE_PARENT));
     }
     bool has_parent = !event_id_is_none(event_parent(event));
     if (err == 0 && count + has_parent < ATTRIBUTES_MAX &&

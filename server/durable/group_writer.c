@@ -197,7 +197,7 @@ static bool attributes_fit(const struct parked_attributes *parked,
            parked->bytes + attribute_bytes(attribute) + PARKED_REST_BYTES <= ATTRIBUTES_BYTES_MAX;
 }
 
-// All but the parent, which is an attribute of its own.
+// Keeps all but the parent, which is added later, and those of the system: the copy has no number.
 static int attributes_keep(struct parked_attributes *parked, struct bytes encoded)
 {
     size_t left = 0;
@@ -205,7 +205,8 @@ static int attributes_keep(struct parked_attributes *parked, struct bytes encode
     for (; err == 0 && left > 0; left--) {
         struct attribute attribute;
         err = attributes_next(&encoded, &attribute);
-        if (err || bytes_equal(attribute.key, bytes_of_text(ATTRIBUTE_PARENT))) {
+        if (err || attribute_key_is_system(attribute.key) ||
+            bytes_equal(attribute.key, bytes_of_text(ATTRIBUTE_PARENT))) {
             continue;
         }
         if (attributes_fit(parked, &attribute)) {

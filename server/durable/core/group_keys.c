@@ -105,7 +105,7 @@ static struct bytes components(struct bytes space, uint32_t count)
 static struct bytes attribute_value(struct bytes attributes, struct bytes key)
 {
     size_t count;
-    if (attributes_begin(&attributes, &count)) {
+    if (attribute_key_is_system(key) || attributes_begin(&attributes, &count)) {
         return (struct bytes){0};
     }
     for (size_t i = 0; i < count; i++) {
