@@ -37,8 +37,8 @@ static int check_numbers(const struct weir_definition *from, struct reason *reas
             return reason_set(reason, ERR_LIMIT, "attribute %zu is too long", i);
         }
     }
-    if (from->start >= WEIR_START_LAST || from->order > WEIR_ORDER_STABLE ||
-        from->key > WEIR_KEY_ATTRIBUTE) {
+    if (from->start == WEIR_START_LAST || from->start > WEIR_START_NUMBER ||
+        from->order > WEIR_ORDER_STABLE || from->key > WEIR_KEY_ATTRIBUTE) {
         return reason_set(
             reason, ERR_UNSUPPORTED,
             "libweir %s does not know this start, order or key for durable subscriptions",
@@ -50,6 +50,9 @@ static int check_numbers(const struct weir_definition *from, struct reason *reas
     }
     if (from->start == WEIR_START_CURSOR && !from->start_cursor) {
         return reason_set(reason, ERR_INVALID, "a start at a cursor needs the cursor");
+    }
+    if (from->start == WEIR_START_NUMBER && from->start_number == 0) {
+        return reason_set(reason, ERR_INVALID, "a start at a number needs the number, from 1 on");
     }
     bool is_at_id = from->start == WEIR_START_AFTER_ID || from->start == WEIR_START_AT_ID;
     if (is_at_id && (from->start_id.actor == 0 || from->start_id.counter == 0 ||
@@ -136,6 +139,7 @@ static int fill(struct definition *out, const struct weir_definition *from, stru
         .id = {.counter = from->start_id.counter, .actor = from->start_id.actor},
         .cursor = bytes_of(out->texts.data, cursor_length),
         .time_ms = from->start_time_ms,
+        .number = from->start_number,
     };
     err = keep_entries(out, from->patterns, from->patterns_count, false, reason);
     err = err ? err : keep_entries(out, from->names, from->names_count, true, reason);

@@ -3,6 +3,7 @@
 
 #include "client/core/events.h"
 #include "client/weir.h"
+#include "proto/model/numbered.h"
 
 static inline struct weir_bytes event_view_bytes(struct bytes bytes)
 {
@@ -21,8 +22,10 @@ static inline void event_view(const struct received_event *received, uint32_t at
     event->data = event_view_bytes(fields->data);
     event->attributes = event_view_bytes(fields->attributes);
     event->attempt = attempt;
+    event->number = 0;
     if (fields->attributes.length > 0) {
         struct event_id parent = event_parent(fields);
         event->parent = (struct weir_id){.counter = parent.counter, .actor = parent.actor};
+        event->number = event_number_or_0(received->id, fields);
     }
 }

@@ -39,6 +39,7 @@ struct asked {
     struct events walk; // EVENTS
     struct buffer scratch;
     struct bytes rest; // rows
+    struct bytes versions;
     struct bytes alarms;
     struct bytes consumers;
     struct weir_event event;

@@ -139,6 +139,7 @@ void result_fill(struct asked *asked)
         break;
     case WEIR_RESULT_NAMESPACES:
         asked->rest = asked->reply.namespaces.rows;
+        asked->versions = asked->reply.namespaces.versions;
         asked->result.has_more = asked->reply.namespaces.more && asked->rest.length > 0;
         break;
     case WEIR_RESULT_STATUS:
@@ -193,6 +194,7 @@ int weir_result_namespace(const struct weir_result *result, const struct weir_na
         .last = id_view(row.last),
         .first_timestamp_ms = row.first_timestamp_ms,
         .last_timestamp_ms = row.last_timestamp_ms,
+        .version = namespace_version_next(&asked->versions),
     };
     *row_out = &asked->row;
     return 0;

@@ -100,6 +100,10 @@ static int keep_cursors(struct standing *standing, const struct weir_subscribe_o
 
 static int check_numbers(const struct weir_subscribe_options *options, struct reason *reason)
 {
+    if (options->start == WEIR_START_NUMBER) {
+        return reason_set(reason, ERR_INVALID,
+                          "WEIR_START_NUMBER is for durable subscriptions: set number_min instead");
+    }
     if (options->start > WEIR_START_LAST || options->stop > WEIR_STOP_CURSOR ||
         options->order > WEIR_ORDER_STABLE) {
         return reason_set(reason, ERR_UNSUPPORTED,
@@ -173,6 +177,7 @@ static int fill(struct standing *standing, const struct weir_subscribe_options *
         (struct event_id){.counter = options->start_id.counter, .actor = options->start_id.actor};
     request->start_time_ms = options->start_time_ms;
     request->start_last = options->start_last;
+    request->number_min = options->number_min;
     request->end = (enum end_kind)options->stop;
     request->credit_bytes = options->credit_bytes;
     request->heartbeat_ms = options->heartbeat_ms;

@@ -127,13 +127,15 @@ int weir_event_attribute(const struct weir_event *event, size_t *position,
         }
         rest = bytes_of(encoded.data + *position, encoded.length - *position);
     }
-    if (rest.length == 0) {
-        return WEIR_NOTHING;
-    }
     struct attribute attribute;
-    if (attributes_next(&rest, &attribute) != 0) {
-        return WEIR_ERR_CORRUPT;
-    }
+    do {
+        if (rest.length == 0) {
+            return WEIR_NOTHING;
+        }
+        if (attributes_next(&rest, &attribute) != 0) {
+            return WEIR_ERR_CORRUPT;
+        }
+    } while (attribute_key_is_system(attribute.key));
     *position = encoded.length - rest.length;
     *attribute_out = (struct weir_attribute){
         .key = {.data = attribute.key.data, .length = attribute.key.length},

@@ -63,6 +63,15 @@ int weir_get(struct weir *weir, struct weir_id id, const struct weir_request_opt
     return ask(weir, err, asked, ticket_out, &reason);
 }
 
+static int check_events_max(uint32_t events_max, struct reason *reason)
+{
+    if (events_max == 0 || events_max > LAST_EVENTS_MAX) {
+        return reason_set(reason, ERR_LIMIT, "the last %u events requested; it must be 1 to %d",
+                          events_max, LAST_EVENTS_MAX);
+    }
+    return 0;
+}
+
 int weir_last(struct weir *weir, uint32_t events_max, const struct weir_request_options *options,
               uint64_t *ticket_out)
 {
@@ -71,13 +80,36 @@ int weir_last(struct weir *weir, uint32_t events_max, const struct weir_request_
     if (weir->err != 0) {
         return weir->err;
     }
-    int err =
-        events_max >= 1 && events_max <= LAST_EVENTS_MAX
-            ? asked_new(REQUEST_LAST, options, &asked, &reason)
-            : reason_set(&reason, ERR_LIMIT, "the last %u events requested; it must be 1 to %d",
-                         events_max, LAST_EVENTS_MAX);
+    int err = check_events_max(events_max, &reason);
+    if (err == 0) {
+        err = asked_new(REQUEST_LAST, options, &asked, &reason);
+    }
     if (err == 0) {
         asked->request.last.events_max = events_max;
+    }
+    return ask(weir, err, asked, ticket_out, &reason);
+}
+
+int weir_page(struct weir *weir, const char *name, uint64_t last, uint32_t events_max,
+              const struct weir_request_options *options, uint64_t *ticket_out)
+{
+    struct reason reason = {0};
+    struct asked *asked = NULL;
+    struct bytes text = bytes_of_text(name ? name : "");
+    if (weir->err != 0) {
+        return weir->err;
+    }
+    int err = check_events_max(events_max, &reason);
+    if (err == 0) {
+        err = standing_check_entry(text, true, &reason);
+    }
+    if (err == 0) {
+        err = asked_new(REQUEST_PAGE, options, &asked, &reason);
+    }
+    if (err == 0) {
+        asked->request.page.last = last;
+        asked->request.page.events_max = events_max;
+        err = asked_keep(asked, text, &asked->request.page.name);
     }
     return ask(weir, err, asked, ticket_out, &reason);
 }

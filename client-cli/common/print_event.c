@@ -43,10 +43,10 @@ static void line_timestamp(struct line *line, uint64_t ms)
     line_text(line, text);
 }
 
-static void line_number(struct line *line, uint32_t number)
+static void line_number(struct line *line, uint64_t number)
 {
-    char text[12];
-    snprintf(text, sizeof text, "%" PRIu32, number);
+    char text[21];
+    snprintf(text, sizeof text, "%" PRIu64, number);
     line_text(line, text);
 }
 
@@ -118,6 +118,10 @@ static int print_human(struct output *output, const struct weir_event *event)
     line_text(&head, output_paint(output, PAINT_HEAD));
     line_text(&head, "EventId: ");
     line_id(&head, event->id);
+    if (event->number > 0) {
+        line_text(&head, ", Number: ");
+        line_number(&head, event->number);
+    }
     if (!id_is_none(event->parent)) {
         line_text(&head, ", Parent: ");
         line_id(&head, event->parent);

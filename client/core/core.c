@@ -60,7 +60,7 @@ int core_new(const struct core_config *config, struct instant now, struct core *
         .hello = {.version_min = PROTOCOL_VERSION_MIN,
                   .version_max = PROTOCOL_VERSION_MAX,
                   .client_name = bytes_of_text(config->name ? config->name : "libweir"),
-                  .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND,
+                  .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS,
                   .token = config->token},
     };
     int err =

@@ -65,6 +65,9 @@ struct weir_definition {
     uint64_t start_time_ms; // UTC
     bool is_transient;      // the position is not saved: the subscription starts over after 10 s
                             // without consumers, or when another node takes over its coordination
+    // WEIR_START_NUMBER: start at this number of the subscription's only namespace, at most its
+    // version + 1. Plain events that follow it there are delivered too.
+    uint64_t start_number;
 };
 
 enum weir_ack_mode {

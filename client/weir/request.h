@@ -50,6 +50,13 @@ WEIR_API int weir_last(struct weir *weir, uint32_t events_max,
                        const struct weir_request_options *options,
                        uint64_t *ticket_out) WEIR_MUST_CHECK;
 
+// Gets the numbered events of a namespace with the last `events_max` (1 to 65,536) numbers up to
+// `last`, lowest first. `last` 0, or above the version, means the version. Of more than 16 MiB the
+// lowest numbers are left out. To read backwards, ask again up to the number before the first.
+WEIR_API int weir_page(struct weir *weir, const char *name, uint64_t last, uint32_t events_max,
+                       const struct weir_request_options *options,
+                       uint64_t *ticket_out) WEIR_MUST_CHECK;
+
 enum weir_neighbor {
     WEIR_NEIGHBOR_FIRST = 0, // of all events; the id is ignored
     WEIR_NEIGHBOR_NEXT = 1,
@@ -111,7 +118,7 @@ WEIR_API int weir_strand(struct weir *weir, uint16_t actor, uint64_t after,
 
 enum weir_result_kind {
     WEIR_RESULT_PONG = 1,
-    WEIR_RESULT_EVENTS = 2, // get, last, neighbor: weir_result_event
+    WEIR_RESULT_EVENTS = 2, // get, last, page, neighbor: weir_result_event
     WEIR_RESULT_NAMESPACES = 3,
     WEIR_RESULT_STATUS = 4,
     WEIR_RESULT_CLUSTER = 5,
@@ -190,6 +197,7 @@ struct weir_namespace {
     struct weir_id last;
     uint64_t first_timestamp_ms;
     uint64_t last_timestamp_ms;
+    uint64_t version; // the number of its last numbered event; 0: it has none
 };
 WEIR_API int weir_result_namespace(const struct weir_result *result,
                                    const struct weir_namespace **row_out) WEIR_MUST_CHECK;

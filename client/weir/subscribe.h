@@ -25,7 +25,8 @@ enum weir_start {
     WEIR_START_AT_ID = 3,
     WEIR_START_CURSOR = 4,
     WEIR_START_TIME = 5,
-    WEIR_START_LAST = 6, // the last start_last matching events
+    WEIR_START_LAST = 6,   // the last start_last matching events
+    WEIR_START_NUMBER = 7, // only for durable subscriptions; for others see number_min
 };
 
 enum weir_stop {
@@ -66,6 +67,10 @@ struct weir_subscribe_options {
     uint32_t after_timeout_ms; // if it takes longer, the subscription ends with WEIR_ERR_TIMEOUT;
                                // 0: the default of the node (1 s)
     void *context;             // passed back with its notices
+    // Only the numbered events from this number on, in the order of their numbers. Needs exactly
+    // one name, or one pattern without wildcards. The number need not exist yet. Begins there at
+    // once if `start` is BEGINNING; set it again when you resume from a cursor. 0: all events.
+    uint64_t number_min;
 };
 
 // Begins a subscription. `options` may be NULL: all events from the beginning, without end. No

@@ -62,12 +62,13 @@ struct weir_event {
     uint64_t timestamp_ms;        // UTC, by the clock of the node that accepted it
     struct weir_bytes name;       // its namespace
     struct weir_bytes data;       // without a terminating NUL
-    struct weir_bytes attributes; // encoded, see below; include the parent, with key "p"
+    struct weir_bytes attributes; // opaque, see below; include the parent, with key "p"
     uint32_t attempt;             // for attachments: 1 at the first delivery; otherwise 0
+    uint64_t number;              // in its namespace, from 1; 0: it is a plain event
 };
 
 // Takes the next attribute. Set *position to 0 before the first call, and leave it alone after
-// that. WEIR_NOTHING: no more; WEIR_ERR_CORRUPT.
+// that. Skips the system's attributes. WEIR_NOTHING: no more; WEIR_ERR_CORRUPT.
 WEIR_API int weir_event_attribute(const struct weir_event *event, size_t *position,
                                   struct weir_attribute *attribute_out) WEIR_MUST_CHECK;
 

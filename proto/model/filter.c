@@ -18,6 +18,7 @@
 #include "proto/base/planted.h"
 #include "proto/model/event.h"
 #include "proto/model/namespace.h"
+#include "proto/model/numbered.h"
 #include "proto/model/rights.h"
 
 struct filter {
@@ -29,6 +30,8 @@ struct filter {
     size_t globs_count;
     struct glob *globs[PATTERNS_MAX];
     uint64_t timestamp_min_ms;
+    uint64_t number_min; // 0: plain events match too
+    uint64_t number_max;
     struct attribute_match *attributes;
     uint32_t attributes_count;
     struct rights *rights;      // its list `consume` covers all that matches; NULL: no bound
@@ -48,6 +51,8 @@ struct draft {
     struct attribute_match attributes[ATTRIBUTE_MATCHES_MAX];
     uint32_t attributes_count;
     uint64_t timestamp_min_ms;
+    uint64_t number_min;
+    uint64_t number_max;
     const struct rights_list *within;
 };
 
@@ -126,6 +131,8 @@ static void draft_add_conditions(struct draft *draft, const struct filter_condit
     uint32_t kept = 0;
     assert(conditions->attributes_count <= ATTRIBUTE_MATCHES_MAX);
     draft->timestamp_min_ms = conditions->timestamp_min_ms;
+    draft->number_min = conditions->number_min;
+    draft->number_max = conditions->number_max > 0 ? conditions->number_max : UINT64_MAX;
     draft->within = conditions->within;
     if (conditions->attributes_count == 0) {
         return;
@@ -201,6 +208,17 @@ static int filter_set_rights(struct filter *filter, const struct rights_list *wi
     return filter->rights ? rights_decode(&rest, filter->rights) : ERR_MEMORY;
 }
 
+// The key gets 'n' and both bounds.
+static int filter_set_numbers(struct filter *filter, const struct draft *draft)
+{
+    uint8_t bytes[1 + 2 * 8] = {'n'};
+    filter->number_min = draft->number_min;
+    filter->number_max = draft->number_max;
+    store_be64(bytes + 1, draft->number_min);
+    store_be64(bytes + 1 + 8, draft->number_max);
+    return buffer_append(&filter->key, bytes_of(bytes, sizeof bytes));
+}
+
 // The conditions, in the filter and at the end of its key.
 static int filter_set_conditions(struct filter *filter, const struct draft *draft)
 {
@@ -208,6 +226,9 @@ static int filter_set_conditions(struct filter *filter, const struct draft *draf
     uint32_t count = draft->attributes_count;
     filter->timestamp_min_ms = draft->timestamp_min_ms;
     int err = key_append_time(&filter->key, draft->timestamp_min_ms);
+    if (err == 0 && draft->number_min > 0) {
+        err = filter_set_numbers(filter, draft);
+    }
     err = err || !draft->within ? err : filter_set_rights(filter, draft->within);
     if (err || count == 0) {
         return err;
@@ -341,10 +362,20 @@ bool filter_is_every_name(const struct filter *filter)
     return filter->is_every_name;
 }
 
+bool filter_only_name(const struct filter *filter, struct bytes *name_out)
+{
+    if (!filter->is_exact) {
+        return false;
+    }
+    bool is_exact;
+    *name_out = glob_prefix(filter->globs[0], &is_exact);
+    return true;
+}
+
 bool filter_has_conditions(const struct filter *filter)
 {
     return filter->timestamp_min_ms > 0 || filter->attributes_count > 0 || filter->is_impossible ||
-           filter->rights;
+           filter->rights || filter->number_min > 0;
 }
 
 bool filter_is_everything(const struct filter *filter)
@@ -579,13 +610,21 @@ uint64_t filter_positions(struct filter_cache *cache, struct bytes plain_body, u
     return filter_narrow(cache->filter, plain_body, count, positions);
 }
 
+static bool number_matches(const struct filter *filter, const struct event *event)
+{
+    struct event_number found;
+    return filter->number_min == 0 ||
+           (event_number_of(event, &found) && found.number >= filter->number_min &&
+            found.number <= filter->number_max);
+}
+
 uint64_t filter_narrow(const struct filter *filter, struct bytes plain_body, uint16_t count,
                        uint64_t positions)
 {
     if (filter->is_impossible) {
         return 0;
     }
-    if (filter->attributes_count == 0 && !filter->rights) {
+    if (filter->attributes_count == 0 && !filter->rights && filter->number_min == 0) {
         return positions;
     }
     for (unsigned i = 0; i < count && positions >> i != 0; i++) {
@@ -593,7 +632,8 @@ uint64_t filter_narrow(const struct filter *filter, struct bytes plain_body, uin
         uint64_t bit = (uint64_t)1 << i;
         event_next_trusted(&plain_body, &event);
         if (positions & bit &&
-            (!attribute_matches_all(filter->attributes, filter->attributes_count,
+            (!number_matches(filter, &event) ||
+             !attribute_matches_all(filter->attributes, filter->attributes_count,
                                     event.attributes) ||
              (filter->rights && !rights_cover_event(&filter->rights->consume, &event)))) {
             positions ^= bit;

@@ -17,7 +17,9 @@ struct filter_entry {
 struct filter_conditions {
     const struct attribute_match *attributes; // all must match
     uint32_t attributes_count;
-    uint64_t timestamp_min_ms;        // events before it do not match; 0: no bound
+    uint64_t timestamp_min_ms; // events before it do not match; 0: no bound
+    uint64_t number_min; // only numbered events match, from this number on; 0: no such condition
+    uint64_t number_max; // with number_min: up to this number; 0: no bound
     const struct rights_list *within; // only events match that it covers; NULL: all
 };
 
@@ -38,6 +40,9 @@ bool filter_matches(const struct filter *filter, struct bytes name);
 
 // Whether every name (but the system's) matches.
 bool filter_is_every_name(const struct filter *filter);
+
+// Whether exactly one name matches. The name lives as long as the filter.
+bool filter_only_name(const struct filter *filter, struct bytes *name_out);
 
 bool filter_has_conditions(const struct filter *filter);
 

@@ -51,3 +51,13 @@ int namespace_row_next(struct bytes *rest, struct namespace_row *row_out)
     rest->length -= ROW_FIXED_LENGTH + name_length;
     return 0;
 }
+
+uint64_t namespace_version_next(struct bytes *rest)
+{
+    if (rest->length < 8) {
+        return 0;
+    }
+    uint64_t version = load_be64(rest->data);
+    *rest = bytes_of(rest->data + 8, rest->length - 8);
+    return version;
+}

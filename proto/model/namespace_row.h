@@ -18,3 +18,7 @@ struct namespace_row {
 // the name 2, the name.
 int namespace_row_append(struct buffer *out, const struct namespace_row *row) MUST_CHECK;
 int namespace_row_next(struct bytes *rest, struct namespace_row *row_out) MUST_CHECK;
+
+// The versions of a page travel beside its rows, whose layout is frozen: 8 bytes for each row,
+// big-endian. Takes the next version off *rest; 0 if none is left.
+uint64_t namespace_version_next(struct bytes *rest);

@@ -104,6 +104,13 @@ enum { NUMBERED_ATTRIBUTES = 2, NUMBERED_ATTRIBUTES_BYTES_MAX = 320 };
 bool event_number_of(const struct event *event, struct event_number *number_out);
 bool event_origin_of(const struct event *event, struct event_origin *origin_out);
 
+// The number of the event with this id, or 0. For most plain events this is one comparison.
+static inline uint64_t event_number_or_0(struct event_id id, const struct event *event)
+{
+    struct event_number found;
+    return id.actor >= SERIES_ACTOR_MIN && event_number_of(event, &found) ? found.number : 0;
+}
+
 // Checks that a valid event from a client leaves room for the leader's attributes. ERR_LIMIT, with
 // a reason.
 int event_check_room(const struct event *event, struct reason *reason) MUST_CHECK;

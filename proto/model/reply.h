@@ -12,7 +12,7 @@ enum reply_kind {
     REPLY_PONG = 66,
     REPLY_PRODUCED = 67,
     REPLY_SUBSCRIBED = 68,
-    REPLY_EVENTS = 69, // to GET, LAST and NEIGHBOR: slices
+    REPLY_EVENTS = 69, // to GET, LAST, NEIGHBOR and PAGE: slices
     REPLY_NAMESPACES = 70,
     REPLY_STATUS = 71,
     REPLY_ERROR = 72, // to any request; ends a subscription
@@ -187,7 +187,8 @@ struct reply {
         struct reply_version version;
         struct bytes events; // EVENTS, STRAND, CHUNKS, SLICES
         struct {
-            struct bytes rows; // namespace rows (namespace_row.h)
+            struct bytes rows;     // namespace rows (namespace_row.h)
+            struct bytes versions; // of these rows (namespace_version_next); empty: all are 0
             bool more;
         } namespaces;
         struct reply_status status;

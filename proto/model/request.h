@@ -34,13 +34,15 @@ enum request_kind {
     REQUEST_NUMBERED = 20,      // a produce that the leader judges
     REQUEST_BARRIER = 21, // wait until this node holds all numbered events acknowledged so far
     REQUEST_VERSION = 22, // a namespace's last number, and the state of a producer in it
+    REQUEST_PAGE = 23,    // numbered events of a namespace, up to a number
 };
 
 // Features that a client announces in hello; bits.
 enum feature {
-    FEATURE_LZ4 = 1 << 0,    // reads LZ4 bodies: may be sent whole chunks as they are stored
-    FEATURE_CHUNKS = 1 << 1, // reads whole chunks; without it everything comes as slices
-    FEATURE_EXTEND = 1 << 2, // says by EXTEND what it works on, and has read when it leaves
+    FEATURE_LZ4 = 1 << 0,     // reads LZ4 bodies: may be sent whole chunks as they are stored
+    FEATURE_CHUNKS = 1 << 1,  // reads whole chunks; without it everything comes as slices
+    FEATURE_EXTEND = 1 << 2,  // says by EXTEND what it works on, and has read when it leaves
+    FEATURE_NUMBERS = 1 << 3, // understands "$n" and "$by"; without it events come without them
 };
 
 enum { TOKEN_LENGTH = 32 };
@@ -81,6 +83,14 @@ struct request_version {
     struct bytes producer; // its name; empty: none; to be checked
 };
 
+// The last `events_max` numbers up to `last`. Paging with it reads a namespace backwards.
+struct request_page {
+    struct request_after after;
+    struct bytes name;   // of the namespace; to be checked
+    uint64_t last;       // 0, or a number above the version: the version
+    uint32_t events_max; // 1 .. LAST_EVENTS_MAX
+};
+
 enum start_kind {
     START_BEGINNING = 0,
     START_END = 1, // what the node holds at that moment is behind the start
@@ -88,7 +98,8 @@ enum start_kind {
     START_AT_ID = 3,
     START_AT_CURSOR = 4,
     START_AT_TIME = 5,
-    START_LAST = 6, // the last N matching events
+    START_LAST = 6,      // the last N matching events
+    START_AT_NUMBER = 7, // only of durable subscriptions; a subscription has number_min
 };
 
 enum end_kind {
@@ -118,6 +129,8 @@ struct request_subscribe {
     struct attribute_match attributes[ATTRIBUTE_MATCHES_MAX]; // to be checked; all must match
     uint32_t attributes_count;
     uint64_t timestamp_min_ms; // events before it do not match; 0: no bound
+    uint64_t
+        number_min; // only numbered events from this number on, of one namespace; 0: all events
 };
 
 struct request_credit {
@@ -182,6 +195,7 @@ struct request_start {
     struct event_id id;   // AT_ID, AT_AFTER_ID
     struct bytes cursor;  // AT_CURSOR: encoded
     uint64_t time_ms;     // AT_TIME
+    uint64_t number;      // AT_NUMBER
 };
 
 struct request_attach {
@@ -284,5 +298,6 @@ struct request {
         struct request_strand strand;
         struct request_numbered numbered;
         struct request_version version;
+        struct request_page page;
     };
 };

@@ -114,8 +114,13 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
     },
     [REQUEST_VERSION] = {
         .name = "version", .elements = 3, .reply = REPLY_VERSION,
-        .permission = PERMISSION_CLIENT, .handler = HANDLER_NONE,
+        .permission = PERMISSION_CLIENT, .handler = HANDLER_QUERY,
         .after_offset = AFTER(version),
+    },
+    [REQUEST_PAGE] = {
+        .name = "page", .elements = 4, .reply = REPLY_EVENTS,
+        .permission = PERMISSION_CLIENT, .handler = HANDLER_QUERY,
+        .after_offset = AFTER(page),
     },
 };
 // clang-format on

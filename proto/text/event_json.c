@@ -6,6 +6,7 @@
 
 #include <jansson.h>
 
+#include "proto/model/numbered.h"
 #include "proto/text/event_json_plain.h"
 #include "proto/text/json.h"
 
@@ -87,6 +88,16 @@ static int read_parent(struct event_json *event, json_t *parent, struct reason *
     return 0;
 }
 
+static int read_number(struct event_json *event, json_t *number, struct reason *reason)
+{
+    json_int_t value = json_integer_value(number); // 0 if it is not an integer
+    if (value < 1 || (uint64_t)value > SEQUENCE_MAX) {
+        return reason_set(reason, ERR_INVALID, "number is not an integer from 1 to 2^53-1");
+    }
+    event->number = (uint64_t)value;
+    return 0;
+}
+
 // A string, or {"base64": string}.
 static int read_value(struct event_json *event, json_t *value, struct attribute *attribute,
                       struct reason *reason)
@@ -160,8 +171,8 @@ static int read_attributes(struct event_json *event, json_t *object, struct reas
 }
 
 // The values of an object, by their keys. An enum names them in the order of this table.
-static const char *const keys[] = {"namespace", "data",      "data_base64", "parent", "attributes",
-                                   "id",        "timestamp", "attempt",     "cursor"};
+static const char *const keys[] = {"namespace", "data",      "data_base64", "parent",  "attributes",
+                                   "id",        "timestamp", "number",      "attempt", "cursor"};
 enum key {
     KEY_NAMESPACE,
     KEY_DATA,
@@ -170,6 +181,7 @@ enum key {
     KEY_ATTRIBUTES,
     KEY_ID,
     KEY_TIMESTAMP,
+    KEY_NUMBER,
     KEY_ATTEMPT,
     KEY_CURSOR, // of GET /events?cursors; ignored, but alone it is not an event
     KEYS_COUNT,
@@ -186,7 +198,8 @@ static int find_values(json_t *object, json_t *values_out[KEYS_COUNT], struct re
         while (i < KEYS_COUNT && strcasecmp(key, keys[i]) != 0) {
             i++;
         }
-        if (i == KEYS_COUNT || (i == KEY_CURSOR && json_object_size(object) == 1)) {
+        if (i == KEYS_COUNT ||
+            ((i == KEY_CURSOR || i == KEY_NUMBER) && json_object_size(object) == 1)) {
             return reason_set(reason, ERR_INVALID,
                               "unknown key '%.100s' (known: namespace, data, data_base64, parent, "
                               "attributes)",
@@ -244,6 +257,9 @@ static int read_object(struct event_json *event, json_t *object, struct reason *
     err = err != 0 ? err : read_data(event, values[KEY_DATA], values[KEY_DATA_BASE64], reason);
     if (err == 0 && values[KEY_PARENT]) {
         err = read_parent(event, values[KEY_PARENT], reason);
+    }
+    if (err == 0 && values[KEY_NUMBER]) {
+        err = read_number(event, values[KEY_NUMBER], reason);
     }
     if (err == 0 && values[KEY_ATTRIBUTES]) {
         err = read_attributes(event, values[KEY_ATTRIBUTES], reason);
@@ -427,6 +443,7 @@ int event_json_read(struct event_json *event, struct bytes line, struct event_id
     }
     buffer_clear(&event->text);
     event->name = (struct bytes){0};
+    event->number = 0;
     event->parent = parent_default;
     event->attributes = attributes_default;
     event->attributes_count = attributes_count;

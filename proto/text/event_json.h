@@ -1,6 +1,6 @@
 // An event as one JSON object, as `weir consume --output json` prints it and `weir produce --json`
-// takes it: namespace, data or data_base64, parent, attributes. id and timestamp are those of the
-// event that it was made of, if there was one.
+// takes it: namespace, data or data_base64, parent, attributes. id, timestamp and number are those
+// of the event that it was made of, if there was one.
 #pragma once
 
 #include "proto/base/limits.h"
@@ -14,6 +14,7 @@ struct event_json {
     struct event_id parent;
     struct event_id id;                 // zeros: not said
     struct bytes timestamp;             // as it was written; empty: not said
+    uint64_t number;                    // 0: not said
     const struct attribute *attributes; // `own`, or the defaults
     size_t attributes_count;
     bool has_escaped_keys; // internal: the keys of this line were rewritten for the parser

@@ -104,12 +104,26 @@ static bool take_attributes(struct line *line, struct event_json *event)
     return take_byte(line, '}');
 }
 
-enum { NAMESPACE, DATA, PARENT, ATTRIBUTES, ID, TIMESTAMP, KEYS_COUNT };
+// Longer numbers may be out of range, and are left to the general parser.
+static bool take_number(struct line *line, uint64_t *number_out)
+{
+    enum { DIGITS_MAX = 15 };
+    const uint8_t *begin = line->at;
+    uint64_t number = 0;
+    while (line->at < line->end && line->at - begin < DIGITS_MAX && *line->at >= '0' &&
+           *line->at <= '9') {
+        number = 10 * number + (uint64_t)(*line->at++ - '0');
+    }
+    *number_out = number;
+    return number > 0 && *begin != '0';
+}
+
+enum { NAMESPACE, DATA, PARENT, ATTRIBUTES, ID, TIMESTAMP, NUMBER, KEYS_COUNT };
 
 static int key_of(struct bytes text)
 {
-    static const char *const keys[KEYS_COUNT] = {"namespace",  "data", "parent",
-                                                 "attributes", "id",   "timestamp"};
+    static const char *const keys[KEYS_COUNT] = {"namespace", "data",      "parent", "attributes",
+                                                 "id",        "timestamp", "number"};
     int key = 0;
     while (key < KEYS_COUNT && !bytes_equal(text, bytes_of_text(keys[key]))) {
         key++;
@@ -142,8 +156,9 @@ static bool read_object(struct event_json *event, struct bytes text)
         int key = take_text(&line, &name) && take_byte(&line, ':') ? key_of(name) : KEYS_COUNT;
         is_right = key < KEYS_COUNT && (seen & 1u << key) == 0;
         if (is_right && (key == NAMESPACE || !take_null(&line))) {
-            is_right =
-                key == ATTRIBUTES ? take_attributes(&line, event) : take_text(&line, &texts[key]);
+            is_right = key == ATTRIBUTES ? take_attributes(&line, event)
+                       : key == NUMBER   ? take_number(&line, &event->number)
+                                         : take_text(&line, &texts[key]);
         }
         if (is_right && key == NAMESPACE) {
             event->text.data[event->text.length++] = '\0';
@@ -151,8 +166,8 @@ static bool read_object(struct event_json *event, struct bytes text)
         seen |= 1u << (key & 31);
         is_more = is_right && take_byte(&line, ',');
     }
-    return is_right && take_byte(&line, '}') && line.at == line.end && utf8_is_valid(text) &&
-           read_texts(event, texts);
+    return is_right && take_byte(&line, '}') && line.at == line.end && seen != 1u << NUMBER &&
+           utf8_is_valid(text) && read_texts(event, texts);
 }
 
 bool event_json_read_plain(struct event_json *event, struct bytes line)
@@ -165,6 +180,7 @@ bool event_json_read_plain(struct event_json *event, struct bytes line)
     }
     buffer_clear(&event->text);
     event->name = (struct bytes){0};
+    event->number = 0;
     event->parent = parent;
     event->attributes = attributes;
     event->attributes_count = count;

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "proto/model/numbered.h"
 #include "proto/text/json.h"
 #include "proto/text/parked.h"
 
@@ -82,7 +83,7 @@ static int append_key(struct buffer *out, struct bytes name, const struct attrib
     return err == 0 && is_list ? json_append(out, "]") : err;
 }
 
-// All but the parent, which has a key of its own.
+// Takes all but the parent, which has a key of its own, and those of the system.
 static int take_attributes(struct bytes encoded, struct attribute attributes[ATTRIBUTES_MAX],
                            size_t *count_out)
 {
@@ -96,7 +97,8 @@ static int take_attributes(struct bytes encoded, struct attribute attributes[ATT
         if (attributes_next(&encoded, &attribute) != 0 || !is_text(attribute.key)) {
             return ERR_CORRUPT;
         }
-        if (bytes_equal(attribute.key, bytes_of_text(ATTRIBUTE_PARENT))) {
+        if (attribute_key_is_system(attribute.key) ||
+            bytes_equal(attribute.key, bytes_of_text(ATTRIBUTE_PARENT))) {
             continue;
         }
         if (count == ATTRIBUTES_MAX) {
@@ -176,6 +178,16 @@ static uint8_t *put_attempt(uint8_t *to, uint32_t attempt)
     return put(to, text);
 }
 
+static uint8_t *put_number(uint8_t *to, uint64_t number)
+{
+    char digits[COUNTER_DIGITS + 1] = "";
+    size_t first = COUNTER_DIGITS;
+    for (; number > 0; number /= 10) {
+        digits[--first] = (char)('0' + number % 10);
+    }
+    return put(put(to, ",\"number\":"), digits + first);
+}
+
 // Everything before the attributes.
 static int append_head(struct buffer *out, const struct event_text *text, uint32_t attempt,
                        const struct event *event)
@@ -190,6 +202,8 @@ static int append_head(struct buffer *out, const struct event_text *text, uint32
     to = put(json_put_text(to, event->name), "\",\"timestamp\":\"");
     memcpy(to, text->timestamp_text, TIMESTAMP_TEXT_LENGTH);
     to = put(to + TIMESTAMP_TEXT_LENGTH, "\"");
+    uint64_t number = event_number_or_0(text->id, event);
+    to = number > 0 ? put_number(to, number) : to;
     to = attempt > 0 ? put_attempt(to, attempt) : to;
     to = put_parent(put(to, ",\"parent\":"), event_parent(event));
     to = put(to, ",\"attributes\":");
@@ -201,7 +215,10 @@ int event_text_begin(struct event_text *text, struct event_id id, uint64_t times
                      uint32_t attempt, const struct event *event, struct buffer *out)
 {
     size_t before = out->length;
-    if (!is_text(event->name)) {
+    struct bytes attributes = event->attributes;
+    size_t count;
+    if (!is_text(event->name) ||
+        (attributes.length > 0 && attributes_begin(&attributes, &count) != 0)) {
         return ERR_CORRUPT;
     }
     set_id(text, id);

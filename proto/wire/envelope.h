@@ -30,6 +30,7 @@ enum subscribe_option {
     OPTION_CHECKPOINT_AFTER_MS = 18,
     OPTION_QUEUE = 19,
     OPTION_TRANSIENT = 20,
+    OPTION_NUMBER_MIN = 21,
 };
 
 enum entry_kind {

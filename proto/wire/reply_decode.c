@@ -185,6 +185,7 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
     case REPLY_NAMESPACES:
         reply->namespaces.more = unpack_bool(unpack, "more");
         reply->namespaces.rows = unpack_bin(unpack, "rows");
+        reply->namespaces.versions = (struct bytes){0};
         return;
     case REPLY_STATUS:
         unpack_status(unpack, &reply->status);
@@ -232,6 +233,8 @@ static uint32_t unpack_tail(struct unpack *unpack, struct reply *reply)
         reply->mark.at = envelope_unpack_event_id(unpack, "the mark's id");
     } else if (reply->kind == REPLY_SUBSCRIPTIONS) {
         reply->subscriptions.consumers = unpack_bin(unpack, "consumers");
+    } else if (reply->kind == REPLY_NAMESPACES) {
+        reply->namespaces.versions = unpack_bin(unpack, "versions");
     } else if (reply->kind == REPLY_SUBSCRIBED) {
         reply->subscribed.entries = unpack_text(unpack, "what the token may read");
     } else {

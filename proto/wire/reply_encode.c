@@ -193,6 +193,17 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
     assert(!"a kind of reply");
 }
 
+static void pack_namespaces(struct pack *pack, const struct reply *reply, struct buffer *out)
+{
+    bool has_versions = reply->namespaces.versions.length > 0;
+    pack_front(pack, reply, has_versions ? 3 : 2, out);
+    pack_bool(pack, reply->namespaces.more);
+    pack_bin(pack, reply->namespaces.rows);
+    if (has_versions) {
+        pack_bin(pack, reply->namespaces.versions);
+    }
+}
+
 int reply_encode(const struct reply *reply, struct buffer *out)
 {
     struct pack pack;
@@ -213,9 +224,7 @@ int reply_encode(const struct reply *reply, struct buffer *out)
         pack_raw(&pack, reply->events);
         break;
     case REPLY_NAMESPACES:
-        pack_front(&pack, reply, 2, out);
-        pack_bool(&pack, reply->namespaces.more);
-        pack_bin(&pack, reply->namespaces.rows);
+        pack_namespaces(&pack, reply, out);
         break;
     case REPLY_STATUS:
         pack_front(&pack, reply, 16, out);

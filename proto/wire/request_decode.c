@@ -49,12 +49,16 @@ static void unpack_start(struct unpack *unpack, struct request_start *start, uin
 {
     uint32_t elements = unpack_array_of(unpack, 1, "start");
     uint64_t kind = unpack_uint(unpack, UINT64_MAX, "start's kind");
-    if (kind > START_LAST) {
+    if (kind > START_AT_NUMBER) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "start's kind", "is unknown");
     }
     if (kind == START_LAST && !last_out) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "start's kind",
                     "is not allowed for a durable subscription");
+    }
+    if (kind == START_AT_NUMBER && last_out) {
+        unpack_fail(unpack, ERR_UNSUPPORTED, "start's kind",
+                    "is only allowed for a durable subscription");
     }
     if (kind > START_END && elements == 0) {
         unpack_fail(unpack, ERR_INVALID, "start", "has too few elements");
@@ -80,6 +84,9 @@ static void unpack_start(struct unpack *unpack, struct request_start *start, uin
         break;
     case START_LAST:
         *last_out = unpack_uint(unpack, UINT64_MAX, "start's count");
+        break;
+    case START_AT_NUMBER:
+        start->number = unpack_uint(unpack, UINT64_MAX, "start's number");
         break;
     }
     unpack_skip(unpack, elements - 1, "start");
@@ -182,6 +189,9 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
     case OPTION_TIME_MIN:
         subscribe->timestamp_min_ms = unpack_uint(unpack, UINT64_MAX, "earliest time");
         return;
+    case OPTION_NUMBER_MIN:
+        subscribe->number_min = unpack_uint(unpack, UINT64_MAX, "lowest number");
+        return;
     case OPTION_IN_FLIGHT:
     case OPTION_CREATE:
     case OPTION_KEY:
@@ -201,7 +211,7 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
 static bool unpack_option_key(struct unpack *unpack, uint32_t *seen, enum subscribe_option *out)
 {
     uint64_t option = unpack_uint(unpack, UINT64_MAX, "an option's key");
-    if (option < OPTION_FILTER || option > OPTION_TRANSIENT) {
+    if (option < OPTION_FILTER || option > OPTION_NUMBER_MIN) {
         unknown_option(unpack); // unless it failed before
     } else if (*seen & 1u << option) {
         unpack_fail(unpack, ERR_INVALID, "an option", "is given twice");
@@ -232,6 +242,7 @@ static void unpack_subscribe(struct unpack *unpack, struct request_subscribe *su
     subscribe->wants_marks = false;
     subscribe->attributes_count = 0;
     subscribe->timestamp_min_ms = 0;
+    subscribe->number_min = 0;
     uint32_t seen = 0;
     enum subscribe_option option;
     for (uint32_t left = unpack_map(unpack, "options"); left > 0 && !unpack->err; left--) {
@@ -306,6 +317,14 @@ static void unpack_version(struct unpack *unpack, struct request_version *versio
     unpack_after(unpack, &version->after);
     version->name = unpack_text(unpack, "namespace");
     version->producer = unpack_bin(unpack, "the producer's name");
+}
+
+static void unpack_page(struct unpack *unpack, struct request_page *page)
+{
+    unpack_after(unpack, &page->after);
+    page->name = unpack_text(unpack, "namespace");
+    page->last = unpack_uint(unpack, UINT64_MAX, "the last number");
+    page->events_max = unpack_u32(unpack, "the number of events");
 }
 
 static void unpack_cluster(struct unpack *unpack, struct request_cluster *cluster)
@@ -404,6 +423,7 @@ static bool unpack_definition_option(struct unpack *unpack, enum subscribe_optio
     case OPTION_CREDIT_BYTES:
     case OPTION_HEARTBEAT_MS:
     case OPTION_MARKS:
+    case OPTION_NUMBER_MIN:
     case OPTION_IN_FLIGHT:
     case OPTION_CREATE:
         break;
@@ -563,6 +583,9 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
         return;
     case REQUEST_VERSION:
         unpack_version(unpack, &request->version);
+        return;
+    case REQUEST_PAGE:
+        unpack_page(unpack, &request->page);
         return;
     case REQUEST_SUBSCRIBE:
         unpack_subscribe(unpack, &request->subscribe);

@@ -67,6 +67,9 @@ static void pack_start(struct pack *pack, const struct request_start *start, uin
     case START_LAST:
         pack_uint(pack, last);
         break;
+    case START_AT_NUMBER:
+        pack_uint(pack, start->number);
+        break;
     }
 }
 
@@ -116,7 +119,8 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
                      (subscribe->end != END_NEVER) + (subscribe->limit > 0) +
                      (subscribe->credit_bytes > 0) + (subscribe->heartbeat_ms > 0) +
                      subscribe->is_stable_order + subscribe->wants_marks +
-                     (subscribe->attributes_count > 0) + (subscribe->timestamp_min_ms > 0);
+                     (subscribe->attributes_count > 0) + (subscribe->timestamp_min_ms > 0) +
+                     (subscribe->number_min > 0);
     pack_map(pack, count);
     if (subscribe->entries_count > 0) {
         pack_uint(pack, OPTION_FILTER);
@@ -143,6 +147,7 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
         pack_attributes(pack, subscribe->attributes, subscribe->attributes_count);
     }
     pack_number_option(pack, OPTION_TIME_MIN, subscribe->timestamp_min_ms);
+    pack_number_option(pack, OPTION_NUMBER_MIN, subscribe->number_min);
 }
 
 // Elements behind the events of a produce.
@@ -190,6 +195,19 @@ static void pack_produce_head(struct pack *pack, const struct request *request, 
     pack_bin_head(pack, events_length);
 }
 
+static void pack_produce(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    pack_produce_head(pack, request, out, request->produce.events.length);
+    pack_raw(pack, request->produce.events);
+    pack_produce_tail(pack, &request->produce);
+}
+
+static void pack_credit(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    pack_envelope(pack, request, out, 0);
+    pack_uint(pack, request->credit.bytes);
+}
+
 static void pack_numbered(struct pack *pack, const struct request *request, struct buffer *out)
 {
     pack_envelope(pack, request, out, 0);
@@ -205,6 +223,15 @@ static void pack_version(struct pack *pack, const struct request *request, struc
     pack_after(pack, &request->version.after);
     pack_text(pack, request->version.name);
     pack_bin(pack, request->version.producer);
+}
+
+static void pack_page(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    pack_envelope(pack, request, out, 0);
+    pack_after(pack, &request->page.after);
+    pack_text(pack, request->page.name);
+    pack_uint(pack, request->page.last);
+    pack_uint(pack, request->page.events_max);
 }
 
 static void pack_subscribe(struct pack *pack, const struct request *request, struct buffer *out)
@@ -484,9 +511,7 @@ int request_encode(const struct request *request, struct buffer *out)
         pack_envelope(&pack, request, out, 0);
         break;
     case REQUEST_PRODUCE:
-        pack_produce_head(&pack, request, out, request->produce.events.length);
-        pack_raw(&pack, request->produce.events);
-        pack_produce_tail(&pack, &request->produce);
+        pack_produce(&pack, request, out);
         break;
     case REQUEST_NUMBERED:
         pack_numbered(&pack, request, out);
@@ -494,12 +519,14 @@ int request_encode(const struct request *request, struct buffer *out)
     case REQUEST_VERSION:
         pack_version(&pack, request, out);
         break;
+    case REQUEST_PAGE:
+        pack_page(&pack, request, out);
+        break;
     case REQUEST_SUBSCRIBE:
         pack_subscribe(&pack, request, out);
         break;
     case REQUEST_CREDIT:
-        pack_envelope(&pack, request, out, 0);
-        pack_uint(&pack, request->credit.bytes);
+        pack_credit(&pack, request, out);
         break;
     case REQUEST_GET:
         pack_get(&pack, request, out);

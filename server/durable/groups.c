@@ -2,6 +2,7 @@
 // how they are created, reset and deleted.
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "proto/model/event.h"
@@ -198,6 +199,9 @@ struct change {
     struct subscription_definition definition; // points into `definition_text`
     struct buffer definition_text;             // CREATED, RESET: the event as it will be, decoded
     struct read read; // CREATED, RESET: finds the start; its vector is what lies before it
+    uint64_t number;  // of a start at a number
+    struct number_lookup number_rows;
+    struct glob *only_name; // the namespace in which that number counts
     struct append append;
     struct append_run run;
     struct buffer event;
@@ -216,6 +220,7 @@ static void change_free(struct change *change)
 {
     list_remove(&change->link);
     read_deinit(&change->read);
+    glob_free(change->only_name);
     buffer_deinit(&change->definition_text);
     buffer_deinit(&change->event);
     free(change);
@@ -341,17 +346,30 @@ void groups_change_appended(struct append *append)
 
 // --- The start ---------------------------------------------------------------------------------
 
-void groups_change_read(struct read *read)
+static void find_number(struct change *change, uint64_t number)
 {
-    struct change *change = container_of(read, struct change, read);
-    change->is_in_store = false;
-    if (!change->done) {
-        change_free(change);
-    } else if (read->result) {
-        change_end(change, ERR_BUSY, read->reason.text);
-    } else {
-        change_write(change);
+    const struct filter_entry *entry = &change->definition.entries[0];
+    struct service *service = change->groups->service;
+    struct bytes name = {0};
+    struct reason reason;
+    bool is_exact = false;
+    if (change->definition.entries_count == 1) {
+        int err = entry->is_exact ? glob_of_name(entry->text, &change->only_name, &reason)
+                                  : glob_compile(entry->text, &change->only_name, &reason);
+        if (err) {
+            change_end(change, err, err_text(err));
+            return;
+        }
+        name = glob_prefix(change->only_name, &is_exact);
     }
+    if (!is_exact || number == 0) {
+        change_end(change, ERR_INVALID, is_exact ? "numbers begin at 1" : TEXT_NUMBER_NEEDS_NAME);
+        return;
+    }
+    change->number = number;
+    change->is_in_store = true;
+    number_lookup_prepare(&change->number_rows, &change->read, service, name, number);
+    service_read(service, &change->read, READ_OF_CHANGE);
 }
 
 static void find_start(struct change *change, const struct request_start *start)
@@ -378,6 +396,44 @@ static void find_start(struct change *change, const struct request_start *start)
         change_end(change, err, err_text(err));
     } else if (change->is_in_store) {
         service_read(service, &change->read, READ_OF_CHANGE);
+    } else {
+        change_write(change);
+    }
+}
+
+// The next number does not exist yet, so that start is after the last numbered event. The node's
+// end would not do: the next number may have arrived since the rows were read.
+static void number_found(struct change *change)
+{
+    uint64_t version = number_lookup_version(&change->number_rows);
+    if (change->number - 1 > version) {
+        struct reason reason;
+        reason_set(&reason, ERR_INVALID,
+                   "cannot start at number %" PRIu64 ": the namespace is at version %" PRIu64
+                   " on this node, so use a number up to %" PRIu64,
+                   change->number, version, version + 1);
+        change_end(change, ERR_INVALID, reason.text);
+        return;
+    }
+    struct request_start start = {.kind = START_AT_ID,
+                                  .id = number_lookup_id(&change->number_rows)};
+    if (change->number > version) {
+        start.kind = version > 0 ? START_AT_AFTER_ID : START_BEGINNING;
+        start.id = number_lookup_last_id(&change->number_rows);
+    }
+    find_start(change, &start);
+}
+
+void groups_change_read(struct read *read)
+{
+    struct change *change = container_of(read, struct change, read);
+    change->is_in_store = false;
+    if (!change->done) {
+        change_free(change);
+    } else if (read->result) {
+        change_end(change, ERR_BUSY, read->reason.text);
+    } else if (read->kind == READ_ROWS) {
+        number_found(change);
     } else {
         change_write(change);
     }
@@ -456,6 +512,8 @@ void groups_change(struct groups *groups, enum subscription_event_kind kind, str
     change->context = context;
     if (kind == SUBSCRIPTION_DELETED) {
         change_write(change);
+    } else if (start->kind == START_AT_NUMBER) {
+        find_number(change, start->number);
     } else {
         find_start(change, start);
     }

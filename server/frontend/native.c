@@ -30,7 +30,7 @@ enum {
     ENVELOPE_BYTES_MAX = 32,      // of a message up to its id
     HEAD_BYTES_MAX = 512,         // of a message without its views: numbers, names, uuids
     OUTPUT_BYTES_LOW = 64 * 1024, // less than this waits: more is asked for
-    SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND,
+    SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS,
 };
 
 static const char NOT_WEIR[] = "not the weir protocol";
@@ -113,7 +113,7 @@ static size_t views_length(const struct reply *reply)
     case REPLY_HELLO:
         return reply->hello.server_version.length + reply->hello.cluster_name.length;
     case REPLY_NAMESPACES:
-        return reply->namespaces.rows.length;
+        return reply->namespaces.rows.length + reply->namespaces.versions.length;
     case REPLY_STATUS:
         return reply->status.version.length + reply->status.cluster_name.length +
                reply->status.alarms.length;

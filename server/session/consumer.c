@@ -6,12 +6,15 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/model/format.h"
 #include "proto/model/request_type.h"
 #include "proto/model/rights.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
+#include "server/session/number_lookup.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
+#include "server/session/stripping.h"
 #include "server/session/waiter.h"
 
 enum { SENDING_MS = 200 }; // so often the first loop hears that a client is still being sent to
@@ -38,6 +41,7 @@ struct consumer {
     uint64_t delivered;     // events
     uint64_t delivered_end; // of the last of them, in bytes of the connection's output
     uint64_t answers_ahead; // of the session: those that END follows
+    uint64_t credit_unpaid; // bytes that were sent beyond those that the coordinator has charged
     uint32_t acks_open;     // in the first loop
     uint32_t heartbeat_ms;
     struct timer heartbeat;
@@ -390,7 +394,10 @@ static struct consumer *consumer_new(struct session *session, const struct reque
     consumer->last->consumer = consumer;
     consumer->attach->service = session->service;
     consumer->attach->consumer = consumer;
-    consumer->attach->takes_chunks = session_takes_chunks(session);
+    // Stripping would decompress chunks, and send many times the consumer's window.
+    consumer->attach->takes_chunks =
+        session_takes_chunks(session) &&
+        (session_takes_numbers(session) || !service_may_hold_numbers(session->service));
     reason_set(&consumer->attach->reason, 0, "%s", session->client);
     uint64_t *credit = &consumer->attach->request.attach.credit_bytes;
     *credit = *credit > 0 ? sensible_credit(*credit) : SUBSCRIPTION_CREDIT_BYTES_DEFAULT;
@@ -433,6 +440,13 @@ static void attach_resolved(struct waiter *waiter, int result)
 
 void consumer_attach(struct session *session, const struct request *request)
 {
+    if (request->attach.start.kind == START_AT_NUMBER &&
+        atomic_load(&session->service->node->view.format) < FORMAT_NUMBERED) {
+        // The coordinator may be too old to decode this start.
+        session_answer_error(session, request->id, WIRE_NEEDS_UPGRADE,
+                             "this cluster has no numbered events yet: run `weir cluster upgrade'");
+        return;
+    }
     struct consumer *consumer = consumer_new(session, request);
     int err = consumer ? waiter_take_after(&consumer->waiter, &request->attach.after) : ERR_MEMORY;
     bool waits = err == 0 && !waiter_is_covered(&consumer->waiter);
@@ -566,7 +580,9 @@ static bool post_credit(struct consumer *consumer, uint64_t bytes)
 
 void consumer_add_credit(struct consumer *consumer, uint64_t bytes)
 {
-    bytes = sensible_credit(bytes);
+    uint64_t repaid = bytes < consumer->credit_unpaid ? bytes : consumer->credit_unpaid;
+    consumer->credit_unpaid -= repaid;
+    bytes = sensible_credit(bytes - repaid);
     if (consumer->attach) { // it waits
         uint64_t *credit = &consumer->attach->request.attach.credit_bytes;
         *credit = sensible_credit(*credit + bytes);
@@ -652,6 +668,22 @@ void letters_deliver(struct service *service)
 
 // --- Taking ------------------------------------------------------------------------------------
 
+// The coordinator has charged the stored bytes, but the client grants credit for those that it
+// receives: the difference is settled here. A failure ends the consumer at once, because the client
+// could acknowledge the missing events together with later ones.
+static void strip_delivery(struct consumer *consumer, struct session_item *item)
+{
+    size_t charged = item->length;
+    session_strip_item(consumer->session, item);
+    if (item->head.kind == REPLY_ERROR) {
+        consumer->is_over = true;
+    } else if (item->length < charged) {
+        consumer_add_credit(consumer, charged - item->length);
+    } else {
+        consumer->credit_unpaid += item->length - charged;
+    }
+}
+
 bool consumer_take(struct list_node *ready_link, struct session_item *item_out)
 {
     struct consumer *consumer = container_of(ready_link, struct consumer, ready_link);
@@ -689,6 +721,7 @@ bool consumer_take(struct list_node *ready_link, struct session_item *item_out)
         item_out->end_out = &consumer->delivered_end;
         letter->block = NULL;
         consumer->delivered += letter->count;
+        strip_delivery(consumer, item_out);
     }
     return true;
 }

@@ -3,7 +3,8 @@
 // memory is bounded however many are asked for.
 //
 // The last N are found from the end, then read forward from the first of them. Where they are more
-// than a reply holds, the oldest are left out.
+// than a reply holds, the oldest are left out. A page of numbers is read the same way, but the
+// index's rows say where it begins.
 
 #include "server/session/query.h"
 
@@ -13,11 +14,14 @@
 
 #include "proto/base/planted.h"
 #include "proto/model/request_type.h"
+#include "proto/model/rights.h"
 #include "proto/model/slice.h"
 #include "server/session/access.h"
 #include "server/session/node.h"
+#include "server/session/number_lookup.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
+#include "server/session/stripping.h"
 #include "server/session/waiter.h"
 
 enum {
@@ -35,9 +39,19 @@ struct query {
     bool is_running;
     struct waiter waiter;
     struct read read;
-    struct filter *filter;  // NULL for GET
+    struct filter *filter;  // NULL for GET, STRAND and VERSION
     struct buffer gathered; // LAST: slices
     size_t gathered_start;  // LAST: what is before it was left out
+    struct buffer name;     // VERSION, PAGE: the namespace
+    struct buffer producer; // VERSION
+    union {
+        struct row_lookup lookups[2]; // VERSION: of the namespace, and of the producer
+        struct {
+            struct number_lookup first;
+            uint64_t last; // 0: not known yet
+            uint32_t events_max;
+        } page;
+    };
 };
 
 // --- Life --------------------------------------------------------------------------------------
@@ -48,6 +62,8 @@ static void query_free(struct query *query)
     read_deinit(&query->read);
     filter_unref(query->filter);
     buffer_deinit(&query->gathered);
+    buffer_deinit(&query->name);
+    buffer_deinit(&query->producer);
     free(query);
 }
 
@@ -96,6 +112,9 @@ static int query_prepare(struct query *query)
     query->read.filter = query->filter ? filter_ref(query->filter) : NULL;
     query->read.ordinal_end = service->ordinal;
     query->read.slices_only = true;
+    query->read.tells_versions = query->kind == REQUEST_NAMESPACES &&
+                                 session_takes_numbers(query->session) &&
+                                 service_may_hold_numbers(service);
     return version_vector_copy(&query->read.upper, store_port_vector(service->port));
 }
 
@@ -143,12 +162,32 @@ static void answer_events(struct query *query, struct block *block)
     query_end(query);
 }
 
+static void answer_version(struct query *query)
+{
+    const struct row_lookup *last = &query->lookups[0];
+    const struct row_lookup *producer = &query->lookups[1];
+    struct answer answer = {.id = query->id, .kind = REPLY_VERSION, .version = {0}};
+    answer.version.version = last->is_found ? last->row.number : 0;
+    if (producer->is_found) {
+        answer.version.has_producer = true;
+        answer.version.epoch = producer->row.epoch;
+        answer.version.sequence = producer->row.sequence;
+    }
+    session_answer(query->session, &answer);
+    query_end(query);
+}
+
 static void answer_namespaces(struct query *query)
 {
+    if (buffer_append(&query->read.names, buffer_bytes(&query->read.versions))) {
+        query_refuse(query, WIRE_BUSY, "out of memory");
+        return;
+    }
     struct answer answer = {
         .id = query->id,
         .kind = REPLY_NAMESPACES,
         .code = !query->read.done,
+        .versions_length = (uint32_t)query->read.versions.length,
         .rows = query->read.names,
     };
     query->read.names = (struct buffer){0};
@@ -174,9 +213,8 @@ static void answer_not_found(struct query *query)
 }
 
 // The first of the last N is known: read on from there. ERR_MEMORY.
-static int last_begin_reading(struct query *query)
+static int last_begin_reading(struct query *query, struct event_id found)
 {
-    struct event_id found = query->read.found;
     struct version_vector upper = query->read.upper;
     query->read.upper = (struct version_vector){0};
     read_deinit(&query->read);
@@ -193,6 +231,45 @@ static int last_begin_reading(struct query *query)
     return 0;
 }
 
+static uint64_t page_first_number(const struct query *query)
+{
+    uint64_t last = query->page.last;
+    return last > query->page.events_max ? last - query->page.events_max + 1 : 1;
+}
+
+static void page_prepare_lookup(struct query *query)
+{
+    number_lookup_prepare(&query->page.first, &query->read, query->session->service,
+                          buffer_bytes(&query->name), page_first_number(query));
+}
+
+// The rows have answered. Positive: the page is empty. ERR_MEMORY.
+static int page_begin_reading(struct query *query)
+{
+    uint64_t version = number_lookup_version(&query->page.first);
+    if (version == 0) {
+        return 1;
+    }
+    if (query->page.last == 0 || query->page.last > version) {
+        query->page.last = version;
+        page_prepare_lookup(query);
+        return 0;
+    }
+    const struct filter_entry entry = {.text = buffer_bytes(&query->name), .is_exact = true};
+    const struct filter_conditions numbers = {.number_min = page_first_number(query),
+                                              .number_max = query->page.last};
+    struct filter *filter;
+    struct reason reason;
+    int err = filter_new_with(&entry, 1, &numbers, &filter, &reason);
+    if (err) {
+        return err;
+    }
+    filter_unref(query->filter);
+    query->filter = filter;
+    err = version_vector_copy(&query->read.upper, store_port_vector(query->session->service->port));
+    return err ? err : last_begin_reading(query, number_lookup_id(&query->page.first));
+}
+
 static int last_begin_gathering(struct query *query)
 {
     struct version_vector upper = query->read.upper;
@@ -203,6 +280,9 @@ static int last_begin_gathering(struct query *query)
     read_init(&query->read, READ_CANONICAL);
     query->read.upper = upper;
     query->read.lower = lower;
+    if (query->kind == REQUEST_PAGE) {
+        query->read.events_max = query->page.last - page_first_number(query) + 1;
+    }
     query->read.filter = filter_ref(query->filter);
     query->read.slices_only = true;
     return 0;
@@ -251,7 +331,9 @@ static int last_advance(struct query *query)
 {
     switch (query->read.kind) {
     case READ_LAST:
-        return query->read.done ? last_begin_reading(query) : 0;
+        return query->read.done ? last_begin_reading(query, query->read.found) : 0;
+    case READ_ROWS:
+        return page_begin_reading(query);
     case READ_START:
         return last_begin_gathering(query);
     case READ_CANONICAL: {
@@ -264,7 +346,6 @@ static int last_advance(struct query *query)
     case READ_NAMESPACES:
     case READ_STRAND:
     case READ_CHUNK:
-    case READ_ROWS:
         break;
     }
     assert(false);
@@ -294,8 +375,10 @@ static void last_completed(struct query *query)
 static void query_succeeded(struct query *query)
 {
     struct block *block = query->read.block;
-    if (query->kind == REQUEST_LAST) {
+    if (query->kind == REQUEST_LAST || query->kind == REQUEST_PAGE) {
         last_completed(query);
+    } else if (query->kind == REQUEST_VERSION) {
+        answer_version(query);
     } else if (query->kind == REQUEST_NEIGHBOR && !query->read.done) {
         query_launch(query); // a long way without a match
     } else if (query->kind != REQUEST_NAMESPACES) {
@@ -308,9 +391,19 @@ static void query_succeeded(struct query *query)
     }
 }
 
+// A producer learns the version from a conflict anyway, and needs its own epoch.
+static bool may_see_version(const struct session *session, struct bytes name)
+{
+    return !session->rights || rights_cover_name(&session->rights->consume, name) ||
+           rights_cover_name(&session->rights->produce, name);
+}
+
 // What its session may read may have changed meanwhile.
 static bool is_allowed(const struct query *query)
 {
+    if (query->kind == REQUEST_VERSION) {
+        return may_see_version(query->session, buffer_bytes(&query->name));
+    }
     return !query->session->rights || !query->filter ||
            access_covers(query->session, query->filter);
 }
@@ -371,6 +464,53 @@ static struct event_id strand_position(const struct request_strand *strand)
     return (struct event_id){.counter = strand->after, .actor = strand->actor};
 }
 
+static int fill_version(struct query *query, const struct request_version *version,
+                        struct reason *reason)
+{
+    read_init(&query->read, READ_ROWS);
+    int err = namespace_validate(version->name, reason);
+    if (err) {
+        return err;
+    }
+    if (!may_see_version(query->session, version->name)) {
+        return reason_set(reason, ERR_DENIED,
+                          "this token has no right to read or write that namespace: ask an "
+                          "administrator for more rights");
+    }
+    if (buffer_append(&query->name, version->name) ||
+        buffer_append(&query->producer, version->producer)) {
+        return ERR_MEMORY;
+    }
+    struct bytes name = buffer_bytes(&query->name);
+    query->lookups[0] = (struct row_lookup){.kind = ROW_VERSION, .name = name};
+    query->lookups[1] = (struct row_lookup){
+        .kind = ROW_PRODUCER,
+        .name = name,
+        .producer_kind = PRODUCER_NAMED,
+        .producer = buffer_bytes(&query->producer),
+        .epoch = UINT64_MAX, // no request has it, so no older sequence is searched
+    };
+    query->read.lookups = query->lookups;
+    query->read.lookups_count = version->producer.length > 0 ? 2 : 1;
+    return 0;
+}
+
+static int fill_page(struct query *query, const struct request_page *page, struct reason *reason)
+{
+    const struct filter_entry entry = {.text = page->name, .is_exact = true};
+    int err = access_filter(query->session, &entry, 1, NULL, &query->filter, reason);
+    if (err) {
+        return err;
+    }
+    if (buffer_append(&query->name, page->name)) {
+        return ERR_MEMORY;
+    }
+    query->page.last = page->last;
+    query->page.events_max = page->events_max;
+    page_prepare_lookup(query);
+    return 0;
+}
+
 // Fills the filter and the read of a request of that kind. ERR_INVALID, ERR_LIMIT: the filter is
 // none, with a reason; ERR_DENIED, too; ERR_MEMORY.
 static int query_fill(struct query *query, const struct request *request, struct reason *reason)
@@ -403,6 +543,12 @@ static int query_fill(struct query *query, const struct request *request, struct
                    : access_filter(session, &pattern, pattern.text.length > 0, NULL, &query->filter,
                                    reason);
     }
+    if (request->kind == REQUEST_VERSION) {
+        return fill_version(query, &request->version, reason);
+    }
+    if (request->kind == REQUEST_PAGE) {
+        return fill_page(query, &request->page, reason);
+    }
     assert(request->kind == REQUEST_STRAND);
     read_init(&query->read, READ_STRAND);
     query->read.position = strand_position(&request->strand);
@@ -415,9 +561,14 @@ static int query_fill(struct query *query, const struct request *request, struct
 static const char *arguments_are_wrong(const struct request *request, enum wire_error *code_out)
 {
     *code_out = WIRE_INVALID_ARGUMENT;
-    if (request->kind == REQUEST_LAST &&
-        (request->last.events_max == 0 || request->last.events_max > LAST_EVENTS_MAX)) {
+    uint32_t events_max = request->kind == REQUEST_LAST   ? request->last.events_max
+                          : request->kind == REQUEST_PAGE ? request->page.events_max
+                                                          : 1;
+    if (events_max == 0 || events_max > LAST_EVENTS_MAX) {
         return "the number of last events must be from 1 to 65536";
+    }
+    if (request->kind == REQUEST_VERSION && request->version.producer.length > PRODUCER_BYTES_MAX) {
+        return "a producer's name has at most 255 bytes";
     }
     if (request->kind == REQUEST_NAMESPACES &&
         (request->namespaces.page_max > NAMESPACES_PAGE_MAX ||
@@ -447,7 +598,8 @@ static struct query *query_new(struct session *session, const struct request *re
     query->session = session;
     query->id = request->id;
     query->kind = request->kind;
-    bool is_small = request->kind == REQUEST_GET || request->kind == REQUEST_NEIGHBOR;
+    bool is_small = request->kind == REQUEST_GET || request->kind == REQUEST_NEIGHBOR ||
+                    request->kind == REQUEST_VERSION;
     query->weight = is_small                          ? 1
                     : request->kind == REQUEST_STRAND ? SESSION_QUERIES_WEIGHT / 2
                                                       : SESSION_QUERIES_WEIGHT;
@@ -475,9 +627,11 @@ void query_submit(struct session *session, const struct request *request)
     struct reason reason;
     int err = query_fill(query, request, &reason);
     if (err) {
+        bool has_name = request->kind == REQUEST_VERSION || request->kind == REQUEST_PAGE;
         query_refuse(query,
                      err == ERR_MEMORY   ? WIRE_BUSY
                      : err == ERR_DENIED ? WIRE_DENIED
+                     : has_name          ? WIRE_INVALID_NAMESPACE
                                          : WIRE_INVALID_GLOB,
                      err == ERR_MEMORY ? "out of memory" : reason.text);
         return;

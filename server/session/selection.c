@@ -15,6 +15,17 @@ void selection_scratch_deinit(struct selection_scratch *scratch)
     buffer_deinit(&scratch->slices);
 }
 
+struct block *selection_scratch_block(const struct selection_scratch *scratch, uint32_t events)
+{
+    struct block *block = block_new(BLOCK_SLICES, scratch->slices.length);
+    if (block) {
+        memcpy(block->data, scratch->slices.data, scratch->slices.length);
+        block->length = scratch->slices.length;
+        block->events = events;
+    }
+    return block;
+}
+
 // The lowest `count` bits.
 static uint64_t low_bits(uint64_t count)
 {
@@ -117,13 +128,10 @@ int selection_apply(const struct selection *selection, const struct block *block
     }
     struct block *made = NULL;
     if (events > 0) {
-        made = block_new(BLOCK_SLICES, scratch->slices.length);
+        made = selection_scratch_block(scratch, events);
         if (!made) {
             return ERR_MEMORY;
         }
-        memcpy(made->data, scratch->slices.data, scratch->slices.length);
-        made->length = scratch->slices.length;
-        made->events = events;
     }
     *block_out = made;
     return 0;

@@ -19,6 +19,9 @@ struct selection_scratch {
 };
 void selection_scratch_deinit(struct selection_scratch *scratch);
 
+// A block with a copy of scratch->slices, which hold `events` events. NULL: no memory.
+struct block *selection_scratch_block(const struct selection_scratch *scratch, uint32_t events);
+
 // Builds a block of slices of the selected events of `block` (chunks or slices), from byte `offset`
 // on, which is where a chunk begins; NULL when none is selected. ERR_MEMORY, ERR_CORRUPT.
 int selection_apply(const struct selection *selection, const struct block *block, size_t offset,

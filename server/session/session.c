@@ -25,6 +25,7 @@
 #include "server/session/readiness.h"
 #include "server/session/service_state.h"
 #include "server/session/status.h"
+#include "server/session/stripping.h"
 #include "server/session/subscription.h"
 
 enum {
@@ -525,6 +526,17 @@ int session_submit(struct session *session, const struct request *request, struc
 
 // --- Taking ------------------------------------------------------------------------------------
 
+static void fill_namespaces(const struct answer *answer, struct reply *head)
+{
+    head->namespaces.rows = buffer_bytes(&answer->rows);
+    head->namespaces.more = answer->code != 0;
+    if (answer->versions_length > 0) {
+        head->namespaces.rows.length -= answer->versions_length;
+        head->namespaces.versions =
+            bytes_of(answer->rows.data + head->namespaces.rows.length, answer->versions_length);
+    }
+}
+
 static void fill_head(struct session *session, struct session_item *item)
 {
     const struct answer *answer = &session->taken;
@@ -542,8 +554,10 @@ static void fill_head(struct session *session, struct session_item *item)
         item->length = answer->block ? answer->block->length : 0;
         return;
     case REPLY_NAMESPACES:
-        head->namespaces.rows = buffer_bytes(&answer->rows);
-        head->namespaces.more = answer->code != 0;
+        fill_namespaces(answer, head);
+        return;
+    case REPLY_VERSION:
+        head->version = answer->version;
         return;
     case REPLY_STATUS:
         status_fill(session->service, session->rights == NULL, &head->status);
@@ -562,7 +576,6 @@ static void fill_head(struct session *session, struct session_item *item)
     case REPLY_PONG:
     case REPLY_NUMBERED:
     case REPLY_BARRIER:
-    case REPLY_VERSION:
     case REPLY_SUBSCRIBED:
     case DELIVERY_CHUNKS:
     case DELIVERY_SLICES:
@@ -593,6 +606,9 @@ static void take_answer(struct session *session, struct session_item *item_out)
     };
     item_out->head.cursor = session_cursor(session);
     fill_head(session, item_out);
+    if (item_out->head.kind == REPLY_EVENTS) {
+        session_strip_item(session, item_out);
+    }
     queries_start(session);
     session_relieve(session);
     consumers_answered(session);

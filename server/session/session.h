@@ -28,12 +28,14 @@ struct answer {
     uint32_t code;    // ERROR: enum wire_error; PRODUCED: how many events; NAMESPACES: more follow
     uint32_t remarks; // PRODUCED
     uint32_t nodes;   // PRODUCED: on how many it is durable
+    uint32_t versions_length; // NAMESPACES: bytes at the end of `rows` that are their versions
     union {
-        struct event_id first; // PRODUCED
-        char *text;            // ERROR; may be NULL
-        struct block *block;   // EVENTS, STRAND
-        struct buffer rows;    // NAMESPACES
-        struct letter *letter; // ACKED, SUBSCRIPTIONS, CLUSTER
+        struct event_id first;        // PRODUCED
+        char *text;                   // ERROR; may be NULL
+        struct block *block;          // EVENTS, STRAND
+        struct buffer rows;           // NAMESPACES
+        struct reply_version version; // VERSION
+        struct letter *letter;        // ACKED, SUBSCRIPTIONS, CLUSTER
     };
 };
 

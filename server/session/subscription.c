@@ -17,6 +17,7 @@
 #include "server/session/access.h"
 #include "server/session/node.h"
 #include "server/session/session.h"
+#include "server/session/stripping.h"
 
 enum {
     PROGRESS_EVENTS = 65536, // a mark after so many events without a match
@@ -380,6 +381,16 @@ bool subscription_take(struct subscription *subscription, struct session_item *i
         subscription_close(subscription);
         return true;
     }
+    if (is_taken && item_out->block) {
+        // The client grants credit for the bytes that it receives, so those are charged.
+        subscription->credit += (int64_t)item_out->length;
+        session_strip_item(subscription->session, item_out);
+        subscription->credit -= (int64_t)item_out->length;
+        if (item_out->head.kind == REPLY_ERROR) {
+            subscription_close(subscription);
+            return true;
+        }
+    }
     subscription_advance(subscription);
     return is_taken;
 }
@@ -450,6 +461,10 @@ static const char *arguments_are_wrong(const struct session *session,
         *code_out = WIRE_INVALID_ID;
         return wrong;
     }
+    if (subscribe->start == START_AT_NUMBER) {
+        *code_out = WIRE_INVALID_ARGUMENT;
+        return "only a durable subscription starts at a number: ask for a lowest number instead";
+    }
     if (subscribe->start == START_LAST && subscribe->start_last > LAST_EVENTS_MAX) {
         *code_out = WIRE_INVALID_ARGUMENT;
         return "a subscription can start with at most the last 65536 events";
@@ -464,6 +479,7 @@ static int make_filter(const struct session *session, const struct request_subsc
         .attributes = subscribe->attributes,
         .attributes_count = subscribe->attributes_count,
         .timestamp_min_ms = subscribe->timestamp_min_ms,
+        .number_min = subscribe->number_min,
     };
     *code_out = WIRE_INVALID_ARGUMENT;
     int err = attribute_matches_check(subscribe->attributes, subscribe->attributes_count, reason);
@@ -473,6 +489,12 @@ static int make_filter(const struct session *session, const struct request_subsc
     err = access_filter(session, subscribe->entries, subscribe->entries_count, &conditions,
                         filter_out, reason);
     *code_out = err == ERR_DENIED ? WIRE_DENIED : WIRE_INVALID_GLOB;
+    struct bytes name;
+    if (err == 0 && subscribe->number_min > 0 && !filter_only_name(*filter_out, &name)) {
+        filter_unref(*filter_out);
+        *code_out = WIRE_INVALID_ARGUMENT;
+        return reason_set(reason, ERR_INVALID, TEXT_NUMBER_NEEDS_NAME);
+    }
     return err;
 }
 
@@ -501,6 +523,7 @@ static struct subscription *subscription_new(struct session *session, uint64_t i
     subscription->start_id = subscribe->start_id;
     subscription->start_time_ms = subscribe->start_time_ms;
     subscription->start_last = subscribe->start_last;
+    subscription->number_min = subscribe->number_min;
     subscription->end = subscribe->end;
     subscription->limit = subscribe->limit;
     subscription->names_nothing = subscribe->entries_count == 0;

@@ -7,6 +7,7 @@
 #include "proto/model/event_id.h"
 #include "proto/model/reply.h"
 #include "proto/model/request.h"
+#include "server/session/number_lookup.h"
 #include "server/session/service_state.h"
 #include "server/session/waiter.h"
 
@@ -48,6 +49,8 @@ struct subscription {
     struct event_id start_id;
     uint64_t start_time_ms;
     uint64_t start_last;
+    uint64_t number_min; // 0: plain events too
+    struct number_lookup start_rows;
     enum end_kind end;
     struct version_vector end_cursor;
     uint64_t limit; // 0: none

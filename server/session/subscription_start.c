@@ -61,6 +61,29 @@ static void begin_at_end(struct subscription *subscription)
     subscription_begin_replay(subscription);
 }
 
+// The filter selects the numbers. The rows only say how much of the log can be skipped.
+static void find_number(struct subscription *subscription)
+{
+    struct bytes name;
+    bool has_name = filter_only_name(subscription->filter->filter, &name);
+    assert(has_name);
+    number_lookup_prepare(&subscription->start_rows, &subscription->read,
+                          subscription->session->service, name, subscription->number_min);
+    subscription_launch(subscription);
+}
+
+static void number_found(struct subscription *subscription)
+{
+    struct event_id id = number_lookup_id(&subscription->start_rows);
+    if (subscription->read.result < 0) {
+        subscription_begin_replay(subscription); // without rows, the filter reads all of the log
+    } else if (event_id_is_none(id)) {
+        begin_at_end(subscription);
+    } else {
+        find(subscription, START_AT_ID, id);
+    }
+}
+
 void subscription_begin(struct subscription *subscription)
 {
     const struct service *service = subscription->session->service;
@@ -71,7 +94,14 @@ void subscription_begin(struct subscription *subscription)
         return;
     }
     switch (subscription->start) {
+    case START_AT_NUMBER:
+        assert(false); // refused with the request
+        return;
     case START_BEGINNING:
+        if (subscription->number_min > 1) {
+            find_number(subscription);
+            return;
+        }
         subscription_begin_replay(subscription);
         return;
     case START_END:
@@ -100,6 +130,10 @@ void subscription_begin(struct subscription *subscription)
 void subscription_started(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
+    if (read->kind == READ_ROWS) {
+        number_found(subscription);
+        return;
+    }
     if (read->result < 0) {
         subscription_fail(subscription, wire_error_of(read->result), read->reason.text);
         return;

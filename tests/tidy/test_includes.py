@@ -27,7 +27,7 @@ TABLE = {
     "server/config": BASE,
     "server/log": BASE + ["server/session/node_env.h"],  # it implements the seam's log
     "server/durable/core": MODEL,
-    "server/session": MODEL + ["storage/store.h", "storage/identity.h"],
+    "server/session": MODEL + ["storage/store.h", "storage/identity.h", "storage/row_lookup.h"],
     "server/durable": MODEL
     + ["storage/store.h", "server/durable/core/group.h", "server/session/"]
     + ["replication/replica.h"],  # for the list of links that the cluster passes in

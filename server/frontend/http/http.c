@@ -57,6 +57,7 @@ int http_use_token(struct http *http, struct bytes token)
         return err;
     }
     session_set_unpipelined(http->session);
+    session_set_features(http->session, FEATURE_NUMBERS);
     if (config->is_local) {
         session_set_local(http->session);
     }

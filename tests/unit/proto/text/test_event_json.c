@@ -40,6 +40,38 @@ static void encode_attributes(const struct event_json *read, struct buffer *out)
     ck_assert_int_eq(attributes_append(out, pairs, read->attributes_count, read->parent), 0);
 }
 
+START_TEST(a_number_is_a_positive_integer)
+{
+    static const struct {
+        const char *line;
+        int result;
+        uint64_t number;
+    } cases[] = {
+        {"{\"data\":\"x\",\"number\":70}", 0, 70},
+        {"{\"data\":\"x\"}", 0, 0},
+        {"{\"number\":9007199254740991,\"data\":\"x\"}", 0, 9007199254740991},
+        {"{\"number\":null,\"data\":\"x\"}", 0, 0},
+        {"{\"number\":3,\"data_base64\":\"ww==\"}", 0, 3},
+        {"{\"number\":9007199254740992,\"data\":\"x\"}", ERR_INVALID},
+        {"{\"number\":0,\"data\":\"x\"}", ERR_INVALID},
+        {"{\"number\":07,\"data\":\"x\"}", ERR_INVALID},
+        {"{\"number\":-1,\"data\":\"x\"}", ERR_INVALID},
+        {"{\"number\":1.5,\"data\":\"x\"}", ERR_INVALID},
+        {"{\"number\":\"1\",\"data\":\"x\"}", ERR_INVALID},
+        {"{\"number\":1}", ERR_INVALID}, // more likely data than an empty event
+    };
+    struct event_json read = {0};
+    struct reason reason;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        int result = event_json_read(&read, bytes_of_text(cases[i].line), (struct event_id){0},
+                                     NULL, 0, &reason);
+        ck_assert_msg(result == cases[i].result, "%s", cases[i].line);
+        ck_assert_msg(result != 0 || read.number == cases[i].number, "%s", cases[i].line);
+    }
+    event_json_deinit(&read);
+}
+END_TEST
+
 START_TEST(what_is_printed_is_read_back)
 {
     struct random random;
@@ -234,6 +266,7 @@ int main(void)
 {
     Suite *suite = suite_create("proto/text/event_json");
     suite_add(suite, what_is_printed_is_read_back);
+    suite_add(suite, a_number_is_a_positive_integer);
     suite_add(suite, lines_that_are_no_event_are_refused);
     suite_add(suite, marks_between_events_are_no_events);
     suite_add(suite, a_line_of_very_many_values_is_not_even_parsed);

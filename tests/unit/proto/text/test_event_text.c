@@ -1,6 +1,7 @@
 // Events as lines of JSON: their form, and that pieces of any length make the same line.
 
 #include "proto/base/random.h"
+#include "proto/model/numbered.h"
 #include "proto/text/event_text.h"
 #include "tests/unit/check_main.h"
 
@@ -34,6 +35,30 @@ static void expect_line(const struct event *event, uint32_t attempt, const char 
                   out.data);
     buffer_deinit(&out);
 }
+
+START_TEST(a_numbered_event_shows_its_number_and_no_system_attribute)
+{
+    struct buffer plain = {0};
+    struct buffer numbered = {0};
+    struct buffer out = {0};
+    struct event_text text = {0};
+    struct event event = encode(&plain, bytes_of_text("/a"), bytes_of_text("x"), (struct bytes){0});
+    const struct event_number number = {.number = SEQUENCE_MAX, .time_ms = 5};
+    const struct event_origin origin = {PRODUCER_NAMED, bytes_of_text("web"), 1, 2, 1};
+    ck_assert_int_eq(event_append_numbered(&numbered, &event, &number, &origin), 0);
+    struct bytes rest = buffer_bytes(&numbered);
+    ck_assert_int_eq(event_next(&rest, &event), 0);
+    append_whole(&text, (struct event_id){7, SERIES_ACTOR_MIN}, NOW_MS, 2, &event, &out);
+    ck_assert_int_eq(buffer_append(&out, bytes_of("", 1)), 0);
+    ck_assert_str_eq((const char *)out.data,
+                     "{\"id\":\"0000000000000000000760001\",\"namespace\":\"/a\","
+                     "\"timestamp\":\"2026-11-21T01:56:39.123Z\",\"number\":9007199254740991,"
+                     "\"attempt\":2,\"parent\":null,\"attributes\":null,\"data\":\"x\"}\n");
+    buffer_deinit(&plain);
+    buffer_deinit(&numbered);
+    buffer_deinit(&out);
+}
+END_TEST
 
 START_TEST(keys_come_in_their_order)
 {
@@ -213,6 +238,7 @@ int main(void)
 {
     Suite *suite = suite_create("proto/text/event_text");
     suite_add(suite, keys_come_in_their_order);
+    suite_add(suite, a_numbered_event_shows_its_number_and_no_system_attribute);
     suite_add(suite, a_parked_event_says_which_it_was);
     suite_add(suite, what_cannot_be_read_leaves_no_trace);
     suite_add(suite, ids_and_times_are_those_of_the_event);

@@ -84,6 +84,7 @@ const struct expected_request EXPECTED_REQUESTS[] = {
     {"stop", {REQUEST_STOP, 6}},
     {"get", {REQUEST_GET, 11, .get = {.event = {1042, 1}}}},
     {"get-after", {REQUEST_GET, 11, .get = {.after = {CURSOR_1042_1}, .event = {1042, 1}}}},
+    {"page", {REQUEST_PAGE, 12, .page = {.name = BYTES("/a"), .events_max = 3}}},
     {"last",
      {REQUEST_LAST, 12,
       .last = {.entries = {{BYTES("/a/*"), false}}, .entries_count = 1, .events_max = 3}}},

@@ -50,6 +50,9 @@ static void assert_same_start(const struct request_start *a, const struct reques
     case START_AT_CURSOR:
         assert_same_bytes(a->cursor, b->cursor);
         return;
+    case START_AT_NUMBER:
+        ck_assert_uint_eq(a->number, b->number);
+        return;
     case START_AT_TIME:
         ck_assert_uint_eq(a->time_ms, b->time_ms);
         return;
@@ -92,6 +95,7 @@ static void assert_same_subscribe(const struct request_subscribe *a,
         assert_same_bytes(a->attributes[i].value, b->attributes[i].value);
     }
     ck_assert_uint_eq(a->timestamp_min_ms, b->timestamp_min_ms);
+    ck_assert_uint_eq(a->number_min, b->number_min);
 }
 
 static void assert_same_neighbor(const struct request_neighbor *a, const struct request_neighbor *b)
@@ -203,6 +207,14 @@ static void assert_same_numbered(const struct request_numbered *a, const struct 
     assert_same_conditions(&a->conditions, &b->conditions);
 }
 
+static void assert_same_page(const struct request_page *a, const struct request_page *b)
+{
+    assert_same_after(&a->after, &b->after);
+    assert_same_bytes(a->name, b->name);
+    ck_assert_uint_eq(a->last, b->last);
+    ck_assert_uint_eq(a->events_max, b->events_max);
+}
+
 static void assert_same_version(const struct request_version *a, const struct request_version *b)
 {
     assert_same_after(&a->after, &b->after);
@@ -282,6 +294,9 @@ void assert_same_request(const struct request *a, const struct request *b)
         return;
     case REQUEST_VERSION:
         assert_same_version(&a->version, &b->version);
+        return;
+    case REQUEST_PAGE:
+        assert_same_page(&a->page, &b->page);
         return;
     case REQUEST_STRAND:
         assert_same_strand(&a->strand, &b->strand);
@@ -413,6 +428,7 @@ void assert_same_reply(const struct reply *a, const struct reply *b)
         return;
     case REPLY_NAMESPACES:
         assert_same_bytes(a->namespaces.rows, b->namespaces.rows);
+        assert_same_bytes(a->namespaces.versions, b->namespaces.versions);
         ck_assert_int_eq(a->namespaces.more, b->namespaces.more);
         return;
     case REPLY_STATUS:

@@ -16,7 +16,7 @@ const enum request_kind REQUEST_KINDS[] = {
     REQUEST_STOP,          REQUEST_GET,     REQUEST_LAST,    REQUEST_NEIGHBOR,  REQUEST_NAMESPACES,
     REQUEST_STATUS,        REQUEST_CLUSTER, REQUEST_ATTACH,  REQUEST_ACK,       REQUEST_NACK,
     REQUEST_SUBSCRIPTIONS, REQUEST_EXTEND,  REQUEST_ACCESS,  REQUEST_STRAND,    REQUEST_NUMBERED,
-    REQUEST_BARRIER,       REQUEST_VERSION,
+    REQUEST_BARRIER,       REQUEST_VERSION, REQUEST_PAGE,
 };
 const size_t REQUEST_KINDS_COUNT = sizeof REQUEST_KINDS / sizeof REQUEST_KINDS[0];
 
@@ -149,10 +149,14 @@ static void sample_subscribe(struct sample *sample, struct request_subscribe *su
         subscribe->attributes[i].value = keep(sample, random_below(&sample->random, 300));
     }
     subscribe->timestamp_min_ms = number(sample, 64);
+    subscribe->number_min = number(sample, 64);
 }
 
 static struct request_start start(struct sample *sample)
 {
+    if (random_below(&sample->random, START_AT_NUMBER) == 0) {
+        return (struct request_start){.kind = START_AT_NUMBER, .number = number(sample, 64)};
+    }
     return (struct request_start){
         .kind = (enum start_kind)random_below(&sample->random, START_AT_TIME + 1),
         .id = event_id(sample),
@@ -313,6 +317,14 @@ static void sample_numbered(struct sample *sample, struct request_numbered *numb
     sample_conditions(sample, &numbered->conditions);
 }
 
+static void sample_page(struct sample *sample, struct request_page *page)
+{
+    page->after = after(sample);
+    page->name = bytes_up_to(sample, 300);
+    page->last = number(sample, 64);
+    page->events_max = number32(sample);
+}
+
 static void sample_version(struct sample *sample, struct request_version *version)
 {
     version->after = after(sample);
@@ -388,6 +400,9 @@ void sample_request(struct sample *sample, enum request_kind kind, struct reques
         return;
     case REQUEST_VERSION:
         sample_version(sample, &request_out->version);
+        return;
+    case REQUEST_PAGE:
+        sample_page(sample, &request_out->page);
         return;
     case REQUEST_STRAND:
         request_out->strand.actor = (uint16_t)number(sample, 16);
@@ -553,6 +568,7 @@ void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *rep
     case REPLY_NAMESPACES:
         reply_out->namespaces.rows = bytes_up_to(sample, 65536);
         reply_out->namespaces.more = toss(sample);
+        reply_out->namespaces.versions = bytes_up_to(sample, 8000);
         return;
     case REPLY_STATUS:
         reply_out->status = reply_status(sample);

@@ -121,6 +121,7 @@ static size_t elements_with_optional(struct bytes message)
     return kind == DELIVERY_MARK         ? 6
            : kind == REPLY_SUBSCRIPTIONS ? 7
            : kind == REPLY_SUBSCRIBED    ? 4
+           : kind == REPLY_NAMESPACES    ? 6
                                          : 0;
 }
 

@@ -1,0 +1,45 @@
+#include "server/session/number_lookup.h"
+
+#include <assert.h>
+
+#include "server/session/service_state.h"
+
+enum { LOOKUP_VERSION, LOOKUP_NUMBER, LOOKUPS_COUNT };
+
+bool service_may_hold_numbers(const struct service *service)
+{
+    const struct version_vector *held = store_port_vector(service->port);
+    return held->count > 0 && held->entries[held->count - 1].actor >= SERIES_ACTOR_MIN;
+}
+
+void number_lookup_prepare(struct number_lookup *lookup, struct read *read,
+                           const struct service *service, struct bytes name, uint64_t number)
+{
+    assert(number > 0);
+    lookup->rows[LOOKUP_VERSION] = (struct row_lookup){.kind = ROW_VERSION, .name = name};
+    lookup->rows[LOOKUP_NUMBER] =
+        (struct row_lookup){.kind = ROW_NUMBER, .name = name, .number = number};
+    read_deinit(read);
+    read_init(read, READ_ROWS);
+    read->lookups = lookup->rows;
+    read->lookups_count = LOOKUPS_COUNT;
+    read->ordinal_end = store_port_ordinal(service->port);
+}
+
+uint64_t number_lookup_version(const struct number_lookup *lookup)
+{
+    const struct row_lookup *last = &lookup->rows[LOOKUP_VERSION];
+    return last->is_found ? last->row.number : 0;
+}
+
+struct event_id number_lookup_id(const struct number_lookup *lookup)
+{
+    const struct row_lookup *wanted = &lookup->rows[LOOKUP_NUMBER];
+    return wanted->is_found ? wanted->row.id : (struct event_id){0};
+}
+
+struct event_id number_lookup_last_id(const struct number_lookup *lookup)
+{
+    const struct row_lookup *last = &lookup->rows[LOOKUP_VERSION];
+    return last->is_found ? last->row.id : (struct event_id){0};
+}

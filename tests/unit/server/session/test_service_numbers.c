@@ -1,0 +1,366 @@
+// Reading numbered events: by number, in pages, with versions, and for clients that do not know
+// them. The test appends the chunks of two series itself.
+
+#include "proto/base/compress.h"
+#include "proto/model/namespace_row.h"
+#include "server/session/block_run.h"
+#include "server/session/session.h"
+#include "server/session/subscription.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/server/node_fixture.h"
+
+enum { FIRST_SERIES = SERIES_ACTOR_MIN, SECOND_SERIES, SEEN_MAX = 512, ID = 1 };
+
+static struct node_fixture fixture;
+static struct session *session;
+static struct fixture_peer series[2];
+static uint64_t version; // of /a, and of /b
+static uint64_t counter;
+
+// Everything that the session has sent since the last request.
+static struct {
+    uint64_t numbers[SEEN_MAX]; // 0: a plain event
+    struct event_id ids[SEEN_MAX];
+    size_t count;
+    size_t with_attributes;
+    uint64_t bytes;
+    uint64_t start; // the first series' entry in the cursor of SUBSCRIBED
+    struct reply last;
+} seen;
+
+static void begin(uint32_t features)
+{
+    node_fixture_init(&fixture, 5);
+    ck_assert_int_eq(session_open(fixture.service, &seen, &session), 0);
+    session_set_features(session, features);
+    memset(series, 0, sizeof series);
+    version = 0;
+    counter = 1000;
+}
+
+static void end(void)
+{
+    session_close(session);
+    node_fixture_deinit(&fixture);
+}
+
+static void append_event(struct buffer *body, const char *name, const struct event_number *number,
+                         const struct event_origin *origin)
+{
+    const struct event event = {.name = bytes_of_text(name), .data = bytes_of_text("0123456789")};
+    ck_assert_int_eq(event_append_numbered(body, &event, number, origin), 0);
+}
+
+// One compressed chunk: `count` numbers for /a and /b in turns, and an event of /a that has only a
+// producer.
+static void append_numbers(uint16_t actor, unsigned count)
+{
+    struct fixture_peer *strand = &series[actor - FIRST_SERIES];
+    struct buffer body = {0};
+    struct buffer chunk = {0};
+    for (unsigned i = 0; i < count; i++) {
+        const struct event_number number = {.number = ++version, .time_ms = 1};
+        append_event(&body, "/a", &number, NULL);
+        append_event(&body, "/b", &number, NULL);
+    }
+    const struct event_origin origin = {PRODUCER_NAMED, bytes_of_text("web"), 3, version, 1};
+    append_event(&body, "/a", NULL, &origin);
+    struct chunk_header header = {.actor = actor,
+                                  .count = (uint16_t)(2 * count + 1),
+                                  .first = counter + 1,
+                                  .prev = strand->last,
+                                  .prev_hash = strand->hash,
+                                  .timestamp_ms = fixture.log.now_ms};
+    void *state = calloc(1, compress_state_bytes());
+    ck_assert_int_eq(chunk_append(&chunk, &header, buffer_bytes(&body), state), 0);
+    counter = chunk_last(&header);
+    *strand = (struct fixture_peer){counter, chunk_hash(chunk.data)};
+    struct append append = {.kind = APPEND_CHUNKS, .bytes = buffer_bytes(&chunk)};
+    ck_assert_int_eq(fixture_submit(&fixture.log, &append), 0);
+    free(state);
+    buffer_deinit(&body);
+    buffer_deinit(&chunk);
+    node_settle(&fixture);
+}
+
+// Numbers 1 to 40 in the first series, and 41 to 60 in the second.
+static void fill(void)
+{
+    for (unsigned i = 0; i < 6; i++) {
+        append_numbers(i < 4 ? FIRST_SERIES : SECOND_SERIES, 10);
+    }
+}
+
+static void note_events(const struct session_item *item)
+{
+    struct bytes rest = bytes_of(item->block->data + item->offset, item->length);
+    struct buffer scratch = {0};
+    bool is_chunks = item->head.kind == DELIVERY_CHUNKS || item->head.kind == REPLY_STRAND;
+    ck_assert_int_eq(is_chunks, item->block->kind == BLOCK_CHUNKS);
+    while (rest.length > 0) {
+        struct block_run run;
+        struct slice slice;
+        block_run_next(item->block->kind, &rest, &run);
+        ck_assert_int_eq(block_run_slice(item->block->kind, &run, &scratch, &slice), 0);
+        for (unsigned i = 0; i < slice.count; i++) {
+            struct event event;
+            struct event_id id = {slice.first + i, slice.actor};
+            event_next_trusted(&slice.events, &event);
+            ck_assert_uint_lt(seen.count, SEEN_MAX);
+            seen.with_attributes += event.attributes.length > 0;
+            seen.ids[seen.count] = id;
+            seen.numbers[seen.count++] = event_number_or_0(id, &event);
+        }
+    }
+    seen.bytes += item->length;
+    buffer_deinit(&scratch);
+    block_unref(item->block);
+}
+
+static void note_start(struct bytes cursor)
+{
+    struct version_vector start = {0};
+    ck_assert_int_eq(version_vector_decode(&cursor, &start), 0);
+    seen.start = version_vector_get(&start, FIRST_SERIES);
+    version_vector_deinit(&start);
+}
+
+// Stops after a page of namespaces, whose views last until the next item.
+static void receive(void)
+{
+    struct session_item item;
+    for (node_settle(&fixture); session_take(session, &item); node_settle(&fixture)) {
+        seen.last = item.head;
+        if (item.block) {
+            note_events(&item);
+        } else if (item.head.kind == REPLY_SUBSCRIBED) {
+            note_start(item.head.cursor);
+        } else if (item.head.kind == REPLY_NAMESPACES) {
+            return;
+        }
+    }
+}
+
+static void ask(struct request request)
+{
+    memset(&seen, 0, sizeof seen);
+    request.id = ID;
+    ck_assert_int_eq(session_submit(session, &request, fixture.now), 0);
+    receive();
+}
+
+static struct request from_number(const char *pattern, uint64_t number, enum end_kind end)
+{
+    struct request request = subscribe_request(ID, pattern);
+    request.subscribe.number_min = number;
+    request.subscribe.end = end;
+    return request;
+}
+
+static void ask_page(const char *name, uint64_t last, uint32_t events_max)
+{
+    ask((struct request){REQUEST_PAGE, .page = {.name = bytes_of_text(name), last, events_max}});
+}
+
+static void ask_version(const char *name, const char *producer)
+{
+    ask((struct request){REQUEST_VERSION,
+                         .version = {.name = bytes_of_text(name), bytes_of_text(producer)}});
+}
+
+static void expect_numbers(uint64_t first, uint64_t last)
+{
+    ck_assert_uint_ne(seen.last.kind, REPLY_ERROR);
+    ck_assert_uint_eq(seen.count, last + 1 - first);
+    for (size_t i = 0; i < seen.count; i++) {
+        ck_assert_uint_eq(seen.numbers[i], first + i);
+    }
+}
+
+static void expect_error(enum wire_error code)
+{
+    ck_assert_uint_eq(seen.last.kind, REPLY_ERROR);
+    ck_assert_uint_eq(seen.last.error.code, code);
+}
+
+START_TEST(a_subscription_delivers_only_the_numbers_from_its_first_on)
+{
+    begin(FEATURE_NUMBERS);
+    fill();
+    for (uint64_t number = 1; number <= 61; number++) {
+        ask(from_number("/a", number, END_NOW));
+        expect_numbers(number, 60);
+        ck_assert_uint_eq(seen.last.kind, DELIVERY_END);
+    }
+    end();
+}
+END_TEST
+
+START_TEST(a_subscription_skips_the_log_before_its_first_number)
+{
+    begin(FEATURE_NUMBERS);
+    fill();
+    ask(from_number("/b", 35, END_NOW));
+    ck_assert_uint_eq(seen.start, seen.ids[0].counter - 1);
+    end();
+}
+END_TEST
+
+START_TEST(a_tail_waits_for_its_first_number)
+{
+    begin(FEATURE_NUMBERS | FEATURE_CHUNKS | FEATURE_LZ4);
+    append_numbers(FIRST_SERIES, 10);
+    ask(from_number("/a", 25, END_NEVER));
+    append_numbers(FIRST_SERIES, 10);
+    receive();
+    ck_assert_uint_eq(seen.count, 0);
+    append_numbers(SECOND_SERIES, 10);
+    receive();
+    expect_numbers(25, 30);
+    end();
+}
+END_TEST
+
+START_TEST(numbers_need_exactly_one_namespace)
+{
+    begin(FEATURE_NUMBERS);
+    ask(from_number("/*", 1, END_NOW));
+    expect_error(WIRE_INVALID_ARGUMENT);
+    ask(from_number(NULL, 2, END_NOW));
+    expect_error(WIRE_INVALID_ARGUMENT);
+    ask_page("", 0, 1);
+    expect_error(WIRE_INVALID_NAMESPACE);
+    ask_version("", "");
+    expect_error(WIRE_INVALID_NAMESPACE);
+    end();
+}
+END_TEST
+
+START_TEST(a_page_ends_at_its_number_or_at_the_version)
+{
+    begin(FEATURE_NUMBERS);
+    ask_page("/a", 0, 5);
+    expect_numbers(1, 0);
+    fill();
+    for (uint64_t last = 1; last <= 60; last++) {
+        ask_page("/a", last, 13);
+        expect_numbers(last > 13 ? last - 12 : 1, last);
+    }
+    ask_page("/b", 0, 3);
+    expect_numbers(58, 60);
+    ask_page("/b", UINT64_MAX, LAST_EVENTS_MAX);
+    expect_numbers(1, 60);
+    ask_page("/a", 5, 0);
+    expect_error(WIRE_INVALID_ARGUMENT);
+    end();
+}
+END_TEST
+
+START_TEST(version_tells_the_last_number_and_the_producer)
+{
+    begin(FEATURE_NUMBERS);
+    fill();
+    ask_version("/a", "web");
+    ck_assert_uint_eq(seen.last.kind, REPLY_VERSION);
+    ck_assert_uint_eq(seen.last.version.version, 60);
+    ck_assert(seen.last.version.has_producer);
+    ck_assert_uint_eq(seen.last.version.epoch, 3);
+    ck_assert_uint_eq(seen.last.version.sequence, 60);
+    ask_version("/b", "web");
+    ck_assert_uint_eq(seen.last.version.version, 60);
+    ck_assert(!seen.last.version.has_producer);
+    ask_version("/c", "");
+    ck_assert_uint_eq(seen.last.kind, REPLY_VERSION);
+    ck_assert_uint_eq(seen.last.version.version, 0);
+    end();
+}
+END_TEST
+
+START_TEST(namespaces_come_with_their_versions)
+{
+    begin(FEATURE_NUMBERS);
+    fixture_produce(&fixture.log, 3);
+    fill();
+    ask((struct request){.kind = REQUEST_NAMESPACES});
+    struct bytes rows = seen.last.namespaces.rows;
+    struct bytes versions = seen.last.namespaces.versions;
+    unsigned count = 0;
+    for (struct namespace_row row; rows.length > 0; count++) {
+        ck_assert_int_eq(namespace_row_next(&rows, &row), 0);
+        ck_assert_uint_eq(namespace_version_next(&versions), count < 2 ? 60 : 0);
+    }
+    ck_assert_uint_gt(count, 2);
+    ck_assert_uint_eq(versions.length, 0);
+    end();
+}
+END_TEST
+
+START_TEST(attribute_filters_do_not_see_numbers)
+{
+    uint8_t value[16];
+    store_be64(value, 1);
+    store_be64(value + 8, 1);
+    begin(FEATURE_NUMBERS);
+    fill();
+    struct request request = from_number("/a", 0, END_NOW);
+    request.subscribe.attributes[0] =
+        (struct attribute_match){bytes_of_text(ATTRIBUTE_NUMBER), bytes_of(value, sizeof value)};
+    request.subscribe.attributes_count = 1;
+    ask(request);
+    expect_numbers(1, 0);
+    end();
+}
+END_TEST
+
+static void expect_stripped(size_t count)
+{
+    ck_assert_uint_eq(seen.count, count);
+    ck_assert_uint_eq(seen.with_attributes, 0);
+}
+
+START_TEST(an_old_client_gets_no_system_attributes_except_in_strands)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        begin(i == 0 ? FEATURE_CHUNKS | FEATURE_LZ4 : 0);
+        fixture_produce(&fixture.log, 3);
+        fill();
+        const struct event_id id = {1001, FIRST_SERIES};
+        ask((struct request){REQUEST_GET, .get.event = id});
+        expect_stripped(1);
+        ask((struct request){REQUEST_LAST, .last.events_max = 30});
+        expect_stripped(30);
+        ask((struct request){REQUEST_NEIGHBOR, .neighbor = {.which = NEIGHBOR_NEXT, .event = id}});
+        expect_stripped(1);
+        session_set_administrator(session);
+        ask((struct request){REQUEST_STRAND, .strand.actor = SECOND_SERIES});
+        ck_assert_uint_eq(seen.with_attributes, 2 * 21);
+
+        ask(subscribe_request(ID, NULL));
+        append_numbers(SECOND_SERIES, 10);
+        receive();
+        expect_stripped(3 + 7 * 21);
+        for (size_t at = 3; at < seen.count; at++) {
+            ck_assert_uint_eq(seen.ids[at].counter, id.counter + at - 3);
+        }
+        // The client grants what it has received, so nothing else may have been charged.
+        ck_assert_int_eq(session_subscription(session, ID)->credit,
+                         (int64_t)(SUBSCRIPTION_CREDIT_BYTES_DEFAULT - seen.bytes));
+        end();
+    }
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("server/service_numbers");
+    suite_add(suite, a_subscription_delivers_only_the_numbers_from_its_first_on);
+    suite_add(suite, a_subscription_skips_the_log_before_its_first_number);
+    suite_add(suite, a_tail_waits_for_its_first_number);
+    suite_add(suite, numbers_need_exactly_one_namespace);
+    suite_add(suite, a_page_ends_at_its_number_or_at_the_version);
+    suite_add(suite, version_tells_the_last_number_and_the_producer);
+    suite_add(suite, namespaces_come_with_their_versions);
+    suite_add(suite, attribute_filters_do_not_see_numbers);
+    suite_add(suite, an_old_client_gets_no_system_attributes_except_in_strands);
+    return check_main(suite);
+}
