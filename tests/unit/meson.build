@@ -304,6 +304,26 @@ unit_tests += {
   },
 }
 
+# The leader's service, over a series and an index that the tests script.
+unit_tests += {
+  'server/numbered': {
+    'dependencies': [node, model, base],
+    'names': ['judge', 'leader', 'slot'],
+    'sources': files('server/numbered/leader_fixture.c'),
+  },
+  'server/numbered/failing': {
+    'folder': 'server/numbered',
+    'dependencies': [
+      node,
+      model,
+      base,
+      declare_dependency(link_args: '-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'),
+    ],
+    'names': ['leader_model'],
+    'sources': files('server/numbered/leader_fixture.c'),
+  },
+}
+
 # Allocations of the service and its front end fail, one at a time.
 unit_tests += {
   'server/failing': {
