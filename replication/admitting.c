@@ -56,7 +56,11 @@ static bool is_free_for(const struct replica *replica, uint16_t actor, const str
 {
     const struct member *member = membership_of_actor(&replica->members, actor);
     const struct consent *consent = consent_of(&replica->joining, actor);
-    const struct uuid *owner = member ? &member->node : consent ? &consent->node : NULL;
+    const struct round *series = &replica->series.admission.round;
+    const struct uuid *owner = member                                      ? &member->node
+                               : consent                                   ? &consent->node
+                               : series->is_open && series->actor == actor ? &series->node
+                                                                           : NULL;
     bool is_self = actor == replica->actor && !uuid_equal(node, &replica->config.node);
     if (!is_self && (!owner || uuid_equal(owner, node))) {
         return true;
@@ -343,7 +347,7 @@ static void answer_joined(struct replica *replica, struct link *link, uint64_t t
         const struct member *other = &replica->members.members[i];
         bool is_other = !uuid_equal(&other->node, &newcomer->node) &&
                         !uuid_equal(&other->node, &replica->config.node);
-        if (is_other && !other->is_retired &&
+        if (is_other && member_is_active_node(other) &&
             event_id_compare(other->admitted, newcomer->admitted) < 0) {
             is_alone = false;
         }

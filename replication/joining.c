@@ -429,7 +429,7 @@ static bool is_known_to_all(struct replica *replica)
     bool is_mesh = membership_active_count(&replica->members) <= LINKS_FULL_MESH;
     for (uint32_t i = 0; i < replica->members.count; i++) {
         const struct member *member = &replica->members.members[i];
-        if (member->is_retired || uuid_equal(&member->node, &replica->config.node)) {
+        if (!member_is_active_node(member) || uuid_equal(&member->node, &replica->config.node)) {
             continue;
         }
         struct link *link = link_of_node(replica, &member->node);

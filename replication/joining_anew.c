@@ -6,6 +6,7 @@
 // The record that says so is on the disk before this node has an actor. So a start after a crash
 // goes on where the last one ended. It stays, as no event names this node as the founder.
 
+#include "proto/model/numbered.h"
 #include "replication/replica_state.h"
 
 #define ANEW_KEY "anew"
@@ -76,14 +77,13 @@ bool replica_may_begin(const struct replica *replica, struct reason *why)
 // One that was asked for and is taken: see replica_may_begin.
 static uint16_t free_actor(const struct replica *replica)
 {
-    const struct membership *members = &replica->members;
-    const struct version_vector *held = &replica->held;
     if (is_free(replica, replica->config.wanted)) {
         return replica->config.wanted;
     }
-    uint16_t highest = members->count > 0 ? members->members[members->count - 1].actor : 0;
-    uint16_t issued = held->count > 0 ? held->entries[held->count - 1].actor : 0;
-    uint16_t actor = (uint16_t)((issued > highest ? issued : highest) + 1);
+    uint16_t actor = SERIES_ACTOR_MIN - 1;
+    while (actor > 0 && is_free(replica, actor)) {
+        actor--;
+    }
     while (!is_free(replica, actor)) {
         actor++; // there are fewer members than actors
     }

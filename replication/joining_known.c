@@ -94,12 +94,21 @@ void joining_forget_known(struct replica *replica)
     (void)push_record(replica, KNOWN_KEY, 0, NULL, 0);
 }
 
-// A consent counts as company: the node that has it continues from this node's clock.
+// A consent counts as company: the node that has it continues from this node's clock. A series
+// does not count.
 bool joining_was_always_alone(const struct replica *replica)
 {
     const struct joining_state *state = &replica->joining;
-    return state->phase == JOINING_NOT && replica->members.count <= 1 && replica->held.count <= 1 &&
-           state->known.members <= 1 && state->consents_count == 0;
+    uint32_t series = 0;
+    uint32_t series_held = 0;
+    for (uint32_t i = 0; i < replica->members.count; i++) {
+        const struct member *member = &replica->members.members[i];
+        series += member->is_series;
+        series_held += member->is_series && version_vector_get(&replica->held, member->actor) > 0;
+    }
+    return state->phase == JOINING_NOT && replica->members.count <= 1 + series &&
+           replica->held.count <= 1 + series_held && state->known.members <= 1 + series &&
+           state->consents_count == 0;
 }
 
 bool joining_knows_members(const struct replica *replica)

@@ -110,7 +110,8 @@ static bool make_room(struct replica *replica, const struct replica_link_up *up)
     }
     for (uint32_t i = 0; i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
-        if (link->is_extra && !link->is_ended && !sources_uses(replica, link->id)) {
+        if (link->is_extra && !link->is_ended && !sources_uses(replica, link->id) &&
+            !series_shares_votes(replica, link->actor)) {
             push_drop(replica, link->id, REFUSAL_FULL, "a more useful link took its place");
             break;
         }
@@ -436,7 +437,8 @@ static void drop_oldest(struct replica *replica)
     struct link *oldest = NULL;
     for (uint32_t i = 0; i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
-        if (!link->is_ended && !link->is_extra && (!oldest || link->since.ns < oldest->since.ns)) {
+        if (!link->is_ended && !link->is_extra && !series_shares_votes(replica, link->actor) &&
+            (!oldest || link->since.ns < oldest->since.ns)) {
             oldest = link;
         }
     }
@@ -449,6 +451,7 @@ static void link_judge(struct replica *replica, struct link *link)
 {
     struct instant useful = instant_add(link->credited, duration_ms(EXTRA_MS));
     bool is_useful = sources_uses(replica, link->id) || link->has_news ||
+                     series_shares_votes(replica, link->actor) ||
                      (link->credited.ns != 0 && useful.ns > replica->now.ns) ||
                      links_settled_count(replica) < LINKS_WANTED;
     if (link->dial != 0 && !is_useful) {

@@ -1,8 +1,9 @@
 // Whom to dial. Up to LINKS_FULL_MESH members: everybody to whom there is no link. Beyond that a
 // random member every second, whether or not more links are wanted, so that what was parted grows
-// together again; more often while links are few. Configured addresses are dialled by everybody
-// until it is known who answers there, and while links are few. A retired node dials nobody once it
-// has left; it is dialled as long as events of its strand are missing here.
+// together again; more often while links are few; and the voters of the series dial each other.
+// Configured addresses are dialled by everybody until it is known who answers there, and while
+// links are few. A retired node dials nobody once it has left; it is dialled as long as events of
+// its strand are missing here.
 
 #include <stdlib.h>
 
@@ -23,7 +24,7 @@ bool is_large(const struct replica *replica)
     // Asked all the time: no more are counted than must be.
     uint32_t count = 0;
     for (uint32_t i = 0; i < replica->members.count && count <= LINKS_FULL_MESH; i++) {
-        count += !replica->members.members[i].is_retired;
+        count += member_is_active_node(&replica->members.members[i]);
     }
     return count > LINKS_FULL_MESH;
 }
@@ -100,7 +101,7 @@ void targets_sync(struct replica *replica)
     state->must_sync = false;
     for (uint32_t i = 0; i < replica->members.count; i++) {
         const struct member *member = &replica->members.members[i];
-        if (target_of_node(replica, &member->node)) {
+        if (member->is_series || target_of_node(replica, &member->node)) {
             continue;
         }
         struct target *target = target_add(replica, &member->node);
@@ -305,6 +306,15 @@ static uint32_t dial_due(struct replica *replica, struct target *targets, uint32
     return dials_max;
 }
 
+// The target of the nth voter of the series, if this node is another one; else NULL.
+static struct target *voter_target(const struct replica *replica, uint32_t index)
+{
+    uint16_t actor = replica->series.term.voters.items[index].actor;
+    const struct member *member = membership_of_actor(&replica->members, actor);
+    return member && series_shares_votes(replica, actor) ? target_of_node(replica, &member->node)
+                                                         : NULL;
+}
+
 void links_dial(struct replica *replica)
 {
     struct links_state *state = &replica->links_state;
@@ -315,7 +325,13 @@ void links_dial(struct replica *replica)
     uint32_t dials_max = dial_due(replica, state->configured, configured, DIALS_PER_TICK);
     if (!is_large(replica)) {
         (void)dial_due(replica, state->members, state->members_count, dials_max);
-    } else if (instant_reached(state->random_next, replica->now)) {
+        return;
+    }
+    for (uint32_t i = 0; i < replica->series.term.voters.count; i++) {
+        struct target *target = voter_target(replica, i);
+        dials_max = dial_due(replica, target, target ? 1 : 0, dials_max);
+    }
+    if (instant_reached(state->random_next, replica->now)) {
         dial_random(replica);
     }
 }
@@ -342,5 +358,9 @@ struct instant links_dial_deadline(const struct replica *replica)
     uint32_t members = is_large(replica) ? 0 : state->members_count;
     struct instant next = instant_earlier(next_dial(replica, state->configured, configured),
                                           next_dial(replica, state->members, members));
+    for (uint32_t i = 0; members == 0 && i < replica->series.term.voters.count; i++) {
+        const struct target *target = voter_target(replica, i);
+        next = instant_earlier(next, next_dial(replica, target, target ? 1 : 0));
+    }
     return instant_earlier(next, random_due(replica));
 }

@@ -8,6 +8,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/model/numbered.h"
 #include "replication/array.h"
 
 void membership_deinit(struct membership *membership)
@@ -80,7 +81,7 @@ uint32_t membership_active_count(const struct membership *membership)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < membership->count; i++) {
-        count += !membership->members[i].is_retired;
+        count += member_is_active_node(&membership->members[i]);
     }
     return count;
 }
@@ -213,6 +214,7 @@ static int apply_admitted(struct membership *membership, const struct member_eve
             .actor = event->actor,
             .id = event->id,
             .node = event->node,
+            .is_series = event->is_series,
         };
         set_address(admission->address, event->address);
     }
@@ -287,7 +289,10 @@ static void work_out(struct membership *membership, struct member *member)
     } else if (!uuid_is_zero(&member->claimed)) {
         set_node(membership, member, &member->claimed);
     }
-    member->is_retired = member->is_sealed || member->is_void;
+    // The seal of a series may be known without its admission.
+    member->is_series =
+        holds ? holds->is_series : member->actor >= SERIES_ACTOR_MIN && uuid_is_zero(&member->node);
+    member->is_retired = member->is_sealed || (member->is_void && !member->is_series);
 }
 
 static void work_out_actor(struct membership *membership, uint16_t actor)

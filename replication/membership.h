@@ -13,6 +13,7 @@ struct member {
     struct uuid node;
     bool is_retired;          // sealed or void
     bool is_sealed;           // by an event
+    bool is_series;           // it has no node, and only a seal retires it
     bool is_void;             // every admission of it lies beyond the seal of who made that
     struct event_id admitted; // the event that holds; none for a founder
     struct uuid claimed;      // the node of a founder; zero: it is none
@@ -28,6 +29,7 @@ struct member_admission {
     uint16_t actor;
     struct event_id id;
     struct uuid node;
+    bool is_series;
     char address[PEER_ADDRESS_BYTES_MAX + 1];
 };
 
@@ -66,4 +68,9 @@ int membership_apply(struct membership *membership, const struct member_event *e
 struct member *membership_of_node(const struct membership *membership, const struct uuid *node);
 struct member *membership_of_actor(const struct membership *membership, uint16_t actor);
 
-uint32_t membership_active_count(const struct membership *membership);
+static inline bool member_is_active_node(const struct member *member)
+{
+    return !member->is_retired && !member->is_series;
+}
+
+uint32_t membership_active_count(const struct membership *membership); // of nodes

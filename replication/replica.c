@@ -48,6 +48,7 @@ int replica_new(const struct replica_config *config, struct replica **replica_ou
     replica->retiring.due = INSTANT_NEVER;
     replica->forking.due = INSTANT_NEVER;
     replica->verifying.due = INSTANT_NEVER;
+    series_init(replica);
     int err = 0;
     for (uint32_t i = 0; err == 0 && i < config->heads_count; i++) {
         const struct strand_head *head = &config->heads[i];
@@ -75,6 +76,7 @@ void replica_free(struct replica *replica)
     round_close(&replica->retiring.retirement.round);
     version_vector_deinit(&replica->retiring.legacy);
     round_close(&replica->verifying.round);
+    series_deinit(replica);
     free(replica->limits.entries);
     free(replica->links_state.members);
     free(replica->sources.entries);
@@ -98,6 +100,7 @@ static void on_record(struct replica *replica, const struct replica_record *reco
     retiring_record(replica, record->key, record->value);
     forking_record(replica, record->key, record->value);
     promises_record(replica, record->key, record->value);
+    voting_record(replica, record->key, record->value);
 }
 
 static int on_member_event(struct replica *replica, const struct member_event *event)
@@ -106,6 +109,7 @@ static int on_member_event(struct replica *replica, const struct member_event *e
     if (outcome < 0) {
         return outcome;
     }
+    series_member_event(replica, event);
     admitting_member_event(replica, event);
     joining_member_event(replica, event);
     retiring_member_event(replica, event);
@@ -119,6 +123,7 @@ static int on_member_event(struct replica *replica, const struct member_event *e
 static void on_start(struct replica *replica)
 {
     replica->has_started = true;
+    voting_start(replica);
     joining_start(replica);
     starting_start(replica);
     links_start(replica);
@@ -184,6 +189,8 @@ static void on_ask(struct replica *replica, struct link *link, const struct peer
         answer_text(replica, link, ask->token, ANSWER_OK, "");
         break;
     case ASK_SERIES:
+        series_ask_consent(replica, link, ask);
+        break;
     case ASK_CHUNK: // the driver's
         break;
     }
@@ -215,10 +222,12 @@ static void on_answer(struct replica *replica, struct link *link, const struct p
     case ASK_NOTE:
         verifying_answer(replica, link, &ask);
         break;
+    case ASK_SERIES:
+        series_consent_answered(replica, link, &ask, answer);
+        break;
     case ASK_RETIRE: // the event decides
     case ASK_HOLDS:
     case ASK_CHUNK:
-    case ASK_SERIES:
         break;
     }
     if (found->token == ask.token) {
@@ -262,6 +271,9 @@ static void on_message(struct replica *replica, link_id id, const struct peer_me
     case PEER_ANSWER:
         on_answer(replica, link, &message->answer);
         return;
+    case PEER_VOTING:
+        series_message(replica, link, &message->voting);
+        return;
     case PEER_HELLO: // the rest is the driver's
     case PEER_PROOF:
     case PEER_PULL:
@@ -274,7 +286,6 @@ static void on_message(struct replica *replica, link_id id, const struct peer_me
     case PEER_FORWARD_END:
     case PEER_NUMBERED:
     case PEER_JUDGED:
-    case PEER_VOTING:
         return;
     }
 }
@@ -288,7 +299,8 @@ static void on_applied(struct replica *replica, const struct replica_applied *ap
     }
     if (applied->outcome == APPLIED) {
         replica->counts.events_applied += applied->events;
-    } else if (applied->outcome == APPLIED_DUPLICATE) {
+    } else if (applied->outcome == APPLIED_DUPLICATE && applied->actor != replica->series.open) {
+        // A voter that catches up gets some slots by ACCEPT as well, which is not an error.
         replica->counts.events_duplicate += applied->events;
     } else if (applied->outcome == APPLIED_FORK) {
         forking_applied(replica, applied);
@@ -341,6 +353,26 @@ static void on_command(struct replica *replica, const struct replica_command *co
     }
 }
 
+static void on_promised(struct replica *replica, const struct promise *own)
+{
+    struct promise of_series;
+    promises_made(replica, own);
+    if (leading_promise(replica, own->counter, &of_series)) {
+        promises_made(replica, &of_series);
+    }
+    retiring_promised(replica);
+}
+
+static void on_became(struct replica *replica)
+{
+    joining_became(replica);
+    starting_became(replica);
+    retiring_became(replica);
+    forking_became(replica);
+    links_membership_changed(replica);
+    promises_membership_changed(replica);
+}
+
 static int take_event(struct replica *replica, const struct replica_event *event)
 {
     switch (event->kind) {
@@ -369,19 +401,14 @@ static int take_event(struct replica *replica, const struct replica_event *event
     case REPLICA_COMMITTED:
         return on_committed(replica, &event->committed);
     case REPLICA_PROMISED:
-        promises_made(replica, &event->promised);
-        retiring_promised(replica);
+        on_promised(replica, &event->promised);
         return 0;
     case REPLICA_SAVED:
         retiring_saved(replica, event->saved.key);
+        voting_saved(replica, event->saved.key);
         return 0;
     case REPLICA_BECAME:
-        joining_became(replica);
-        starting_became(replica);
-        retiring_became(replica);
-        forking_became(replica);
-        links_membership_changed(replica);
-        promises_membership_changed(replica);
+        on_became(replica);
         return 0;
     case REPLICA_KEPT:
         joining_kept(replica);
@@ -409,6 +436,12 @@ static int take_event(struct replica *replica, const struct replica_event *event
         notes_committed(replica);
         promises_clock_raised(replica);
         return 0;
+    case REPLICA_TERM_EVENT:
+    case REPLICA_VOTED:
+    case REPLICA_PROPOSE:
+    case REPLICA_WANT_SERIES:
+    case REPLICA_LOG_STATE:
+        break; // see series_take
     }
     return 0;
 }
@@ -502,8 +535,10 @@ int replica_step(struct replica *replica, const struct replica_event *event,
     replica->actions = actions;
     replica->is_unfinished = false;
     replica->alarms.has_news = false;
+    series_take(replica, event);
     int err = take_event(replica, event);
     if (err == 0) {
+        series_step(replica);
         tick_files(replica);
         finish_step(replica);
     } else {
@@ -529,7 +564,7 @@ struct instant replica_deadline(const struct replica *replica)
         return INSTANT_NEVER;
     }
     struct instant due =
-        replica->is_unfinished || replica->alarms.has_news ? replica->now : INSTANT_NEVER;
+        replica->is_unfinished || replica->alarms.has_news ? replica->now : replica->series.due;
     for (size_t i = 0; i < sizeof clocks / sizeof *clocks; i++) {
         due = instant_earlier(due, clocks[i].deadline(replica));
     }

@@ -18,7 +18,9 @@
 //   them is reported by REPLICA_APPLIED.
 // - Every event of MEMBERS_NAMESPACE that is committed here, whoever made it, is reported by
 //   REPLICA_MEMBER_EVENT, at a start those that are in the log first, in any order per actor's
-//   order.
+//   order. So is every event of TERMS_NAMESPACE, by REPLICA_TERM_EVENT.
+// - REPLICA_VOTE and messages of the kind VOTING do not wait for earlier records. REPLICA_VOTED is
+//   reported after the heads that the write has moved.
 #pragma once
 
 #include "proto/base/instant.h"
@@ -27,6 +29,7 @@
 #include "proto/model/peer_message.h"
 #include "proto/model/version_vector.h"
 
+struct block;
 struct replica;
 
 struct strand_head {
@@ -68,6 +71,7 @@ struct replica_config {
     uint64_t clock_unheard; // above all that it can have issued until now; 0: nothing
     bool is_restored;       // it was put there since the last run
     bool is_last;           // the operator says that no other member is left
+    bool has_lost;          // this start found that the log lacks data that was durable
 };
 
 // ERR_MEMORY. The first step is REPLICA_START, behind the records and member events of the log.
@@ -97,6 +101,11 @@ enum replica_event_kind {
     REPLICA_FOUND,        // what REPLICA_LOOK_UP asked for: `found`
     REPLICA_COMMAND,      // an operator's: `command`
     REPLICA_WANTS,        // what this node's clients want has changed: `wants`
+    REPLICA_TERM_EVENT,   // `term`
+    REPLICA_VOTED,        // REPLICA_VOTE is done: `result`, 0 or an error
+    REPLICA_PROPOSE,      // the leader begins a round: `slot`, or NULL (series_status.h)
+    REPLICA_WANT_SERIES,  // a client waits for a series
+    REPLICA_LOG_STATE,    // `log`; repeated while a series is open
 };
 
 struct replica_record { // owned by the replica's formats: opaque to the driver
@@ -170,9 +179,16 @@ struct replica_wants {
     bool stable; // some client reads in stable order
 };
 
+struct replica_log_state {
+    bool is_full;           // it refuses new events
+    bool is_series_damaged; // a chunk of the open series cannot be read
+};
+
 struct replica_event {
     enum replica_event_kind kind;
     struct instant now;
+    uint64_t wall_ms;  // UTC, for the timestamp of a TERM
+    bool has_all_news; // all events of members and terms that the log holds were reported
     union {
         struct replica_record record;
         struct member_event member;
@@ -192,6 +208,10 @@ struct replica_event {
         struct replica_found found;
         struct replica_command command;
         struct replica_wants wants;
+        struct term_event term;
+        int result;
+        struct block *slot;
+        struct replica_log_state log;
     };
 };
 
@@ -213,6 +233,16 @@ enum replica_action_kind {
     REPLICA_HOLLOW,       // `hollow`: this range is lost for good; what is intact of it stays
     REPLICA_SKIP,         // `lost`: the strand goes on behind this range, which nobody has
     REPLICA_LOOK_UP,      // `look_up`: the last chunk of this strand here that ends at or below
+    REPLICA_VOTE,         // `vote`: write this in one commit; reported by REPLICA_VOTED
+};
+
+#define VOTE_RECORD_KEY "vote"
+
+// The bytes stay valid until REPLICA_VOTED.
+struct replica_vote {
+    struct bytes chunks; // of the series, to be appended; may be empty
+    struct bytes record; // the new value of VOTE_RECORD_KEY; empty: it stays
+    bool needs_space;    // a full disk refuses it
 };
 
 enum replica_severity { SEVERITY_INFO, SEVERITY_WARNING, SEVERITY_ERROR };
@@ -268,6 +298,7 @@ struct replica_action {
             uint64_t last;
         } hollow;
         struct peer_lost lost;
+        struct replica_vote vote;
         struct {
             uint64_t token; // reported by REPLICA_FOUND
             uint16_t actor;
@@ -311,6 +342,10 @@ enum replica_verdict {
 enum replica_verdict replica_may_apply(struct replica *replica, link_id link, uint16_t actor,
                                        uint64_t first, uint64_t last,
                                        enum peer_refusal *refusal_out, struct reason *reason);
+
+// Whether the first chunk of a series, with this TERM, may be appended: numbers must arrive in
+// order.
+bool replica_may_begin_series(const struct replica *replica, const struct term_event *first);
 
 // Up to which counter chunks of this actor may be sent to others (a strand that forked: its last
 // common chunk); UINT64_MAX: all.
@@ -386,7 +421,7 @@ struct replica_member {
     // What it holds, by its notes; NULL: it is not connected, or has not said yet.
     const struct version_vector *holds;
 };
-uint32_t replica_active_count(const struct replica *replica); // members that are not gone
+uint32_t replica_active_count(const struct replica *replica); // nodes that are not gone
 uint32_t replica_members_count(const struct replica *replica);
 void replica_member_at(const struct replica *replica, uint32_t index,
                        struct replica_member *member_out);

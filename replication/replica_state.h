@@ -11,6 +11,7 @@
 #include "replication/joining_state.h"
 #include "replication/links_state.h"
 #include "replication/membership.h"
+#include "replication/series_state.h"
 #include "replication/starting_state.h"
 #include "replication/strand_limits.h"
 
@@ -76,6 +77,8 @@ struct link {
     struct version_vector asked; // actors that were pulled over it, in its life; to 1
     struct version_vector lost;  // by actor: where the last range begins that it says is lost
     struct instant chunks_heard; // when chunks came last, of any actor
+    struct voter_status voter;   // its last STATUS
+    uint64_t status_version;     // of series_state, when it was told
 };
 
 // Where one actor's strand comes from.
@@ -174,6 +177,7 @@ struct retiring_state {
     // asked for behind the last event comes back when that event is durable.
     uint32_t promises_made; // since the fence was quiet
     bool is_promise_asked;
+    struct event_id series_head; // of this node, once it was drained; none: not noted yet
 
     // this node leaves
     bool is_leaving;
@@ -262,6 +266,7 @@ struct replica {
     struct forking_state forking;
     struct leftovers_state leftovers;
     struct verifying_state verifying;
+    struct series_state series;
 };
 
 // --- replica.c: for all ------------------------------------------------------------------------
@@ -461,6 +466,8 @@ void retiring_tick(struct replica *replica);
 struct instant retiring_deadline(const struct replica *replica);
 void retiring_record(struct replica *replica, struct bytes key, struct bytes value);
 void retiring_retire(struct replica *replica, const struct replica_command *command);
+// Begins to retire a series, unless a retirement is under way.
+void retiring_seal_series(struct replica *replica, uint16_t actor);
 void retiring_leave(struct replica *replica, const struct replica_command *command);
 void retiring_ask_fence(struct replica *replica, struct link *link,
                         const struct peer_ask *question);

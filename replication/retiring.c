@@ -49,6 +49,12 @@ static uint64_t head_to_tell(const struct replica *replica, uint16_t actor)
     return forking_gave_up(replica, actor) && common < held ? common : held;
 }
 
+static bool is_series(const struct replica *replica, uint16_t actor)
+{
+    const struct member *member = membership_of_actor(&replica->members, actor);
+    return member && member->is_series;
+}
+
 static const struct strand_limit *fence_put(struct replica *replica, uint16_t actor)
 {
     const struct strand_limit *fence = fence_of(replica, actor);
@@ -63,12 +69,17 @@ static const struct strand_limit *fence_put(struct replica *replica, uint16_t ac
         strand_limit_lift(replica, actor, LIMIT_FENCED);
         return NULL;
     }
+    replica->retiring.due = replica->now;
+    if (is_series(replica, actor)) {
+        push_report(replica, SEVERITY_INFO, "sealing series %u: numbered events get new voters",
+                    (unsigned)actor);
+        return fence;
+    }
     alarm_raise(
         &replica->alarms, ALARM_FENCED, actor,
         "actor %u is being retired: this node accepts no more of its events, and nothing is lost. "
         "If this alarm stays, finish the retirement: weir cluster retire %u, or with --force",
         (unsigned)actor, (unsigned)actor);
-    replica->retiring.due = replica->now;
     return fence;
 }
 
@@ -122,6 +133,7 @@ void retiring_became(struct replica *replica)
     struct retiring_state *state = &replica->retiring;
     state->promises_made = 0;
     state->is_promise_asked = false;
+    state->series_head = (struct event_id){0};
     state->is_held = false;
     version_vector_clear(&state->legacy);
 }
@@ -146,6 +158,15 @@ static void take_head(struct replica *replica, uint64_t counter, const struct ha
     }
 }
 
+// Whether a member may be retired without its answer when there is no link to it. A sole voter may
+// not: it could still be acknowledging numbered events that nobody else has.
+static uint16_t optional_actor(const struct replica *replica, uint16_t actor)
+{
+    const struct voters *voters = &replica->series.term.voters;
+    return replica->series.open != 0 && voters->count == 1 && voters_find(voters, actor) ? 0
+                                                                                         : actor;
+}
+
 // False: no memory.
 static bool open_retirement(struct replica *replica, uint16_t actor, bool is_forced)
 {
@@ -159,7 +180,7 @@ static bool open_retirement(struct replica *replica, uint16_t actor, bool is_for
     struct hash128 hash = head_hash(replica, actor);
     take_head(replica, version_vector_get(&replica->held, actor), &hash);
     round_open(replica, &retirement->round, ASK_FENCE, actor, &node);
-    retirement->round.optional = actor;
+    retirement->round.optional = optional_actor(replica, actor);
     replica->retiring.due = replica->now;
     return true;
 }
@@ -184,12 +205,31 @@ static void finish_retirement(struct replica *replica)
     };
 }
 
+void retiring_seal_series(struct replica *replica, uint16_t actor)
+{
+    if (!replica->retiring.retirement.is_open && open_retirement(replica, actor, false)) {
+        links_try_again(replica);
+    }
+}
+
+// The seal of a series waits for every member, so retiring an absent member must go first.
+static void postpone_seal(struct replica *replica, const struct member *member)
+{
+    const struct retirement *retirement = &replica->retiring.retirement;
+    if (retirement->is_open && !retirement->is_written && retirement->command == 0 &&
+        is_series(replica, retirement->actor) && member && member_is_active_node(member) &&
+        !link_of_node(replica, &member->node)) {
+        close_retirement(replica);
+    }
+}
+
 void retiring_retire(struct replica *replica, const struct replica_command *command)
 {
     struct retirement *retirement = &replica->retiring.retirement;
     const struct member *member = membership_of_actor(&replica->members, command->actor);
     unsigned actor = command->actor;
     struct reason why = {0};
+    postpone_seal(replica, member);
     if (!member && joining_may_produce(replica, &why)) {
         push_answer(replica, command->token, ERR_NOT_FOUND,
                     "no member has actor %u; weir cluster status lists them", actor);
@@ -198,6 +238,11 @@ void retiring_retire(struct replica *replica, const struct replica_command *comm
     } else if (member && uuid_equal(&member->node, &replica->config.node)) {
         push_answer(replica, command->token, ERR_INVALID,
                     "actor %u is this node: run this on another member, or use weir cluster leave",
+                    actor);
+    } else if (member && member->is_series && command->is_forced) {
+        push_answer(replica, command->token, ERR_INVALID,
+                    "actor %u is the series of numbered events, and --force could lose some: "
+                    "retire the absent members first",
                     actor);
     } else if (!joining_may_produce(replica, &why) || !retiring_may_produce(replica, &why)) {
         push_answer(replica, command->token, ERR_BUSY, "%s", why.text);
@@ -216,7 +261,7 @@ void retiring_retire(struct replica *replica, const struct replica_command *comm
             return;
         }
         retirement->is_forced |= command->is_forced;
-        retirement->round.optional = command->actor;
+        retirement->round.optional = optional_actor(replica, command->actor);
         retirement->round.since = replica->now;
         retirement->command = command->token;
     }
@@ -281,6 +326,18 @@ void retiring_leave(struct replica *replica, const struct replica_command *comma
 
 // --- Being asked -------------------------------------------------------------------------------
 
+// This node's log may be the one that makes a majority for an acknowledged numbered event. After
+// its retirement nobody asks it for its head of the series, so the asker must have that first.
+static bool lacks_series(struct replica *replica, const struct link *asker)
+{
+    struct event_id *head = &replica->retiring.series_head;
+    if (event_id_is_none(*head) && series_head(replica) > 0) {
+        *head = (struct event_id){.counter = series_head(replica), .actor = replica->series.open};
+    }
+    return head->actor == replica->series.open &&
+           version_vector_get(&asker->held, head->actor) < head->counter;
+}
+
 void retiring_ask_fence(struct replica *replica, struct link *link, const struct peer_ask *question)
 {
     const struct strand_limit *fence = NULL;
@@ -301,6 +358,11 @@ void retiring_ask_fence(struct replica *replica, struct link *link, const struct
     if (fence && !is_settled(replica, fence) && !is_hasty) {
         answer_text(replica, link, question->token, ANSWER_LATER,
                     "waiting until all received events are durable");
+        return;
+    }
+    if (question->actor == replica->actor && lacks_series(replica, link)) {
+        answer_text(replica, link, question->token, ANSWER_LATER,
+                    "waiting until its numbered events are handed over");
         return;
     }
     uint64_t head = head_to_tell(replica, question->actor);
@@ -477,6 +539,9 @@ static void tick_retirement(struct replica *replica)
     }
     if (round_tick(replica, &retirement->round) != 0 || retirement->is_written) {
         return;
+    }
+    if (is_series(replica, retirement->actor) && is_large(replica)) {
+        links_dial_awaited(replica, &retirement->round);
     }
     int64_t wait_ms = retirement->is_forced ? RETIRE_FORCED_WAIT_MS : RETIRE_WAIT_MS;
     bool is_over =

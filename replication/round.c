@@ -58,7 +58,8 @@ static int round_follow(struct replica *replica, struct round *round)
         bool is_own = uuid_equal(&member->node, &replica->config.node);
         // A node that is being rescued asks for another actor: its old one need not consent.
         bool is_asking = round->kind == ASK_CONSENT && uuid_equal(&member->node, &round->node);
-        if (member->is_retired || is_own || is_asking || round_has(round, member->actor)) {
+        if (!member_is_active_node(member) || is_own || is_asking ||
+            round_has(round, member->actor)) {
             continue;
         }
         struct round_member *members = array_insert(round->members, sizeof *members, &round->count,
@@ -104,6 +105,7 @@ int round_tick(struct replica *replica, struct round *round)
         struct peer_ask question = {
             .kind = round->kind,
             .actor = round->actor,
+            .counter = round->counter,
             .node = round->node,
         };
         member->token = ask_send(replica, link, &question);

@@ -30,6 +30,7 @@ struct round {
     uint16_t actor;
     uint16_t optional; // actor; 0: none
     struct uuid node;
+    uint64_t counter; // of the question; may be set after round_open
 };
 
 // Nothing is sent before round_tick.

@@ -138,7 +138,7 @@ static struct link *source_choose(struct replica *replica, const struct source *
             last = link;
             continue;
         }
-        if (link->actor == actor && !link->is_extra) {
+        if (link->actor == series_origin(replica, actor) && !link->is_extra) {
             return link;
         }
         if (!best || is_better(link, best, actor)) {
@@ -233,7 +233,8 @@ static void source_consider(struct replica *replica, struct source *source)
     source->claimed = claimed_now(replica, source->actor);
     bool is_open = held < open_up_to(replica, source->actor);
     set_behind(replica, source, source->claimed > held && is_open);
-    if (!is_open && !IS_PLANTED(PLANTED_PULLS_ON)) {
+    bool is_pushed = source->actor == replica->series.open && replica->series.is_pushed;
+    if ((!is_open && !IS_PLANTED(PLANTED_PULLS_ON)) || is_pushed) {
         source_unpull(replica, source);
         return;
     }
@@ -271,7 +272,7 @@ static void source_consider(struct replica *replica, struct source *source)
         }
         return;
     }
-    struct link *direct = link_of_actor(replica, source->actor);
+    struct link *direct = link_of_actor(replica, series_origin(replica, source->actor));
     if (direct && direct != current && !direct->is_extra &&
         !is_avoided(replica, source, direct->id) &&
         is_eligible(replica, direct, source->actor, held)) {
@@ -298,7 +299,7 @@ void sources_claimed(struct replica *replica, uint16_t actor, uint64_t counter)
         source_mark(replica, source);
         return;
     }
-    const struct link *direct = link_of_actor(replica, actor);
+    const struct link *direct = link_of_actor(replica, series_origin(replica, actor));
     if (direct && direct->id != source->link && !direct->is_extra) {
         source_mark(replica, source);
     }

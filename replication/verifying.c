@@ -39,7 +39,8 @@ void verifying_answer(struct replica *replica, struct link *link, const struct a
         link_verify(replica, link, &verdict);
         links_judged(replica, &link->node, &verdict);
         replica->verifying.due = replica->now;
-        if (link->is_extra && link->dial != 0 && !sources_uses(replica, link->id)) {
+        if (link->is_extra && link->dial != 0 && !sources_uses(replica, link->id) &&
+            !series_shares_votes(replica, link->actor)) {
             push_drop(replica, link->id, 0, "its events were compared"); // room for the next
         }
     }
@@ -101,6 +102,12 @@ void verifying_lose(struct replica *replica, const struct replica_command *comma
         command->last > COUNTER_MAX) {
         push_answer(replica, command->token, ERR_INVALID,
                     "expected ACTOR FIRST..LAST, with the counters of the lost chunks");
+    } else if (command->actor == replica->series.open &&
+               command->last >= replica->series.term.id.counter) {
+        push_answer(replica, command->token, ERR_INVALID,
+                    "nothing was given up: actor %u is the series of numbered events, and its "
+                    "voters need this range. Run weir cluster retire %u first",
+                    (unsigned)command->actor, (unsigned)command->actor);
     } else if (holder != 0) {
         push_answer(replica, command->token, ERR_INVALID,
                     "nothing was given up: actor %u has these events, and the others fetch them "

@@ -73,6 +73,7 @@ node_sources = files(
   'cluster/cluster_repair.c',
   'cluster/cluster_replica.c',
   'cluster/cluster_reply.c',
+  'cluster/cluster_series.c',
   'cluster/dispatch.c',
   'cluster/format_gate.c',
   'cluster/peer.c',

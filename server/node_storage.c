@@ -525,6 +525,7 @@ int node_storage_open(struct node_storage *storage, const struct config *config,
     err =
         store_open(&store_config, storage->log, storage->index, &storage->store, &recovery, reason);
     storage->was_clean = recovery.was_clean;
+    storage->has_lost = is_dropping || config->accept_loss || recovery.loss.text[0] != '\0';
     storage->is_first_run = storage->identity.run == 1;
     if (err == 0) {
         report(storage, &recovery, &begin, logger);

@@ -24,6 +24,7 @@ struct node_storage {
     struct disk *index;
     struct store *store;
     bool was_clean;   // the last stop
+    bool has_lost;    // this start found that the log lacks data that was durable
     bool is_restored; // the directory was copied, moved or restored since
     bool is_first_run;
     bool is_own;      // see node_storage_own

@@ -302,6 +302,7 @@ static int open_cluster(struct server *server, struct reason *reason)
         .was_clean = server->storage.was_clean,
         .is_restored = server->storage.is_restored,
         .is_last = config->last_member,
+        .has_lost = server->storage.has_lost,
         .start_wait_ms = (uint32_t)config->start_wait_ms,
         .advertise = server->advertise,
         .peers = server->peers,

@@ -163,6 +163,9 @@ static void give_back_append(struct service *service, struct append *append)
     case APPEND_OF_REISSUE:
         cluster_reissue_appended(service->cluster, append);
         break;
+    case APPEND_OF_VOTE:
+        cluster_vote_appended(service->cluster);
+        break;
     case APPEND_OF_ACCESS:
         cluster_access_appended(append);
         break;

@@ -126,6 +126,8 @@ static int builder_add(struct builder *builder, struct append *append)
         return builder_add_chunks(builder, append);
     case APPEND_RECORDS:
         return builder_add_records(builder, append);
+    case APPEND_VOTE:
+        return builder_add_vote(builder, append);
     case APPEND_PROMISE:
         return builder_add_promise(builder, append);
     case APPEND_ACTOR:
@@ -144,7 +146,7 @@ static int builder_add(struct builder *builder, struct append *append)
 // Whether it fills the disk: the rest is small and keeps the cluster going.
 static bool append_needs_space(const struct append *append)
 {
-    return append->kind == APPEND_PRODUCE || append->kind == APPEND_CHUNKS;
+    return append->kind == APPEND_PRODUCE || append->kind == APPEND_CHUNKS || append->needs_space;
 }
 
 // Looking costs some microseconds, as much as the rest of a small commit: it is done every few
@@ -154,6 +156,10 @@ static void commit_look(struct store *store, uint64_t now_ms)
     enum { LOOK_MS = 10, LOOK_BYTES = 1 << 20 };
     uint64_t looked_ms = store->commit.looked_ms;
     uint64_t bytes = commit_bytes(store);
+    for (const struct append *append = store->commit.appends.first; append; append = append->next) {
+        bytes +=
+            append->needs_space && append->records_count > 0 ? append->records[0].value.length : 0;
+    }
     store->commit.unlooked_bytes += bytes;
     if (now_ms < looked_ms || now_ms - looked_ms >= LOOK_MS ||
         store->commit.unlooked_bytes >= LOOK_BYTES) {

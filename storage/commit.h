@@ -50,6 +50,7 @@ int builder_add_chunks(struct builder *builder, struct append *append) MUST_CHEC
 // --- commit_cluster.c: everything else ---------------------------------------------------------
 
 int builder_add_records(struct builder *builder, struct append *append) MUST_CHECK;
+int builder_add_vote(struct builder *builder, struct append *append) MUST_CHECK;
 int builder_add_promise(struct builder *builder, struct append *append) MUST_CHECK;
 int builder_add_actor(struct builder *builder, struct append *append) MUST_CHECK;
 int builder_add_yield(struct builder *builder, struct append *append) MUST_CHECK;

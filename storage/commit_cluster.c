@@ -37,6 +37,16 @@ int builder_add_records(struct builder *builder, struct append *append)
     return 0;
 }
 
+int builder_add_vote(struct builder *builder, struct append *append)
+{
+    assert(records_are_valid(append));
+    int err = append->bytes.length > 0 ? builder_add_chunks(builder, append) : 0;
+    if (err || (append->result != 0 && append->result != STORE_DUPLICATE)) {
+        return err;
+    }
+    return builder_add_records(builder, append);
+}
+
 int builder_add_promise(struct builder *builder, struct append *append)
 {
     struct store *store = builder->store;

@@ -121,6 +121,8 @@ enum append_kind {
     APPEND_HOLLOW,  // `actor`, `first`, `last`: lost everywhere; the strand goes on behind it.
                     // `bytes`: 16, the hash that the next chunk names; or none, for a range that
                     // is held
+    APPEND_VOTE, // `bytes` as in CHUNKS, or none, and `records`: both or neither. Chunks that are
+                 // held already are no error
 };
 
 // Kept for the cluster, durable once the append is completed. An empty value removes the key. One
@@ -143,7 +145,8 @@ struct append {
     uint16_t actor;                      // ACTOR, HOLLOW; PRODUCE, SYSTEM: a result
     uint64_t last;                       // HOLLOW
     bool is_half;                        // CHUNKS: the rest of the last produce may be lost
-    const struct append_record *records; // RECORDS
+    bool needs_space;                    // VOTE: refused below the disk reserve
+    const struct append_record *records; // RECORDS, VOTE
     uint32_t records_count;
     uint32_t owner; // the submitter's: whose it is
     // results

@@ -100,7 +100,7 @@ static uint32_t name_members(const struct cluster *cluster, struct event_id id,
         const char *lacks = event_id_is_none(id)        ? remedy_for(cluster, &member)
                             : member_holds(&member, id) ? NULL
                                                         : "";
-        if (member.state == MEMBER_GONE) {
+        if (member.state == MEMBER_GONE || member.is_series) {
             continue;
         }
         ++*members_out;

@@ -225,6 +225,8 @@ int cluster_tell(struct cluster *cluster, struct replica_event *event)
     assert(!cluster->is_stepping);
     cluster->is_stepping = true;
     event->now = cluster->service->now;
+    event->wall_ms = cluster->service->env.wall_ms(cluster->service->env.context);
+    event->has_all_news = cluster_has_all_news(cluster);
     int err = replica_step(cluster->replica, event, cluster->actions);
     cluster->due = replica_deadline(cluster->replica); // asked for more often than it changes
     if (err == 0) {
@@ -348,6 +350,8 @@ void cluster_turn(struct cluster *cluster)
     settle(cluster);
     cluster_scan(cluster);
     cluster_take_heads(cluster);
+    cluster_tell_vote(cluster);
+    cluster_check_series(cluster);
     cluster_fill_sealed(cluster);
     cluster_access_turn(cluster);
     cluster_access_store_seed(cluster);
@@ -419,6 +423,7 @@ static void fill_replica_config(const struct cluster *cluster, const struct clus
         .was_clean = from->was_clean,
         .is_restored = from->is_restored,
         .is_last = from->is_last,
+        .has_lost = from->has_lost,
         .start_wait = duration_ms(from->start_wait_ms),
         .advertise = from->advertise,
         .peers = from->peers,
@@ -519,6 +524,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
         return reason_set(reason, ERR_MEMORY, "out of memory: cannot read who may do what");
     }
     cluster_access_warn_of_seed(&cluster->access);
+    cluster_check_series(cluster);
     struct replica_event event = {.kind = REPLICA_START};
     cluster_tell_surely(cluster, &event);
     atomic_store(&cluster->node->view.has_cluster, true);

@@ -26,6 +26,7 @@ struct cluster_config {
     bool was_clean;
     bool is_restored; // the data directory was put there since the last run
     bool is_last;     // no other member is left
+    bool has_lost;    // this start found that the log lacks data that was durable
     uint32_t start_wait_ms;
     struct replica_address advertise;
     const struct replica_address *peers;
@@ -68,6 +69,7 @@ void cluster_reissue_read(struct cluster *cluster, struct read *read);
 void cluster_reissue_appended(struct cluster *cluster, const struct append *append);
 void cluster_promise_appended(struct cluster *cluster, const struct append *append);
 void cluster_decision_appended(struct cluster *cluster, const struct append *append);
+void cluster_vote_appended(struct cluster *cluster);
 void cluster_hollow_appended(struct cluster *cluster, struct append *append);
 void cluster_repair_appended(struct cluster *cluster, const struct append *append);
 

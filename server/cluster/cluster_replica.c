@@ -7,7 +7,7 @@
 // Actions are done in order. Those that must be durable (records, events of members, who this node
 // is) hold up everything behind them until the store has them; what is held up waits in a list,
 // with a copy of all it points to. Heartbeats alone go past: they say nothing but that this node
-// lives.
+// lives. Voting keeps its own order, and does not wait either.
 
 #include <assert.h>
 #include <stdlib.h>
@@ -23,6 +23,17 @@ enum { SCAN_READ_BYTES = 256 * 1024 };
 
 // --- Events of members -------------------------------------------------------------------------
 
+static int tell_term(struct cluster *cluster, struct event_id id, struct bytes data)
+{
+    struct replica_event event = {.kind = REPLICA_TERM_EVENT};
+    if (term_event_decode(data, &event.term)) {
+        cluster_fail(cluster, "its log has a TERM that this version cannot read");
+        return 0;
+    }
+    event.term.id = id;
+    return cluster_tell(cluster, &event);
+}
+
 // An event of members is the replica's, one of access that part's, one of subscriptions the
 // groups'.
 static int tell_event(void *context, struct bytes space, struct event_id id, struct bytes data)
@@ -31,6 +42,9 @@ static int tell_event(void *context, struct bytes space, struct event_id id, str
     struct replica_event event = {.kind = REPLICA_MEMBER_EVENT};
     if (bytes_equal(space, bytes_of_text(ACCESS_NAMESPACE))) {
         return cluster_access_take_event(&cluster->access, space, id, data);
+    }
+    if (bytes_equal(space, bytes_of_text(TERMS_NAMESPACE))) {
+        return tell_term(cluster, id, data);
     }
     if (!bytes_equal(space, bytes_of_text(MEMBERS_NAMESPACE))) {
         return groups_take_event(cluster->groups, space, id, data);
@@ -120,6 +134,7 @@ static void scan_begin(struct cluster *cluster, uint64_t ordinal)
     const struct filter_entry entries[] = {
         {.text = bytes_of_text(MEMBERS_NAMESPACE), .is_exact = true},
         {.text = bytes_of_text(ACCESS_NAMESPACE), .is_exact = true},
+        {.text = bytes_of_text(TERMS_NAMESPACE), .is_exact = true},
         {.text = bytes_of_text(SUBSCRIPTIONS_NAMESPACE "*")},
     };
     struct reason reason;
@@ -288,7 +303,8 @@ int cluster_read_log(struct cluster *cluster, struct reason *reason)
 {
     struct store *store = cluster->node->store;
     int err = store_records(store, record_found, cluster);
-    const char *names[] = {MEMBERS_NAMESPACE, SUBSCRIPTIONS_NAMESPACE, ACCESS_NAMESPACE};
+    const char *names[] = {MEMBERS_NAMESPACE, TERMS_NAMESPACE, SUBSCRIPTIONS_NAMESPACE,
+                           ACCESS_NAMESPACE};
     for (size_t i = 0; err == 0 && i < sizeof names / sizeof *names; i++) {
         err = store_system_events(store, names[i], tell_event, cluster);
     }
@@ -413,7 +429,9 @@ static bool do_at_once(struct cluster *cluster, const struct replica_action *act
         return true;
     case REPLICA_SEND:
         peer = cluster_peer(cluster, action->send.link);
-        if (peer) {
+        if (peer && action->send.message.kind == PEER_VOTING) {
+            cluster_send_voting(peer, &action->send.message);
+        } else if (peer) {
             peer_send(peer, &action->send.message);
         }
         return true;
@@ -445,6 +463,9 @@ static bool do_at_once(struct cluster *cluster, const struct replica_action *act
         cluster_look_up(
             cluster, action->look_up.token,
             (struct event_id){.counter = action->look_up.counter, .actor = action->look_up.actor});
+        return true;
+    case REPLICA_VOTE:
+        cluster_write_vote(cluster, &action->vote);
         return true;
     case REPLICA_RECORD:
     case REPLICA_SYSTEM_EVENT:
@@ -689,8 +710,12 @@ void cluster_drain(struct cluster *cluster)
     }
 }
 
-static bool may_pass(const struct replica_action *action)
+static bool may_pass(const struct cluster *cluster, const struct replica_action *action)
 {
+    if (action->kind == REPLICA_VOTE ||
+        (action->kind == REPLICA_SEND && action->send.message.kind == PEER_VOTING)) {
+        return cluster->is_running;
+    }
     bool is_answer = action->kind == REPLICA_SEND && action->send.message.kind == PEER_ANSWER;
     return action->kind == REPLICA_REPORT ||
            (action->kind == REPLICA_SEND && action->send.message.kind == PEER_HEARTBEAT) ||
@@ -714,7 +739,7 @@ void cluster_do(struct cluster *cluster, const struct replica_actions *actions)
         const struct replica_action *action = &actions->items[i];
         bool is_free =
             cluster->is_running && !cluster->is_waiting && list_is_empty(&cluster->deferred);
-        bool is_done = (is_free || may_pass(action)) && do_at_once(cluster, action);
+        bool is_done = (is_free || may_pass(cluster, action)) && do_at_once(cluster, action);
         if (!is_done && defer(cluster, action)) {
             give_up(cluster, action);
         }

@@ -63,6 +63,9 @@ static int row_append(struct cluster *cluster, uint32_t index, struct buffer *ou
 {
     struct replica_member member;
     replica_member_at(cluster->replica, index, &member);
+    if (member.is_series) {
+        return 0; // clients take every row for a node
+    }
     uint16_t source = source_actor(cluster, member.source);
     int64_t behind_ns = member.behind_since.ns == INSTANT_NEVER.ns
                             ? 0

@@ -84,6 +84,14 @@ struct repair {
     struct buffer chunk;
 };
 
+struct series_driver {
+    struct append append; // of a vote
+    struct append_record record;
+    bool is_written;         // and the replica was not told yet
+    struct instant want_at;  // the replica is told again that a series is wanted
+    struct instant check_at; // the replica is told again about the state of the log
+};
+
 struct cluster {
     struct service *service;
     struct node *node;
@@ -139,6 +147,7 @@ struct cluster {
     struct member_scan scan;
     struct reissue reissue;
     struct repair repair;
+    struct series_driver series;
     struct damaged_chunk hollows[HOLLOWS_MAX]; // ranges that are lost everywhere
     uint32_t hollows_next;
     bool cannot_give_up;      // what leads to a lost range is damaged here, too
@@ -203,6 +212,13 @@ void cluster_take_heads(struct cluster *cluster);
 void cluster_news_deinit(struct cluster *cluster);
 // Reads what the log holds of earlier runs; at the start.
 int cluster_read_log(struct cluster *cluster, struct reason *reason) MUST_CHECK;
+
+// --- cluster_series.c --------------------------------------------------------------------------
+
+void cluster_write_vote(struct cluster *cluster, const struct replica_vote *vote);
+void cluster_tell_vote(struct cluster *cluster);    // if it is written; after the heads
+void cluster_check_series(struct cluster *cluster); // tells the state of the log, if that is due
+void cluster_send_voting(struct peer *peer, const struct peer_message *message);
 
 // --- cluster_reissue.c -------------------------------------------------------------------------
 

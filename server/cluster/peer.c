@@ -21,13 +21,19 @@ static const char OTHER_BINDING[] =
 
 // --- What is to be sent ------------------------------------------------------------------------
 
+static size_t slot_length(const struct peer_message *message)
+{
+    return message->kind == PEER_VOTING ? message->voting.slot.length : 0;
+}
+
 static bool queue(struct peer *peer, const struct peer_message *message)
 {
     struct peer_parcel *parcel = peer_parcel_new(message);
     if (!parcel) {
         return false;
     }
-    peer->parcels_bytes += parcel->bytes;
+    peer->parcels_bytes += parcel->bytes - slot_length(message);
+    peer->slots_bytes += slot_length(message);
     list_append(&peer->parcels, &parcel->link);
     peer_mark_ready(peer);
     return true;
@@ -41,6 +47,7 @@ static void clear_queue(struct peer *peer)
         free(container_of(link, struct peer_parcel, link));
     }
     peer->parcels_bytes = 0;
+    peer->slots_bytes = 0;
 }
 
 void peer_send(struct peer *peer, const struct peer_message *message)
@@ -132,7 +139,8 @@ bool peer_take(struct peer *peer, struct peer_item *item_out)
     }
     list_remove(link);
     peer->taken = container_of(link, struct peer_parcel, link);
-    peer->parcels_bytes -= peer->taken->bytes;
+    peer->parcels_bytes -= peer->taken->bytes - slot_length(&peer->taken->message);
+    peer->slots_bytes -= slot_length(&peer->taken->message);
     *item_out = (struct peer_item){.head = peer->taken->message};
     return true;
 }
@@ -416,12 +424,14 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
             return 0;
         }
         break;
+    case PEER_VOTING:
+        err = peer_check_slot(peer, &message->voting);
+        break;
     case PEER_NOTE:
     case PEER_PROMISES:
     case PEER_MEMBERS:
     case PEER_HEARTBEAT:
     case PEER_LOST:
-    case PEER_VOTING:
         break;
     case PEER_FORWARD_END:
         peer_forwards_take_end(&peer->forwards, &message->forward_end);

@@ -198,6 +198,39 @@ static int refuse(struct peer *peer, enum peer_refusal refusal, const char *text
     return ERR_INVALID;
 }
 
+int peer_check_slot(struct peer *peer, const struct peer_voting *voting)
+{
+    const struct peer_chunks chunks = {.actor = voting->series, .chunks = voting->slot};
+    struct replica_applied ignored = {0};
+    struct reason reason = {0};
+    if (voting->slot.length > 0 && chunks_check(peer, &chunks, &ignored, &reason)) {
+        return refuse(peer, REFUSAL_MALFORMED, reason.text);
+    }
+    return 0;
+}
+
+// Whether the chunks begin a series whose predecessor is not complete here.
+static bool is_series_early(struct peer *peer, const struct peer_chunks *chunks)
+{
+    struct chunk_header header;
+    struct bytes body;
+    struct event event;
+    struct term_event term;
+    chunk_header_load(chunks->chunks.data, &header);
+    if (header.prev != 0 || !(header.flags & CHUNK_HAS_SYSTEM)) {
+        return false;
+    }
+    struct bytes chunk =
+        bytes_of(chunks->chunks.data, CHUNK_HEADER_LENGTH + (size_t)header.encoded_length);
+    if (chunk_body(&header, chunk, &peer->in.scratch, &body)) {
+        return true; // out of memory: it is pulled again
+    }
+    event_next_trusted(&body, &event);
+    return bytes_equal(event.name, bytes_of_text(TERMS_NAMESPACE)) &&
+           term_event_decode(event.data, &term) == 0 &&
+           !replica_may_begin_series(peer->cluster->replica, &term);
+}
+
 int peer_take_chunks(struct peer *peer, const struct peer_chunks *chunks)
 {
     struct peer_in *in = &peer->in;
@@ -217,7 +250,13 @@ int peer_take_chunks(struct peer *peer, const struct peer_chunks *chunks)
     switch (replica_may_apply(peer->cluster->replica, peer->id, applied.actor, applied.first,
                               applied.last, &refusal, &reason)) {
     case VERDICT_APPLY:
-        return append_chunks(peer, chunks, &applied);
+        if (!is_series_early(peer, chunks)) {
+            return append_chunks(peer, chunks, &applied);
+        }
+        give_back(peer, applied.bytes);
+        applied.outcome = APPLIED_GAP;
+        tell_applied(peer, &applied);
+        return 0;
     case VERDICT_DROP:
         give_back(peer, applied.bytes);
         service_wake(peer->cluster->service); // for the turn that returns it

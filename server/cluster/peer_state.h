@@ -103,7 +103,8 @@ struct peer {
     struct instant heard;
 
     struct list_node parcels;
-    size_t parcels_bytes;
+    size_t parcels_bytes;      // without their slots
+    size_t slots_bytes;        // see cluster_send_voting
     struct peer_parcel *taken; // the last that was given out
 
     struct buffer own_hello; // as they were on the wire
@@ -150,6 +151,8 @@ int peer_make_proof(const struct peer *peer, bool by_dialer, uint8_t mac[HMAC_LE
 
 // --- peer_in.c ---------------------------------------------------------------------------------
 
+// Validates the chunks of a slot. An error ends the link.
+int peer_check_slot(struct peer *peer, const struct peer_voting *voting) MUST_CHECK;
 int peer_take_chunks(struct peer *peer, const struct peer_chunks *chunks) MUST_CHECK;
 void peer_return_credit(struct peer *peer); // what has become due in this turn
 

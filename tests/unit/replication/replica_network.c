@@ -463,6 +463,8 @@ static void act(struct network *network, int node, const struct replica_action *
     case REPLICA_LOOK_UP:
         look_up(network, node, action);
         return;
+    case REPLICA_VOTE:
+        ck_abort_msg("this network has no series");
     case REPLICA_HOLLOW:
         network->nodes[node].hollowed++;
         return;

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "replication/series_status.h"
+
 enum { SCRIPTED_LINKS = 16, SCRIPTED_ACTORS = 8, REDIAL_MS = 100 };
 
 struct scripted scripted;
@@ -201,6 +203,11 @@ int replica_step(struct replica *replica, const struct replica_event *event,
     case REPLICA_RAISED:
     case REPLICA_COMMAND:
     case REPLICA_WANTS:
+    case REPLICA_TERM_EVENT:
+    case REPLICA_VOTED:
+    case REPLICA_PROPOSE:
+    case REPLICA_WANT_SERIES:
+    case REPLICA_LOG_STATE:
         break;
     }
     if (pending_actor == 0 || pending_actor == replica->config.actor) {
@@ -228,6 +235,21 @@ enum replica_verdict replica_may_apply(struct replica *replica, link_id link, ui
                                        enum peer_refusal *refusal_out, struct reason *reason)
 {
     return scripted.drops_chunks ? VERDICT_DROP : VERDICT_APPLY;
+}
+
+bool replica_may_begin_series(const struct replica *replica, const struct term_event *first)
+{
+    return true;
+}
+
+void replica_series(const struct replica *replica, struct series_status *status_out)
+{
+    *status_out = (struct series_status){.phase = SERIES_ABSENT};
+}
+
+void replica_series_why_not(const struct replica *replica, struct reason *why_out)
+{
+    reason_set(why_out, 0, "the scripted replica has no series");
 }
 
 uint64_t replica_send_limit(const struct replica *replica, uint16_t actor)

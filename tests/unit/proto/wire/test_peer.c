@@ -221,7 +221,7 @@ static int decode_hex(const char *hex)
 
 START_TEST(unknown_kinds_are_told_apart)
 {
-    static const char *UNKNOWN[] = {"92 00 00", "92 01 00", "92 5f 00", "93 71 00 c0",
+    static const char *UNKNOWN[] = {"92 00 00", "92 01 00", "92 5f 00", "93 7f 00 c0",
                                     "92 ccff 00"};
     for (size_t i = 0; i < sizeof UNKNOWN / sizeof UNKNOWN[0]; i++) {
         ck_assert_int_eq(decode_hex(UNKNOWN[i]), MESSAGE_UNKNOWN_KIND);

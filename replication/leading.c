@@ -1,0 +1,460 @@
+// This node as a candidate and leader: the proposer of Paxos, with one open slot.
+//
+// A candidate asks the other voters first and promises to itself last, so a node that cannot win
+// raises no promise and disturbs nobody. The winner proposes the accepted slot with the highest
+// ballot again, then its own TERM, and then serves. Each round names the end of the slot that the
+// previous round chose, and the voters append that slot before they vote. The leader's own vote is
+// part of every majority, so its log is never more than one slot behind.
+//
+// A TERM may change the voters. So after a TERM, and after a slot of an earlier leader, the leader
+// proposes nothing until its log has that slot and the events in it were reported.
+
+#include <assert.h>
+
+#include "replication/replica_state.h"
+
+enum {
+    STAND_MS_MIN = 30, // after a voter notices that there is no leader
+    STAND_MS_SPREAD = 300,
+    YIELD_MS = 500, // more, after it has let another candidate go first or has failed itself
+    RESEND_MS = 250,
+    STALL_MS = 1500,              // of the leader's own write, before another voter takes over
+    SLOW_BYTES_PER_MS = 4 * 1024, // both wait longer for a large slot
+};
+
+static int64_t transfer_ms(size_t bytes)
+{
+    return (int64_t)(bytes / SLOW_BYTES_PER_MS);
+}
+
+static void stand_after(struct replica *replica, int64_t ms)
+{
+    int64_t spread = (int64_t)random_below(&replica->random, STAND_MS_SPREAD);
+    bool is_sole = replica->series.term.voters.count == 1;
+    replica->series.leading.stand_at =
+        instant_add(replica->now, duration_ms(is_sole ? ms : ms + STAND_MS_MIN + spread));
+}
+
+void leading_end(struct replica *replica, const char *why)
+{
+    struct leading_state *state = &replica->series.leading;
+    if (state->phase == LEADING_SERVING && has_room(replica)) {
+        push_report(replica, SEVERITY_INFO, "this node no longer leads numbered events: %s", why);
+    }
+    state->phase = LEADING_NOT;
+    state->is_round_open = false;
+    state->stand_at = INSTANT_NEVER;
+    proposal_clear(&state->slot);
+    proposal_clear(&state->chosen);
+}
+
+void leading_yield(struct replica *replica)
+{
+    leading_end(replica, "it could not finish a round");
+    stand_after(replica, YIELD_MS);
+}
+
+static void stand_again(struct replica *replica, const char *why)
+{
+    leading_end(replica, why);
+    replica->series.leading.stand_at = replica->now;
+}
+
+void leading_note_ballot(struct replica *replica, struct ballot ballot)
+{
+    struct leading_state *state = &replica->series.leading;
+    if (ballot.round > state->round_seen && ballot.round < COUNTER_MAX) {
+        state->round_seen = ballot.round;
+    }
+}
+
+// --- Rounds ------------------------------------------------------------------------------------
+
+static uint32_t bit_of(const struct leading_state *state, uint16_t actor)
+{
+    const struct voter *voter = voters_find(&state->voters, actor);
+    return voter ? 1U << (voter - state->voters.items) : 0;
+}
+
+static struct peer_voting round_message(const struct leading_state *state)
+{
+    return (struct peer_voting){
+        .step = state->phase == LEADING_PREPARING ? VOTING_PREPARE : VOTING_ACCEPT,
+        .series = state->series,
+        .ballot = state->ballot,
+        .serial = state->serial,
+        .head = state->head,
+        .hash = state->hash,
+    };
+}
+
+// The message points into the slot. A step that ends the term before the driver has sent it must
+// not free that, so the step holds a reference.
+static void ask_others(struct replica *replica)
+{
+    struct leading_state *state = &replica->series.leading;
+    struct peer_message message = {.kind = PEER_VOTING, .voting = round_message(state)};
+    if (state->phase != LEADING_PREPARING && state->slot.block) {
+        proposal_copy(&replica->series.sent, &state->slot);
+        message.voting.slot = proposal_bytes(&state->slot);
+    }
+    for (uint32_t i = 0; i < state->voters.count; i++) {
+        struct link *link = series_link(replica, state->voters.items[i].actor);
+        if (link && !(state->granted & 1U << i)) {
+            push_send(replica, link, &message);
+        }
+    }
+    int64_t ms = RESEND_MS + transfer_ms(message.voting.slot.length);
+    state->resend_at = instant_add(replica->now, duration_ms(ms));
+}
+
+static void ask_self(struct replica *replica)
+{
+    struct leading_state *state = &replica->series.leading;
+    struct vote_request request = {.is_open = true, .message = round_message(state)};
+    if (state->phase != LEADING_PREPARING) {
+        proposal_copy(&request.slot, &state->slot);
+        proposal_copy(&request.chosen, &state->chosen);
+    }
+    state->has_asked_self = true;
+    voting_take(replica, &request);
+}
+
+static void choose_slot(struct leading_state *state)
+{
+    state->head = state->slot.last;
+    state->hash = state->slot.hash;
+    proposal_move(&state->chosen, &state->slot);
+}
+
+// The slot, if there is one, is in state->slot.
+static void begin_round(struct replica *replica)
+{
+    struct leading_state *state = &replica->series.leading;
+    assert(!state->is_round_open);
+    assert(!state->slot.block || state->slot.prev == state->head);
+    if (state->voters.count == 1 && state->slot.block && state->phase != LEADING_PREPARING) {
+        assert(!state->chosen.block);
+        choose_slot(state); // nobody else can propose, so the record can be skipped
+    }
+    state->serial++;
+    state->is_round_open = true;
+    state->granted = 0;
+    state->has_asked_self = false;
+    ask_others(replica);
+    if (state->phase != LEADING_PREPARING) {
+        ask_self(replica);
+    }
+}
+
+static void finish_round(struct replica *replica)
+{
+    struct leading_state *state = &replica->series.leading;
+    state->is_round_open = false;
+    if (state->phase == LEADING_PREPARING) {
+        state->phase = LEADING_OPENING;
+        return;
+    }
+    state->confirmed_round = state->serial;
+    state->confirmed_head = state->head;
+    proposal_clear(&state->chosen);
+    if (state->slot.block) {
+        choose_slot(state);
+    }
+}
+
+// False: the vote must not count, because its slot cannot be kept.
+static bool note_accepted(struct leading_state *state, const struct peer_voting *vote)
+{
+    int order = ballot_compare(vote->other, state->found);
+    bool is_better = IS_PLANTED(PLANTED_LOWEST_BALLOT_TAKEN) ? order < 0 : order > 0;
+    if (vote->slot.length == 0 || (state->slot.block && !is_better) ||
+        IS_PLANTED(PLANTED_ACCEPTED_IGNORED)) {
+        return true;
+    }
+    struct proposal slot = {0};
+    if (proposal_of_bytes(&slot, vote->slot) || slot.prev != state->head ||
+        !hash128_equal(&slot.prev_hash, &state->hash)) {
+        proposal_clear(&slot);
+        return false;
+    }
+    proposal_move(&state->slot, &slot);
+    state->found = vote->other;
+    return true;
+}
+
+static void take_refusal(struct replica *replica, uint16_t actor, const struct peer_voting *vote)
+{
+    struct leading_state *state = &replica->series.leading;
+    bool is_outbid = ballot_compare(vote->other, state->ballot) > 0;
+    leading_note_ballot(replica, vote->other);
+    if (is_outbid && state->phase == LEADING_PREPARING) {
+        leading_end(replica, "");
+    } else if (is_outbid) {
+        stand_again(replica, "a voter has promised a higher ballot");
+    } else if (actor == replica->actor ||
+               (vote->head > state->head && state->phase != LEADING_PREPARING)) {
+        leading_yield(replica);
+    }
+}
+
+void leading_vote(struct replica *replica, uint16_t actor, const struct peer_voting *vote)
+{
+    struct leading_state *state = &replica->series.leading;
+    const struct voter *voter = voters_find(&state->voters, actor);
+    bool is_current = vote->serial == state->serial ||
+                      (IS_PLANTED(PLANTED_OLD_SERIAL_COUNTS) && actor != replica->actor);
+    if (!state->is_round_open || !ballot_equal(vote->ballot, state->ballot) || !is_current ||
+        !voter || voter->incarnation != vote->incarnation) {
+        return;
+    }
+    if (!(vote->flags & VOTING_GRANTED)) {
+        take_refusal(replica, actor, vote);
+        return;
+    }
+    if (state->phase == LEADING_PREPARING && !note_accepted(state, vote)) {
+        return;
+    }
+    state->granted |= bit_of(state, actor);
+    if ((state->granted & bit_of(state, replica->actor)) &&
+        (uint32_t)__builtin_popcount(state->granted) >= voters_majority(&state->voters)) {
+        finish_round(replica);
+    }
+}
+
+// --- Standing ----------------------------------------------------------------------------------
+
+// A node with a full disk leaves the lead to the others, if they have a majority without it.
+static bool should_make_way(const struct replica *replica, const struct voters *voters)
+{
+    return replica->series.log.is_full &&
+           series_voters_available(replica, voters, true) >= voters_majority(voters);
+}
+
+static bool may_stand(const struct replica *replica)
+{
+    const struct series_state *series = &replica->series;
+    const struct voters *voters = &series->term.voters;
+    // A strand begins with a TERM: if none was reported, it is damaged.
+    bool knows_terms = series->has_all_news && !series->log.is_series_damaged &&
+                       (series_head(replica) == 0 || series->term.id.counter != 0);
+    return knows_terms && !series->voting.writing.is_open && !series_has_leftovers(replica) &&
+           series_voters_available(replica, voters, false) >= voters_majority(voters) &&
+           !should_make_way(replica, voters);
+}
+
+static void stand(struct replica *replica)
+{
+    struct series_state *series = &replica->series;
+    struct leading_state *state = &series->leading;
+    leading_note_ballot(replica, series->voting.saved.promised);
+    state->phase = LEADING_PREPARING;
+    state->series = series->open;
+    state->voters = series->term.voters;
+    state->ballot.round = ++state->round_seen;
+    state->ballot.random = random_u64(&replica->random);
+    state->head = series_head(replica);
+    state->hash = head_hash(replica, series->open);
+    state->found = (struct ballot){0};
+    state->term_counter = 0;
+    begin_round(replica);
+}
+
+static void consider_standing(struct replica *replica)
+{
+    struct series_state *series = &replica->series;
+    struct leading_state *state = &series->leading;
+    if (series->leader_link != 0 || !series->is_able ||
+        !series_is_voter(replica, &series->term.voters)) {
+        state->stand_at = INSTANT_NEVER;
+        return;
+    }
+    if (state->stand_at.ns == INSTANT_NEVER.ns) {
+        stand_after(replica, 0);
+    }
+    if (!instant_reached(state->stand_at, replica->now)) {
+        return;
+    }
+    if (may_stand(replica)) {
+        stand(replica);
+    } else {
+        stand_after(replica, SERIES_POLL_MS);
+    }
+}
+
+// --- Leading -----------------------------------------------------------------------------------
+
+static struct instant stalled_at(const struct replica *replica)
+{
+    const struct voting_state *voting = &replica->series.voting;
+    if (!voting->writing.is_open || replica->series.leading.voters.count < 3) {
+        return INSTANT_NEVER; // without this node, fewer than three voters have no majority
+    }
+    size_t bytes = voting->value.length + proposal_bytes(&voting->appended).length;
+    return instant_add(voting->write_began, duration_ms(STALL_MS + transfer_ms(bytes)));
+}
+
+static void check_term(struct replica *replica)
+{
+    struct series_state *series = &replica->series;
+    struct leading_state *state = &series->leading;
+    if (!series->is_able || state->series != series->open) {
+        leading_end(replica, "it can no longer vote");
+    } else if (series_head(replica) > state->head && !IS_PLANTED(PLANTED_TERM_SURVIVES_SLOT)) {
+        leading_end(replica, "another leader has stored events");
+    } else if (!voters_equal(&state->voters, &series->term.voters)) {
+        if (IS_PLANTED(PLANTED_VOTERS_WITHOUT_PREPARE)) {
+            state->voters = series->term.voters;
+            state->granted = state->granted != 0 ? bit_of(state, replica->actor) : 0;
+            return;
+        }
+        stand_again(replica, "the voters have changed");
+    } else if (series_voters_available(replica, &state->voters, false) <
+               voters_majority(&state->voters)) {
+        leading_end(replica, "it cannot reach a majority of the voters");
+    } else if (should_make_way(replica, &state->voters)) {
+        leading_end(replica, "its disk is full");
+    } else if (instant_reached(stalled_at(replica), replica->now)) {
+        leading_end(replica, "its disk is too slow");
+    }
+}
+
+uint64_t leading_counter(const struct replica *replica)
+{
+    const struct leading_state *state = &replica->series.leading;
+    uint64_t counter = replica->clock > state->head ? replica->clock : state->head;
+    return counter > state->promised ? counter : state->promised;
+}
+
+static bool is_term_pending(const struct replica *replica)
+{
+    return replica->series.term.id.counter < replica->series.leading.term_counter;
+}
+
+static void propose_term(struct replica *replica, struct term_event *term)
+{
+    struct series_state *series = &replica->series;
+    struct leading_state *state = &series->leading;
+    uint64_t counter = leading_counter(replica);
+    // An earlier leader may have promised up to its lease, and may still do so.
+    if (state->term_counter == 0 && series->term.lease > counter &&
+        !IS_PLANTED(PLANTED_IDS_BELOW_LEASE)) {
+        counter = series->term.lease;
+    }
+    if (counter >= COUNTER_MAX - COUNTER_LEASE_STEP) {
+        leading_yield(replica);
+        return;
+    }
+    term->id = (struct event_id){.counter = counter + 1, .actor = state->series};
+    term->lease = counter + COUNTER_LEASE_STEP;
+    if (proposal_of_term(&state->slot, term, state->head, state->hash, series->wall_ms)) {
+        leading_yield(replica);
+        return;
+    }
+    state->term_counter = term->id.counter;
+    begin_round(replica);
+}
+
+static void begin_own_round(struct replica *replica)
+{
+    struct series_state *series = &replica->series;
+    struct leading_state *state = &series->leading;
+    bool is_opening = state->phase == LEADING_OPENING;
+    if (state->slot.block || (state->chosen.block && (is_opening || state->chosen.is_term))) {
+        begin_round(replica);
+        return;
+    }
+    if (is_term_pending(replica) || (is_opening && !series->has_all_news)) {
+        return;
+    }
+    if (is_opening && state->term_counter != 0) {
+        state->phase = LEADING_SERVING;
+        promises_clock_raised(replica);
+        push_report(replica, SEVERITY_INFO, "this node leads numbered events, with %u voter%s",
+                    state->voters.count, state->voters.count == 1 ? "" : "s");
+    }
+    struct term_event term;
+    if (leading_needs_term(replica, &term)) {
+        propose_term(replica, &term);
+    }
+}
+
+void leading_step(struct replica *replica)
+{
+    struct leading_state *state = &replica->series.leading;
+    if (state->phase != LEADING_NOT) {
+        check_term(replica);
+    }
+    if (state->phase == LEADING_NOT) {
+        consider_standing(replica);
+    }
+    if (state->phase >= LEADING_OPENING && !state->is_round_open) {
+        begin_own_round(replica);
+    }
+    if (!state->is_round_open) {
+        return;
+    }
+    if (!state->has_asked_self &&
+        (uint32_t)__builtin_popcount(state->granted) + 1 >= voters_majority(&state->voters)) {
+        ask_self(replica);
+    }
+    if (instant_reached(state->resend_at, replica->now)) {
+        ask_others(replica);
+    }
+}
+
+struct instant leading_deadline(const struct replica *replica)
+{
+    const struct leading_state *state = &replica->series.leading;
+    if (state->phase == LEADING_NOT) {
+        return state->stand_at;
+    }
+    if (state->is_round_open) {
+        return instant_earlier(state->resend_at, stalled_at(replica));
+    }
+    return leading_may_propose(replica) ? INSTANT_NEVER
+                                        : instant_add(replica->now, duration_ms(SERIES_POLL_MS));
+}
+
+// --- Serving -----------------------------------------------------------------------------------
+
+bool leading_may_propose(const struct replica *replica)
+{
+    const struct leading_state *state = &replica->series.leading;
+    return state->phase == LEADING_SERVING && !state->is_round_open && !is_term_pending(replica);
+}
+
+void leading_propose(struct replica *replica, struct block *slot)
+{
+    struct leading_state *state = &replica->series.leading;
+    assert(leading_may_propose(replica));
+    if (slot) {
+        int err = proposal_of_block(&state->slot, slot);
+        assert(err == 0 && state->slot.first > leading_counter(replica) && !state->slot.is_term);
+    }
+    begin_round(replica);
+}
+
+bool leading_promise(struct replica *replica, uint64_t clock, struct promise *promise_out)
+{
+    struct series_state *series = &replica->series;
+    struct leading_state *state = &series->leading;
+    if (state->phase != LEADING_SERVING || !series->is_able) {
+        return false;
+    }
+    uint64_t head = series_head(replica);
+    uint64_t counter = clock;
+    if (counter > series->term.lease && !IS_PLANTED(PLANTED_PROMISE_PASSES_LEASE)) {
+        counter = series->term.lease;
+    }
+    const struct proposal *next = state->chosen.last > head ? &state->chosen : &state->slot;
+    if (next->block && counter >= next->first && !IS_PLANTED(PLANTED_PROMISE_PASSES_SLOT)) {
+        counter = next->first - 1;
+    }
+    if (counter < head) {
+        return false;
+    }
+    state->promised = counter > state->promised ? counter : state->promised;
+    *promise_out = (struct promise){.actor = state->series, .counter = counter, .head = head};
+    return true;
+}

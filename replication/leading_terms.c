@@ -1,0 +1,65 @@
+// The leader's decision to write a TERM: at the start of its term, when half of its lease is used,
+// and when the voters should change. It drops voters that are retired or leaving, and adds members
+// that have caught up, or replaces their earlier incarnations.
+
+#include "replication/replica_state.h"
+
+enum { REVIEW_MS = 400 }; // below the pace of heartbeats, whose steps start the reviews
+
+static bool stays_member(const struct replica *replica, uint16_t actor)
+{
+    const struct member *member = membership_of_actor(&replica->members, actor);
+    // A member whose admission has not arrived here yet stays.
+    return !(member && member->is_retired) && !strand_limit_of(replica, actor, LIMIT_FENCED);
+}
+
+static bool may_become_voter(const struct replica *replica, const struct link *link)
+{
+    const struct series_state *series = &replica->series;
+    uint64_t held = version_vector_get(&link->held, series->open);
+    return series_link(replica, link->actor) == link && series_link_is_able(replica, link) &&
+           membership_of_actor(&replica->members, link->actor) &&
+           stays_member(replica, link->actor) && held >= series->term.id.counter &&
+           held >= series->leading.reviewed_head;
+}
+
+static struct voters wanted_voters(const struct replica *replica)
+{
+    const struct voters *present = &replica->series.leading.voters;
+    struct voters wanted = {0};
+    for (uint32_t i = 0; i < present->count; i++) {
+        if (present->items[i].actor == replica->actor ||
+            stays_member(replica, present->items[i].actor)) {
+            (void)voters_put(&wanted, present->items[i]);
+        }
+    }
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        if (link->actor != replica->actor && may_become_voter(replica, link)) {
+            struct voter voter = {.actor = link->actor, .incarnation = link->voter.incarnation};
+            (void)voters_put(&wanted, voter); // five voters are enough
+        }
+    }
+    return wanted;
+}
+
+bool leading_needs_term(struct replica *replica, struct term_event *term_out)
+{
+    struct series_state *series = &replica->series;
+    struct leading_state *state = &series->leading;
+    bool is_needed = state->term_counter == 0 ||
+                     leading_counter(replica) + COUNTER_LEASE_STEP / 2 > series->term.lease;
+    bool is_review =
+        state->phase == LEADING_SERVING && instant_reached(state->review_at, replica->now);
+    if (!is_needed && !is_review) {
+        return false;
+    }
+    *term_out = series->term;
+    term_out->leader = replica->actor;
+    if (is_review) {
+        term_out->voters = wanted_voters(replica);
+        state->review_at = instant_add(replica->now, duration_ms(REVIEW_MS));
+        state->reviewed_head = series_head(replica);
+    }
+    return is_needed || !voters_equal(&term_out->voters, &state->voters);
+}

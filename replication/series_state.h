@@ -1,0 +1,204 @@
+// The state of the files that run the series, and the functions that they share. series.c gets the
+// events and calls the others: voting.c (this node as a voter), leading.c (as a candidate and
+// leader), series_admitting.c and series_sealing.c. series_view.c only answers questions.
+#pragma once
+
+#include "replication/proposal.h"
+#include "replication/round.h"
+#include "replication/series_status.h"
+
+struct member;
+
+enum {
+    LEADER_SILENT_MS = 1000, // two heartbeats of the link
+    VOTER_SILENT_MS = 1500,
+    SERIES_POLL_MS = 100, // while the series waits for a condition that no event reports
+};
+
+// The last STATUS of a node.
+struct voter_status {
+    uint16_t series;
+    uint32_t flags; // enum voting_flag
+    uint64_t incarnation;
+    struct ballot ballot;
+};
+
+// The durable state of a voter.
+struct vote_record {
+    uint64_t incarnation; // 0: none was drawn yet
+    uint16_t series;      // the rest is about this series
+    struct ballot promised;
+    struct ballot accepted; // of `slot`
+    struct proposal slot;
+    uint64_t head; // the log held the series up to here when this was written
+};
+
+// A PREPARE or ACCEPT that this node has not answered yet.
+struct vote_request {
+    bool is_open;
+    link_id link;               // 0: it comes from this node
+    struct peer_voting message; // without its slot
+    struct proposal slot;
+    struct proposal chosen; // from this node only: the slot that ends at the message's head
+};
+
+struct voting_state {
+    struct vote_record saved;
+    bool is_drawing; // the record with a new incarnation is not durable yet
+
+    struct vote_request waiting; // for the disk, or for the log to catch up; only the newest
+    struct vote_request writing;
+    struct vote_record next; // replaces `saved` when the write ends
+    struct proposal appended;
+    struct buffer value; // `next`, encoded
+    struct instant write_began;
+
+    bool has_own_vote; // for this node's own request; series.c passes it to leading.c
+    struct peer_voting own_vote;
+    struct instant lags_until; // an ACCEPT was ahead of the log: the series is pulled until then
+};
+
+enum leading_phase {
+    LEADING_NOT,
+    LEADING_PREPARING, // collects promises
+    LEADING_OPENING,   // proposes the slot that it found, then its own TERM
+    LEADING_SERVING,
+};
+
+struct leading_state {
+    enum leading_phase phase;
+    uint16_t series;
+    struct ballot ballot;
+    struct voters voters;
+    uint64_t round_seen;     // the highest round of any ballot
+    struct instant stand_at; // INSTANT_NEVER: not drawn yet
+
+    // The current round; PREPARE counts as one.
+    uint64_t serial;
+    bool is_round_open;
+    uint32_t granted; // a bit for each voter
+    bool has_asked_self;
+    struct instant resend_at;
+    uint64_t head; // the end of the last chosen slot
+    struct hash128 hash;
+    struct proposal chosen; // ends at `head`; not in the log yet
+    struct proposal slot;   // proposed; PREPARING: the accepted slot with the highest ballot
+    struct ballot found;    // PREPARING: that ballot
+    uint64_t confirmed_round;
+    uint64_t confirmed_head;
+
+    uint64_t term_counter; // of the last TERM that this node proposed in this term; 0: none
+    uint64_t promised;     // the highest promise that this node made for the series
+    struct instant review_at;
+    uint64_t reviewed_head; // a member that holds this much has caught up
+};
+
+struct series_admission {
+    struct instant wanted_until;
+    struct instant retry_at;
+    struct round round; // open: this node is admitting a series
+    bool is_written;
+    uint64_t members_version;
+    struct voters voters;
+    uint16_t refused_actor; // the highest that a member called taken
+    struct reason refusal;
+};
+
+struct series_state {
+    struct term_event term; // the newest of the newest series; counter 0: from its admission
+    uint16_t open;          // the newest series, if it is not sealed; else 0
+    uint16_t stray;         // an unsealed series that must not be used; 0: none
+    bool has_all_news;      // every TERM in the log was reported
+    uint64_t wall_ms;
+    struct replica_log_state log;
+
+    bool is_able;                // this node may vote, as of this step
+    struct voter_status status;  // this node's
+    uint64_t status_version;     // 0: there was never anything to tell
+    link_id leader_link;         // 0: no other node is known to lead
+    bool is_pushed;              // slots arrive by ACCEPT, so the series is not pulled
+    struct instant doomed_since; // a series needs a seal; INSTANT_NEVER: none does
+    struct instant due;
+    struct proposal sent; // the slot that the actions of the last step point into
+
+    struct voting_state voting;
+    struct leading_state leading;
+    struct series_admission admission;
+};
+
+// --- series.c: for replica.c -------------------------------------------------------------------
+
+void series_init(struct replica *replica);
+void series_deinit(struct replica *replica);
+void series_member_event(struct replica *replica, const struct member_event *event);
+void series_take(struct replica *replica, const struct replica_event *event); // first in each step
+void series_message(struct replica *replica, struct link *link, const struct peer_voting *message);
+// Runs in every step, after the event: nearly every event can change who may vote or lead.
+void series_step(struct replica *replica);
+
+// --- series_view.c -----------------------------------------------------------------------------
+
+uint64_t series_head(const struct replica *replica); // of the open series, in this node's log
+// Whether this node has events of a series beyond its seal. Their numbers may be issued again.
+bool series_has_leftovers(const struct replica *replica);
+// Whether the open series is the only unsealed one, and the log has all earlier ones.
+bool series_is_usable(const struct replica *replica);
+// The link to a member that has told its status; NULL: there is none.
+struct link *series_link(const struct replica *replica, uint16_t actor);
+// Whether a link's node has been heard lately, and can vote in the open series.
+bool series_link_is_able(const struct replica *replica, const struct link *link);
+// How many of these voters can vote now, including this node. Leaves out those with a full disk
+// if `needs_space`.
+uint32_t series_voters_available(const struct replica *replica, const struct voters *voters,
+                                 bool needs_space);
+bool series_is_voter(const struct replica *replica, const struct voters *voters); // this node
+// Whether both this node and that actor vote, so that they must keep a link.
+bool series_shares_votes(const struct replica *replica, uint16_t actor);
+// The node that gets new chunks of a strand first: its own actor, or the leader of a series.
+uint16_t series_origin(const struct replica *replica, uint16_t actor);
+
+// --- voting.c ----------------------------------------------------------------------------------
+
+void voting_deinit(struct voting_state *state);
+void voting_record(struct replica *replica, struct bytes key, struct bytes value);
+void voting_start(struct replica *replica);
+void voting_saved(struct replica *replica, struct bytes key);
+// Draws an incarnation unless there is one. It is durable before later actions. False: no memory.
+bool voting_draw_incarnation(struct replica *replica);
+bool voting_is_ready(const struct replica *replica); // the record is durable and fits the log
+// Takes over the request and its proposals.
+void voting_take(struct replica *replica, struct vote_request *request);
+void voting_refuse(struct replica *replica, link_id link, const struct peer_voting *message,
+                   struct ballot higher);
+void voting_advance(struct replica *replica); // decides the waiting request, if it can
+void voting_written(struct replica *replica, int result);
+
+// --- leading.c, leading_terms.c ----------------------------------------------------------------
+
+// Ends the term or candidacy, if there is one; logs the reason for a term.
+void leading_end(struct replica *replica, const char *why);
+void leading_note_ballot(struct replica *replica, struct ballot ballot);
+void leading_yield(struct replica *replica); // another candidate goes first
+void leading_vote(struct replica *replica, uint16_t actor, const struct peer_voting *vote);
+void leading_propose(struct replica *replica, struct block *slot);
+bool leading_may_propose(const struct replica *replica);
+uint64_t leading_counter(const struct replica *replica); // new ids lie above it
+// The promise for the series that goes with this node's own promise. False: there is none.
+bool leading_promise(struct replica *replica, uint64_t clock, struct promise *promise_out);
+void leading_step(struct replica *replica);
+struct instant leading_deadline(const struct replica *replica);
+
+// Fills in the next TERM, but for its id and lease. False: no TERM is needed now.
+bool leading_needs_term(struct replica *replica, struct term_event *term_out);
+
+// --- series_admitting.c, series_sealing.c ------------------------------------------------------
+
+void series_want(struct replica *replica);
+void series_ask_consent(struct replica *replica, struct link *link,
+                        const struct peer_ask *question);
+void series_consent_answered(struct replica *replica, const struct link *link,
+                             const struct ask *ask, const struct peer_answer *answer);
+void series_admitting_step(struct replica *replica);
+void series_admitted(struct replica *replica, const struct member_event *event);
+
+void series_sealing_step(struct replica *replica);

@@ -1,0 +1,122 @@
+// The driver's part of the series: it writes the votes of the replica, checks slots that other
+// nodes send, and tells the replica about the state of the log.
+
+#include "server/cluster/cluster_series.h"
+
+#include <assert.h>
+
+#include "server/cluster/cluster_state.h"
+
+enum {
+    LOG_CHECK_MS = 250,
+    WANT_MS = 100,
+    // A link with so many bytes of slots waiting gets no further slot. Voting tolerates lost
+    // messages, and the voter catches up by pulling.
+    SLOTS_QUEUED_BYTES_MAX = 2 * 1024 * 1024,
+};
+
+void cluster_series(const struct cluster *cluster, struct series_status *status_out)
+{
+    if (cluster->is_over) {
+        *status_out = (struct series_status){.phase = SERIES_LEADERLESS};
+        return;
+    }
+    replica_series(cluster->replica, status_out);
+}
+
+void cluster_series_why_not(const struct cluster *cluster, struct reason *why_out)
+{
+    if (cluster->is_over) {
+        const char *failure = cluster->failure.text;
+        reason_set(why_out, 0, "%s", failure[0] != '\0' ? failure : TEXT_NODE_STOPPING);
+        return;
+    }
+    replica_series_why_not(cluster->replica, why_out);
+}
+
+void cluster_want_series(struct cluster *cluster)
+{
+    struct instant now = cluster->service->now;
+    if (instant_reached(cluster->series.want_at, now)) {
+        cluster->series.want_at = instant_add(now, duration_ms(WANT_MS));
+        cluster_tell_surely(cluster, &(struct replica_event){.kind = REPLICA_WANT_SERIES});
+    }
+}
+
+void cluster_propose(struct cluster *cluster, struct block *slot)
+{
+    cluster_tell_surely(cluster, &(struct replica_event){.kind = REPLICA_PROPOSE, .slot = slot});
+}
+
+// --- Votes -------------------------------------------------------------------------------------
+
+void cluster_write_vote(struct cluster *cluster, const struct replica_vote *vote)
+{
+    struct series_driver *series = &cluster->series;
+    assert(!series->is_written);
+    series->record = (struct append_record){
+        .key = bytes_of_text(VOTE_RECORD_KEY),
+        .value = vote->record,
+    };
+    series->append = (struct append){
+        .kind = APPEND_VOTE,
+        .bytes = vote->chunks,
+        .records = &series->record,
+        .records_count = vote->record.length > 0 ? 1 : 0,
+        .needs_space = vote->needs_space,
+    };
+    service_append(cluster->service, &series->append, APPEND_OF_VOTE);
+}
+
+void cluster_vote_appended(struct cluster *cluster)
+{
+    cluster->series.is_written = true;
+}
+
+void cluster_send_voting(struct peer *peer, const struct peer_message *message)
+{
+    if (message->voting.slot.length == 0 || peer->slots_bytes < SLOTS_QUEUED_BYTES_MAX) {
+        peer_send(peer, message);
+    }
+}
+
+// --- The log -----------------------------------------------------------------------------------
+
+static void tell_log_state(struct cluster *cluster, uint16_t actor)
+{
+    struct store *store = cluster->node->store;
+    struct damaged_chunk damage;
+    struct replica_event event = {
+        .kind = REPLICA_LOG_STATE,
+        .log =
+            {
+                .is_full = store_refusal(store, NULL) != 0,
+                .is_series_damaged =
+                    store_next_damage(store, (struct damaged_chunk){.actor = actor}, &damage) &&
+                    damage.actor == actor,
+            },
+    };
+    cluster->series.check_at = instant_add(cluster->service->now, duration_ms(LOG_CHECK_MS));
+    cluster_tell_surely(cluster, &event);
+}
+
+void cluster_check_series(struct cluster *cluster)
+{
+    struct series_status status;
+    if (instant_reached(cluster->series.check_at, cluster->service->now)) {
+        cluster_series(cluster, &status);
+        if (status.actor != 0) {
+            tell_log_state(cluster, status.actor);
+        }
+    }
+}
+
+void cluster_tell_vote(struct cluster *cluster)
+{
+    struct series_driver *series = &cluster->series;
+    if (series->is_written && !cluster->are_ends_stale) {
+        series->is_written = false;
+        struct replica_event event = {.kind = REPLICA_VOTED, .result = series->append.result};
+        cluster_tell_surely(cluster, &event);
+    }
+}
