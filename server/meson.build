@@ -68,6 +68,7 @@ node_sources = files(
   'cluster/access_seed.c',
   'cluster/cluster.c',
   'cluster/cluster_hollow.c',
+  'cluster/cluster_leader.c',
   'cluster/cluster_look_up.c',
   'cluster/cluster_reissue.c',
   'cluster/cluster_repair.c',

@@ -126,6 +126,9 @@ static void give_back_read(struct service *service, struct read *read)
     case READ_OF_REISSUE:
         cluster_reissue_read(service->cluster, read);
         break;
+    case READ_OF_ROWS:
+        cluster_rows_read(service->cluster, read);
+        break;
     }
 }
 

@@ -13,6 +13,7 @@
 #include "server/cluster/cluster_state.h"
 #include "server/durable/attachments.h"
 #include "server/durable/groups.h"
+#include "server/numbered/leader.h"
 #include "server/session/service.h"
 
 // Ports change from connection to connection.
@@ -337,6 +338,7 @@ void cluster_turn(struct cluster *cluster)
 {
     if (cluster->is_over) {
         cluster_dispatch(cluster);
+        leader_turn(cluster->leader);
         return;
     }
     cluster->is_running = true;
@@ -367,6 +369,7 @@ void cluster_turn(struct cluster *cluster)
             break; // it stays due
         }
     }
+    leader_turn(cluster->leader);
     move_consumers(cluster);
     groups_turn(cluster->groups);
     attachments_hear_groups(cluster->attachments);
@@ -481,7 +484,9 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     list_init(&cluster->letters);
     cluster_access_init(&cluster->access, service, cluster, config->access_on);
     cluster->actions = malloc(sizeof *cluster->actions);
-    if (!cluster->actions || buffer_append(&cluster->secret, config->secret)) {
+    if (!cluster->actions || cluster_make_leader(cluster) ||
+        buffer_append(&cluster->secret, config->secret)) {
+        leader_free(cluster->leader);
         free(cluster->actions);
         free(cluster);
         return NULL;
@@ -548,6 +553,7 @@ void cluster_shut_down(struct cluster *cluster)
         peer_end(container_of(link, struct peer, link), REFUSAL_SHUTDOWN, "this node is stopping");
     }
     timer_clear(&cluster->service->timers, &cluster->timer);
+    leader_shut_down(cluster->leader);
     cluster_refuse_letters(cluster);
     cluster_access_answer_due(cluster);
     groups_shut_down(cluster->groups);
@@ -571,6 +577,7 @@ void cluster_free(struct service *service)
         peer_release(container_of(link, struct peer, link)); // no turn came after its end
     }
     assert(list_is_empty(&cluster->peers));
+    leader_free(cluster->leader);
     attachments_free(cluster->attachments);
     groups_free(cluster->groups);
     mailbox_free(service->node);

@@ -97,6 +97,7 @@ struct cluster {
     struct node *node;
     struct groups *groups;
     struct attachments *attachments;
+    struct leader *leader;
     struct cluster_config config; // `secret` points to the copy below, peers to nowhere
     struct buffer secret;
     struct replica *replica;
@@ -249,6 +250,10 @@ void cluster_repair(struct cluster *cluster); // looks whether something is due
 void cluster_repair_answer(struct cluster *cluster, struct peer *peer,
                            const struct peer_answer *answer);
 struct instant cluster_repair_deadline(const struct cluster *cluster);
+
+// --- cluster_leader.c --------------------------------------------------------------------------
+
+int cluster_make_leader(struct cluster *cluster) MUST_CHECK; // ERR_MEMORY
 
 // --- cluster_look_up.c -------------------------------------------------------------------------
 

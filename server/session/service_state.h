@@ -99,6 +99,7 @@ enum read_owner {
     READ_OF_LOOK_UP,
     READ_OF_NEWS,
     READ_OF_REISSUE,
+    READ_OF_ROWS,
 };
 enum append_owner {
     APPEND_OF_PRODUCE,

@@ -1,0 +1,96 @@
+// Connects the leader's service (server/numbered/leader.h) to the series and the store of this
+// node.
+
+#include "proto/base/planted.h"
+#include "server/cluster/cluster_series.h"
+#include "server/cluster/cluster_state.h"
+#include "server/numbered/leader.h"
+
+// The simulator's limits are tiny, so that its short runs evict rows and wait for the index.
+enum {
+    CACHE_BYTES_MAX = IS_CHECKED ? 2 * KIB : 32 * MIB,
+    LAG_EVENTS_MAX = IS_CHECKED ? 256 : INDEX_BEHIND_EVENTS_MAX,
+    REQUEST_BYTES_MAX = 256 * MIB, // sessions and links have lower limits of their own
+};
+
+static void series_of(void *context, struct series_status *status_out)
+{
+    cluster_series(context, status_out);
+}
+
+static void propose_slot(void *context, struct block *slot)
+{
+    cluster_propose(context, slot);
+}
+
+static void read_rows(void *context, struct read *read)
+{
+    struct cluster *cluster = context;
+    service_read(cluster->service, read, READ_OF_ROWS);
+}
+
+static uint64_t newest_ordinal(void *context)
+{
+    const struct cluster *cluster = context;
+    return store_port_ordinal(cluster->service->port);
+}
+
+static uint64_t own_clock(void *context)
+{
+    const struct cluster *cluster = context;
+    return store_clock(cluster->node->store);
+}
+
+static int own_refusal(void *context, struct reason *reason)
+{
+    const struct cluster *cluster = context;
+    return store_refusal(cluster->node->store, reason);
+}
+
+static uint64_t wall_clock_ms(void *context)
+{
+    const struct cluster *cluster = context;
+    return cluster->service->env.wall_ms(cluster->service->env.context);
+}
+
+static void *allowed_compress_state(void *context)
+{
+    const struct cluster *cluster = context;
+    return atomic_load(&cluster->node->view.compress) ? cluster->service->compress_state : NULL;
+}
+
+static void wake_first_loop(void *context)
+{
+    const struct cluster *cluster = context;
+    service_wake(cluster->service);
+}
+
+int cluster_make_leader(struct cluster *cluster)
+{
+    uint64_t cache_share = cluster->node->append_bytes_max / 2; // 1/32 of max_memory_mb
+    struct leader_config config = {
+        .env =
+            {
+                .context = cluster,
+                .series = series_of,
+                .propose = propose_slot,
+                .read = read_rows,
+                .ordinal = newest_ordinal,
+                .clock = own_clock,
+                .refusal = own_refusal,
+                .wall_ms = wall_clock_ms,
+                .compress_state = allowed_compress_state,
+                .wake = wake_first_loop,
+            },
+        .seed = cluster->node->seed,
+        .cache_bytes_max = cache_share < CACHE_BYTES_MAX ? cache_share : CACHE_BYTES_MAX,
+        .lag_events_max = LAG_EVENTS_MAX,
+        .request_bytes_max = REQUEST_BYTES_MAX,
+    };
+    return leader_new(&config, &cluster->leader);
+}
+
+void cluster_rows_read(struct cluster *cluster, struct read *read)
+{
+    leader_read(cluster->leader, read);
+}
