@@ -27,6 +27,7 @@
 #define MANIFEST_BYTES_MAX (4 * MIB)
 #define MANIFEST_BYTES_AHEAD (64 * KIB) // taken on the disk at each start: 4 MiB by default
 #define WRITE_BUFFER_BYTES_MIN (64 * KIB)
+#define BUFFER_FILTER_SHARE 0.02 // of a write buffer: about 13 bits for each row
 enum {
     TABLES_OPEN_MAX = 256, // at some 10 KiB each; of them index and filter are in the block cache
     BLOOM_BITS_PER_KEY = 10,
@@ -75,7 +76,22 @@ static void set_housekeeping(rocksdb_options_t *options)
     rocksdb_options_set_create_missing_column_families(options, true);
 }
 
-static void set_tables(rocksdb_options_t *options, rocksdb_cache_t *cache, bool is_large)
+// Most lookups in the index are for an idempotency key that does not exist, and filters answer
+// them. The filters of many millions of keys outgrow the cache. In partitions, a miss then reads
+// one small block instead of a table's whole filter.
+static void set_index_filters(rocksdb_options_t *options,
+                              rocksdb_block_based_table_options_t *table)
+{
+    rocksdb_block_based_options_set_index_type(
+        table, rocksdb_block_based_table_index_type_two_level_index_search);
+    rocksdb_block_based_options_set_partition_filters(table, true);
+    rocksdb_block_based_options_set_pin_top_level_index_and_filter(table, true);
+    rocksdb_options_set_memtable_whole_key_filtering(options, true);
+    rocksdb_options_set_memtable_prefix_bloom_size_ratio(options, BUFFER_FILTER_SHARE);
+}
+
+static void set_tables(rocksdb_options_t *options, const struct disk_rocksdb_config *config,
+                       rocksdb_cache_t *cache, bool is_large)
 {
     rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
     rocksdb_block_based_options_set_format_version(table, TABLE_FORMAT);
@@ -86,6 +102,9 @@ static void set_tables(rocksdb_options_t *options, rocksdb_cache_t *cache, bool 
     rocksdb_block_based_options_set_whole_key_filtering(table, true);
     rocksdb_block_based_options_set_filter_policy(
         table, rocksdb_filterpolicy_create_bloom_full(BLOOM_BITS_PER_KEY));
+    if (!config->has_write_log) {
+        set_index_filters(options, table);
+    }
     rocksdb_options_set_block_based_table_factory(options, table);
     rocksdb_block_based_options_destroy(table);
 }
@@ -115,7 +134,7 @@ static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
     rocksdb_options_t *options = rocksdb_options_create();
     set_durability(options, config);
     set_housekeeping(options);
-    set_tables(options, cache, is_large);
+    set_tables(options, config, cache, is_large);
     set_write_buffers(options, config, is_large);
     rocksdb_options_set_compression(options, rocksdb_lz4_compression);
     // Levels, and one compression on all of them: a table that overlaps nothing is moved down
