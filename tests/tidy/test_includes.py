@@ -20,9 +20,9 @@ TABLE = {
     "proto/wire": MODEL,
     "proto/text": MODEL,
     "proto/tls": BASE,
-    "storage": MODEL + ["storage/disk/", "storage/index/index.h"],
+    "storage": MODEL + ["storage/disk/", "storage/index/index.h", "storage/index/rows.h"],
     "storage/disk": BASE,
-    "storage/index": MODEL + ["storage/disk/disk.h", "storage/store.h"],
+    "storage/index": MODEL + ["storage/disk/disk.h", "storage/store.h", "storage/row_lookup.h"],
     "replication": MODEL,
     "server/config": BASE,
     "server/log": BASE + ["server/session/node_env.h"],  # it implements the seam's log
