@@ -189,15 +189,21 @@ static void append(struct acks *acks, struct ack_batch *batch, struct done_range
     note_full(acks);
 }
 
-static int add(struct acks *acks, const struct ack_batch *like, struct event_id id)
+// Returns false if the event does not continue a range of the batch.
+static bool extend_range(struct acks *acks, struct ack_batch *batch, struct event_id id)
 {
-    struct ack_batch *batch = last_waiting(acks);
-    if (takes_more(batch, like, 0) && continues(batch, id)) {
-        batch->events++;
-        acks->waiting_events++;
-        note_full(acks);
-        return 0;
+    if (!continues(batch, id)) {
+        return false;
     }
+    batch->events++;
+    acks->waiting_events++;
+    note_full(acks);
+    return true;
+}
+
+static int begin_range(struct acks *acks, const struct ack_batch *like, struct event_id id)
+{
+    struct ack_batch *batch;
     int err = open_batch(acks, like, 1, &batch);
     if (err == 0) {
         append(acks, batch,
@@ -208,7 +214,11 @@ static int add(struct acks *acks, const struct ack_batch *like, struct event_id 
 
 int acks_add(struct acks *acks, struct event_id id, struct instant now)
 {
-    return add(acks, &(struct ack_batch){.since = now}, id);
+    struct ack_batch *last = last_waiting(acks);
+    if (last && !last->is_closed && !last->is_nack && extend_range(acks, last, id)) {
+        return 0;
+    }
+    return begin_range(acks, &(struct ack_batch){.since = now}, id);
 }
 
 int acks_reserve(struct acks *acks, uint32_t ranges, struct instant now)
@@ -235,7 +245,11 @@ int acks_refuse(struct acks *acks, struct event_id id, uint32_t delay_ms, const 
         }
         memcpy(like.reason, reason, length);
     }
-    return add(acks, &like, id);
+    struct ack_batch *last = last_waiting(acks);
+    if (takes_more(last, &like, 0) && extend_range(acks, last, id)) {
+        return 0;
+    }
+    return begin_range(acks, &like, id);
 }
 
 static bool batch_holds(const struct ack_batch *batch, struct event_id id)

@@ -72,6 +72,9 @@ static void drop_run(struct handed *handed, uint32_t i)
         *at(handed, i) = *at(handed, i + 1);
     }
     handed->count--;
+    if (handed->count == 0) {
+        handed->head = 0; // so a program that keeps up touches only the start of the ring
+    }
 }
 
 // One run becomes two; the event between them is gone.
