@@ -26,7 +26,9 @@ enum {
     HOST_RETRY_MS = 1000, // after the log or the reader failed
     // Groups that go on in one turn; the others in the next ones. As with connections that are
     // flushed, a round of all is as long, but what each finds to do meanwhile costs it once.
-    HOSTS_PER_TURN_MAX = 32,
+    // The loop sends to more connections per turn (SENDS_MAX in net/loop.c), so that deliveries do
+    // not queue up behind each other after they are made.
+    HOSTS_PER_TURN_MAX = 24,
     HOST_PARTS_PER_TURN_MAX = 64,  // deliveries of the reader that are taken at once
     HOST_ROUNDS_PER_TURN_MAX = 16, // times that the queue is filled and handed out in one turn
     HELD_BYTES_MAX = 2 * GROUP_WAITING_BYTES_MAX,

@@ -448,19 +448,19 @@ static void drop_inbox(struct connection *connection)
     upload_charge(connection);
 }
 
-void connection_flush(struct connection *connection)
+bool connection_flush(struct connection *connection)
 {
     struct loop *loop = connection->loop;
+    size_t sent = 0;
     if (connection->state == CONNECTION_ENDING) {
         drop_inbox(connection); // it may be long before the last bytes are sent
     }
     if (!connection_unblock(connection)) {
         arm(connection);
-        return;
+        return false;
     }
     if ((connection->state == CONNECTION_OPEN && !may_wait(connection)) ||
         connection->state == CONNECTION_ENDING) {
-        size_t sent = 0;
         bool is_all = send_some(connection, &sent);
         if (sent > 0 && connection->state == CONNECTION_ENDING && !loop->is_shutting_down) {
             connection->end_by = instant_add(loop->now, duration_ms(ENDING_MS)); // it still reads
@@ -480,6 +480,7 @@ void connection_flush(struct connection *connection)
         }
     }
     arm(connection);
+    return sent > 0;
 }
 
 void connection_free(struct connection *connection)

@@ -100,8 +100,8 @@ void connection_on_timer(struct connection *connection);
 void connection_touch(struct connection *connection);
 
 // Sends what there is, within bounds, and then what follows from the state: ends what is done,
-// sets the timer.
-void connection_flush(struct connection *connection);
+// sets the timer. Returns whether it sent any bytes.
+bool connection_flush(struct connection *connection);
 
 // Feeds what is lying in the inbox, and `fresh` behind it.
 void connection_feed(struct connection *connection, struct bytes fresh);

@@ -20,7 +20,11 @@
 #include "server/session/service.h"
 #include "server/turn.h"
 
-enum { PASSES_MAX = 4, FLUSHES_MAX = 32 };
+enum {
+    PASSES_MAX = 4,
+    SENDS_MAX = 32,    // connections that send in one pass; must exceed HOSTS_PER_TURN_MAX
+    FLUSHES_MAX = 256, // the same, including connections that have nothing to send
+};
 
 static struct instant clock_now(void)
 {
@@ -149,11 +153,12 @@ static bool is_idle(const struct loop *loop)
 
 // Some of those that have something to send, the others after a look at what has come in: sending
 // to a thousand consumers takes 10 ms, for which the next event should not wait to be read and
-// committed.
+// committed. A connection that has only received, such as an acknowledgement, is cheap to flush. If
+// it counted as a send, the list would stay full, and each delivery would wait in it for a round.
 // Returns whether that was all.
 static bool flush_some(struct loop *loop)
 {
-    for (int i = 0; i < FLUSHES_MAX; i++) {
+    for (int i = 0, sends = 0; i < FLUSHES_MAX && sends < SENDS_MAX; i++) {
         struct connection *connection;
         while (list_is_empty(&loop->flush) && is_idle(loop) &&
                (connection = service_take_ready(loop->service, true)) != NULL) {
@@ -164,7 +169,7 @@ static bool flush_some(struct loop *loop)
             return true;
         }
         list_remove(node);
-        connection_flush(container_of(node, struct connection, work));
+        sends += connection_flush(container_of(node, struct connection, work));
     }
     return false;
 }
