@@ -10,6 +10,8 @@
 #include "proto/base/planted.h"
 #include "server/numbered/leader_state.h"
 
+enum { CATCH_UP_CHUNKS_MAX = 1024 }; // the indexer needs milliseconds for so many
+
 void leader_rows_reset(struct leader *leader)
 {
     assert(!leader->is_looking_up && !leader->is_covering);
@@ -196,6 +198,7 @@ int leader_rows_store(struct leader *leader, struct leader_request *request)
 
 static void begin_lookups(struct leader *leader)
 {
+    const struct leader_env *env = &leader->config.env;
     struct lookup_batch *batch = leader->batch;
     uint32_t count = 0;
     struct cached_row *row;
@@ -216,7 +219,8 @@ static void begin_lookups(struct leader *leader)
     leader->lookup.lookups_count = count;
     leader->lookup.ordinal_end = leader->covered.ordinal;
     leader->is_looking_up = true;
-    leader->config.env.read(leader->config.env.context, &leader->lookup);
+    leader->lookup_ordinal = env->ordinal(env->context);
+    env->read(env->context, &leader->lookup);
 }
 
 // The read begins long before the limits are reached, so requests seldom wait for it.
@@ -308,8 +312,31 @@ static void fail_waiting(struct leader *leader, const struct read *read)
     }
 }
 
+// The indexer leaves small commits for later, so a namespace that seems new may just have got plain
+// events. Numbers in such a namespace do no harm, so nobody waits for an indexer that is far
+// behind.
+static bool must_ask_again(const struct leader *leader, const struct read *read)
+{
+    if (leader->term != TERM_SERVING || read->result != 0 ||
+        read->ordinal >= leader->lookup_ordinal ||
+        leader->lookup_ordinal - read->ordinal > CATCH_UP_CHUNKS_MAX) {
+        return false;
+    }
+    for (uint32_t i = 0; i < read->lookups_count; i++) {
+        if (read->lookups[i].kind == ROW_VERSION && !read->lookups[i].is_known) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void leader_read(struct leader *leader, struct read *read)
 {
+    if (must_ask_again(leader, read)) {
+        read->ordinal_end = leader->lookup_ordinal;
+        leader->config.env.read(leader->config.env.context, read);
+        return;
+    }
     // A new term is not served before the reads of the previous one are back, and it empties the
     // cache, so their results do no harm.
     if (read->result != 0) {

@@ -56,7 +56,8 @@ struct leader {
     struct read lookup;         // answers `batch`
     struct lookup_batch *batch; // allocated with the first request
     bool is_looking_up;
-    struct read cover; // waits until the index has reached `covering`
+    uint64_t lookup_ordinal; // of the log, when that read began
+    struct read cover;       // waits until the index has reached `covering`
     bool is_covering;
     struct coverage covering;
     struct coverage covered;

@@ -144,7 +144,9 @@ static void look_up(const struct leader_fixture *fixture, uint32_t count, struct
 {
     if (lookup->kind == ROW_VERSION) {
         lookup->is_found = row_of(fixture_last_number(fixture, count, lookup->name), &lookup->row);
-        lookup->is_known = lookup->is_found || bytes_equal(lookup->name, bytes_of_text(PLAIN_NAME));
+        lookup->is_known =
+            lookup->is_found || (bytes_equal(lookup->name, bytes_of_text(PLAIN_NAME)) &&
+                                 fixture->plain_ordinal <= fixture->index_ordinal);
         return;
     }
     lookup->is_found = row_of(fixture_last_origin(fixture, count, lookup->name,
@@ -160,6 +162,9 @@ static void look_up(const struct leader_fixture *fixture, uint32_t count, struct
 void fixture_answer_read(struct leader_fixture *fixture, unsigned which, int err)
 {
     struct read *read = fixture->reads[which];
+    if (read && fixture->is_index_lazy && read->ordinal_end > fixture->index_ordinal) {
+        fixture->index_ordinal = fixture->ordinal;
+    }
     if (!read || fixture->is_answered[which] ||
         (err == 0 && read->ordinal_end > fixture->index_ordinal)) {
         return;

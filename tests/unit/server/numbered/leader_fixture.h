@@ -10,7 +10,7 @@ enum {
     TEXT_BYTES_MAX = 24,
 };
 
-#define PLAIN_NAME "/plain" // the index knows it from the start
+#define PLAIN_NAME "/plain" // it has plain events, from `plain_ordinal` on
 
 // An event of the series.
 struct logged {
@@ -49,12 +49,14 @@ struct leader_fixture {
     uint32_t chosen_count;
     uint32_t logged_count;
     struct hash128 proposed_hash;
-    uint64_t ordinal;       // of the log
+    uint64_t ordinal; // of the log
+    uint64_t plain_ordinal;
     uint64_t index_ordinal; // at most `ordinal`
 
     struct read *reads[2]; // under way
     bool is_answered[2];
     uint32_t reads_count; // ever
+    bool is_index_lazy;   // it catches up as soon as a lookup waits for it
     uint32_t tags;
 };
 

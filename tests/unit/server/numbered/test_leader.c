@@ -182,6 +182,24 @@ START_TEST(a_namespace_with_only_plain_events_gets_no_numbers)
 }
 END_TEST
 
+START_TEST(recent_plain_events_count_unless_the_index_is_far_behind)
+{
+    for (int is_far = 0; is_far <= 1; is_far++) {
+        struct leader_fixture *fixture = fixture_new(generous);
+        struct test_request request;
+        fixture->is_index_lazy = true;
+        fixture_settle(fixture);
+        fixture->ordinal += is_far ? 100000 : 1;
+        fixture->plain_ordinal = fixture->ordinal;
+        fixture_submit(fixture, &request, PLAIN_NAME, 1, any, NULL);
+        fixture_settle(fixture);
+        ck_assert(request.is_done);
+        ck_assert_int_eq(request.request.error, is_far ? 0 : WIRE_REFUSED);
+        fixture_free(fixture);
+    }
+}
+END_TEST
+
 START_TEST(a_full_disk_stores_nothing_but_answers_retries)
 {
     struct leader_fixture *fixture = fixture_new(generous);
@@ -315,6 +333,7 @@ int main(void)
     suite_add(suite, a_new_term_waits_for_the_index_and_finds_a_repeated_pipeline);
     suite_add(suite, new_events_wait_while_the_index_is_too_far_behind);
     suite_add(suite, a_namespace_with_only_plain_events_gets_no_numbers);
+    suite_add(suite, recent_plain_events_count_unless_the_index_is_far_behind);
     suite_add(suite, a_full_disk_stores_nothing_but_answers_retries);
     suite_add(suite, a_failed_lookup_fails_its_requests_and_is_not_remembered);
     suite_add(suite, only_requests_beyond_the_limit_are_busy);
