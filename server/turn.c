@@ -20,7 +20,9 @@
 #include "server/session/consumer.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
+#include "server/session/numbered.h"
 #include "server/session/produce.h"
+#include "server/session/produce_queue.h"
 #include "server/session/query.h"
 #include "server/session/service.h"
 #include "server/session/service_state.h"
@@ -179,12 +181,16 @@ static void run_turn(struct service *service, struct instant now)
 {
     struct append *append;
     struct read *read;
+    struct list_node numbered; // taken before the refresh, so that the port holds their heads
+    list_init(&numbered);
     service->now = now;
     service_adopt_access(service);
     frontier_latch(service);
     service->is_catching_up = atomic_load(&service->node->view.is_catching_up);
     if (service->cluster) {
         mailbox_latch(service->node);
+    } else if (service->numbered_count > 0) {
+        mailbox_take_returned(service, &numbered);
     }
     store_port_refresh(service->port);
     while ((append = store_port_take_append(service->port)) != NULL) {
@@ -196,9 +202,11 @@ static void run_turn(struct service *service, struct instant now)
         give_back_read(service, read);
     }
     letters_deliver(service);
+    numbered_answer_all(&numbered);
     if (service->cluster) {
         cluster_turn(service->cluster);
     } else {
+        numbered_flush(service);
         cluster_nudge(service->node);
     }
     if (IS_CHECKED) {

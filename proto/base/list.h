@@ -57,6 +57,19 @@ static inline void list_remove(struct list_node *node)
     list_init(node);
 }
 
+// Moves all nodes of the list `from` to the end of `head`.
+static inline void list_append_all(struct list_node *head, struct list_node *from)
+{
+    if (list_is_empty(from)) {
+        return;
+    }
+    from->next->previous = head->previous;
+    head->previous->next = from->next;
+    from->previous->next = head;
+    head->previous = from->previous;
+    list_init(from);
+}
+
 // NULL when the list is empty.
 static inline struct list_node *list_first(const struct list_node *head)
 {

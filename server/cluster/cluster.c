@@ -14,6 +14,7 @@
 #include "server/durable/attachments.h"
 #include "server/durable/groups.h"
 #include "server/numbered/leader.h"
+#include "server/numbered/router.h"
 #include "server/session/service.h"
 
 // Ports change from connection to connection.
@@ -339,6 +340,7 @@ void cluster_turn(struct cluster *cluster)
     if (cluster->is_over) {
         cluster_dispatch(cluster);
         leader_turn(cluster->leader);
+        router_shut_down(cluster->router);
         return;
     }
     cluster->is_running = true;
@@ -369,7 +371,9 @@ void cluster_turn(struct cluster *cluster)
             break; // it stays due
         }
     }
+    cluster_router_hand_over(cluster);
     leader_turn(cluster->leader);
+    cluster_router_finish(cluster);
     move_consumers(cluster);
     groups_turn(cluster->groups);
     attachments_hear_groups(cluster->attachments);
@@ -485,7 +489,9 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     cluster_access_init(&cluster->access, service, cluster, config->access_on);
     cluster->actions = malloc(sizeof *cluster->actions);
     if (!cluster->actions || cluster_make_leader(cluster) ||
+        router_new(service, cluster->leader, &cluster->router) ||
         buffer_append(&cluster->secret, config->secret)) {
+        router_free(cluster->router);
         leader_free(cluster->leader);
         free(cluster->actions);
         free(cluster);
@@ -559,6 +565,7 @@ void cluster_shut_down(struct cluster *cluster)
     groups_shut_down(cluster->groups);
     attachments_stop(cluster->attachments);
     mailbox_close(cluster->node);
+    router_shut_down(cluster->router);
     cluster_dispatch(cluster);
     attachments_close(cluster->attachments);
 }
@@ -577,6 +584,7 @@ void cluster_free(struct service *service)
         peer_release(container_of(link, struct peer, link)); // no turn came after its end
     }
     assert(list_is_empty(&cluster->peers));
+    router_free(cluster->router);
     leader_free(cluster->leader);
     attachments_free(cluster->attachments);
     groups_free(cluster->groups);

@@ -98,6 +98,7 @@ struct cluster {
     struct groups *groups;
     struct attachments *attachments;
     struct leader *leader;
+    struct router *router;
     struct cluster_config config; // `secret` points to the copy below, peers to nowhere
     struct buffer secret;
     struct replica *replica;
@@ -220,6 +221,13 @@ void cluster_write_vote(struct cluster *cluster, const struct replica_vote *vote
 void cluster_tell_vote(struct cluster *cluster);    // if it is written; after the heads
 void cluster_check_series(struct cluster *cluster); // tells the state of the log, if that is due
 void cluster_send_voting(struct peer *peer, const struct peer_message *message);
+
+// --- cluster_router.c --------------------------------------------------------------------------
+
+// Before the leader's turn: hands this node's numbered produces and barriers to the leader.
+void cluster_router_hand_over(struct cluster *cluster);
+// After it: returns finished requests to their sessions, and lets the links send.
+void cluster_router_finish(struct cluster *cluster);
 
 // --- cluster_reissue.c -------------------------------------------------------------------------
 

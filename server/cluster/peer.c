@@ -11,6 +11,7 @@
 
 #include "proto/base/hmac.h"
 #include "server/cluster/cluster_state.h"
+#include "server/numbered/router.h"
 #include "server/session/service.h"
 
 static const char OTHER_SECRET[] = "the cluster secrets differ, or one node has none: give every "
@@ -129,13 +130,26 @@ static bool take_bulk(struct peer *peer, struct peer_item *item_out)
     return next_forwarded(peer, item_out) || peer_next_chunks(peer, item_out);
 }
 
+// Clients wait for numbered produces, so these go first, but only up to a frame's worth in a row.
+static bool take_unqueued(struct peer *peer, struct peer_item *item_out)
+{
+    if (peer->numbered_bytes >= PEER_FRAME_BYTES) {
+        peer->numbered_bytes = 0;
+        if (take_bulk(peer, item_out)) {
+            return true;
+        }
+    }
+    return peer->state == PEER_LINKED &&
+           (peer_next_numbered(peer, item_out) || take_bulk(peer, item_out));
+}
+
 bool peer_take(struct peer *peer, struct peer_item *item_out)
 {
     struct list_node *link = list_first(&peer->parcels);
     free(peer->taken);
     peer->taken = NULL;
     if (!link) {
-        return peer->state == PEER_LINKED && take_bulk(peer, item_out);
+        return peer->state == PEER_LINKED && take_unqueued(peer, item_out);
     }
     list_remove(link);
     peer->taken = container_of(link, struct peer_parcel, link);
@@ -157,7 +171,8 @@ bool peer_has_ended(const struct peer *peer)
 
 bool peer_is_idle(const struct peer *peer)
 {
-    return list_is_empty(&peer->parcels) && peer_out_is_idle(peer);
+    return list_is_empty(&peer->parcels) && peer_out_is_idle(peer) &&
+           !(peer->routed && router_link_has_message(peer->routed));
 }
 
 // --- Hello and proof ---------------------------------------------------------------------------
@@ -361,6 +376,11 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     if (peer->state == PEER_ENDED) {
         return;
     }
+    peer->routed = router_link_new(peer->cluster->router, peer->id);
+    if (!peer->routed) {
+        peer_end(peer, 0, "out of memory");
+        return;
+    }
     struct replica_event event = {
         .kind = REPLICA_LINK_UP,
         .link_up =
@@ -387,6 +407,19 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
 }
 
 // --- What comes in -----------------------------------------------------------------------------
+
+static int take_numbered(struct peer *peer, const struct peer_message *message)
+{
+    struct reason reason;
+    int err = peer_receive_numbered(peer, message, &reason);
+    if (err == ERR_INVALID) {
+        return peer_malformed(peer, reason.text);
+    }
+    if (err) {
+        peer_end(peer, 0, "out of memory");
+    }
+    return err;
+}
 
 // What is not for the log or for consumers is for the replica to judge.
 static int take_linked(struct peer *peer, const struct peer_message *message)
@@ -438,6 +471,7 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
         return 0;
     case PEER_NUMBERED:
     case PEER_JUDGED:
+        return take_numbered(peer, message);
     case PEER_HELLO:
     case PEER_PROOF:
     case PEER_REFUSE:
@@ -652,6 +686,8 @@ void peer_end(struct peer *peer, uint32_t refusal, const char *text)
                     text);
     }
     peer->state = PEER_ENDED;
+    router_link_close(peer->routed);
+    peer->routed = NULL;
     peer_forwards_ended(&peer->forwards);
     peer_out_stop(peer);
     timer_clear(&peer->cluster->service->timers, &peer->timer);

@@ -11,6 +11,7 @@
 #include "server/session/service_state.h"
 
 struct cluster;
+struct router_link;
 
 enum {
     PEERS_MAX = 64, // connections, those that have not proved themselves too
@@ -117,6 +118,10 @@ struct peer {
     struct peer_out out;
     struct peer_forwards forwards;
     bool is_chunks_turn; // else what is forwarded goes first
+
+    struct router_link *routed; // while the state is PEER_LINKED; else NULL
+    size_t numbered_bytes;      // of events sent in NUMBERED since chunks last had their turn
+    bool is_member;             // false: not known yet
 };
 
 // --- peer.c ------------------------------------------------------------------------------------
@@ -170,3 +175,10 @@ void peer_out_deinit(struct peer *peer);
 // --- peer_chunk.c ------------------------------------------------------------------------------
 
 void peer_ask_chunk(struct peer *peer, const struct peer_ask *ask);
+
+// --- peer_numbered.c ---------------------------------------------------------------------------
+
+// Takes a NUMBERED or a JUDGED; outcomes as router_link_receive.
+int peer_receive_numbered(struct peer *peer, const struct peer_message *message,
+                          struct reason *reason) MUST_CHECK;
+bool peer_next_numbered(struct peer *peer, struct peer_item *item_out);

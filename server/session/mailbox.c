@@ -4,12 +4,16 @@
 
 #include "server/session/letter.h"
 #include "server/session/node.h"
+#include "server/session/numbered_request.h"
 #include "server/session/service_state.h"
+#include "server/session/session.h"
 
 struct mailbox {
     pthread_mutex_t lock;
     struct list_node letters;
     struct list_node latched; // the driver's: what came before its last refresh
+    struct list_node numbered;
+    struct list_node numbered_latched;
     bool is_closed;
     struct service *driver; // the first service
 };
@@ -23,6 +27,8 @@ int mailbox_new(struct node *node)
     pthread_mutex_init(&mailbox->lock, NULL);
     list_init(&mailbox->letters);
     list_init(&mailbox->latched);
+    list_init(&mailbox->numbered);
+    list_init(&mailbox->numbered_latched);
     for (uint32_t i = 0; i < node->services_max && !mailbox->driver; i++) {
         if (node->services[i] && node->services[i]->cluster) {
             mailbox->driver = node->services[i];
@@ -86,15 +92,12 @@ static struct letter *take_first(struct mailbox *mailbox, struct list_node *list
 void mailbox_latch(struct node *node)
 {
     struct mailbox *mailbox = node->mailbox;
-    struct list_node *link;
     if (!mailbox) {
         return;
     }
     pthread_mutex_lock(&mailbox->lock);
-    while ((link = list_first(&mailbox->letters)) != NULL) {
-        list_remove(link);
-        list_append(&mailbox->latched, link);
-    }
+    list_append_all(&mailbox->latched, &mailbox->letters);
+    list_append_all(&mailbox->numbered_latched, &mailbox->numbered);
     pthread_mutex_unlock(&mailbox->lock);
 }
 
@@ -154,4 +157,49 @@ void mailbox_close(struct node *node)
 void mailbox_wake(struct node *node)
 {
     service_wake(node->mailbox->driver);
+}
+
+// --- Numbered produces -------------------------------------------------------------------------
+
+bool mailbox_send_numbered(struct node *node, struct list_node *requests)
+{
+    struct mailbox *mailbox = node->mailbox;
+    pthread_mutex_lock(&mailbox->lock);
+    bool is_taken = !mailbox->is_closed;
+    if (is_taken) {
+        list_append_all(&mailbox->numbered, requests);
+    }
+    pthread_mutex_unlock(&mailbox->lock);
+    if (is_taken) {
+        service_wake(mailbox->driver);
+    }
+    return is_taken;
+}
+
+void mailbox_take_numbered(struct node *node, struct list_node *requests_out)
+{
+    list_append_all(requests_out, &node->mailbox->numbered_latched);
+}
+
+void mailbox_return_numbered(struct node *node, struct list_node *requests)
+{
+    pthread_mutex_lock(&node->mailbox->lock);
+    LIST_FOR_EACH(requests, link)
+    {
+        struct service *service = numbered_request_of(link)->queued.session->service;
+        if (list_is_empty(&service->numbered_returned)) {
+            service_wake(service); // under the lock, as in letter_reply
+        }
+        list_remove(link);
+        list_append(&service->numbered_returned, link);
+    }
+    pthread_mutex_unlock(&node->mailbox->lock);
+}
+
+void mailbox_take_returned(struct service *service, struct list_node *requests_out)
+{
+    struct mailbox *mailbox = service->node->mailbox;
+    pthread_mutex_lock(&mailbox->lock);
+    list_append_all(requests_out, &service->numbered_returned);
+    pthread_mutex_unlock(&mailbox->lock);
 }

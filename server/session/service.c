@@ -33,6 +33,8 @@ static void service_init(struct service *service, struct node *node, const struc
     list_init(&service->congested);
     list_init(&service->peers_ready);
     list_init(&service->letters);
+    list_init(&service->numbered_outbox);
+    list_init(&service->numbered_returned);
     list_init(&service->frontier_readers);
     list_init(&service->replica_waits);
     filter_table_init(&service->filters, node->seed);

@@ -52,6 +52,11 @@ struct service {
     struct list_node letters;             // under the lock of the mailbox
     struct timer congestion;
 
+    // numbered produces and barriers of this loop's sessions
+    uint64_t numbered_count;            // launched, and not answered
+    struct list_node numbered_outbox;   // for the router, at the end of the turn
+    struct list_node numbered_returned; // under the lock of the mailbox
+
     // the frontier as of the begin of the turn, before the port was refreshed: all that it speaks
     // of is in the port's vector
     uint64_t frontier;

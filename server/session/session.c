@@ -1,5 +1,5 @@
-// What a client asks for comes in here, whatever its protocol, and goes to the part of the node
-// that answers it; what those have for the client is taken here.
+// The parts of the node leave their answers for a client here, and its front end takes them.
+// session_requests.c brings the client's requests to those parts.
 //
 // Each open request has a place in the ring of replies from the start, so that no reply can fail
 // for lack of memory; what a client can pile up is bounded by the limits of is_full, beyond which
@@ -15,14 +15,11 @@
 #include <stdlib.h>
 
 #include "proto/base/message.h"
-#include "proto/model/request_type.h"
 #include "server/session/access.h"
 #include "server/session/consumer.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
-#include "server/session/produce.h"
 #include "server/session/query.h"
-#include "server/session/readiness.h"
 #include "server/session/service_state.h"
 #include "server/session/status.h"
 #include "server/session/stripping.h"
@@ -68,6 +65,9 @@ static void answer_release(struct answer *answer)
     case REPLY_ERROR:
         free(answer->text);
         break;
+    case REPLY_NUMBERED:
+        free(answer->verdict);
+        break;
     case REPLY_EVENTS:
     case REPLY_STRAND:
         block_unref(answer->block);
@@ -83,7 +83,6 @@ static void answer_release(struct answer *answer)
         break;
     case REPLY_HELLO:
     case REPLY_PONG:
-    case REPLY_NUMBERED:
     case REPLY_BARRIER:
     case REPLY_VERSION:
     case REPLY_PRODUCED:
@@ -204,6 +203,11 @@ static bool is_full(const struct session *session, uint32_t part)
            session->answer_bytes >= SESSION_OUT_BYTES_MAX / part ||
            session->waiters_count >= SESSION_WAITERS_MAX / part ||
            session->queries_count >= SESSION_QUERIES_MAX / part;
+}
+
+bool session_is_full(const struct session *session)
+{
+    return is_full(session, 1);
 }
 
 void session_relieve(struct session *session)
@@ -414,116 +418,6 @@ void session_remove_subscription(struct session *session, struct subscription *s
     memmove(at, at + 1, (session->subscriptions_count - place) * sizeof(struct subscription *));
 }
 
-// --- Requests ----------------------------------------------------------------------------------
-
-static void submit_about_subscription(struct session *session, const struct request *request)
-{
-    struct subscription *subscription = session_subscription(session, request->id);
-    struct consumer *consumer = subscription ? NULL : session_consumer(session, request->id);
-    if (consumer && request->kind == REQUEST_STOP) {
-        consumer_stop(consumer);
-    } else if (consumer) {
-        consumer_add_credit(consumer, request->credit.bytes);
-    }
-    if (!subscription) {
-        return; // or it crossed with the end
-    }
-    if (request->kind == REQUEST_STOP) {
-        subscription_stop(subscription);
-    } else {
-        subscription_credit(subscription, request->credit.bytes);
-    }
-}
-
-// Answers the request if the client may not make it, or the node cannot answer it yet.
-static bool deny_request(struct session *session, const struct request *request)
-{
-    const struct denial *denial = access_refuses(session, request);
-    if (!denial) {
-        denial = readiness_refuses(session, request);
-    }
-    if (!denial) {
-        return false;
-    }
-    // To an ATTACH, BUSY means that the subscription is full; REFUSED sends clients to another
-    // node.
-    bool is_redirected = request->kind == REQUEST_ATTACH && denial->code == WIRE_BUSY;
-    session_answer_error(session, request->id, is_redirected ? WIRE_REFUSED : denial->code, "%s",
-                         denial->text);
-    if (request->kind == REQUEST_PRODUCE && denial->code == WIRE_BUSY) {
-        produces_refuse_next(session);
-    }
-    return true;
-}
-
-static void submit_admitted(struct session *session, const struct request *request)
-{
-    const struct request_type *type = request_type_of(request->kind);
-    if (deny_request(session, request)) {
-        return;
-    }
-    switch (type->handler) {
-    case HANDLER_IMMEDIATE:
-        session_answer(session, &(struct answer){.id = request->id, .kind = type->reply});
-        return;
-    case HANDLER_PRODUCE:
-        produce_submit(session, request);
-        return;
-    case HANDLER_SUBSCRIBE:
-        subscription_submit(session, request);
-        return;
-    case HANDLER_QUERY:
-        query_submit(session, request);
-        return;
-    case HANDLER_ATTACH:
-        consumer_attach(session, request);
-        return;
-    case HANDLER_ACK:
-        consumer_ack(session, request);
-        return;
-    case HANDLER_FIRST_LOOP:
-        consumer_ask(session, request);
-        return;
-    case HANDLER_NUMBERED:
-    case HANDLER_NONE:
-    case HANDLER_FLOW_CONTROL:
-        break;
-    }
-    session_answer_error(session, request->id, WIRE_UNSUPPORTED,
-                         "requests of kind %u are not allowed here", (unsigned)request->kind);
-}
-
-int session_submit(struct session *session, const struct request *request, struct instant now)
-{
-    struct service *service = session->service;
-    assert(!session->is_closed);
-    service->now = now;
-    if (request_type_of(request->kind)->handler == HANDLER_FLOW_CONTROL) {
-        submit_about_subscription(session, request);
-        return 0;
-    }
-    if (is_full(session, 1) ||
-        (request->kind == REQUEST_PRODUCE && produce_must_wait(session, request))) {
-        session->is_saturated = true;
-        return SESSION_SATURATED;
-    }
-    int err = session_admit(session);
-    if (err) {
-        return err;
-    }
-    if (service->is_shutting_down) {
-        session_answer_error(session, request->id, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
-    } else if ((session->subscriptions_count > 0 && session_subscription(session, request->id)) ||
-               session_consumer(session, request->id)) {
-        session_answer_error(session, request->id, WIRE_DUPLICATE_ID,
-                             "id %llu already belongs to an open subscription: use another id",
-                             (unsigned long long)request->id);
-    } else {
-        submit_admitted(session, request);
-    }
-    return 0;
-}
-
 // --- Taking ------------------------------------------------------------------------------------
 
 static void fill_namespaces(const struct answer *answer, struct reply *head)
@@ -547,6 +441,9 @@ static void fill_head(struct session *session, struct session_item *item)
         head->produced.count = answer->code;
         head->produced.nodes_durable = answer->nodes;
         head->produced.remarks = answer->remarks;
+        return;
+    case REPLY_NUMBERED:
+        head->numbered = (struct reply_numbered){*answer->verdict, answer->remarks};
         return;
     case REPLY_EVENTS:
     case REPLY_STRAND:
@@ -574,7 +471,6 @@ static void fill_head(struct session *session, struct session_item *item)
         return;
     case REPLY_HELLO:
     case REPLY_PONG:
-    case REPLY_NUMBERED:
     case REPLY_BARRIER:
     case REPLY_SUBSCRIBED:
     case DELIVERY_CHUNKS:
@@ -647,31 +543,10 @@ bool session_take(struct session *session, struct session_item *item_out)
     return false;
 }
 
-// --- The end -----------------------------------------------------------------------------------
-
-void session_close(struct session *session)
+void session_drop_answers(struct session *session)
 {
-    if (!session) {
-        return;
-    }
-    assert(!session->is_closed);
-    session->is_closed = true;
-    session->in_flight++; // held until everything below is done
-    session->service->in_flight++;
-    while (session->subscriptions_count > 0) {
-        subscription_close(session->subscriptions[session->subscriptions_count - 1]);
-    }
-    consumers_close(session);
-    queries_close(session);
-    produces_close(session);
     while (session->answers_count > 0) {
         answer_release(answers_take(session));
     }
     answer_release(&session->taken);
-    list_remove(&session->link);
-    list_remove(&session->ready_link);
-    list_remove(&session->patient_link);
-    list_remove(&session->congested_link);
-    assert(session->waiters_count == 0);
-    session_landed(session);
 }

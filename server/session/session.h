@@ -7,6 +7,7 @@
 #include "proto/base/limits.h"
 #include "proto/base/list.h"
 #include "proto/model/subscription_row.h"
+#include "server/session/numbered_request.h"
 #include "server/session/service.h"
 
 struct letter;
@@ -26,16 +27,17 @@ struct answer {
     uint64_t id;
     uint32_t kind;    // enum reply_kind
     uint32_t code;    // ERROR: enum wire_error; PRODUCED: how many events; NAMESPACES: more follow
-    uint32_t remarks; // PRODUCED
+    uint32_t remarks; // PRODUCED, NUMBERED
     uint32_t nodes;   // PRODUCED: on how many it is durable
     uint32_t versions_length; // NAMESPACES: bytes at the end of `rows` that are their versions
     union {
-        struct event_id first;        // PRODUCED
-        char *text;                   // ERROR; may be NULL
-        struct block *block;          // EVENTS, STRAND
-        struct buffer rows;           // NAMESPACES
-        struct reply_version version; // VERSION
-        struct letter *letter;        // ACKED, SUBSCRIPTIONS, CLUSTER
+        struct event_id first;           // PRODUCED
+        char *text;                      // ERROR; may be NULL
+        struct block *block;             // EVENTS, STRAND
+        struct buffer rows;              // NAMESPACES
+        struct reply_version version;    // VERSION
+        struct produce_verdict *verdict; // NUMBERED
+        struct letter *letter;           // ACKED, SUBSCRIPTIONS, CLUSTER
     };
 };
 
@@ -81,11 +83,15 @@ struct session {
     struct buffer item_cursor;
     struct buffer item_text;
 
-    struct list_node produces;      // not yet in the store: the first waits for its parent
+    struct list_node produces;      // not yet launched: see produce_queue.c
     struct list_node produces_held; // in the store, not yet on as many nodes as were asked for
-    struct instant refuses_until;   // produces: see node_may_produce
+    struct instant refuses_until;   // produces: see produce_is_allowed
     size_t append_bytes;            // of produces that are not answered
     uint32_t waiters_count;
+    uint32_t plain_launched;           // produces in the store
+    uint32_t numbered_launched;        // numbered produces that the router has, or is about to get
+    bool has_numbered_failed;          // as "not stored" or "unknown": no further one is accepted
+    struct numbered_pipeline pipeline; // belongs to the first loop
 
     struct list_node queries;        // all
     struct list_node queries_queued; // not started
@@ -116,6 +122,9 @@ void session_mark_ready(struct session *session);
 // Something that counts towards saturation has become less.
 void session_relieve(struct session *session);
 
+// Whether a limit for open requests is reached, so that the session takes no more.
+bool session_is_full(const struct session *session);
+
 // Counts one more open request, for which session_answer will be called once. ERR_MEMORY.
 int session_admit(struct session *session) MUST_CHECK;
 
@@ -124,6 +133,9 @@ void session_answer(struct session *session, struct answer *answer);
 
 void session_answer_error(struct session *session, uint64_t id, enum wire_error code,
                           const char *format, ...) PRINTF_LIKE(4, 5);
+
+// Frees the answers that were not taken, and the last one that was.
+void session_drop_answers(struct session *session);
 
 // Whether the client reads chunks as they are stored.
 static inline bool session_takes_chunks(const struct session *session)

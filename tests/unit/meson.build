@@ -261,6 +261,30 @@ unit_tests += {
       'server/scripted_replica.c',
     ),
   },
+  'server/routing': {
+    'folder': 'server',
+    'dependencies': [
+      frontend,
+      node,
+      storage,
+      wire,
+      model,
+      base,
+      declare_dependency(
+        link_args: [
+          '-Wl,--wrap=cluster_series,--wrap=cluster_series_why_not,--wrap=cluster_want_series',
+          '-Wl,--wrap=cluster_propose,--wrap=leader_submit',
+        ],
+      ),
+    ],
+    'names': ['numbered/router', 'session/numbered'],
+    'sources': files(
+      'server/cluster_fixture.c',
+      'server/hand.c',
+      'server/router_fixture.c',
+      'server/scripted_replica.c',
+    ),
+  },
 }
 
 unit_tests += {

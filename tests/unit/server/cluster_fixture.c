@@ -388,7 +388,7 @@ static void service_begin(struct cluster_node *node)
         .after_timeout_ms = 1000,
         .seed = node->index + 1,
         .started = node->fixture->now,
-        .services_max = 1,
+        .services_max = 2, // a test may add a second loop
     };
     ck_assert_int_eq(node_new(&config, &node->node), 0);
     ck_assert_int_eq(service_new(node->node, &node->env, &node->service), 0);

@@ -15,6 +15,7 @@ void hand_setup(void)
     hand.heard_count = 0;
     hand.said_count = 0;
     hand.is_deaf = false;
+    hand.listener = NULL;
     memset(hand.kinds, 0, sizeof hand.kinds);
     cluster_fixture_init(&hand.fixture, 1, test_seed());
     cluster_node_open(&hand.fixture, 0, 1, NULL);
@@ -104,6 +105,9 @@ static void hear(struct bytes frame)
     struct reason reason;
     ck_assert_int_eq(peer_decode(frame, &hand.scratch, &message, &reason), 0);
     hand.kinds[message.kind]++;
+    if (hand.listener) {
+        hand.listener(&message);
+    }
     ck_assert_uint_lt(hand.heard_count, HEARD_MAX);
     struct heard *out = &hand.heard[hand.heard_count];
     *out = (struct heard){.kind = message.kind};

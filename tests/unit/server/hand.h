@@ -55,12 +55,13 @@ struct hand {
     struct version_vector ahead; // what the hand may say that it holds
     struct heard heard[HEARD_MAX];
     unsigned heard_count;
-    unsigned kinds[PEER_LOST + 1]; // of all messages that it has heard
+    unsigned kinds[PEER_JUDGED + 1]; // of all messages that it has heard
     struct said said[SAID_MAX];
     unsigned said_count;
     struct buffer stream;
     struct peer_scratch scratch;
-    bool is_deaf; // it reads nothing
+    bool is_deaf;                                         // it reads nothing
+    void (*listener)(const struct peer_message *message); // gets every message; may be NULL
 };
 extern struct hand hand;
 

@@ -1,0 +1,36 @@
+// NUMBERED and JUDGED on one link. They do not pass through the link's queue: the router keeps them
+// until the network can send, so a slow link holds up requests and does not end.
+
+#include "server/cluster/cluster_state.h"
+#include "server/numbered/router.h"
+
+// A link ends when its member is retired, so the answer "yes" is kept.
+static bool is_member(struct peer *peer)
+{
+    if (peer->is_member) {
+        return true;
+    }
+    struct replica_link links[LINKS_MAX];
+    uint32_t count = replica_links(peer->cluster->replica, links);
+    for (uint32_t i = 0; i < count; i++) {
+        peer->is_member |= links[i].id == peer->id;
+    }
+    return peer->is_member;
+}
+
+int peer_receive_numbered(struct peer *peer, const struct peer_message *message,
+                          struct reason *reason)
+{
+    return router_link_receive(peer->routed, message, is_member(peer), reason);
+}
+
+bool peer_next_numbered(struct peer *peer, struct peer_item *item_out)
+{
+    struct peer_message message;
+    if (!router_link_take_message(peer->routed, &message)) {
+        return false;
+    }
+    *item_out = (struct peer_item){.head = message};
+    peer->numbered_bytes += message.kind == PEER_NUMBERED ? message.numbered.events.length : 0;
+    return true;
+}

@@ -1,0 +1,159 @@
+// The leader does not know the sender's connections, so all pipelined requests of a sender share
+// one chain. After a failure the sender waits for all its results, and then begins a new chain.
+
+#include "server/numbered/jobs.h"
+
+#include <assert.h>
+
+#include "server/numbered/leader.h"
+#include "server/session/numbered_request.h"
+
+struct jobs {
+    struct leader *leader;
+    struct leader_chain chain;
+    bool is_chain_refused; // the sender was not a member when a request of this chain came
+    bool is_closed;
+    uint32_t count; // at the leader, or in `results`
+    size_t bytes;
+    struct list_node results;
+    struct reason text; // of the result that was taken last
+};
+
+struct job {
+    struct leader_request request;
+    struct list_node link; // of the results
+    struct jobs *jobs;
+    uint64_t token;
+    struct numbered_request *owner; // NULL: the request's views point into `data`
+    uint8_t data[];
+};
+
+struct jobs *jobs_new(struct leader *leader)
+{
+    struct jobs *jobs = calloc(1, sizeof *jobs);
+    if (jobs) {
+        jobs->leader = leader;
+        list_init(&jobs->results);
+    }
+    return jobs;
+}
+
+static void job_free(struct job *job)
+{
+    job->jobs->count--;
+    job->jobs->bytes -= job->request.events.length;
+    list_remove(&job->link);
+    numbered_request_unref(job->owner);
+    free(job);
+}
+
+void jobs_close(struct jobs *jobs)
+{
+    if (!jobs) {
+        return;
+    }
+    jobs->is_closed = true;
+    LIST_FOR_EACH(&jobs->results, link)
+    {
+        job_free(container_of(link, struct job, link));
+    }
+    if (jobs->count == 0) {
+        free(jobs);
+    }
+}
+
+static void job_done(struct leader_request *request)
+{
+    struct job *job = container_of(request, struct job, request);
+    struct jobs *jobs = job->jobs;
+    list_append(&jobs->results, &job->link);
+    if (jobs->is_closed) {
+        jobs_close(jobs);
+    }
+}
+
+static void copy_views(struct job *job)
+{
+    struct leader_request *request = &job->request;
+    struct bytes events = request->events;
+    struct bytes *producer = &request->conditions.producer;
+    memcpy(job->data, events.data, events.length);
+    request->events.data = job->data;
+    request->name.data = job->data + (request->name.data - events.data);
+    if (producer->length > 0) {
+        producer->data = memcpy(job->data + events.length, producer->data, producer->length);
+    }
+}
+
+int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered, struct bytes name,
+                struct numbered_request *owner, bool is_member)
+{
+    assert(!jobs->is_closed);
+    if (!jobs_have_room(jobs->count, jobs->bytes, numbered->events.length)) {
+        return ERR_LIMIT;
+    }
+    size_t length = owner ? 0 : numbered->events.length + numbered->conditions.producer.length;
+    struct job *job = malloc(sizeof *job + length);
+    if (!job) {
+        return ERR_MEMORY;
+    }
+    if ((numbered->flags & NUMBERED_NEW_CHAIN) && jobs->count == 0) {
+        jobs->chain = (struct leader_chain){0};
+        jobs->is_chain_refused = false;
+    }
+    job->request = (struct leader_request){
+        .ballot = numbered->ballot,
+        .clock = numbered->clock,
+        .is_barrier = (numbered->flags & NUMBERED_BARRIER) != 0,
+        .name = name,
+        .events = numbered->events,
+        .events_count = numbered->events_count,
+        .conditions = numbered->conditions,
+        .chain = (numbered->flags & NUMBERED_CHAINED) ? &jobs->chain : NULL,
+        .done = job_done,
+    };
+    list_init(&job->link);
+    job->jobs = jobs;
+    job->token = numbered->token;
+    job->owner = owner ? numbered_request_ref(owner) : NULL;
+    jobs->count++;
+    jobs->bytes += numbered->events.length;
+    jobs->is_chain_refused |= !is_member;
+    if (jobs->is_chain_refused) {
+        job->request.error = WIRE_NO_LEADER;
+        reason_set(&job->request.reason, 0,
+                   "nothing was stored: the leader does not know this node as a member yet; try "
+                   "again, or use another node");
+        list_append(&jobs->results, &job->link);
+        return 0;
+    }
+    if (!owner && !job->request.is_barrier) {
+        copy_views(job);
+    }
+    leader_submit(jobs->leader, &job->request);
+    return 0;
+}
+
+bool jobs_have_results(const struct jobs *jobs)
+{
+    return !list_is_empty(&jobs->results);
+}
+
+bool jobs_take_result(struct jobs *jobs, struct peer_judged *judged_out)
+{
+    struct list_node *link = list_first(&jobs->results);
+    if (!link) {
+        return false;
+    }
+    struct job *job = container_of(link, struct job, link);
+    *judged_out = (struct peer_judged){.token = job->token, .error = job->request.error};
+    if (job->request.error) {
+        jobs->text = job->request.reason;
+        judged_out->text = bytes_of_text(jobs->text.text);
+    } else {
+        judged_out->head = job->request.head;
+        judged_out->verdict = job->request.verdict;
+    }
+    job_free(job);
+    return true;
+}

@@ -1,0 +1,34 @@
+// The requests that one node has submitted to this node's leader service, and their results until
+// that node takes them. This node has such a queue for itself, too. First loop only.
+#pragma once
+
+#include "proto/model/peer_message.h"
+
+struct jobs;
+struct leader;
+struct numbered_request;
+
+// A node has at most so many requests without a result at one leader, with so many bytes of events
+// (or a single larger request).
+enum { JOBS_MAX = 16384, JOBS_BYTES_MAX = 8 * 1024 * 1024 };
+
+static inline bool jobs_have_room(uint32_t count, size_t bytes, size_t more_bytes)
+{
+    return count == 0 || (count < JOBS_MAX && bytes + more_bytes <= JOBS_BYTES_MAX);
+}
+
+struct jobs *jobs_new(struct leader *leader); // NULL: no memory
+
+// Drops the results. The memory is freed once the leader has finished every job. NULL is fine.
+void jobs_close(struct jobs *jobs);
+
+// Submits a valid request to the leader. With an `owner`, the job takes a reference to it and uses
+// the views in place; without one it copies them. If `is_member` is false, the request fails with
+// WIRE_NO_LEADER. ERR_LIMIT: the sender has too many requests here. ERR_MEMORY.
+int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered, struct bytes name,
+                struct numbered_request *owner, bool is_member) MUST_CHECK;
+
+bool jobs_have_results(const struct jobs *jobs);
+
+// The next result, whose text is valid until the next call. False: there is none.
+bool jobs_take_result(struct jobs *jobs, struct peer_judged *judged_out);

@@ -1,0 +1,605 @@
+// A request is in one of four places: it waits for a leader, it is handed to a leader, it waits for
+// the head that the leader has named, or it is finished. It never goes back, so it is never sent
+// twice. A request that has not left this node fails as "not stored"; after that, only the leader
+// can say so, and a failure of the router's own is "unknown".
+//
+// This node's leader service is reached through a link with the id 0, so that both ways share the
+// limits and the timeouts. A link does not copy requests: the network takes them when it can send.
+
+#include "server/numbered/router.h"
+
+#include <assert.h>
+
+#include "server/numbered/jobs.h"
+#include "server/session/numbered.h"
+#include "server/session/numbered_request.h"
+#include "server/session/produce_check.h"
+#include "server/session/service_state.h"
+#include "server/session/session.h"
+
+enum { ROUTER_TICK_MS = 100 }; // timeouts are checked at least so often
+
+// A request that was handed to a leader, until its result comes.
+struct handed {
+    struct numbered_request *request; // NULL: it has timed out
+    uint32_t bytes;
+    bool is_used;
+};
+
+struct router_link {
+    struct list_node link; // of the router's
+    struct router *router;
+    uint64_t id;
+    struct jobs *jobs; // the other node's requests
+
+    // This node's requests.
+    struct handed *handed; // JOBS_MAX, indexed by token; allocated at the first use
+    uint64_t token_next;
+    uint64_t token_unsent; // tokens from here to token_next have not left this node
+    uint64_t token_chain;  // begins the current chain
+    uint32_t count;        // of used entries
+    uint32_t live_count;   // of those that have not timed out
+    size_t bytes;
+    bool is_chain_broken; // nothing is handed over until all results have come
+    struct instant progress_at;
+    struct numbered_request *taken; // keeps the views of the last message valid
+};
+
+struct router {
+    struct service *service;
+    struct leader *leader;
+    struct router_link *local;
+    struct list_node links;
+    struct timer timer;
+    uint64_t requests_count; // in all four places
+
+    struct list_node waiting;
+    struct instant verdict_at; // of the last verdict: waiting requests move up with each
+    bool has_broken_pipeline;  // `waiting` may hold requests that must fail
+
+    struct list_node judged; // wait for their heads
+    size_t judged_bytes;
+    struct event_id held; // this node's head of the series that the first of them waits for
+    struct instant held_at;
+
+    struct list_node finished;
+};
+
+// --- Finishing ---------------------------------------------------------------------------------
+
+static void finish_request(struct router *router, struct numbered_request *request)
+{
+    if (request->pipeline && request->is_handed) {
+        request->pipeline->handed_count--;
+    }
+    list_remove(&request->queued.link);
+    list_append(&router->finished, &request->queued.link);
+}
+
+static void fail_request(struct router *router, struct numbered_request *request,
+                         enum wire_error error, struct bytes text)
+{
+    // A barrier stores nothing, so it can always be repeated.
+    request->error = request->is_barrier && error == WIRE_UNKNOWN_OUTCOME ? WIRE_NO_LEADER : error;
+    request->text = strndup(text.length > 0 ? (const char *)text.data : "", text.length);
+    if (request->pipeline && numbered_error_breaks(error)) {
+        request->pipeline->is_broken = true;
+        router->has_broken_pipeline = true;
+    }
+    finish_request(router, request);
+}
+
+static void fail_because(struct router *router, struct numbered_request *request,
+                         enum wire_error error, const char *cause)
+{
+    struct reason text;
+    if (request->is_barrier) {
+        reason_set(&text, 0, "a linearizable read is not possible now: %s", cause);
+    } else if (error == WIRE_UNKNOWN_OUTCOME) {
+        reason_set(&text, 0,
+                   "the events may or may not be stored: %s. Repeat the produce with the same key "
+                   "or sequence to find out",
+                   cause);
+    } else {
+        reason_set(&text, 0, "nothing was stored: %s", cause);
+    }
+    fail_request(router, request, error, bytes_of_text(text.text));
+}
+
+static void fail_all(struct router *router, struct list_node *requests, enum wire_error error,
+                     const char *cause)
+{
+    LIST_FOR_EACH(requests, link)
+    {
+        fail_because(router, numbered_request_of(link), error, cause);
+    }
+}
+
+// Returns whether the request has failed.
+static bool fail_if_broken(struct router *router, struct numbered_request *request)
+{
+    if (!request->pipeline || !request->pipeline->is_broken) {
+        return false;
+    }
+    request->error = WIRE_NO_LEADER;
+    request->text = strdup(TEXT_PIPELINE_BROKEN);
+    finish_request(router, request);
+    return true;
+}
+
+// The first loop's port holds every head already, so its own sessions are answered at once.
+static void return_finished(struct router *router)
+{
+    struct service *service = router->service;
+    struct list_node own;
+    list_init(&own);
+    LIST_FOR_EACH(&router->finished, link)
+    {
+        router->requests_count--;
+        if (numbered_request_of(link)->queued.session->service == service) {
+            list_remove(link);
+            list_append(&own, link);
+        }
+    }
+    if (!list_is_empty(&router->finished)) {
+        mailbox_return_numbered(service->node, &router->finished);
+    }
+    numbered_answer_all(&own);
+}
+
+// --- Requests at a leader ----------------------------------------------------------------------
+
+static struct handed *handed_at(const struct router_link *link, uint64_t token)
+{
+    return &link->handed[token % JOBS_MAX];
+}
+
+static void handed_release(struct router_link *link, struct handed *handed)
+{
+    link->count--;
+    link->live_count -= handed->request != NULL;
+    link->bytes -= handed->bytes;
+    link->is_chain_broken &= link->count > 0;
+    *handed = (struct handed){0};
+}
+
+// Fails all requests of the link, oldest first. Entries of sent requests stay in use, because the
+// leader still counts them.
+static void abandon_requests(struct router_link *link, enum wire_error unsent_error,
+                             const char *cause)
+{
+    uint64_t token = link->token_next > JOBS_MAX ? link->token_next - JOBS_MAX : 0;
+    for (; token < link->token_next && link->live_count > 0; token++) {
+        struct handed *handed = handed_at(link, token);
+        struct numbered_request *request = handed->request;
+        if (request && token >= link->token_unsent) {
+            handed_release(link, handed);
+            fail_because(link->router, request, unsent_error, cause);
+        } else if (request) {
+            handed->request = NULL;
+            link->live_count--;
+            fail_because(link->router, request, WIRE_UNKNOWN_OUTCOME, cause);
+        }
+    }
+    link->token_unsent = link->token_next;
+}
+
+static int take_result(struct router_link *link, const struct peer_judged *judged)
+{
+    struct router *router = link->router;
+    uint64_t token = judged->token;
+    if (token >= link->token_unsent || link->token_next - token > JOBS_MAX ||
+        !handed_at(link, token)->is_used) {
+        return ERR_INVALID;
+    }
+    struct numbered_request *request = handed_at(link, token)->request;
+    if (numbered_error_breaks((enum wire_error)judged->error)) {
+        link->is_chain_broken = true;
+    } else {
+        router->verdict_at = router->service->now;
+    }
+    link->progress_at = router->service->now;
+    handed_release(link, handed_at(link, token));
+    if (!request) {
+        return 0;
+    }
+    if (judged->error) {
+        fail_request(router, request, (enum wire_error)judged->error, judged->text);
+        return 0;
+    }
+    request->verdict = judged->verdict;
+    request->head = judged->head;
+    if (list_is_empty(&router->judged)) {
+        router->held_at = router->service->now;
+    }
+    router->judged_bytes += request->events.length;
+    list_append(&router->judged, &request->queued.link);
+    return 0;
+}
+
+static void take_local_results(struct router *router)
+{
+    struct peer_judged judged;
+    while (jobs_take_result(router->local->jobs, &judged)) {
+        int err = take_result(router->local, &judged);
+        assert(err == 0);
+    }
+}
+
+static struct peer_numbered message_of(const struct router_link *link, uint64_t token)
+{
+    const struct numbered_request *request = handed_at(link, token)->request;
+    return (struct peer_numbered){
+        .token = token,
+        .flags = (request->is_barrier ? NUMBERED_BARRIER : 0u) |
+                 (request->pipeline ? NUMBERED_CHAINED : 0u) |
+                 (token == link->token_chain ? NUMBERED_NEW_CHAIN : 0u),
+        .ballot = request->ballot,
+        .clock = request->clock,
+        .conditions = request->conditions,
+        .events_count = request->events_count,
+        .events = request->events,
+    };
+}
+
+// --- Handing over ------------------------------------------------------------------------------
+
+static struct router_link *leader_link(const struct router *router, const struct router_view *view)
+{
+    if (view->series->phase == SERIES_LEADING) {
+        return router->local;
+    }
+    return view->series->phase == SERIES_FOLLOWING ? view->link : NULL;
+}
+
+// The highest counter in this node's log. It covers `after`, the parents and the connection's
+// earlier plain produces, because the session's loop saw those before it sent the request.
+static uint64_t highest_counter(const struct service *service)
+{
+    const struct version_vector *vector = store_port_vector(service->port);
+    uint64_t highest = 0;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        highest = vector->entries[i].counter > highest ? vector->entries[i].counter : highest;
+    }
+    return highest;
+}
+
+static bool has_room(const struct router_link *link, const struct numbered_request *request)
+{
+    return !link->is_chain_broken && !handed_at(link, link->token_next)->is_used &&
+           jobs_have_room(link->count, link->bytes, request->events.length);
+}
+
+// Whether earlier requests of its connection are under way in another term or over another link.
+// They may still fail, so the request waits for their results.
+static bool is_held_back(const struct numbered_request *request, const struct router_link *link,
+                         struct ballot ballot)
+{
+    const struct numbered_pipeline *pipeline = request->pipeline;
+    return pipeline && pipeline->handed_count > 0 &&
+           (pipeline->link != link->id || !ballot_equal(pipeline->ballot, ballot));
+}
+
+static void hand_over(struct router_link *link, struct numbered_request *request)
+{
+    struct router *router = link->router;
+    uint64_t token = link->token_next++;
+    struct handed *handed = handed_at(link, token);
+    *handed = (struct handed){request, (uint32_t)request->events.length, .is_used = true};
+    if (link->count++ == 0) {
+        link->token_chain = token;
+    }
+    if (link->live_count++ == 0) {
+        link->progress_at = router->service->now;
+    }
+    link->bytes += handed->bytes;
+    list_remove(&request->queued.link);
+    request->is_handed = true;
+    if (request->pipeline) {
+        request->pipeline->handed_count++;
+        request->pipeline->ballot = request->ballot;
+        request->pipeline->link = link->id;
+    }
+    if (link != router->local) {
+        return;
+    }
+    struct peer_numbered numbered = message_of(link, token);
+    link->token_unsent = link->token_next;
+    if (jobs_submit(link->jobs, &numbered, request->name, request, true)) {
+        handed_release(link, handed);
+        fail_because(router, request, WIRE_BUSY, TEXT_NO_MEMORY);
+    }
+}
+
+bool router_collect(struct router *router)
+{
+    struct service *service = router->service;
+    struct list_node requests;
+    list_init(&requests);
+    mailbox_take_numbered(service->node, &requests);
+    list_append_all(&requests, &service->numbered_outbox);
+    LIST_FOR_EACH(&requests, link)
+    {
+        struct numbered_request *request = numbered_request_of(link);
+        request->waiting_since = service->now;
+        router->requests_count++;
+        (void)fail_if_broken(router, request);
+    }
+    list_append_all(&router->waiting, &requests);
+    return !list_is_empty(&router->waiting);
+}
+
+bool router_is_idle(const struct router *router)
+{
+    return router->requests_count == 0 && !jobs_have_results(router->local->jobs);
+}
+
+bool router_hand_over(struct router *router, const struct router_view *view)
+{
+    struct router_link *link = leader_link(router, view);
+    if (!link || list_is_empty(&router->waiting)) {
+        return !list_is_empty(&router->waiting);
+    }
+    if (!link->handed && !(link->handed = calloc(JOBS_MAX, sizeof *link->handed))) {
+        fail_all(router, &router->waiting, WIRE_BUSY, TEXT_NO_MEMORY);
+        return false;
+    }
+    uint64_t clock = highest_counter(router->service);
+    LIST_FOR_EACH(&router->waiting, node)
+    {
+        struct numbered_request *request = numbered_request_of(node);
+        if (fail_if_broken(router, request) || is_held_back(request, link, view->series->ballot)) {
+            continue;
+        }
+        if (!has_room(link, request)) {
+            break;
+        }
+        request->ballot = view->series->ballot;
+        request->clock = clock;
+        hand_over(link, request);
+    }
+    return !list_is_empty(&router->waiting);
+}
+
+// --- Heads and timeouts ------------------------------------------------------------------------
+
+// `bytes` are the events that a working leader may still be busy with.
+static bool is_late(const struct router *router, struct instant progress_at, size_t bytes)
+{
+    int64_t timeout_ms = ROUTER_TIMEOUT_MS + (int64_t)(bytes * ROUTER_MS_PER_MIB / MIB);
+    return instant_reached(instant_add(progress_at, duration_ms(timeout_ms)), router->service->now);
+}
+
+static void finish_held(struct router *router)
+{
+    const struct version_vector *vector = store_port_vector(router->service->port);
+    LIST_FOR_EACH(&router->judged, link)
+    {
+        struct numbered_request *request = numbered_request_of(link);
+        struct event_id held = {.counter = version_vector_get(vector, request->head.actor),
+                                .actor = request->head.actor};
+        if (held.counter != router->held.counter || held.actor != router->held.actor) {
+            router->held = held;
+            router->held_at = router->service->now;
+        }
+        if (held.counter < request->head.counter) {
+            return;
+        }
+        router->judged_bytes -= request->events.length;
+        finish_request(router, request);
+    }
+}
+
+static void fail_judged(struct router *router, const char *cause)
+{
+    fail_all(router, &router->judged, WIRE_UNKNOWN_OUTCOME, cause);
+    router->judged_bytes = 0;
+}
+
+// Requests that wait behind others at the leader depend on the timeout of those.
+static void expire_waiting(struct router *router, const struct router_view *view)
+{
+    const struct router_link *current = leader_link(router, view);
+    if ((current && current->live_count > 0) || !is_late(router, router->verdict_at, 0)) {
+        return;
+    }
+    const char *cause = current ? "the leader has not answered earlier requests; see `weir cluster "
+                                  "status`"
+                                : view->why_not->text;
+    LIST_FOR_EACH(&router->waiting, link)
+    {
+        struct numbered_request *request = numbered_request_of(link);
+        if (!is_late(router, request->waiting_since, 0)) {
+            return;
+        }
+        fail_because(router, request, WIRE_NO_LEADER, cause);
+    }
+}
+
+static void apply_timeouts(struct router *router, const struct router_view *view)
+{
+    const struct router_link *current = leader_link(router, view);
+    if (!list_is_empty(&router->judged) &&
+        is_late(router, router->held_at, current ? router->judged_bytes : 0)) {
+        fail_judged(router, "the leader has answered, but this node has not received the newest "
+                            "numbered events");
+    }
+    LIST_FOR_EACH(&router->links, node)
+    {
+        struct router_link *link = container_of(node, struct router_link, link);
+        if (link->live_count > 0 &&
+            is_late(router, link->progress_at, link == current ? link->bytes : 0)) {
+            abandon_requests(link, WIRE_NO_LEADER, "the leader has not answered in time");
+        }
+    }
+    expire_waiting(router, view);
+}
+
+static void timer_expired(struct timer *timer)
+{
+    service_wake(container_of(timer, struct router, timer)->service);
+}
+
+void router_finish(struct router *router, const struct router_view *view)
+{
+    struct service *service = router->service;
+    take_local_results(router);
+    finish_held(router);
+    apply_timeouts(router, view);
+    if (router->has_broken_pipeline) {
+        LIST_FOR_EACH(&router->waiting, link)
+        {
+            (void)fail_if_broken(router, numbered_request_of(link));
+        }
+        router->has_broken_pipeline = false;
+    }
+    if (!list_is_empty(&router->finished) && !list_is_empty(&router->waiting)) {
+        service_wake(service); // there may be room for them now
+    }
+    return_finished(router);
+    if (router->requests_count > 0 && !timer_is_set(&router->timer) &&
+        timer_set(&service->timers, &router->timer,
+                  instant_add(service->now, duration_ms(ROUTER_TICK_MS)))) {
+        service_wake(service);
+    }
+}
+
+// --- Links -------------------------------------------------------------------------------------
+
+struct router_link *router_link_new(struct router *router, uint64_t id)
+{
+    struct router_link *link = calloc(1, sizeof *link);
+    if (!link || !(link->jobs = jobs_new(router->leader))) {
+        free(link);
+        return NULL;
+    }
+    link->router = router;
+    link->id = id;
+    list_init(&link->link);
+    list_append(&router->links, &link->link);
+    return link;
+}
+
+void router_link_close(struct router_link *link)
+{
+    if (!link) {
+        return;
+    }
+    abandon_requests(link, WIRE_NO_LEADER, "the link to the leader has ended");
+    jobs_close(link->jobs);
+    numbered_request_unref(link->taken);
+    list_remove(&link->link);
+    free(link->handed);
+    free(link);
+}
+
+// Members may differ in their limit for the data of an event, so only the ceiling is checked here.
+static int receive_request(struct router_link *link, const struct peer_numbered *numbered,
+                           bool is_member, struct reason *reason)
+{
+    const struct produce_input input = {
+        .events = numbered->events,
+        .count = numbered->events_count,
+        .data_bytes_max = EVENT_DATA_BYTES_CEILING,
+    };
+    struct produce_draft draft = {0};
+    if (!(numbered->flags & NUMBERED_BARRIER) &&
+        produce_check_numbered(link->router->service, &input, &numbered->conditions, &draft,
+                               reason)) {
+        return ERR_INVALID;
+    }
+    int err = jobs_submit(link->jobs, numbered, draft.name, NULL, is_member);
+    if (err == ERR_LIMIT) {
+        return reason_set(reason, ERR_INVALID, "too many numbered produces are under way");
+    }
+    return err;
+}
+
+int router_link_receive(struct router_link *link, const struct peer_message *message,
+                        bool is_member, struct reason *reason)
+{
+    assert(message->kind == PEER_NUMBERED || message->kind == PEER_JUDGED);
+    if (message->kind == PEER_NUMBERED) {
+        return receive_request(link, &message->numbered, is_member, reason);
+    }
+    if (take_result(link, &message->judged)) {
+        return reason_set(reason, ERR_INVALID, "a verdict came for a request that is not open");
+    }
+    return 0;
+}
+
+bool router_link_has_message(const struct router_link *link)
+{
+    return link->token_unsent < link->token_next || jobs_have_results(link->jobs);
+}
+
+bool router_link_take_message(struct router_link *link, struct peer_message *message_out)
+{
+    numbered_request_unref(link->taken);
+    link->taken = NULL;
+    if (jobs_take_result(link->jobs, &message_out->judged)) {
+        message_out->kind = PEER_JUDGED;
+        return true;
+    }
+    if (link->token_unsent == link->token_next) {
+        return false;
+    }
+    uint64_t token = link->token_unsent++;
+    link->taken = numbered_request_ref(handed_at(link, token)->request);
+    message_out->kind = PEER_NUMBERED;
+    message_out->numbered = message_of(link, token);
+    return true;
+}
+
+// --- Life --------------------------------------------------------------------------------------
+
+int router_new(struct service *service, struct leader *leader, struct router **router_out)
+{
+    struct router *router = calloc(1, sizeof *router);
+    if (!router) {
+        return ERR_MEMORY;
+    }
+    router->service = service;
+    router->leader = leader;
+    router->timer.expired = timer_expired;
+    router->verdict_at = service->now;
+    list_init(&router->links);
+    list_init(&router->waiting);
+    list_init(&router->judged);
+    list_init(&router->finished);
+    router->local = router_link_new(router, 0);
+    if (!router->local) {
+        free(router);
+        return ERR_MEMORY;
+    }
+    *router_out = router;
+    return 0;
+}
+
+void router_shut_down(struct router *router)
+{
+    static const char STOPPING[] = "this node is stopping; use another one";
+    (void)router_collect(router);
+    take_local_results(router);
+    finish_held(router);
+    fail_judged(router, STOPPING);
+    LIST_FOR_EACH(&router->links, node)
+    {
+        abandon_requests(container_of(node, struct router_link, link), WIRE_SHUTTING_DOWN,
+                         STOPPING);
+    }
+    fail_all(router, &router->waiting, WIRE_SHUTTING_DOWN, STOPPING);
+    return_finished(router);
+    timer_clear(&router->service->timers, &router->timer);
+}
+
+void router_free(struct router *router)
+{
+    if (!router) {
+        return;
+    }
+    router_link_close(router->local);
+    assert(router->requests_count == 0 && list_is_empty(&router->links));
+    timer_clear(&router->service->timers, &router->timer);
+    free(router);
+}

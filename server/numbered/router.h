@@ -1,0 +1,63 @@
+// The router takes this node's numbered produces and barriers to the leader, here or over a link,
+// and returns each to its session once this node's log holds the head that the leader has named.
+// It also passes the requests of other members to this node's leader service. First loop only.
+#pragma once
+
+#include "proto/model/peer_message.h"
+#include "replication/series_status.h"
+
+struct leader;
+struct router;
+struct service;
+
+// The router's state for one link to another node.
+struct router_link;
+
+// A request fails after this time without progress. While its leader is still known to lead, it
+// gets ROUTER_MS_PER_MIB more for the events that are under way.
+enum { ROUTER_TIMEOUT_MS = 2500, ROUTER_MS_PER_MIB = 1000 };
+
+// The series as of this turn.
+struct router_view {
+    const struct series_status *series;
+    struct router_link *link;     // FOLLOWING: the link to the leader; NULL if it has ended
+    const struct reason *why_not; // the reason if there is no leader
+};
+
+// ERR_MEMORY.
+int router_new(struct service *service, struct leader *leader,
+               struct router **router_out) MUST_CHECK;
+// Every link must be closed, and no request may be under way. NULL is fine.
+void router_free(struct router *router);
+
+// Takes the new requests of all loops. Returns whether any request waits for a leader.
+bool router_collect(struct router *router);
+
+// Whether this node has no request under way, and no result to take from its own leader service.
+bool router_is_idle(const struct router *router);
+
+// Before leader_turn: hands the waiting requests to the leader. Returns whether some still wait.
+bool router_hand_over(struct router *router, const struct router_view *view);
+
+// After leader_turn: takes results, applies the timeouts, and returns finished requests.
+void router_finish(struct router *router, const struct router_view *view);
+
+// After leader_shut_down, and in every later turn: returns all requests at once.
+void router_shut_down(struct router *router);
+
+// --- Links -------------------------------------------------------------------------------------
+
+struct router_link *router_link_new(struct router *router, uint64_t id); // NULL: no memory
+
+// The link has ended. Its requests fail in the next turn. NULL is fine.
+void router_link_close(struct router_link *link);
+
+// Takes a NUMBERED or a JUDGED. After an error the link must end: ERR_INVALID with a reason, or
+// ERR_MEMORY.
+int router_link_receive(struct router_link *link, const struct peer_message *message,
+                        bool is_member, struct reason *reason) MUST_CHECK;
+
+bool router_link_has_message(const struct router_link *link);
+
+// The next message to send, whose views are valid until the next call. False: there is none.
+bool router_link_take_message(struct router_link *link, struct peer_message *message_out);

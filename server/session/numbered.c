@@ -1,0 +1,210 @@
+// A request is validated and copied once, waits in the session's queue like a plain produce, and
+// then joins the list that its loop hands to the router at the end of the turn. The router returns
+// every request exactly once. Until then it counts as in flight, which keeps its session in memory.
+
+#include "server/session/numbered.h"
+
+#include <assert.h>
+
+#include "proto/model/format.h"
+#include "proto/model/rights.h"
+#include "server/session/node.h"
+#include "server/session/numbered_request.h"
+#include "server/session/produce_check.h"
+#include "server/session/service_state.h"
+#include "server/session/session.h"
+
+static_assert(offsetof(struct numbered_request, queued) == 0,
+              "the queue frees a produce by this member");
+
+// --- Submitting --------------------------------------------------------------------------------
+
+// Whether this node can take the request to a leader. If not, the request is answered.
+static bool has_numbered_format(struct session *session, uint64_t id)
+{
+    const struct cluster_view *view = &session->service->node->view;
+    if (!atomic_load_explicit(&view->has_cluster, memory_order_relaxed)) {
+        session_answer_error(session, id, WIRE_REFUSED,
+                             "this node only reads its own log, and has no link to a leader: use "
+                             "another node, or restart it without --read-only");
+        return false;
+    }
+    if (atomic_load_explicit(&view->format, memory_order_relaxed) < FORMAT_NUMBERED) {
+        session_answer_error(session, id, WIRE_NEEDS_UPGRADE,
+                             "nothing was stored: expected versions, keys, producers and "
+                             "linearizable reads need format 2; run `weir cluster upgrade`");
+        return false;
+    }
+    return true;
+}
+
+// Answers the request and returns NULL if there is no memory.
+static struct numbered_request *request_new(struct session *session, uint64_t id, size_t length)
+{
+    struct numbered_request *request = malloc(sizeof *request + length);
+    if (!request) {
+        session_answer_error(session, id, WIRE_BUSY, "out of memory: nothing was stored");
+        return NULL;
+    }
+    *request = (struct numbered_request){.queued = {.session = session, .id = id}};
+    atomic_init(&request->references, 1);
+    list_init(&request->queued.link);
+    return request;
+}
+
+static void submit_barrier(struct session *session, uint64_t id)
+{
+    const struct rights *rights = session->rights;
+    if (rights && rights->consume.count == 0 && rights->produce.count == 0) {
+        session_answer_error(session, id, WIRE_DENIED,
+                             "this token has no right to consume or produce: ask an administrator");
+        return;
+    }
+    if (!has_numbered_format(session, id)) {
+        return;
+    }
+    struct numbered_request *request = request_new(session, id, 0);
+    if (!request) {
+        return;
+    }
+    request->is_barrier = true;
+    session_launched(session);
+    session->service->numbered_count++;
+    list_append(&session->service->numbered_outbox, &request->queued.link);
+}
+
+static void copy_produce(struct numbered_request *request, const struct request_numbered *from,
+                         struct bytes name)
+{
+    struct bytes producer = from->conditions.producer;
+    uint8_t *producer_copy = request->data + from->events.length;
+    memcpy(request->data, from->events.data, from->events.length);
+    if (producer.length > 0) {
+        memcpy(producer_copy, producer.data, producer.length);
+    }
+    request->events = bytes_of(request->data, from->events.length);
+    request->events_count = from->events_count;
+    request->name = bytes_of(request->data + (name.data - from->events.data), name.length);
+    request->conditions = from->conditions;
+    request->conditions.producer = bytes_of(producer_copy, producer.length);
+}
+
+static void submit_produce(struct session *session, uint64_t id,
+                           const struct request_numbered *numbered)
+{
+    if (session->has_numbered_failed) {
+        session_answer_error(session, id, WIRE_NO_LEADER, TEXT_PIPELINE_BROKEN);
+        return;
+    }
+    if (!produce_is_allowed(session, id) || !has_numbered_format(session, id)) {
+        return;
+    }
+    const struct produce_input input = {
+        .events = numbered->events,
+        .count = numbered->events_count,
+        .data_bytes_max = session->service->node->data_bytes_max,
+        .rights = session->rights,
+    };
+    struct produce_draft draft;
+    struct reason reason;
+    enum wire_error error =
+        produce_check_numbered(session->service, &input, &numbered->conditions, &draft, &reason);
+    if (error) {
+        session_answer_error(session, id, error, "%s", reason.text);
+        return;
+    }
+    struct numbered_request *request =
+        request_new(session, id, numbered->events.length + numbered->conditions.producer.length);
+    if (!request) {
+        produces_refuse_next(session);
+        return;
+    }
+    copy_produce(request, numbered, draft.name);
+    request->pipeline = session->is_unpipelined ? NULL : &session->pipeline;
+    request->queued.memory_bytes = numbered->events.length;
+    request->queued.may_wait = true;
+    produce_enqueue(&request->queued, &numbered->after, &draft);
+}
+
+void numbered_submit(struct session *session, const struct request *request)
+{
+    if (request->kind == REQUEST_BARRIER) {
+        submit_barrier(session, request->id);
+    } else {
+        submit_produce(session, request->id, &request->numbered);
+    }
+}
+
+void numbered_flush(struct service *service)
+{
+    struct list_node *outbox = &service->numbered_outbox;
+    if (list_is_empty(outbox) || mailbox_send_numbered(service->node, outbox)) {
+        return;
+    }
+    LIST_FOR_EACH(outbox, link)
+    {
+        struct numbered_request *request = numbered_request_of(link);
+        request->error = WIRE_SHUTTING_DOWN;
+        request->text = strdup("nothing was stored: " TEXT_NODE_STOPPING);
+    }
+    struct list_node refused;
+    list_init(&refused);
+    list_append_all(&refused, outbox);
+    numbered_answer_all(&refused);
+}
+
+// --- Answering ---------------------------------------------------------------------------------
+
+// An answer that the client does not take must not keep the request's events in memory, so it gets
+// its own copy of the verdict.
+static enum wire_error answer_request(struct numbered_request *request)
+{
+    struct session *session = request->queued.session;
+    struct answer answer = {.id = request->queued.id, .kind = REPLY_BARRIER};
+    if (request->error) {
+        answer.kind = REPLY_ERROR;
+        answer.code = request->error;
+        answer.text = request->text;
+        request->text = NULL;
+    } else if (!request->is_barrier) {
+        answer.kind = REPLY_NUMBERED;
+        answer.remarks = request->queued.remarks;
+        answer.verdict = malloc(sizeof *answer.verdict);
+        if (!answer.verdict) {
+            session_answer_error(session, answer.id, WIRE_UNKNOWN_OUTCOME,
+                                 "out of memory: the events may or may not be stored");
+            return WIRE_UNKNOWN_OUTCOME;
+        }
+        *answer.verdict = request->verdict;
+    }
+    session_answer(session, &answer);
+    return request->error;
+}
+
+static void finish_request(struct numbered_request *request)
+{
+    struct session *session = request->queued.session;
+    enum wire_error error = answer_request(request);
+    session->service->numbered_count--;
+    if (!request->is_barrier) {
+        if (request->pipeline && numbered_error_breaks(error)) {
+            session->has_numbered_failed = true;
+            produces_refuse_next(session); // plain produces must not overtake it either
+        }
+        produce_discharge(&request->queued);
+        if (--session->numbered_launched == 0) {
+            produces_advance(session);
+        }
+    }
+    numbered_request_unref(request);
+    session_landed(session);
+}
+
+void numbered_answer_all(struct list_node *requests)
+{
+    struct list_node *link;
+    while ((link = list_first(requests)) != NULL) {
+        list_remove(link);
+        finish_request(numbered_request_of(link));
+    }
+}

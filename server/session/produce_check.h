@@ -1,0 +1,38 @@
+// The validation of produced events, plain or numbered. Only the service validates events; the
+// leader validates forwarded events again.
+#pragma once
+
+#include "proto/model/numbered.h"
+#include "proto/model/reply.h"
+
+struct rights;
+struct service;
+
+// The findings of a validation.
+struct produce_draft {
+    uint32_t runs_count; // in service->runs
+    bool has_parents;    // some that are not here; in service->parents
+    bool has_orphans;    // parents that cannot be awaited
+    struct bytes name;   // of a numbered produce: the namespace of its events
+};
+
+struct produce_input {
+    struct bytes events;
+    uint32_t count;
+    uint64_t data_bytes_max;
+    const struct rights *rights; // NULL: all
+};
+
+// Checks the limits, every event and the rights, and cuts the events into runs. Returns 0, or the
+// error for the client with its text.
+enum wire_error produce_check(struct service *service, const struct produce_input *input,
+                              struct produce_draft *draft_out, struct reason *reason) MUST_CHECK;
+
+// The same for a numbered produce, which has further limits.
+enum wire_error produce_check_numbered(struct service *service, const struct produce_input *input,
+                                       const struct produce_conditions *conditions,
+                                       struct produce_draft *draft_out,
+                                       struct reason *reason) MUST_CHECK;
+
+// Whether this node lacks the parent of any event. The events need not be valid.
+bool produce_lacks_parent(const struct service *service, struct bytes events);

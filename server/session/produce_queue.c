@@ -1,0 +1,345 @@
+// Produces of one session are stored in the order in which they were sent. A produce that must wait
+// for its parent or for `after` therefore holds up the later ones: they are in the session's queue,
+// of which only the first is a waiter. Plain produces go to the store and numbered ones to the
+// leader, so a produce also waits until no produce of the other kind is under way.
+
+#include "server/session/produce_queue.h"
+
+#include <stdlib.h>
+
+#include "server/session/node.h"
+#include "server/session/produce_check.h"
+#include "server/session/service_state.h"
+#include "server/session/session.h"
+#include "server/session/waiter.h"
+
+enum {
+    CONGESTION_POLL_MS = 10,
+    REFUSES_MS = 1000,
+};
+
+// The events that a produce must come after; only for those that wait.
+struct produce_wait {
+    struct waiter waiter; // needs `after` and the parents
+    struct version_vector after;
+    struct queued_produce *queued;
+};
+
+// --- Refusing ----------------------------------------------------------------------------------
+
+static void wait_free(struct produce_wait *wait)
+{
+    if (wait) {
+        waiter_deinit(&wait->waiter);
+        version_vector_deinit(&wait->after);
+        free(wait);
+    }
+}
+
+void produce_discharge(struct queued_produce *queued)
+{
+    struct session *session = queued->session;
+    session->append_bytes -= queued->memory_bytes;
+    atomic_fetch_sub_explicit(&session->service->node->append_bytes[queued->may_wait],
+                              queued->memory_bytes, memory_order_relaxed);
+    session_relieve(session);
+}
+
+// Ends a produce that was not launched.
+static void produce_discard(struct queued_produce *queued)
+{
+    list_remove(&queued->link);
+    wait_free(queued->wait);
+    produce_discharge(queued);
+    free(queued);
+}
+
+static void produce_refuse(struct queued_produce *queued, enum wire_error code, const char *text)
+{
+    session_answer_error(queued->session, queued->id, code, "%s", text);
+    produce_discard(queued);
+}
+
+// A refusal that may have passed by the time the next request is looked at. What the client had
+// sent behind it before it knew must not be stored without it, so the session goes on refusing for
+// longer than an answer is on its way.
+void produces_refuse_next(struct session *session)
+{
+    struct instant now = session->service->now;
+    if (!session->is_unpipelined && instant_reached(session->refuses_until, now)) {
+        session->refuses_until = instant_add(now, duration_ms(REFUSES_MS));
+    }
+}
+
+bool produce_is_allowed(struct session *session, uint64_t id)
+{
+    const struct cluster_view *view = &session->service->node->view;
+    if (!atomic_load_explicit(&view->may_produce, memory_order_relaxed)) {
+        struct reason why = {0};
+        cluster_why_not(session->service->node, &why);
+        bool is_for_good = store_refusal(session->service->node->store, NULL) == ERR_DENIED;
+        session_answer_error(session, id, is_for_good ? WIRE_REFUSED : WIRE_NOT_MEMBER, "%s",
+                             why.text);
+        produces_refuse_next(session);
+        return false;
+    }
+    if (!instant_reached(session->refuses_until, session->service->now)) {
+        session_answer_error(session, id, WIRE_NOT_MEMBER,
+                             "nothing was stored: an earlier produce on this connection was just "
+                             "refused; send them all again, in order");
+        return false;
+    }
+    return true;
+}
+
+// BUSY is what clients send again after.
+void produces_deny(struct session *session)
+{
+    enum wire_error error = session->denied ? session->denied->code : WIRE_BUSY;
+    struct list_node *link;
+    while ((link = list_first(&session->produces)) != NULL) {
+        produce_refuse(container_of(link, struct queued_produce, link), error,
+                       "nothing was stored: what this token may do has changed; send it again");
+        produces_refuse_next(session);
+    }
+}
+
+void produces_drop(struct session *session)
+{
+    struct list_node *link;
+    while ((link = list_first(&session->produces)) != NULL) {
+        produce_discard(container_of(link, struct queued_produce, link));
+    }
+}
+
+// --- Waiting -----------------------------------------------------------------------------------
+
+static bool waits_for_other_kind(const struct queued_produce *queued)
+{
+    const struct session *session = queued->session;
+    return (queued->append ? session->numbered_launched : session->plain_launched) > 0;
+}
+
+static void launch_produce(struct queued_produce *queued)
+{
+    struct session *session = queued->session;
+    struct service *service = session->service;
+    session_launched(session);
+    if (queued->append) {
+        session->plain_launched++;
+        service->in_flight++;
+        store_append(service->port, queued->append);
+    } else {
+        session->numbered_launched++;
+        service->numbered_count++;
+        list_append(&service->numbered_outbox, &queued->link);
+    }
+}
+
+// While it waited the node may have been retired, or have become another.
+static void launch_late(struct queued_produce *queued)
+{
+    if (!produce_is_allowed(queued->session, queued->id)) {
+        produce_discard(queued);
+        return;
+    }
+    list_remove(&queued->link);
+    if (!queued->append) {
+        service_wake(queued->session->service); // the router may have had its turn already
+    }
+    launch_produce(queued);
+}
+
+// A wait is over: result as for waiter.resolve. False: the produce was refused.
+static bool wait_is_settled(struct queued_produce *queued, int result)
+{
+    struct produce_wait *wait = queued->wait;
+    const struct version_vector *here = store_port_vector(queued->session->service->port);
+    if (result == ERR_CLOSED) {
+        produce_refuse(queued, WIRE_SHUTTING_DOWN, "nothing was stored: " TEXT_NODE_STOPPING);
+        return false;
+    }
+    if (result == ERR_TIMEOUT && !version_vector_includes(here, &wait->after)) {
+        produce_refuse(queued, WIRE_TIMEOUT, "nothing was stored: " TEXT_AFTER_LATE);
+        return false;
+    }
+    if (result == ERR_TIMEOUT) {
+        queued->remarks |= REMARK_NOT_AFTER_PARENT;
+    }
+    wait_free(wait);
+    queued->wait = NULL;
+    return true;
+}
+
+static void produce_resolved(struct waiter *waiter, int result)
+{
+    struct produce_wait *wait = container_of(waiter, struct produce_wait, waiter);
+    struct queued_produce *queued = wait->queued;
+    struct session *session = queued->session;
+    (void)wait_is_settled(queued, result);
+    produces_advance(session);
+}
+
+// The first produce that must wait for events becomes a waiter.
+void produces_advance(struct session *session)
+{
+    const struct service *service = session->service;
+    struct list_node *link;
+    while ((link = list_first(&session->produces)) != NULL) {
+        struct queued_produce *queued = container_of(link, struct queued_produce, link);
+        if (queued->wait) {
+            struct waiter *waiter = &queued->wait->waiter;
+            bool is_covered = waiter_is_covered(waiter);
+            bool is_late = instant_reached(waiter->deadline, service->now);
+            if (!is_covered && !is_late && !service->is_shutting_down) {
+                if (waiter_is_waiting(waiter) || waiter_begin(waiter) == 0) {
+                    return;
+                }
+                produce_refuse(queued, WIRE_BUSY, "out of memory: nothing was stored");
+                continue;
+            }
+            waiter_stop(waiter);
+            int result = is_covered ? 0 : is_late ? ERR_TIMEOUT : ERR_CLOSED;
+            if (!wait_is_settled(queued, result)) {
+                continue;
+            }
+        }
+        if (waits_for_other_kind(queued)) {
+            return;
+        }
+        launch_late(queued);
+    }
+}
+
+// Makes the produce wait for `after` and its parents. ERR_INVALID: `after` is not a cursor.
+static int add_wait(struct queued_produce *queued, const struct request_after *after,
+                    const struct produce_draft *draft)
+{
+    struct service *service = queued->session->service;
+    struct produce_wait *wait = calloc(1, sizeof *wait);
+    if (!wait) {
+        return ERR_MEMORY;
+    }
+    waiter_init(&wait->waiter, queued->session, produce_resolved);
+    wait->queued = queued;
+    queued->wait = wait; // from here on produce_discard frees it
+    int err = waiter_take_after(&wait->waiter, after);
+    if (err == 0) {
+        err = version_vector_copy(&wait->after, &wait->waiter.need);
+    }
+    if (err == 0 && draft->has_parents) {
+        err = version_vector_merge(&wait->waiter.need, &service->parents);
+    }
+    return err;
+}
+
+void produce_enqueue(struct queued_produce *queued, const struct request_after *after,
+                     const struct produce_draft *draft)
+{
+    struct session *session = queued->session;
+    list_init(&queued->link);
+    queued->remarks = draft->has_orphans ? REMARK_NOT_AFTER_PARENT : 0;
+    session->append_bytes += queued->memory_bytes;
+    atomic_fetch_add_explicit(&session->service->node->append_bytes[queued->may_wait],
+                              queued->memory_bytes, memory_order_relaxed);
+    bool awaits_events = after->cursor.length > 0 || draft->has_parents;
+    if (!awaits_events && list_is_empty(&session->produces) && !waits_for_other_kind(queued)) {
+        launch_produce(queued);
+        return;
+    }
+    int err = awaits_events ? add_wait(queued, after, draft) : 0;
+    if (err == ERR_INVALID) {
+        produce_refuse(queued, WIRE_INVALID_CURSOR, TEXT_AFTER_INVALID);
+    } else if (err) {
+        produce_refuse(queued, wire_error_of(err), "out of memory: nothing was stored");
+    } else {
+        list_append(&session->produces, &queued->link);
+        produces_advance(session);
+    }
+}
+
+// --- Memory ------------------------------------------------------------------------------------
+
+// Whether the node as a whole has as much of produces in memory as it may: those of all sessions.
+static bool node_is_loaded(const struct node *node, bool is_waiting, size_t more)
+{
+    uint64_t bytes = atomic_load_explicit(&node->append_bytes[is_waiting], memory_order_relaxed);
+    return bytes > 0 && bytes + more > node->append_bytes_max;
+}
+
+static void congestion_expired(struct timer *timer)
+{
+    struct service *service = container_of(timer, struct service, congestion);
+    bool is_congested = store_is_congested(service->node->store);
+    // Without a timer nobody would ask again, so then all sessions go on.
+    bool asks_again = timer_set(&service->timers, timer,
+                                instant_add(service->now, duration_ms(CONGESTION_POLL_MS))) == 0;
+    LIST_FOR_EACH(&service->congested, link)
+    {
+        struct session *session = container_of(link, struct session, congested_link);
+        if (!asks_again ||
+            (!is_congested && !node_is_loaded(service->node, session->congested_may_wait,
+                                              session->congested_bytes))) {
+            list_remove(link);
+            session_relieve(session);
+        }
+    }
+    if (list_is_empty(&service->congested)) {
+        timer_clear(&service->timers, timer);
+    }
+}
+
+// Whether the indexer is too far behind, or memory for produces is used up: asked again by a timer.
+static bool waits_for_node(struct session *session, bool is_waiting, size_t length)
+{
+    struct service *service = session->service;
+    if (!store_is_congested(service->node->store) &&
+        !node_is_loaded(service->node, is_waiting, length)) {
+        return false;
+    }
+    if (!timer_is_set(&service->congestion)) {
+        service->congestion.expired = congestion_expired;
+        struct instant at = instant_add(service->now, duration_ms(CONGESTION_POLL_MS));
+        if (timer_set(&service->timers, &service->congestion, at)) {
+            return false;
+        }
+    }
+    session->congested_may_wait = is_waiting;
+    session->congested_bytes = length;
+    if (list_is_empty(&session->congested_link)) {
+        list_append(&service->congested, &session->congested_link);
+    }
+    return true;
+}
+
+bool produce_may_wait(const struct session *session, const struct request *request)
+{
+    return request->kind == REQUEST_NUMBERED || request->produce.after.cursor.length > 0 ||
+           request->produce.replicas > 1 || !list_is_empty(&session->produces) ||
+           session->numbered_launched > 0;
+}
+
+bool produce_must_wait(struct session *session, const struct request *request)
+{
+    struct bytes events =
+        request->kind == REQUEST_NUMBERED ? request->numbered.events : request->produce.events;
+    size_t length = events.length;
+    if (session->append_bytes > 0 && session->append_bytes + length > SESSION_APPEND_BYTES_MAX) {
+        return true;
+    }
+    // Parents are looked for in advance only when there is no room to wait for them.
+    const struct service *service = session->service;
+    bool is_waiting =
+        produce_may_wait(session, request) ||
+        (node_is_loaded(service->node, true, length) && produce_lacks_parent(service, events));
+    return waits_for_node(session, is_waiting, length);
+}
+
+bool session_waits_for_cluster(const struct session *session)
+{
+    if (!list_is_empty(&session->congested_link)) {
+        return session->congested_may_wait;
+    }
+    return !list_is_empty(&session->produces) || !list_is_empty(&session->produces_held) ||
+           session->numbered_launched > 0;
+}

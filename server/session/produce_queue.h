@@ -1,0 +1,54 @@
+// The order and the memory of a session's produces, plain and numbered.
+#pragma once
+
+#include "proto/base/list.h"
+#include "proto/model/reply.h"
+#include "proto/model/request.h"
+
+struct append;
+struct produce_draft;
+struct session;
+
+// The common part of both kinds of produce. It is the first member of their allocation, which the
+// queue frees if the produce is never launched.
+struct queued_produce {
+    struct list_node link; // of the session's queue; after the launch, its owner may use it
+    struct session *session;
+    struct produce_wait *wait;
+    struct append *append; // of a plain produce; NULL: it is for the leader
+    uint64_t id;
+    size_t memory_bytes; // charged to its session and to the node
+    uint32_t remarks;
+    bool may_wait; // selects the budget in node->append_bytes
+};
+
+// Whether a PRODUCE or NUMBERED cannot be taken now: too much of this session is not stored yet, or
+// the indexer is too far behind (then the session is listed to be told).
+bool produce_must_wait(struct session *session, const struct request *request);
+
+// Whether the produce counts as one that may wait, even if all its parents are here.
+bool produce_may_wait(const struct session *session, const struct request *request);
+
+// Whether this node may produce, and has not just refused an earlier produce of the session. If
+// not, the request is answered.
+bool produce_is_allowed(struct session *session, uint64_t id);
+
+// Takes a validated produce, charges its memory, and launches it now or later: hands it to the
+// store, or to its loop's outbox for the router. Otherwise it answers the request with an error.
+void produce_enqueue(struct queued_produce *queued, const struct request_after *after,
+                     const struct produce_draft *draft);
+
+// Returns the produce's memory to the budgets. Does not free it.
+void produce_discharge(struct queued_produce *queued);
+
+// Launches the queued produces that need not wait any more, in order.
+void produces_advance(struct session *session);
+
+// A produce was refused for a reason that may pass: refuses those pipelined after it, too.
+void produces_refuse_next(struct session *session);
+
+// The session's rights have changed: refuses the queued produces.
+void produces_deny(struct session *session);
+
+// Drops the queued produces without an answer.
+void produces_drop(struct session *session);

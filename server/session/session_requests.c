@@ -1,0 +1,154 @@
+// A client's requests come in here, whatever its protocol, and go to the part of the node that
+// answers them. When the client goes, each of those parts drops its unfinished requests.
+
+#include <assert.h>
+
+#include "proto/model/request_type.h"
+#include "server/session/access.h"
+#include "server/session/consumer.h"
+#include "server/session/numbered.h"
+#include "server/session/produce.h"
+#include "server/session/produce_queue.h"
+#include "server/session/query.h"
+#include "server/session/readiness.h"
+#include "server/session/service_state.h"
+#include "server/session/session.h"
+#include "server/session/subscription.h"
+
+static bool is_produce(const struct request *request)
+{
+    return request->kind == REQUEST_PRODUCE || request->kind == REQUEST_NUMBERED;
+}
+
+static void submit_about_subscription(struct session *session, const struct request *request)
+{
+    struct subscription *subscription = session_subscription(session, request->id);
+    struct consumer *consumer = subscription ? NULL : session_consumer(session, request->id);
+    if (consumer && request->kind == REQUEST_STOP) {
+        consumer_stop(consumer);
+    } else if (consumer) {
+        consumer_add_credit(consumer, request->credit.bytes);
+    }
+    if (!subscription) {
+        return; // or it crossed with the end
+    }
+    if (request->kind == REQUEST_STOP) {
+        subscription_stop(subscription);
+    } else {
+        subscription_credit(subscription, request->credit.bytes);
+    }
+}
+
+// Answers the request if the client may not make it, or the node cannot answer it yet.
+static bool deny_request(struct session *session, const struct request *request)
+{
+    const struct denial *denial = access_refuses(session, request);
+    if (!denial) {
+        denial = readiness_refuses(session, request);
+    }
+    if (!denial) {
+        return false;
+    }
+    // To an ATTACH, BUSY means that the subscription is full; REFUSED sends clients to another
+    // node.
+    bool is_redirected = request->kind == REQUEST_ATTACH && denial->code == WIRE_BUSY;
+    session_answer_error(session, request->id, is_redirected ? WIRE_REFUSED : denial->code, "%s",
+                         denial->text);
+    if (is_produce(request) && denial->code == WIRE_BUSY) {
+        produces_refuse_next(session);
+    }
+    return true;
+}
+
+static void submit_admitted(struct session *session, const struct request *request)
+{
+    const struct request_type *type = request_type_of(request->kind);
+    if (deny_request(session, request)) {
+        return;
+    }
+    switch (type->handler) {
+    case HANDLER_IMMEDIATE:
+        session_answer(session, &(struct answer){.id = request->id, .kind = type->reply});
+        return;
+    case HANDLER_PRODUCE:
+        produce_submit(session, request);
+        return;
+    case HANDLER_SUBSCRIBE:
+        subscription_submit(session, request);
+        return;
+    case HANDLER_QUERY:
+        query_submit(session, request);
+        return;
+    case HANDLER_ATTACH:
+        consumer_attach(session, request);
+        return;
+    case HANDLER_ACK:
+        consumer_ack(session, request);
+        return;
+    case HANDLER_FIRST_LOOP:
+        consumer_ask(session, request);
+        return;
+    case HANDLER_NUMBERED:
+        numbered_submit(session, request);
+        return;
+    case HANDLER_NONE:
+    case HANDLER_FLOW_CONTROL:
+        break;
+    }
+    session_answer_error(session, request->id, WIRE_UNSUPPORTED,
+                         "requests of kind %u are not allowed here", (unsigned)request->kind);
+}
+
+int session_submit(struct session *session, const struct request *request, struct instant now)
+{
+    struct service *service = session->service;
+    assert(!session->is_closed);
+    service->now = now;
+    if (request_type_of(request->kind)->handler == HANDLER_FLOW_CONTROL) {
+        submit_about_subscription(session, request);
+        return 0;
+    }
+    if (session_is_full(session) || (is_produce(request) && produce_must_wait(session, request))) {
+        session->is_saturated = true;
+        return SESSION_SATURATED;
+    }
+    int err = session_admit(session);
+    if (err) {
+        return err;
+    }
+    if (service->is_shutting_down) {
+        session_answer_error(session, request->id, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+    } else if ((session->subscriptions_count > 0 && session_subscription(session, request->id)) ||
+               session_consumer(session, request->id)) {
+        session_answer_error(session, request->id, WIRE_DUPLICATE_ID,
+                             "id %llu already belongs to an open subscription: use another id",
+                             (unsigned long long)request->id);
+    } else {
+        submit_admitted(session, request);
+    }
+    return 0;
+}
+
+void session_close(struct session *session)
+{
+    if (!session) {
+        return;
+    }
+    assert(!session->is_closed);
+    session->is_closed = true;
+    session->in_flight++; // held until everything below is done
+    session->service->in_flight++;
+    while (session->subscriptions_count > 0) {
+        subscription_close(session->subscriptions[session->subscriptions_count - 1]);
+    }
+    consumers_close(session);
+    queries_close(session);
+    produces_close(session);
+    session_drop_answers(session);
+    list_remove(&session->link);
+    list_remove(&session->ready_link);
+    list_remove(&session->patient_link);
+    list_remove(&session->congested_link);
+    assert(session->waiters_count == 0);
+    session_landed(session);
+}

@@ -1,0 +1,334 @@
+// The way of numbered produces and barriers to the leader and back.
+
+#include "server/numbered/jobs.h"
+#include "server/numbered/router.h"
+#include "server/turn.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/server/router_fixture.h"
+
+enum { JUST_IN_TIME_MS = ROUTER_TIMEOUT_MS - 100, A_LITTLE_MORE_MS = 300 };
+
+static uint64_t store_plain_event(void)
+{
+    uint64_t id = routed_produce_plain(2);
+    assert_answer(id, REPLY_PRODUCED);
+    return routed.answers[id].own_head;
+}
+
+// --- This node asks ----------------------------------------------------------------------------
+
+START_TEST(requests_of_all_loops_reach_the_local_leader_in_order)
+{
+    uint64_t head = store_plain_event();
+    routed_lead(7);
+    uint64_t ids[] = {routed_produce(0), routed_produce(1), routed_barrier(1)};
+    ck_assert_uint_eq(routed.submitted_count, 3);
+    ck_assert_uint_eq(routed.submitted[1]->ballot.round, 7);
+    ck_assert_uint_eq(routed.submitted[1]->clock, head);
+    ck_assert(bytes_equal(routed.submitted[1]->name, bytes_of_text("/a")));
+    ck_assert(!routed.submitted[1]->is_barrier && routed.submitted[2]->is_barrier);
+    for (unsigned i = 0; i < 3; i++) {
+        assert_unanswered(ids[i]);
+        routed_finish(i, 0, head);
+        assert_answer(ids[i], i < 2 ? REPLY_NUMBERED : REPLY_BARRIER);
+    }
+    ck_assert_uint_eq(routed.answers[ids[1]].number, 2);
+}
+END_TEST
+
+START_TEST(answer_waits_until_this_node_holds_the_head)
+{
+    uint64_t head = store_plain_event() + 1;
+    routed_follow(1);
+    uint64_t id = routed_produce(1);
+    routed_judge(0, 0, head);
+    assert_unanswered(id);
+    store_plain_event();
+    assert_answer(id, REPLY_NUMBERED);
+    ck_assert_uint_eq(routed.answers[id].own_head, head);
+}
+END_TEST
+
+START_TEST(head_that_never_comes_is_unknown)
+{
+    routed_follow(1);
+    uint64_t id = routed_produce(1);
+    routed_judge(0, 0, 1000);
+    routed_pass_ms(JUST_IN_TIME_MS);
+    store_plain_event(); // the head comes closer
+    routed_pass_ms(JUST_IN_TIME_MS);
+    assert_unanswered(id);
+    routed_pass_ms(A_LITTLE_MORE_MS);
+    assert_error(id, WIRE_UNKNOWN_OUTCOME);
+}
+END_TEST
+
+START_TEST(request_waits_for_a_series_and_its_leader)
+{
+    routed.series.phase = SERIES_ABSENT;
+    uint64_t id = routed_produce(1);
+    ck_assert_uint_gt(routed.series_wanted, 0);
+    routed_pass_ms(JUST_IN_TIME_MS);
+    routed_follow(1);
+    routed_judge(0, 0, 0);
+    assert_answer(id, REPLY_NUMBERED);
+}
+END_TEST
+
+START_TEST(without_a_leader_nothing_is_stored_and_the_pipeline_ends)
+{
+    uint64_t first = routed_produce(1);
+    uint64_t barrier = routed_barrier(0);
+    routed_pass_ms(JUST_IN_TIME_MS);
+    uint64_t second = routed_produce(1);
+    assert_unanswered(first);
+    routed_pass_ms(A_LITTLE_MORE_MS);
+    assert_error(first, WIRE_NO_LEADER);
+    ck_assert_ptr_nonnull(strstr(routed.answers[first].text, "the scripted reason"));
+    assert_error(second, WIRE_NO_LEADER);
+    assert_error(barrier, WIRE_NO_LEADER);
+    routed_lead(1);
+    assert_error(routed_produce(1), WIRE_NO_LEADER);
+    ck_assert_uint_eq(routed.submitted_count, 0);
+    routed_produce(0); // a failed barrier stops nothing
+    ck_assert_uint_eq(routed.submitted_count, 1);
+}
+END_TEST
+
+START_TEST(ended_link_makes_sent_requests_unknown_and_resends_none)
+{
+    routed_follow(1);
+    uint64_t sent = routed_produce(1);
+    uint64_t barrier = routed_barrier(1);
+    hand.is_deaf = true;
+    uint64_t unsent = routed_produce(0);
+    hand_link_down();
+    routed_lead(2);
+    assert_error(sent, WIRE_UNKNOWN_OUTCOME);
+    assert_error(barrier, WIRE_NO_LEADER);
+    assert_error(unsent, WIRE_NO_LEADER);
+    ck_assert_uint_eq(routed.submitted_count, 0);
+}
+END_TEST
+
+START_TEST(silent_leader_makes_requests_unknown_and_may_still_answer)
+{
+    bool is_local = _i == 0;
+    (is_local ? routed_lead : routed_follow)(1);
+    uint64_t id = routed_produce(2);
+    routed_pass_ms(JUST_IN_TIME_MS);
+    assert_unanswered(id);
+    routed_pass_ms(A_LITTLE_MORE_MS);
+    assert_error(id, WIRE_UNKNOWN_OUTCOME);
+    ck_assert(!is_local || bytes_equal(routed.submitted[0]->name, bytes_of_text("/a")));
+    uint64_t next = routed_produce(2); // this client's requests are independent
+    (is_local ? routed_finish : routed_judge)(0, 0, 0);
+    (is_local ? routed_finish : routed_judge)(1, 0, 0);
+    ck_assert_uint_eq(routed.answers[next].number, 2);
+}
+END_TEST
+
+START_TEST(deep_pipeline_does_not_time_out_while_verdicts_come)
+{
+    routed_follow(1);
+    for (unsigned i = 0; i < JOBS_MAX + 2; i++) {
+        routed_produce(1);
+    }
+    ck_assert_uint_eq(routed.forwarded_count, JOBS_MAX);
+    for (unsigned i = 0; i < JOBS_MAX + 2; i++) {
+        routed_pass_ms(i < 3 ? JUST_IN_TIME_MS : 0);
+        routed_judge(i, 0, 0);
+        ck_assert_uint_eq(routed.answers[i + 1].number, i + 1);
+    }
+}
+END_TEST
+
+START_TEST(large_request_gets_more_time_only_while_its_leader_leads)
+{
+    routed_follow(1);
+    hand.is_deaf = true;
+    uint64_t large = routed_submit(1, routed_request(NUMBERED_BYTES_MAX - 100));
+    uint64_t small = routed_produce(0);
+    routed_pass_ms(2 * ROUTER_TIMEOUT_MS);
+    hand.is_deaf = false;
+    routed_pass_ms(2 * ROUTER_TIMEOUT_MS);
+    ck_assert_uint_eq(routed.forwarded_count, 1);
+    assert_unanswered(large);
+    assert_unanswered(small);
+    routed.series.phase = SERIES_LEADERLESS;
+    routed_pass_ms(A_LITTLE_MORE_MS);
+    assert_error(large, WIRE_UNKNOWN_OUTCOME);
+    assert_error(small, WIRE_NO_LEADER);
+}
+END_TEST
+
+START_TEST(connection_names_one_ballot_at_a_time)
+{
+    bool has_failed = _i == 1;
+    routed_follow(1);
+    routed_produce(1);
+    routed_follow(2);
+    uint64_t held_back = routed_produce(1);
+    routed_produce(0); // another connection goes on
+    ck_assert_uint_eq(routed.forwarded_count, 2);
+    routed_judge(1, 0, 0);
+    routed_judge(0, has_failed ? WIRE_UNKNOWN_OUTCOME : 0, 0);
+    ck_assert_uint_eq(routed.forwarded_count, has_failed ? 2 : 3);
+    assert_error(held_back, has_failed ? WIRE_NO_LEADER : 0);
+    ck_assert_uint_eq(routed.forwarded[2].ballot.round, has_failed ? 0 : 2);
+}
+END_TEST
+
+START_TEST(new_chain_begins_once_all_results_of_a_broken_chain_are_here)
+{
+    routed_follow(1);
+    uint64_t first = routed_produce(1);
+    routed_produce(1);
+    ck_assert_uint_eq(routed.forwarded[0].flags, NUMBERED_CHAINED | NUMBERED_NEW_CHAIN);
+    ck_assert_uint_eq(routed.forwarded[1].flags, NUMBERED_CHAINED);
+    routed_judge(0, WIRE_BUSY, 0);
+    ck_assert_str_eq(routed.answers[first].text, "the hand's text");
+    routed_produce(0);
+    ck_assert_uint_eq(routed.forwarded_count, 2);
+    routed_judge(1, WIRE_NO_LEADER, 0);
+    ck_assert_uint_eq(routed.forwarded[2].flags, NUMBERED_CHAINED | NUMBERED_NEW_CHAIN);
+}
+END_TEST
+
+START_TEST(refusal_of_the_judge_stops_nothing)
+{
+    routed_lead(1);
+    uint64_t id = routed_produce(1);
+    routed_finish(0, WIRE_REFUSED, 0);
+    assert_error(id, WIRE_REFUSED);
+    routed_produce(1);
+    ck_assert_uint_eq(routed.submitted_count, 2);
+}
+END_TEST
+
+START_TEST(shutdown_answers_every_request)
+{
+    routed_follow(1);
+    uint64_t judged = routed_produce(2);
+    routed_judge(0, 0, 1000);
+    uint64_t sent = routed_produce(0);
+    routed.series.phase = SERIES_LEADERLESS;
+    uint64_t waiting = routed_barrier(0);
+    service_shut_down(hand.fixture.nodes[0].service);
+    uint64_t late = routed_produce(1); // its loop has not heard of the shutdown
+    assert_error(judged, WIRE_UNKNOWN_OUTCOME);
+    assert_error(sent, WIRE_UNKNOWN_OUTCOME);
+    assert_error(waiting, WIRE_SHUTTING_DOWN);
+    assert_error(late, WIRE_SHUTTING_DOWN);
+    ck_assert(service_is_idle(routed.second));
+}
+END_TEST
+
+START_TEST(verdict_that_nobody_asked_for_ends_the_link)
+{
+    routed_follow(1);
+    routed_produce(1);
+    routed_judge(0, 0, 0);
+    const struct peer_message message = {PEER_JUDGED, .judged = {.token = (uint64_t)_i}};
+    ck_assert_int_lt(hand_say(&message), 0);
+}
+END_TEST
+
+// --- Another node asks -------------------------------------------------------------------------
+
+static int forward_request(uint64_t token, uint32_t flags, struct request request)
+{
+    const struct peer_message message = {
+        .kind = PEER_NUMBERED,
+        .numbered = {token, flags, .ballot = {5, 1}, .clock = 77,
+                     .conditions = request.numbered.conditions,
+                     .events_count = request.numbered.events_count,
+                     .events = request.numbered.events},
+    };
+    int result = hand_say(&message);
+    routed_pass_ms(0);
+    return result;
+}
+
+START_TEST(forwarded_request_is_judged_and_answered)
+{
+    scripted.held = &hand.ahead;
+    struct request request = routed_request(3);
+    request.numbered.conditions.producer_kind = PRODUCER_KEY;
+    request.numbered.conditions.producer = bytes_of_text("key");
+    ck_assert_int_eq(forward_request(9, NUMBERED_CHAINED | NUMBERED_NEW_CHAIN, request), 0);
+    struct leader_request *first = routed.submitted[0];
+    ck_assert(first->ballot.round == 5 && first->clock == 77);
+    ck_assert(bytes_equal(first->events, request.numbered.events));
+    ck_assert(bytes_equal(first->name, bytes_of_text("/a")));
+    ck_assert(bytes_equal(first->conditions.producer, bytes_of_text("key")));
+    first->chain->failed_at = 1;
+    ck_assert_int_eq(forward_request(10, NUMBERED_CHAINED, request), 0);
+    ck_assert_uint_eq(routed.submitted[1]->chain->failed_at, 1);
+    routed_finish(0, 0, 33);
+    routed_finish(1, WIRE_NO_LEADER, 0);
+    ck_assert(routed.judged[0].token == 9 && routed.judged[0].head.counter == 33);
+    ck_assert(routed.judged[1].token == 10 && routed.judged[1].error == WIRE_NO_LEADER);
+    ck_assert_int_eq(forward_request(11, NUMBERED_CHAINED | NUMBERED_NEW_CHAIN, request), 0);
+    ck_assert_uint_eq(routed.submitted[2]->chain->failed_at, 0);
+    hand_link_down(); // the leader finishes that request after its link has gone
+}
+END_TEST
+
+START_TEST(request_of_a_stranger_is_not_judged_nor_is_the_rest_of_its_chain)
+{
+    ck_assert_int_eq(forward_request(0, NUMBERED_CHAINED | NUMBERED_NEW_CHAIN, routed_request(1)),
+                     0);
+    scripted.held = &hand.ahead; // it is a member now
+    ck_assert_int_eq(forward_request(1, NUMBERED_CHAINED, routed_request(1)), 0);
+    ck_assert_uint_eq(routed.submitted_count, 0);
+    ck_assert_uint_eq(routed.judged[0].error, WIRE_NO_LEADER);
+    ck_assert_uint_eq(routed.judged[1].error, WIRE_NO_LEADER);
+}
+END_TEST
+
+START_TEST(invalid_forwarded_events_end_the_link)
+{
+    scripted.held = &hand.ahead;
+    struct request request = routed_request(1);
+    request.numbered.events_count = 2;
+    ck_assert_int_lt(forward_request(0, 0, request), 0);
+    ck_assert_uint_eq(routed.submitted_count, 0);
+}
+END_TEST
+
+START_TEST(too_many_forwarded_bytes_end_the_link)
+{
+    scripted.held = &hand.ahead;
+    ck_assert_int_eq(forward_request(0, 0, routed_request(JOBS_BYTES_MAX)), 0);
+    ck_assert_int_lt(forward_request(1, 0, routed_request(1)), 0);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("server/routing/router");
+    TCase *test_case = tcase_create("router");
+    tcase_add_checked_fixture(test_case, routed_setup, routed_teardown);
+    tcase_set_timeout(test_case, 120);
+    tcase_add_test(test_case, requests_of_all_loops_reach_the_local_leader_in_order);
+    tcase_add_test(test_case, answer_waits_until_this_node_holds_the_head);
+    tcase_add_test(test_case, head_that_never_comes_is_unknown);
+    tcase_add_test(test_case, request_waits_for_a_series_and_its_leader);
+    tcase_add_test(test_case, without_a_leader_nothing_is_stored_and_the_pipeline_ends);
+    tcase_add_test(test_case, ended_link_makes_sent_requests_unknown_and_resends_none);
+    tcase_add_loop_test(test_case, silent_leader_makes_requests_unknown_and_may_still_answer, 0, 2);
+    tcase_add_test(test_case, deep_pipeline_does_not_time_out_while_verdicts_come);
+    tcase_add_test(test_case, large_request_gets_more_time_only_while_its_leader_leads);
+    tcase_add_loop_test(test_case, connection_names_one_ballot_at_a_time, 0, 2);
+    tcase_add_test(test_case, new_chain_begins_once_all_results_of_a_broken_chain_are_here);
+    tcase_add_test(test_case, refusal_of_the_judge_stops_nothing);
+    tcase_add_test(test_case, shutdown_answers_every_request);
+    tcase_add_loop_test(test_case, verdict_that_nobody_asked_for_ends_the_link, 0, 2);
+    tcase_add_test(test_case, forwarded_request_is_judged_and_answered);
+    tcase_add_test(test_case, request_of_a_stranger_is_not_judged_nor_is_the_rest_of_its_chain);
+    tcase_add_test(test_case, invalid_forwarded_events_end_the_link);
+    tcase_add_test(test_case, too_many_forwarded_bytes_end_the_link);
+    suite_add_tcase(suite, test_case);
+    return check_main(suite);
+}
