@@ -4,6 +4,7 @@ client_core_sources = files(
   'attachment.c',
   'backoff.c',
   'codec.c',
+  'conditions.c',
   'definition.c',
   'handed.c',
   'produces.c',

@@ -2,18 +2,31 @@
 // knows which tickets it holds. A batch keeps its events until it is answered, so that it can be
 // sent again when it is certain that nothing was stored. Results are handed out from the front of
 // the ring, in the order of the calls.
+//
+// A call with conditions is a batch of its own. It always has a key or a producer, so it is sent
+// again even if it may have been stored.
 
 #include "client/produces.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
+#include "client/conditions.h"
 #include "client/size.h"
 #include "proto/base/limits.h"
 #include "proto/base/utf8.h"
 #include "proto/model/namespace.h"
 
 enum { TICKETS_FIRST = 256, SPARE_BYTES_MAX = 1024 * 1024 };
+
+enum {
+    TIMEOUT_MS_DEFAULT = 30000, // longer than a silent node is waited for
+    // The time that the client was told last may be long past when a call is made, so a time limit
+    // starts with the next check.
+    START_DELAY_MS = 10,
+    RANDOM_KEY_LENGTH = WEIR_KEY_SEED_SIZE + sizeof(uint64_t), // the seed and the ticket
+    CONDITIONAL_BYTES = sizeof(struct outgoing) + sizeof(struct conditional), // count as pending
+};
 
 static struct ticket *ticket_at(const struct produces *produces, uint64_t ticket)
 {
@@ -45,6 +58,7 @@ static void outgoing_free(struct produces *produces, struct outgoing *outgoing)
     list_remove(&outgoing->node);
     give_back(produces, &outgoing->batch);
     buffer_deinit(&outgoing->after);
+    free(outgoing->conditional);
     free(outgoing);
 }
 
@@ -52,6 +66,7 @@ void produces_init(struct produces *produces, const struct produces_limits *limi
 {
     *produces = (struct produces){.limits = *limits, .ticket_front = 1, .ticket_end = 1};
     list_init(&produces->batches);
+    produces->check_at = INSTANT_NEVER;
 }
 
 void produces_deinit(struct produces *produces)
@@ -249,13 +264,54 @@ static int check_room(const struct produces *produces, const struct produces_cal
     return 0;
 }
 
+static int add_conditions(struct produces *produces, const struct produces_call *call,
+                          struct outgoing *outgoing, struct reason *reason)
+{
+    struct produce_conditions conditions = call->conditions;
+    uint8_t key[RANDOM_KEY_LENGTH];
+    if (conditions.producer_kind == PRODUCER_NONE) {
+        if (!produces->has_key_seed) {
+            return reason_set(reason, ERR_INVALID,
+                              "this client has no random bytes for a key: call weir_seed_keys "
+                              "first, or give the produce a key or a producer");
+        }
+        memcpy(key, produces->key_seed, WEIR_KEY_SEED_SIZE);
+        memcpy(key + WEIR_KEY_SEED_SIZE, &outgoing->ticket_first, sizeof outgoing->ticket_first);
+        conditions.producer_kind = PRODUCER_KEY;
+        conditions.producer = bytes_of(key, sizeof key);
+    }
+    int err = conditions_check_batch(&outgoing->batch, reason);
+    if (err != 0) {
+        return err;
+    }
+    struct conditional *conditional = malloc(sizeof *conditional + conditions.producer.length);
+    if (!conditional) {
+        return ERR_MEMORY;
+    }
+    *conditional = (struct conditional){
+        .conditions = conditions,
+        .timeout_ms = call->timeout_ms > 0 ? call->timeout_ms : TIMEOUT_MS_DEFAULT,
+        .until = INSTANT_NEVER,
+        .refuser_until = INSTANT_NEVER,
+    };
+    memcpy(conditional->producer, conditions.producer.data, conditions.producer.length);
+    conditional->conditions.producer.data = conditional->producer;
+    outgoing->conditional = conditional;
+    outgoing->state = OUTGOING_QUEUED;
+    produces->pending_bytes += CONDITIONAL_BYTES;
+    produces->check_at =
+        instant_earlier(produces->check_at, instant_add(call->now, duration_ms(START_DELAY_MS)));
+    return 0;
+}
+
 // Into the open batch, or a new one where that is full or stored in another way.
 static int add_call(struct produces *produces, const struct produces_call *call,
                     struct outgoing **outgoing_out, uint32_t *offset_out, struct reason *reason)
 {
     struct outgoing *outgoing = open_batch(produces);
     int err = BATCH_FULL;
-    if (outgoing && settings_equal(&outgoing->settings, &call->settings)) {
+    bool has_conditions = !conditions_are_plain(&call->conditions);
+    if (outgoing && !has_conditions && settings_equal(&outgoing->settings, &call->settings)) {
         *offset_out = outgoing->batch.count;
         size_t before = outgoing->batch.events.length;
         err = add_drafts(&outgoing->batch, call, reason);
@@ -272,6 +328,9 @@ static int add_call(struct produces *produces, const struct produces_call *call,
         if (err == BATCH_FULL) {
             err = reason_set(reason, ERR_LIMIT, "events of more than %llu bytes in one call",
                              (unsigned long long)PRODUCE_BYTES_MAX);
+        }
+        if (err == 0 && has_conditions) {
+            err = add_conditions(produces, call, added, reason);
         }
         if (err != 0) {
             outgoing_free(produces, added);
@@ -365,11 +424,27 @@ static void settle(struct produces *produces, struct outgoing *outgoing, int err
     outgoing->err = err;
     produces->pending_bytes -= outgoing->batch.events.length;
     give_back(produces, &outgoing->batch);
+    if (!outgoing->conditional) {
+        return;
+    }
+    produces->pending_bytes -= CONDITIONAL_BYTES;
+    if (outgoing->conditional->is_unknown) {
+        struct reason cause = outgoing->reason;
+        outgoing->err = reason_set(&outgoing->reason, ERR_UNKNOWN,
+                                   "an attempt got no answer, so the events may or may not be "
+                                   "stored. Last error: %s",
+                                   cause.text);
+    }
 }
 
 // What may be stored later, or by another node.
-static bool can_come(const struct produces_limits *limits, uint32_t code)
+static bool can_come(const struct produces_limits *limits, const struct outgoing *outgoing,
+                     uint32_t code)
 {
+    if (outgoing->conditional) {
+        return limits->reconnects && (code == WIRE_NOT_MEMBER || code == WIRE_BUSY ||
+                                      code == WIRE_NO_LEADER || code == WIRE_UNKNOWN_OUTCOME);
+    }
     return (limits->retries && (code == WIRE_NOT_MEMBER || code == WIRE_BUSY)) ||
            (limits->repeats && code == WIRE_UNKNOWN_OUTCOME);
 }
@@ -422,34 +497,44 @@ static void fail_denied(struct produces *produces)
     }
 }
 
-bool produces_answered(struct produces *produces, struct outgoing *outgoing,
-                       const struct reply *reply)
+static void take_verdict(struct produces *produces, struct outgoing *outgoing,
+                         const struct reply_numbered *numbered)
 {
-    assert(outgoing->state == OUTGOING_SENT);
-    if (reply->kind == REPLY_PRODUCED) {
-        if (produces->has_denied) {
-            fail_denied(produces);
-        }
-        outgoing->first = reply->produced.first;
-        outgoing->nodes_durable = reply->produced.nodes_durable;
-        outgoing->remarks = reply->produced.remarks;
-        settle(produces, outgoing, 0);
-        return false;
+    struct conditional *conditional = outgoing->conditional;
+    conditional->verdict = numbered->verdict;
+    // The leader finds an earlier attempt by its key or sequence, but not in an older epoch.
+    conditional->is_unknown &= numbered->verdict.outcome == OUTCOME_STALE_EPOCH;
+    outgoing->first = numbered->verdict.first;
+    outgoing->remarks = numbered->remarks;
+    settle(produces, outgoing,
+           conditions_explain(&conditional->conditions, &conditional->verdict, &outgoing->batch,
+                              &outgoing->reason));
+}
+
+// True: the request is queued again.
+static bool take_refusal(struct produces *produces, struct outgoing *outgoing, uint32_t code,
+                         struct bytes text)
+{
+    int err = refusal_err(code);
+    if (outgoing->conditional && err == ERR_UNKNOWN) {
+        outgoing->conditional->is_unknown = true;
     }
     if (outgoing->is_behind_failure) {
         settle(produces, outgoing, outgoing->err);
         return false;
     }
-    int err = refusal_err(reply->error.code);
-    if (err == ERR_CLOSED || can_come(&produces->limits, reply->error.code)) {
+    if (outgoing->conditional && code == WIRE_UNKNOWN_MESSAGE) {
+        text = bytes_of_text("this node is too old for expected versions, keys and producers: "
+                             "upgrade it. Nothing was stored");
+    }
+    reason_set(&outgoing->reason, err, "%.*s", (int)text.length, (const char *)text.data);
+    if (err == ERR_CLOSED || can_come(&produces->limits, outgoing, code)) {
         outgoing->state = OUTGOING_QUEUED;
         produces->queued = NULL;
         produces->sent_count--;
         produces->unknown += err == ERR_UNKNOWN ? outgoing->batch.count : 0;
         return true;
     }
-    reason_set(&outgoing->reason, err, "%.*s", (int)reply->error.text.length,
-               (const char *)reply->error.text.data);
     settle(produces, outgoing, err);
     if (produces->limits.repeats) {
         fail_behind(produces, outgoing);
@@ -457,7 +542,55 @@ bool produces_answered(struct produces *produces, struct outgoing *outgoing,
     return false;
 }
 
-uint64_t produces_lost(struct produces *produces, uint64_t stream_sent)
+bool produces_answered(struct produces *produces, struct outgoing *outgoing,
+                       const struct reply *reply)
+{
+    assert(outgoing->state == OUTGOING_SENT);
+    if (reply->kind == REPLY_ERROR) {
+        return take_refusal(produces, outgoing, reply->error.code, reply->error.text);
+    }
+    if (produces->has_denied) {
+        fail_denied(produces);
+    }
+    if (outgoing->conditional) {
+        take_verdict(produces, outgoing, &reply->numbered);
+        return false;
+    }
+    outgoing->first = reply->produced.first;
+    outgoing->nodes_durable = reply->produced.nodes_durable;
+    outgoing->remarks = reply->produced.remarks;
+    settle(produces, outgoing, 0);
+    return false;
+}
+
+// Returns whether the request is queued again although it may have been stored.
+static bool lose_sent(struct produces *produces, struct outgoing *outgoing, bool is_unsent,
+                      const char *text)
+{
+    if (outgoing->is_behind_failure && is_unsent) {
+        settle(produces, outgoing, outgoing->err);
+        return false;
+    }
+    if (outgoing->conditional) {
+        outgoing->conditional->is_unknown |= !is_unsent;
+        reason_set(&outgoing->reason, 0, "%s", text);
+    }
+    bool repeats = outgoing->conditional ? produces->limits.reconnects : produces->limits.repeats;
+    if (is_unsent || (repeats && !outgoing->is_behind_failure)) {
+        outgoing->state = OUTGOING_QUEUED;
+        produces->sent_count--;
+        return !is_unsent;
+    }
+    if (!outgoing->conditional) {
+        reason_set(&outgoing->reason, ERR_UNKNOWN,
+                   "the connection was lost before the node answered: "
+                   "the events may or may not be stored");
+    }
+    settle(produces, outgoing, ERR_UNKNOWN);
+    return false;
+}
+
+uint64_t produces_lost(struct produces *produces, uint64_t stream_sent, const char *text)
 {
     uint64_t repeated = produces->unknown;
     produces->unknown = 0;
@@ -467,26 +600,120 @@ uint64_t produces_lost(struct produces *produces, uint64_t stream_sent)
     {
         struct outgoing *outgoing = outgoing_of(node);
         outgoing->is_denied = false;
-        if (outgoing->state != OUTGOING_SENT) {
-            continue;
+        if (outgoing->state == OUTGOING_SENT &&
+            lose_sent(produces, outgoing, outgoing->stream_end > stream_sent, text)) {
+            repeated += outgoing->batch.count;
         }
-        bool is_unsent = outgoing->stream_end > stream_sent;
-        if (outgoing->is_behind_failure && is_unsent) {
-            settle(produces, outgoing, outgoing->err);
-            continue;
-        }
-        if (is_unsent || (produces->limits.repeats && !outgoing->is_behind_failure)) {
-            outgoing->state = OUTGOING_QUEUED;
-            produces->sent_count--;
-            repeated += is_unsent ? 0 : outgoing->batch.count;
-            continue;
-        }
-        reason_set(&outgoing->reason, ERR_UNKNOWN,
-                   "the connection was lost before the node answered: "
-                   "the events may or may not be stored");
-        settle(produces, outgoing, ERR_UNKNOWN);
     }
     return repeated;
+}
+
+static bool is_unfinished_conditional(const struct outgoing *outgoing)
+{
+    return outgoing->conditional && outgoing->state != OUTGOING_ANSWERED;
+}
+
+// Ends a queued request with conditions. Those after it are not sent any more, so that none of them
+// is stored without it.
+static void give_up(struct produces *produces, struct outgoing *first, int err, const char *text)
+{
+    assert(first->conditional && first->state == OUTGOING_QUEUED);
+    struct reason cause;
+    reason_set(&cause, err, "%s", text[0] ? text : "no node could be reached");
+    for (struct list_node *node = &first->node; node != &produces->batches; node = node->next) {
+        struct outgoing *outgoing = outgoing_of(node);
+        if (!is_unfinished_conditional(outgoing)) {
+            continue;
+        }
+        const char *verdict = outgoing->conditional->is_unknown ? "" : "not stored in time: ";
+        bool is_sent = outgoing->state == OUTGOING_SENT;
+        outgoing->is_behind_failure = true;
+        outgoing->err = reason_set(&outgoing->reason, err, "%s%s",
+                                   err == ERR_TIMEOUT && !is_sent ? verdict : "", cause.text);
+        if (!is_sent) {
+            settle(produces, outgoing, err);
+            produces->given_up++;
+        }
+    }
+    if (produces->limits.repeats) {
+        fail_behind(produces, first);
+    }
+}
+
+static void start_time(struct conditional *conditional, struct instant now)
+{
+    if (conditional->has_started) {
+        return;
+    }
+    conditional->has_started = true;
+    conditional->started = now;
+    if (conditional->timeout_ms != WEIR_TIMEOUT_NEVER) {
+        conditional->until = instant_add(now, duration_ms(conditional->timeout_ms));
+    }
+}
+
+bool produces_check_time(struct produces *produces, struct instant now)
+{
+    if (!instant_reached(produces->check_at, now)) {
+        return false;
+    }
+    struct instant next = INSTANT_NEVER;
+    LIST_FOR_EACH(&produces->batches, node)
+    {
+        struct outgoing *outgoing = outgoing_of(node);
+        if (!is_unfinished_conditional(outgoing)) {
+            continue;
+        }
+        start_time(outgoing->conditional, now);
+        if (!instant_reached(outgoing->conditional->until, now)) {
+            next = instant_earlier(next, outgoing->conditional->until);
+        } else if (outgoing->state == OUTGOING_SENT) {
+            return true;
+        } else {
+            give_up(produces, outgoing, ERR_TIMEOUT, outgoing->reason.text);
+        }
+    }
+    produces->check_at = next;
+    return false;
+}
+
+void produces_note_no_leader(struct outgoing *outgoing, uint32_t node, struct instant ready_at,
+                             struct instant now)
+{
+    struct conditional *conditional = outgoing->conditional;
+    if (!conditional || conditional->until.ns == INSTANT_NEVER.ns) {
+        return;
+    }
+    struct instant sent = conditional->started.ns > ready_at.ns ? conditional->started : ready_at;
+    conditional->refuser = node;
+    conditional->refuser_until.ns = conditional->until.ns - (now.ns - sent.ns);
+}
+
+void produces_connected(struct produces *produces, uint32_t node, struct instant now)
+{
+    LIST_FOR_EACH(&produces->batches, each)
+    {
+        struct outgoing *outgoing = outgoing_of(each);
+        if (!is_unfinished_conditional(outgoing)) {
+            continue;
+        }
+        const struct conditional *conditional = outgoing->conditional;
+        bool is_refuser = conditional->refuser == node;
+        if (instant_reached(conditional->until, now) ||
+            (is_refuser && instant_reached(conditional->refuser_until, now))) {
+            give_up(produces, outgoing, ERR_TIMEOUT, outgoing->reason.text);
+        }
+    }
+}
+
+void produces_end(struct produces *produces, int err, const char *text)
+{
+    LIST_FOR_EACH(&produces->batches, node)
+    {
+        if (is_unfinished_conditional(outgoing_of(node))) {
+            give_up(produces, outgoing_of(node), err, text);
+        }
+    }
 }
 
 static void fill(const struct outgoing *outgoing, const struct ticket *entry, uint64_t ticket,
@@ -498,6 +725,10 @@ static void fill(const struct outgoing *outgoing, const struct ticket *entry, ui
         .count = entry->count,
         .context = entry->context,
     };
+    if (outgoing->conditional) {
+        conditions_fill(&outgoing->conditional->conditions, &outgoing->conditional->verdict,
+                        produced);
+    }
     if (outgoing->err != 0) {
         produced->text = outgoing->reason.text[0] ? outgoing->reason.text : err_text(outgoing->err);
         return;
@@ -528,14 +759,35 @@ bool produces_take(struct produces *produces, struct weir_produced *produced_out
         }
         produces->pending_events -= entry->count;
         fill(outgoing, entry, ticket, produced_out);
+        if (produced_out->text) { // produces_take_ticket may free the batch
+            reason_set(&produces->told, 0, "%s", produced_out->text);
+            produced_out->text = produces->told.text;
+        }
         *on_produced_out = entry->on_produced;
         return true;
+    }
+}
+
+// A program that waits for each result never calls produces_take.
+static void free_taken(struct produces *produces)
+{
+    struct outgoing *outgoing = outgoing_of(list_first(&produces->batches));
+    while (outgoing && outgoing->state == OUTGOING_ANSWERED) {
+        if (produces->ticket_front == outgoing->ticket_end) {
+            outgoing_free(produces, outgoing);
+            outgoing = outgoing_of(list_first(&produces->batches));
+        } else if (ticket_at(produces, produces->ticket_front)->is_taken) {
+            produces->ticket_front++;
+        } else {
+            return;
+        }
     }
 }
 
 int produces_take_ticket(struct produces *produces, uint64_t ticket,
                          struct weir_produced *produced_out)
 {
+    free_taken(produces);
     if (ticket < produces->ticket_front || ticket >= produces->ticket_end) {
         return WEIR_NOTHING;
     }

@@ -21,11 +21,27 @@ enum outgoing_state {
     OUTGOING_ANSWERED, // its results are being handed out
 };
 
+// The additional state of a request with conditions, which holds a single call.
+struct conditional {
+    struct produce_conditions conditions; // points to `producer`
+    struct produce_verdict verdict;
+    uint32_t timeout_ms;
+    bool has_started; // its time runs: the client has been told the time since the call
+    bool is_unknown;  // an attempt may have been stored
+    struct instant started;
+    struct instant until;
+    // The last node that had no leader would not answer again in time after `refuser_until`.
+    uint32_t refuser; // its place in the roster
+    struct instant refuser_until;
+    uint8_t producer[];
+};
+
 // One request.
 struct outgoing {
     struct list_node node;
     enum outgoing_state state;
     struct batch batch;
+    struct conditional *conditional; // NULL: a plain produce
     struct buffer after;
     struct produce_settings settings; // its `after` is a view of that
     uint64_t ticket_first;
@@ -55,8 +71,9 @@ struct produces_limits {
     struct duration linger;
     uint32_t pending_events_max;
     uint64_t pending_bytes_max;
-    bool repeats; // what may or may not be stored
-    bool retries; // what a node may store later
+    bool repeats;    // what may or may not be stored
+    bool retries;    // what a node may store later
+    bool reconnects; // so requests with conditions are sent again
 };
 
 enum { PRODUCES_SPARES_MAX = 8 };
@@ -77,6 +94,11 @@ struct produces {
     uint32_t sent_count;                      // batches
     struct batch spares[PRODUCES_SPARES_MAX]; // memory without events
     uint32_t spares_count;
+    struct instant check_at; // produces_check_time has work then
+    uint64_t given_up;       // requests with conditions that ended without an answer, ever
+    struct reason told;      // the text of the result that produces_take gave last
+    bool has_key_seed;
+    uint8_t key_seed[WEIR_KEY_SEED_SIZE];
 };
 
 void produces_init(struct produces *produces, const struct produces_limits *limits);
@@ -89,6 +111,8 @@ struct produces_call {
     size_t count;
     const struct weir_id *parent;
     struct produce_settings settings;
+    struct produce_conditions conditions;
+    uint32_t timeout_ms; // with conditions; 0: the default
     weir_on_produced *on_produced;
     void *context;
     uint64_t data_bytes_max;
@@ -115,8 +139,22 @@ bool produces_answered(struct produces *produces, struct outgoing *outgoing,
                        const struct reply *reply);
 
 // The connection is lost, of whose stream `stream_sent` bytes were taken. Returns how many events
-// are to be sent again that may be stored.
-uint64_t produces_lost(struct produces *produces, uint64_t stream_sent);
+// are to be sent again that may be stored. `text` says why it was lost.
+uint64_t produces_lost(struct produces *produces, uint64_t stream_sent, const char *text);
+
+// Ends the requests with conditions whose time is over. True: such a request is still under way,
+// and ends once its connection is lost.
+bool produces_check_time(struct produces *produces, struct instant now) MUST_CHECK;
+
+// The node at this place in the roster, connected since `ready_at`, has no leader for the request.
+// If the client returns to it with less time left than this attempt took, produces_connected ends
+// the request: another attempt could only turn "not stored" into "unknown".
+void produces_note_no_leader(struct outgoing *outgoing, uint32_t node, struct instant ready_at,
+                             struct instant now);
+void produces_connected(struct produces *produces, uint32_t node, struct instant now);
+
+// The client has ended, without a connection. Ends all requests with conditions.
+void produces_end(struct produces *produces, int err, const char *text);
 
 // The next result to be handed out, in order; or that of one ticket. Views stay until the next call
 // of a function that is not const. False: none is there.

@@ -54,6 +54,8 @@ static enum weir_result_kind result_kind(enum request_kind kind)
         [REPLY_SUBSCRIPTIONS] = WEIR_RESULT_SUBSCRIPTIONS,
         [REPLY_ACCESS] = WEIR_RESULT_ACCESS,
         [REPLY_STRAND] = WEIR_RESULT_STRAND,
+        [REPLY_BARRIER] = WEIR_RESULT_BARRIER,
+        [REPLY_VERSION] = WEIR_RESULT_VERSION,
     };
     enum reply_kind reply = request_type_of(kind)->reply;
     assert(reply < sizeof BY_REPLY && BY_REPLY[reply] != 0);
@@ -146,6 +148,7 @@ int asked_new(enum request_kind kind, const struct weir_request_options *options
     asked->request.kind = kind;
     asked->result.kind = result_kind(kind);
     asked->result.context = read.context;
+    asked->never_moves = read.never_moves;
     err = keep_after(asked, &read, reason);
     err = err ? err : keep_filter(asked, &read, reason);
     if (err != 0) {

@@ -21,6 +21,7 @@ struct asked {
     struct weir_result result; // ticket, kind and context from the beginning
     bool is_once;              // changes something: is given to one connection only
     bool is_here;              // and is for the node that was connected when it was asked
+    bool never_moves;          // a node that is not ready for it is not left
     struct refusals refusals;
     struct request request;
     struct kept *kept;            // texts

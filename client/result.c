@@ -127,6 +127,13 @@ void result_fill(struct asked *asked)
 {
     switch (asked->result.kind) {
     case WEIR_RESULT_PONG:
+    case WEIR_RESULT_BARRIER:
+        break;
+    case WEIR_RESULT_VERSION:
+        asked->result.version = asked->reply.version.version;
+        asked->result.has_sequence = asked->reply.version.has_producer;
+        asked->result.epoch = asked->reply.version.epoch;
+        asked->result.sequence = asked->reply.version.sequence;
         break;
     case WEIR_RESULT_SUBSCRIPTIONS:
         fill_subscriptions(asked);

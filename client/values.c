@@ -23,14 +23,34 @@ static_assert(WEIR_ERR_NOT_FOUND == (int)ERR_NOT_FOUND && WEIR_ERR_TIMEOUT == (i
 static_assert(sizeof(struct weir_reason) == sizeof(struct reason), "a reason fits");
 static_assert(WEIR_ID_TEXT_SIZE == EVENT_ID_TEXT_LENGTH + 1, "an id fits");
 
+static_assert(-ERR_COUNT >= WEIR_ERR_CONFLICT, "the errors that only libweir has are free");
+
 const char *weir_err_name(int err)
 {
-    return err_name(err);
+    switch (err) {
+    case WEIR_ERR_CONFLICT:
+        return "conflict";
+    case WEIR_ERR_STALE_EPOCH:
+        return "stale epoch";
+    case WEIR_ERR_SEQUENCE_GAP:
+        return "sequence gap";
+    default:
+        return err_name(err);
+    }
 }
 
 const char *weir_err_text(int err)
 {
-    return err_text(err);
+    switch (err) {
+    case WEIR_ERR_CONFLICT:
+        return "the namespace is not at the expected version";
+    case WEIR_ERR_STALE_EPOCH:
+        return "the producer has used a higher epoch";
+    case WEIR_ERR_SEQUENCE_GAP:
+        return "the sequence is not the producer's next";
+    default:
+        return err_text(err);
+    }
 }
 
 const char *weir_version(void)

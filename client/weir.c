@@ -46,6 +46,7 @@ static int take_limits(struct weir *weir, const struct weir_options *options, st
             options->pending_bytes_max ? options->pending_bytes_max : PENDING_BYTES,
         .repeats = options->repeats,
         .retries = options->retries || options->repeats,
+        .reconnects = options->reconnect != WEIR_RECONNECT_NEVER,
     };
     if (limits.batch_events_max > PRODUCE_EVENTS_MAX ||
         limits.batch_bytes_max > PRODUCE_BYTES_MAX) {
@@ -321,7 +322,7 @@ static uint64_t end_connection(struct weir *weir, int err)
     }
     core_fail(connection->core, err, weir->lost_reason.text);
     weir_pump(weir);
-    uint64_t repeated = produces_lost(&weir->produces, weir->stream_sent);
+    uint64_t repeated = produces_lost(&weir->produces, weir->stream_sent, weir->lost_reason.text);
     requests_lost(&weir->requests, weir->stream_sent);
     weir_lose_attachments(weir, connection->core);
     weir->connection = NULL;
@@ -383,6 +384,7 @@ void weir_disconnected(struct weir *weir, int err, const char *text, int64_t now
         weir->reason = weir->lost_reason;
         weir->err = err;
         weir->want = WEIR_WANT_NOTHING;
+        produces_end(&weir->produces, err, weir->reason.text);
         return;
     }
     struct duration pause =
@@ -466,6 +468,27 @@ static void send_requests(struct weir *weir, struct core *core)
     }
 }
 
+static int send_batch(struct core *core, const struct outgoing *outgoing)
+{
+    uint64_t tag = (uint64_t)(uintptr_t)outgoing;
+    struct produce_options options = {
+        .after.cursor = outgoing->settings.after,
+        .after.timeout_ms = outgoing->settings.after_timeout_ms,
+        .replicas = outgoing->settings.replicas,
+        .replicas_timeout_ms = outgoing->settings.replicas_timeout_ms,
+    };
+    if (!outgoing->conditional) {
+        return core_produce(core, &outgoing->batch, &options, tag);
+    }
+    struct request_numbered numbered = {
+        .after = options.after,
+        .events_count = outgoing->batch.count,
+        .events = buffer_bytes(&outgoing->batch.events),
+        .conditions = outgoing->conditional->conditions,
+    };
+    return core_produce_numbered(core, &numbered, tag);
+}
+
 // Gives batches to the core as long as the socket keeps up; what waits here can be sent elsewhere.
 static void send_batches(struct weir *weir, struct core *core)
 {
@@ -475,14 +498,7 @@ static void send_batches(struct weir *weir, struct core *core)
         if (!outgoing) {
             return;
         }
-        struct produce_options options = {
-            .after.cursor = outgoing->settings.after,
-            .after.timeout_ms = outgoing->settings.after_timeout_ms,
-            .replicas = outgoing->settings.replicas,
-            .replicas_timeout_ms = outgoing->settings.replicas_timeout_ms,
-        };
-        int err = core_produce(core, &outgoing->batch, &options, (uint64_t)(uintptr_t)outgoing);
-        if (err != 0) {
+        if (send_batch(core, outgoing) != 0) {
             return; // too many are under way, or there is no memory now: later
         }
         uint64_t stream_end = weir->stream_sent + core_output(core).length;
@@ -520,7 +536,7 @@ int64_t weir_deadline(const struct weir *weir)
     switch (weir->want) {
     case WEIR_WANT_TIME:
     case WEIR_WANT_CONNECT:
-        return weir->until.ns;
+        return instant_earlier(weir->until, weir->produces.check_at).ns;
     case WEIR_WANT_CLOSE:
         return weir->now.ns;
     case WEIR_WANT_NOTHING:
@@ -528,7 +544,7 @@ int64_t weir_deadline(const struct weir *weir)
     case WEIR_WANT_BYTES:
         break;
     }
-    deadline = core_deadline(weir->connection->core);
+    deadline = instant_earlier(core_deadline(weir->connection->core), weir->produces.check_at);
     if (weir->is_leaving) {
         deadline = instant_earlier(deadline, weir->leave_until);
     } else if (weir->is_ready) {
@@ -541,6 +557,9 @@ int64_t weir_deadline(const struct weir *weir)
 void weir_tick(struct weir *weir, int64_t now_ns)
 {
     weir->now.ns = now_ns;
+    if (produces_check_time(&weir->produces, weir->now)) {
+        weir_drop(weir, ERR_TIMEOUT, "the node has not answered a produce within its time limit");
+    }
     if (weir->want == WEIR_WANT_TIME && instant_reached(weir->until, weir->now)) {
         begin_connect(weir);
     } else if (weir->want == WEIR_WANT_CONNECT && instant_reached(weir->until, weir->now)) {

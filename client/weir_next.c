@@ -60,6 +60,7 @@ void weir_on_ready(struct weir *weir, const struct reply_hello *hello)
     weir->is_ready = true;
     weir->was_ready = true;
     weir->ready_at = weir->now;
+    produces_connected(&weir->produces, weir->roster.at, weir->now);
     weir_resume(weir);
 }
 
@@ -67,10 +68,13 @@ void weir_on_ready(struct weir *weir, const struct reply_hello *hello)
 // Requests for a node's own state do not wait: they are how people find out why it is not ready.
 static bool redirect_request(struct weir *weir, struct asked *asked, const struct reply *reply)
 {
-    bool is_not_ready = reply->kind == REPLY_ERROR &&
-                        (reply->error.code == WIRE_BUSY || reply->error.code == WIRE_NOT_MEMBER);
-    bool waits = !request_type_of(asked->request.kind)->is_diagnostic;
-    return is_not_ready && !asked->is_here &&
+    uint32_t code = reply->kind == REPLY_ERROR ? reply->error.code : 0;
+    bool has_lost_leader = code == WIRE_UNKNOWN_OUTCOME && asked->request.kind == REQUEST_BARRIER;
+    bool is_not_ready =
+        code == WIRE_BUSY || code == WIRE_NOT_MEMBER || code == WIRE_NO_LEADER || has_lost_leader;
+    // A node that has no leader has waited already.
+    bool waits = !request_type_of(asked->request.kind)->is_diagnostic && code != WIRE_NO_LEADER;
+    return is_not_ready && !asked->is_here && !asked->never_moves &&
            weir_try_next_node(weir, &asked->refusals, waits, reply->error.text);
 }
 
@@ -82,7 +86,10 @@ void weir_on_answer(struct weir *weir, const struct notice *notice)
     void *asked = (void *)(uintptr_t)notice->tag;
     bool is_queued = false;
     weir->is_run = false;
-    if (notice->request == REQUEST_PRODUCE) {
+    if (notice_is_of_produce(notice)) {
+        if (is_error && reply->error.code == WIRE_NO_LEADER) {
+            produces_note_no_leader(asked, weir->roster.at, weir->ready_at, weir->now);
+        }
         is_queued = produces_answered(&weir->produces, asked, reply);
     } else if (notice->request == REQUEST_ACK || notice->request == REQUEST_NACK) {
         weir_on_acked(weir, notice);

@@ -1,5 +1,6 @@
 // What a program asks for: to produce, to subscribe, to stop.
 
+#include "client/conditions.h"
 #include "client/size.h"
 #include "client/weir_state.h"
 #include "proto/base/limits.h"
@@ -34,7 +35,8 @@ static int take_produce_options(struct weir *weir, const struct weir_produce_opt
     };
     call->on_produced = read.on_produced;
     call->context = read.context;
-    return err;
+    call->timeout_ms = read.timeout_ms;
+    return err != 0 ? err : conditions_read(&read, &call->conditions, reason);
 }
 
 static int produce(struct weir *weir, const struct weir_id *parent, const struct weir_draft *drafts,
@@ -71,6 +73,12 @@ int weir_respond(struct weir *weir, const struct weir_event *event, const struct
 {
     struct weir_id parent = event->id;
     return produce(weir, &parent, drafts, count, options, ticket_out);
+}
+
+void weir_seed_keys(struct weir *weir, const uint8_t seed[WEIR_KEY_SEED_SIZE])
+{
+    memcpy(weir->produces.key_seed, seed, WEIR_KEY_SEED_SIZE);
+    weir->produces.has_key_seed = true;
 }
 
 void weir_flush(struct weir *weir)

@@ -47,6 +47,45 @@ int weir_status(struct weir *weir, const struct weir_request_options *options, u
     return ask_plain(weir, REQUEST_STATUS, options, ticket_out);
 }
 
+int weir_barrier(struct weir *weir, const struct weir_request_options *options,
+                 uint64_t *ticket_out)
+{
+    return ask_plain(weir, REQUEST_BARRIER, options, ticket_out);
+}
+
+static int keep_version(struct asked *asked, const char *name, const char *producer,
+                        struct reason *reason)
+{
+    struct request_version *version = &asked->request.version;
+    int err = standing_check_entry(bytes_of_text(name), true, reason);
+    if (err != 0) {
+        return err;
+    }
+    err = asked_keep(asked, bytes_of_text(name), &version->name);
+    if (err != 0 || !producer) {
+        return err;
+    }
+    struct produce_conditions named = {.producer_kind = PRODUCER_NAMED,
+                                       .producer = bytes_of_text(producer)};
+    err = produce_conditions_check(&named, reason);
+    return err != 0 ? err : asked_keep(asked, named.producer, &version->producer);
+}
+
+int weir_namespace_version(struct weir *weir, const char *name, const char *producer,
+                           const struct weir_request_options *options, uint64_t *ticket_out)
+{
+    struct reason reason = {0};
+    struct asked *asked = NULL;
+    if (weir->err != 0) {
+        return weir->err;
+    }
+    int err = asked_new(REQUEST_VERSION, options, &asked, &reason);
+    if (err == 0) {
+        err = keep_version(asked, name, producer, &reason);
+    }
+    return ask(weir, err, asked, ticket_out, &reason);
+}
+
 int weir_get(struct weir *weir, struct weir_id id, const struct weir_request_options *options,
              uint64_t *ticket_out)
 {

@@ -62,7 +62,7 @@ void weir_check_denial(struct weir *weir, struct connection *connection, struct 
         if (is_sent_only_once(notice)) {
             return;
         }
-        if (notice->request == REQUEST_PRODUCE) {
+        if (notice_is_of_produce(notice)) {
             produces_note_denied(&weir->produces, (struct outgoing *)(uintptr_t)notice->tag,
                                  reply->error.text);
         }

@@ -197,10 +197,12 @@ static void on_polled(struct weir *weir)
     (void)receive_some(weir);
 }
 
-// What dialing has to say about its timeout comes before what the client has.
-static void tick(struct weir *weir)
+// What dialing has to say about its timeout comes before what the client has. Returns whether the
+// time limit of a produce has ended, so that there is a result.
+static bool tick(struct weir *weir)
 {
     struct driver *driver = weir->driver;
+    uint64_t given_up = weir->produces.given_up;
     if (driver->dialing.fd >= 0 && instant_reached(driver->dial_until, clock_instant())) {
         struct reason reason = {0};
         int fd = -1;
@@ -214,6 +216,7 @@ static void tick(struct weir *weir)
         lose(weir, ERR_CONNECT, reason.text);
     }
     weir_tick(weir, weir_clock());
+    return weir->produces.given_up > given_up;
 }
 
 static struct pollfd poll_of(struct weir *weir)
@@ -239,10 +242,9 @@ static int turn(struct weir *weir, struct instant until)
     if (++driver->turns % TURNS_PER_WAKE_CHECK == 0 && is_woken(weir)) {
         return WEIR_WOKEN;
     }
-    if (receive_some(weir)) {
+    if (receive_some(weir) || tick(weir)) {
         return 0;
     }
-    tick(weir);
     bool is_dialing = driver->dialing.fd >= 0;
     enum weir_want want = weir_want(weir);
     if (want == WEIR_WANT_CLOSE ||
@@ -260,8 +262,7 @@ static int turn(struct weir *weir, struct instant until)
         on_polled(weir);
         return 0;
     }
-    tick(weir);
-    return count <= 0 && instant_reached(until, clock_instant()) ? WEIR_LATE : 0;
+    return !tick(weir) && count <= 0 && instant_reached(until, clock_instant()) ? WEIR_LATE : 0;
 }
 
 int weir_turn(struct weir *weir)
@@ -275,9 +276,9 @@ int weir_turn(struct weir *weir)
     follow(weir);
     send_some(weir);
     bool has_come = receive_some(weir);
-    tick(weir);
+    bool has_result = tick(weir);
     follow(weir);
-    return has_come || driver->losses > losses ? 0 : WEIR_NOTHING;
+    return has_come || has_result || driver->losses > losses ? 0 : WEIR_NOTHING;
 }
 
 void weir_push(struct weir *weir)
@@ -345,6 +346,10 @@ int weir_open(const struct weir_options *options, int64_t timeout_ms, struct wei
     if (outcome != 0) {
         return outcome;
     }
+    uint8_t key_seed[WEIR_KEY_SEED_SIZE];
+    if (getrandom(key_seed, sizeof key_seed, GRND_NONBLOCK) == sizeof key_seed) {
+        weir_seed_keys(weir, key_seed);
+    }
     struct driver *driver = calloc(1, sizeof *driver);
     if (!driver) {
         weir_free(weir);
@@ -411,13 +416,18 @@ static int turn_for_answers(struct weir *weir, struct instant until)
     return outcome;
 }
 
-int weir_wait_produced(struct weir *weir, uint64_t ticket, int64_t timeout_ms,
-                       struct weir_produced *produced_out)
+int weir_wait_produced_sized(struct weir *weir, uint64_t ticket, int64_t timeout_ms,
+                             struct weir_produced *produced_out, size_t size)
 {
     struct instant until = until_of(timeout_ms);
     weir_flush(weir);
     for (;;) {
-        int outcome = produces_take_ticket(&weir->produces, ticket, produced_out);
+        struct weir_produced produced;
+        int outcome = produces_take_ticket(&weir->produces, ticket, &produced);
+        if (outcome == 0) {
+            memset(produced_out, 0, size);
+            memcpy(produced_out, &produced, size < sizeof produced ? size : sizeof produced);
+        }
         if (outcome != WEIR_LATE) {
             return outcome;
         }
@@ -426,6 +436,15 @@ int weir_wait_produced(struct weir *weir, uint64_t ticket, int64_t timeout_ms,
             return outcome;
         }
     }
+}
+
+#undef weir_wait_produced
+
+int weir_wait_produced(struct weir *weir, uint64_t ticket, int64_t timeout_ms,
+                       struct weir_produced *produced_out)
+{
+    return weir_wait_produced_sized(weir, ticket, timeout_ms, produced_out,
+                                    offsetof(struct weir_produced, context) + sizeof(void *));
 }
 
 int weir_wait_acked(struct weir *weir, uint64_t attachment, int64_t timeout_ms)

@@ -276,6 +276,16 @@ int core_produce(struct core *core, const struct batch *batch,
     return request_add(core, &core->produces, &request, &entry, buffer_bytes(&batch->events));
 }
 
+int core_produce_numbered(struct core *core, const struct request_numbered *numbered, uint64_t tag)
+{
+    assert(numbered->events_count > 0);
+    struct request request; // not cleared: it has kilobytes, and each call is a request
+    request.kind = REQUEST_NUMBERED;
+    request.numbered = *numbered;
+    struct pending_request entry = {.tag = tag, .count = numbered->events_count};
+    return request_add(core, &core->produces, &request, &entry, (struct bytes){0});
+}
+
 int core_request(struct core *core, struct request *request, uint64_t tag)
 {
     struct pending_request entry = {.tag = tag};

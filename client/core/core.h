@@ -44,6 +44,11 @@ struct notice {
     struct events *events;     // EVENTS; what is not taken is passed over
 };
 
+static inline bool notice_is_of_produce(const struct notice *notice)
+{
+    return notice->request == REQUEST_PRODUCE || notice->request == REQUEST_NUMBERED;
+}
+
 // `now` starts the hello timeout. ERR_MEMORY.
 int core_new(const struct core_config *config, struct instant now,
              struct core **core_out) MUST_CHECK;
@@ -118,6 +123,10 @@ struct produce_options {
 // it; whatever that is, the batch is stored.
 int core_produce(struct core *core, const struct batch *batch,
                  const struct produce_options *options, uint64_t tag) MUST_CHECK;
+
+// A produce with conditions. Its notice keeps its place among those of the plain produces.
+int core_produce_numbered(struct core *core, const struct request_numbered *numbered,
+                          uint64_t tag) MUST_CHECK;
 
 // GET, LAST, NEIGHBOR, NAMESPACES, STATUS, CLUSTER, PING: request->id is set here. CLUSTER is
 // answered when what was asked for is done, which may take as long as other nodes do.

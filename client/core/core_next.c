@@ -215,21 +215,36 @@ static int on_answer(struct core *core, struct pending_request *request, struct 
     return 0;
 }
 
+static bool are_ids(struct event_id first, uint32_t count)
+{
+    return first.actor != 0 && first.counter != 0 && first.counter <= COUNTER_MAX - count;
+}
+
+static bool has_matching_ids(const struct reply *reply, uint32_t count)
+{
+    if (reply->kind == REPLY_PRODUCED) {
+        return reply->produced.count == count && are_ids(reply->produced.first, count);
+    }
+    const struct produce_verdict *verdict = &reply->numbered.verdict;
+    if (verdict->outcome == OUTCOME_STORED) {
+        return verdict->count == count && are_ids(verdict->first, count);
+    }
+    return verdict->outcome != OUTCOME_REPEATED || event_id_is_none(verdict->first) ||
+           (verdict->count <= PRODUCE_EVENTS_MAX && are_ids(verdict->first, verdict->count));
+}
+
 // The oldest produce is answered by notice->reply.
 static int on_produced(struct core *core, struct notice *notice)
 {
     struct pending_request *request = pending_first(&core->produces);
     const struct reply *reply = &notice->reply;
-    if (reply->kind == REPLY_PRODUCED &&
-        (reply->produced.count != request->count || reply->produced.first.actor == 0 ||
-         reply->produced.first.counter == 0 ||
-         reply->produced.first.counter > COUNTER_MAX - request->count)) {
+    if (reply->kind != REPLY_ERROR && !has_matching_ids(reply, request->count)) {
         return protocol_error(core, "ids that do not match what was produced");
     }
     notice->kind = reply->kind == REPLY_ERROR ? NOTICE_REFUSED : NOTICE_PRODUCED;
     notice->id = request->id;
     notice->tag = request->tag;
-    notice->request = REQUEST_PRODUCE;
+    notice->request = request->kind;
     pending_drop_first(&core->produces);
     return 0;
 }
@@ -237,7 +252,8 @@ static int on_produced(struct core *core, struct notice *notice)
 static int on_produce_reply(struct core *core, struct pending_request *request,
                             struct bytes message, struct notice *notice)
 {
-    if (notice->reply.kind != REPLY_PRODUCED && notice->reply.kind != REPLY_ERROR) {
+    if (notice->reply.kind != request_type_of(request->kind)->reply &&
+        notice->reply.kind != REPLY_ERROR) {
         return protocol_error(core, "a reply of the wrong kind");
     }
     if (request == pending_first(&core->produces)) {

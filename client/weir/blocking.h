@@ -11,6 +11,7 @@
 #include "request.h"
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #ifdef __cplusplus
@@ -35,6 +36,14 @@ WEIR_API int weir_wait_next(struct weir *weir, int64_t timeout_ms,
 // produced_out->err says what became of the events; the views in it are valid until the next call.
 WEIR_API int weir_wait_produced(struct weir *weir, uint64_t ticket, int64_t timeout_ms,
                                 struct weir_produced *produced_out) WEIR_MUST_CHECK;
+
+// The struct has grown since 0.2.0, so the macro tells the library its size. The function above
+// writes only the members up to `context`; this function writes `size` bytes.
+WEIR_API int weir_wait_produced_sized(struct weir *weir, uint64_t ticket, int64_t timeout_ms,
+                                      struct weir_produced *produced_out,
+                                      size_t size) WEIR_MUST_CHECK;
+#define weir_wait_produced(weir, ticket, timeout_ms, produced_out)                                 \
+    weir_wait_produced_sized(weir, ticket, timeout_ms, produced_out, sizeof(struct weir_produced))
 
 // Sends the batch and waits until at most `events_max` produced events have no result yet (0: all
 // have one). Calls callbacks; results without a callback are consumed here. If one of those says

@@ -3,7 +3,7 @@
 // Events are collected in a batch, which is sent as one atomic request. An event is stored only
 // once its result says so.
 //
-// The protocol cannot tell a repeated produce from a new one. So when a connection is lost:
+// A node cannot tell a repeated plain produce from a new one. So when a connection is lost:
 //
 // - Requests of which the socket had not taken the last byte cannot have been stored. They are sent
 //   on the next connection.
@@ -19,6 +19,11 @@
 // tries again after a pause: `retries` is for this alone. If an event is refused all the same (a
 // full disk), those waiting behind it end with the same error, so that the program can continue
 // from there.
+//
+// A produce with conditions (`expect`, `key` or `producer`) goes through the cluster's leader,
+// needs a majority, and is stored once. Each call is a request of its own, and many may be under
+// way. The client gives it a random key if it has no key or producer. Unless the client never
+// reconnects, it sends unfinished ones again by itself, in their order, until `timeout_ms` is over.
 #pragma once
 
 #include "client.h"
@@ -58,9 +63,34 @@ struct weir_produced {
                               // it
     bool is_replicas_late;    // stored, but on fewer nodes than asked for within the time allowed
     void *context;            // as passed in
+
+    // Of a produce with conditions. Its err may also be CONFLICT, STALE_EPOCH, SEQUENCE_GAP,
+    // UNSUPPORTED (the node or the cluster needs an upgrade), or TIMEOUT (no leader got it in
+    // time). Its nodes_durable is 0: a majority has the events.
+    uint64_t number;       // of the first event; 0: the events have no numbers
+    uint64_t timestamp_ms; // that the leader gave the events
+    uint64_t version;      // the number of the last event; CONFLICT: the namespace's version
+    uint64_t epoch;        // if has_sequence: the producer's epoch in this namespace,
+    uint64_t sequence;     // and the last sequence stored in that epoch
+    uint32_t stored_count; // equals `count`, unless a repeated request had other events
+    bool is_repeat;  // an earlier request or attempt stored the events, and this is its result.
+                     // `first` is zeros if a repeated sequence is too old to be found
+    bool is_too_low; // CONFLICT: the expected version is below `version`; otherwise it is too high
+    bool has_sequence;
 };
 
 typedef void weir_on_produced(struct weir *weir, const struct weir_produced *produced);
+
+// The version of a namespace is the number of its last numbered event, or 0.
+enum weir_expect {
+    WEIR_EXPECT_NO_NUMBER = 0, // the events get no numbers
+    WEIR_EXPECT_ANY = 1,
+    WEIR_EXPECT_EXISTS = 2,  // the version is above 0
+    WEIR_EXPECT_VERSION = 3, // the version is `version`; 0 for a new namespace
+};
+
+enum { WEIR_PRODUCER_BYTES_MAX = 255, WEIR_KEY_SEED_SIZE = 16 };
+#define WEIR_TIMEOUT_NEVER UINT32_MAX
 
 // Events with different `after` or `replicas` do not share a batch.
 struct weir_produce_options {
@@ -73,7 +103,25 @@ struct weir_produce_options {
     uint32_t after_timeout_ms;     // 0: the node's default (1 s)
     uint32_t replicas; // answer once this many nodes have stored it durably; 0: 1; at most 16
     uint32_t replicas_timeout_ms; // answer after this time in any case; 0: 5 s
+
+    // Conditions. The events must have one namespace, at most 62 attributes each, and at most
+    // 14 MiB together. `replicas` must be 0.
+    uint64_t version;     // for WEIR_EXPECT_VERSION
+    const char *key;      // of the produces with this key in a namespace, only the first is stored
+    const char *producer; // instead of a key: the name of a producer that counts its produces
+    uint64_t epoch;       // a higher epoch fences off the lower ones, and begins at sequence 0
+    uint64_t sequence;    // one more for each produce to the namespace that was stored
+    enum weir_expect expect;
+    // After this time (0: 30 s) the produce ends with WEIR_ERR_UNKNOWN if any attempt may have been
+    // stored, or else with WEIR_ERR_TIMEOUT; so do the unfinished produces with conditions after
+    // it. A node that has not answered by then is left.
+    uint32_t timeout_ms;
 };
+
+// Gives a client of weir_new the random bytes from which it makes keys, for example from
+// getrandom(2). No two clients may have the same. Until then, it refuses a produce that has
+// `expect` but no key or producer. weir_open does this by itself.
+WEIR_API void weir_seed_keys(struct weir *weir, const uint8_t seed[WEIR_KEY_SEED_SIZE]);
 
 // Adds `count` events to the batch (1 to 65,536, of at most 16 MiB together, or a single larger
 // one). They are stored together or not at all. No connection is needed yet. Results come in the

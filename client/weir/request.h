@@ -29,6 +29,7 @@ struct weir_request_options {
     uint32_t after_timeout_ms; // if it takes longer, the result is WEIR_ERR_TIMEOUT; 0: the
                                // default of the node (1 s)
     void *context;             // passed back with the result
+    bool never_moves; // if the node is not ready for the request, fail instead of leaving the node
 };
 
 // For all requests: `options` may be NULL; *ticket_out (may be NULL) identifies the result and is
@@ -74,6 +75,19 @@ WEIR_API int weir_neighbor(struct weir *weir, enum weir_neighbor which, struct w
 WEIR_API int weir_namespaces(struct weir *weir, const char *pattern, struct weir_bytes after_name,
                              uint32_t rows_max, const struct weir_request_options *options,
                              uint64_t *ticket_out) WEIR_MUST_CHECK;
+
+// Waits for a round of the cluster's leader, and stores nothing. The node then has every numbered
+// event that was acknowledged before this call, so reads are linearizable. Pass weir_result_cursor
+// as their `after`, in case the client moves to another node. The result is WEIR_ERR_BUSY if no
+// node has a leader, and WEIR_ERR_UNSUPPORTED if the node or the cluster needs an upgrade.
+WEIR_API int weir_barrier(struct weir *weir, const struct weir_request_options *options,
+                          uint64_t *ticket_out) WEIR_MUST_CHECK;
+
+// Asks for the version of a namespace, and for the state of a producer in it (NULL: none). The node
+// answers from its own log, which may lag: see weir_barrier.
+WEIR_API int weir_namespace_version(struct weir *weir, const char *name, const char *producer,
+                                    const struct weir_request_options *options,
+                                    uint64_t *ticket_out) WEIR_MUST_CHECK;
 
 // Asks for the state of the node and how much it stores.
 WEIR_API int weir_status(struct weir *weir, const struct weir_request_options *options,
@@ -125,6 +139,8 @@ enum weir_result_kind {
     WEIR_RESULT_SUBSCRIPTIONS = 6, // weir_result_subscription
     WEIR_RESULT_ACCESS = 7,        // weir_result_token
     WEIR_RESULT_STRAND = 8,
+    WEIR_RESULT_BARRIER = 9,
+    WEIR_RESULT_VERSION = 10,
 };
 
 struct weir_node_status {
@@ -180,6 +196,10 @@ struct weir_result {
     const char *remark; // SUBSCRIPTIONS: what was done, for people; NULL: nothing to mention
     const struct weir_access_answer *access; // ACCESS
     struct weir_bytes chunks; // STRAND: whole chunks, one after the other; empty: there are no more
+    uint64_t version;         // VERSION: the namespace's last number, or 0
+    bool has_sequence;        // VERSION: the producer has stored events in the namespace
+    uint64_t epoch;           // its last epoch,
+    uint64_t sequence;        // and the last sequence stored in that epoch
 };
 
 // These functions take the contents of a result, one item at a time. What an item points to is

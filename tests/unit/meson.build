@@ -421,6 +421,7 @@ unit_tests += {
       'weir_attach',
       'weir_connection',
       'weir_detach',
+      'weir_numbered',
       'weir_produce',
       'weir_requests',
       'weir_subscribe',

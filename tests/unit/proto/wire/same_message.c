@@ -222,6 +222,32 @@ static void assert_same_version(const struct request_version *a, const struct re
     assert_same_bytes(a->producer, b->producer);
 }
 
+static void assert_same_produce_request(const struct request *a, const struct request *b)
+{
+    assert_same_after(&a->produce.after, &b->produce.after);
+    ck_assert_uint_eq(a->produce.events_count, b->produce.events_count);
+    assert_same_bytes(a->produce.events, b->produce.events);
+    ck_assert_uint_eq(a->produce.replicas, b->produce.replicas);
+    ck_assert_uint_eq(a->produce.replicas_timeout_ms, b->produce.replicas_timeout_ms);
+}
+
+static void assert_same_cluster_request(const struct request *a, const struct request *b)
+{
+    ck_assert_int_eq(a->cluster.which, b->cluster.which);
+    ck_assert_uint_eq(a->cluster.actor, b->cluster.actor);
+    ck_assert_uint_eq(a->cluster.first, b->cluster.first);
+    ck_assert_uint_eq(a->cluster.last, b->cluster.last);
+    ck_assert_int_eq(a->cluster.is_forced, b->cluster.is_forced);
+}
+
+static void assert_same_last_request(const struct request *a, const struct request *b)
+{
+    assert_same_after(&a->last.after, &b->last.after);
+    ck_assert_uint_eq(a->last.events_max, b->last.events_max);
+    assert_same_filter(a->last.entries, a->last.entries_count, b->last.entries,
+                       b->last.entries_count);
+}
+
 void assert_same_request(const struct request *a, const struct request *b)
 {
     ck_assert_int_eq(a->kind, b->kind);
@@ -236,18 +262,10 @@ void assert_same_request(const struct request *a, const struct request *b)
         assert_same_hello_request(&a->hello, &b->hello);
         return;
     case REQUEST_PRODUCE:
-        assert_same_after(&a->produce.after, &b->produce.after);
-        ck_assert_uint_eq(a->produce.events_count, b->produce.events_count);
-        assert_same_bytes(a->produce.events, b->produce.events);
-        ck_assert_uint_eq(a->produce.replicas, b->produce.replicas);
-        ck_assert_uint_eq(a->produce.replicas_timeout_ms, b->produce.replicas_timeout_ms);
+        assert_same_produce_request(a, b);
         return;
     case REQUEST_CLUSTER:
-        ck_assert_int_eq(a->cluster.which, b->cluster.which);
-        ck_assert_uint_eq(a->cluster.actor, b->cluster.actor);
-        ck_assert_uint_eq(a->cluster.first, b->cluster.first);
-        ck_assert_uint_eq(a->cluster.last, b->cluster.last);
-        ck_assert_int_eq(a->cluster.is_forced, b->cluster.is_forced);
+        assert_same_cluster_request(a, b);
         return;
     case REQUEST_SUBSCRIBE:
         assert_same_subscribe(&a->subscribe, &b->subscribe);
@@ -260,10 +278,7 @@ void assert_same_request(const struct request *a, const struct request *b)
         assert_same_id(a->get.event, b->get.event);
         return;
     case REQUEST_LAST:
-        assert_same_after(&a->last.after, &b->last.after);
-        ck_assert_uint_eq(a->last.events_max, b->last.events_max);
-        assert_same_filter(a->last.entries, a->last.entries_count, b->last.entries,
-                           b->last.entries_count);
+        assert_same_last_request(a, b);
         return;
     case REQUEST_NEIGHBOR:
         assert_same_neighbor(&a->neighbor, &b->neighbor);
@@ -395,6 +410,29 @@ static void assert_same_version_reply(const struct reply_version *a, const struc
     ck_assert_uint_eq(a->sequence, b->sequence);
 }
 
+static void assert_same_attached_reply(const struct reply *a, const struct reply *b)
+{
+    assert_same_id(a->attached.generation, b->attached.generation);
+    ck_assert_int_eq(a->attached.is_created, b->attached.is_created);
+    assert_same_bytes(a->attached.remark, b->attached.remark);
+    assert_same_bytes(a->attached.coordinator, b->attached.coordinator);
+}
+
+static void assert_same_subscriptions_reply(const struct reply *a, const struct reply *b)
+{
+    assert_same_bytes(a->subscriptions.text, b->subscriptions.text);
+    ck_assert_int_eq(a->subscriptions.more, b->subscriptions.more);
+    assert_same_bytes(a->subscriptions.rows, b->subscriptions.rows);
+    assert_same_bytes(a->subscriptions.consumers, b->subscriptions.consumers);
+}
+
+static void assert_same_mark_reply(const struct reply *a, const struct reply *b)
+{
+    ck_assert_uint_eq(a->mark.kind, b->mark.kind);
+    ck_assert_uint_eq(a->mark.passed, b->mark.passed);
+    assert_same_id(a->mark.at, b->mark.at);
+}
+
 void assert_same_reply(const struct reply *a, const struct reply *b)
 {
     ck_assert_uint_eq(a->kind, b->kind);
@@ -438,10 +476,7 @@ void assert_same_reply(const struct reply *a, const struct reply *b)
         assert_same_cluster(&a->cluster_status, &b->cluster_status);
         return;
     case REPLY_ATTACHED:
-        assert_same_id(a->attached.generation, b->attached.generation);
-        ck_assert_int_eq(a->attached.is_created, b->attached.is_created);
-        assert_same_bytes(a->attached.remark, b->attached.remark);
-        assert_same_bytes(a->attached.coordinator, b->attached.coordinator);
+        assert_same_attached_reply(a, b);
         return;
     case REPLY_ACKED:
         ck_assert_uint_eq(a->acked.count, b->acked.count);
@@ -450,10 +485,7 @@ void assert_same_reply(const struct reply *a, const struct reply *b)
         assert_same_access(&a->access, &b->access);
         return;
     case REPLY_SUBSCRIPTIONS:
-        assert_same_bytes(a->subscriptions.text, b->subscriptions.text);
-        ck_assert_int_eq(a->subscriptions.more, b->subscriptions.more);
-        assert_same_bytes(a->subscriptions.rows, b->subscriptions.rows);
-        assert_same_bytes(a->subscriptions.consumers, b->subscriptions.consumers);
+        assert_same_subscriptions_reply(a, b);
         return;
     case DELIVERY_ASSIGNED:
     case DELIVERY_ASSIGNED_CHUNKS:
@@ -465,9 +497,7 @@ void assert_same_reply(const struct reply *a, const struct reply *b)
         assert_same_bytes(a->error.text, b->error.text);
         return;
     case DELIVERY_MARK:
-        ck_assert_uint_eq(a->mark.kind, b->mark.kind);
-        ck_assert_uint_eq(a->mark.passed, b->mark.passed);
-        assert_same_id(a->mark.at, b->mark.at);
+        assert_same_mark_reply(a, b);
         return;
     case DELIVERY_END:
         ck_assert_uint_eq(a->end.reason, b->end.reason);

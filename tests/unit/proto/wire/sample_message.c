@@ -332,6 +332,17 @@ static void sample_version(struct sample *sample, struct request_version *versio
     version->producer = bytes_up_to(sample, 300);
 }
 
+static void sample_hello(struct sample *sample, struct request *request_out)
+{
+    request_out->hello = (struct request_hello){
+        .version_min = number32(sample),
+        .version_max = number32(sample),
+        .client_name = bytes_up_to(sample, NAME_BYTES_MAX),
+        .features = number32(sample),
+        .token = toss(sample) ? keep(sample, TOKEN_LENGTH) : (struct bytes){0},
+    };
+}
+
 void sample_request(struct sample *sample, enum request_kind kind, struct request *request_out)
 {
     sample->used = 0;
@@ -345,13 +356,7 @@ void sample_request(struct sample *sample, enum request_kind kind, struct reques
     case REQUEST_STATUS:
         return;
     case REQUEST_HELLO:
-        request_out->hello = (struct request_hello){
-            .version_min = number32(sample),
-            .version_max = number32(sample),
-            .client_name = bytes_up_to(sample, NAME_BYTES_MAX),
-            .features = number32(sample),
-            .token = toss(sample) ? keep(sample, TOKEN_LENGTH) : (struct bytes){0},
-        };
+        sample_hello(sample, request_out);
         return;
     case REQUEST_PRODUCE:
         sample_produce(sample, &request_out->produce);
@@ -535,6 +540,13 @@ static void sample_subscriptions_reply(struct sample *sample, struct reply *repl
     reply->subscriptions.consumers = bytes_up_to(sample, 1000);
 }
 
+static void sample_mark(struct sample *sample, struct reply *reply_out)
+{
+    reply_out->mark.kind = number32(sample);
+    reply_out->mark.passed = number(sample, 64);
+    reply_out->mark.at = toss(sample) ? event_id(sample) : (struct event_id){0};
+}
+
 void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *reply_out)
 {
     sample->used = 0;
@@ -598,9 +610,7 @@ void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *rep
         reply_out->error.text = bytes_up_to(sample, 300);
         return;
     case DELIVERY_MARK:
-        reply_out->mark.kind = number32(sample);
-        reply_out->mark.passed = number(sample, 64);
-        reply_out->mark.at = toss(sample) ? event_id(sample) : (struct event_id){0};
+        sample_mark(sample, reply_out);
         return;
     case DELIVERY_END:
         reply_out->end.reason = number32(sample);
