@@ -16,6 +16,7 @@
 #define CURSOR_1042_1 BYTES("\x81\x01\xcd\x04\x12")
 #define CURSOR_1042_1_998_2 BYTES("\x82\x01\xcd\x04\x12\x02\xcd\x03\xe6")
 #define CURSOR_1043_1 BYTES("\x81\x01\xcd\x04\x13")
+#define CURSOR_1042_60001 BYTES("\x81\xcd\xea\x61\xcd\x04\x12")
 #define CURSOR_1046_1 BYTES("\x81\x01\xcd\x04\x16")
 #define CURSOR_1045_1_998_2 BYTES("\x82\x01\xcd\x04\x15\x02\xcd\x03\xe6")
 
@@ -31,6 +32,8 @@
 #define TOKEN                                                                                      \
     BYTES("\x40\x41\x42\x43\x44\x45\x46\x47\x48\x49\x4a\x4b\x4c\x4d\x4e\x4f"                       \
           "\x50\x51\x52\x53\x54\x55\x56\x57\x58\x59\x5a\x5b\x5c\x5d\x5e\x5f")
+
+#define EVENT_A_X BYTES("\x92\xa2/a\xc4\x01x")
 
 #define CLUSTER BYTES("\x10\x11\x12\x13\x14\x15\x16\x17\x18\x19\x1a\x1b\x1c\x1d\x1e\x1f")
 #define NODE BYTES("\x20\x21\x22\x23\x24\x25\x26\x27\x28\x29\x2a\x2b\x2c\x2d\x2e\x2f")
@@ -166,6 +169,18 @@ const struct expected_request EXPECTED_REQUESTS[] = {
     {"access-list", {REQUEST_ACCESS, 32, .access = {ACCESS_LIST}}},
     {"access-remove", {REQUEST_ACCESS, 33, .access = {ACCESS_REMOVE, .name = BYTES("shop")}}},
     {"strand", {REQUEST_STRAND, 34, .strand = {.actor = 1}}},
+    {"numbered",
+     {REQUEST_NUMBERED, 35,
+      .numbered = {.events_count = 1,
+                   .events = EVENT_A_X,
+                   .conditions = {EXPECT_VERSION, 3, PRODUCER_KEY, BYTES("k1")}}}},
+    {"numbered-producer",
+     {REQUEST_NUMBERED, 36,
+      .numbered = {.events_count = 1,
+                   .events = EVENT_A_X,
+                   .conditions = {EXPECT_NO_NUMBER, 0, PRODUCER_NAMED, BYTES("web1"), 7, 2}}}},
+    {"barrier", {REQUEST_BARRIER, 37}},
+    {"version", {REQUEST_VERSION, 38, .version = {.name = BYTES("/a"), .producer = BYTES("web1")}}},
 };
 const size_t EXPECTED_REQUESTS_COUNT = COUNT(EXPECTED_REQUESTS);
 
@@ -266,6 +281,14 @@ const struct expected_reply EXPECTED_REPLIES[] = {
     {"access-reply",
      {REPLY_ACCESS, 33, CURSOR_1042_1, .access = {.text = BYTES("removed"), .is_on = true}}},
     {"strand-reply", {REPLY_STRAND, 34, CURSOR_1042_1}},
+    {"numbered-stored",
+     {REPLY_NUMBERED, 35, CURSOR_1042_60001,
+      .numbered.verdict = {OUTCOME_STORED, {1042, 60001}, 1, 4, 1700000000000}}},
+    {"numbered-gap",
+     {REPLY_NUMBERED, 36, CURSOR_1042_60001,
+      .numbered.verdict = {OUTCOME_SEQUENCE_GAP, .has_sequence = true, .epoch = 7}}},
+    {"barrier-reply", {REPLY_BARRIER, 37, CURSOR_1042_60001}},
+    {"version-reply", {REPLY_VERSION, 38, CURSOR_1042_60001, .version = {4, true, 7, 2}}},
 };
 const size_t EXPECTED_REPLIES_COUNT = COUNT(EXPECTED_REPLIES);
 
