@@ -119,7 +119,9 @@ static const char *values_of(const struct command *command, const struct argp_op
     if (strcmp(option->name, "output") == 0) {
         return command && command->prints_events ? "human json raw data" : "human json";
     }
-    return strcmp(option->name, "from") == 0        ? "beginning end"
+    return strcmp(option->name, "from") == 0 ? "beginning end"
+           : strcmp(option->name, "expect") == 0
+               ? (command == &command_bench ? "any" : "any none exists")
            : strcmp(option->name, "order") == 0     ? "arrival stable"
            : strcmp(option->name, "ack") == 0       ? "auto manual"
            : strcmp(option->name, "group-key") == 0 ? "none namespace attribute:"

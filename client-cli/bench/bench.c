@@ -24,6 +24,7 @@ enum {
     OPTION_RANDOM,
     OPTION_TO,
     OPTION_REPLICAS,
+    OPTION_EXPECT,
     DURATION_DEFAULT = 10,
 };
 
@@ -50,6 +51,10 @@ static const struct argp_option option_table[] = {
      "produce: per request (default: 64, or what is in flight if that is less)", 1},
     {"replicas", OPTION_REPLICAS, "N", 0,
      "produce: an event counts when N nodes have stored it (default: 1)", 1},
+    {"expect", OPTION_EXPECT, "any", 0,
+     "produce: numbered events, in the namespaces /numbered/N. The events of a request share a "
+     "namespace",
+     1},
     {"consumers", OPTION_CONSUMERS, "N", 0,
      "latency, replicate, fanout, subscriptions: each on a connection of its own (default: 1, 1, "
      "100 and 100)",
@@ -108,6 +113,9 @@ static void check_together(const struct options *options, struct argp_state *sta
     if (bench->replicas > 0 && strcmp(bench->kind, "produce") != 0) {
         argp_error(state, "--replicas cannot be used with %s, only with produce", bench->kind);
     }
+    if (bench->is_numbered && (bench->replicas > 0 || strcmp(bench->kind, "produce") != 0)) {
+        argp_error(state, "--expect can only be used with produce, and without --replicas");
+    }
     bool has_other = bench->is_replicate || bench->is_failover;
     if (has_other && !bench->to) {
         argp_error(state, "%s: missing --to HOST:PORT", bench->kind);
@@ -147,6 +155,12 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case OPTION_REPLICAS:
         bench->replicas = option_number(argument, 1, REPLICAS_MAX, "--replicas", state);
+        return 0;
+    case OPTION_EXPECT:
+        if (strcmp(argument, "any") != 0) {
+            argp_error(state, "--expect: '%s' is not any", argument);
+        }
+        bench->is_numbered = true;
         return 0;
     case OPTION_NAMESPACES:
         bench->namespaces = option_number(argument, 1, 100000000, "--namespaces", state);
@@ -195,6 +209,7 @@ static const struct argp bench_argp = {
         "The events are stored, so take a node of its own.\v"
         "Examples:\n"
         "  weir bench produce --connections 4 --in-flight 4096\n"
+        "  weir bench produce --expect any --connections 50 --in-flight 1\n"
         "  weir bench replay\n"
         "  weir bench latency --rate 1000 --duration 30\n"
         "  weir bench fanout --consumers 1000\n"

@@ -18,6 +18,7 @@ struct bench_options {
     uint64_t rate;       // events per second
     uint64_t duration_s; // 0: to the end
     bool is_random;      // payloads
+    bool is_numbered;    // produce: events get numbers, in namespaces of their own
     bool is_durable;     // consumers have durable subscriptions, one each
     bool is_replicate;   // consumers are at `to`, latency counts from the acknowledgement
     bool is_failover;    // of a consumer, to the node at `to`

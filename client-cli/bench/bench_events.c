@@ -75,7 +75,8 @@ struct bench_events *bench_events_new(const struct bench_options *options)
                                                              options->payload_bytes);
     }
     for (uint64_t i = 0; i < events->names_count; i++) {
-        snprintf(events->names[i], NAME_BYTES, "/bench/%u", (unsigned)i);
+        snprintf(events->names[i], NAME_BYTES, "/%s/%u",
+                 options->is_numbered ? "numbered" : "bench", (unsigned)i);
     }
     return events;
 }

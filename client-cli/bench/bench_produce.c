@@ -29,13 +29,16 @@ static int fill(struct produce_bench *bench, struct bench_connection *connection
     while (*in_flight + size <= bench->options->in_flight &&
            !instant_reached(bench->until, bench->loop.now)) {
         for (uint64_t i = 0; i < size; i++) {
-            bench->drafts[i].name = bench_events_name(bench->events);
+            bench->drafts[i].name = i > 0 && bench->options->is_numbered
+                                        ? bench->drafts[0].name
+                                        : bench_events_name(bench->events);
             bench->drafts[i].data = bench_events_payload(bench->events);
         }
         struct weir_produce_options options = {
             .size = sizeof options,
             .context = (void *)(uintptr_t)clock_now().ns,
             .replicas = (uint32_t)bench->options->replicas,
+            .expect = bench->options->is_numbered ? WEIR_EXPECT_ANY : WEIR_EXPECT_NO_NUMBER,
         };
         int err = weir_produce(connection->weir, bench->drafts, size, &options, NULL);
         if (err != 0) {

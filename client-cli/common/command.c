@@ -131,6 +131,12 @@ void cli_say_verbose(const struct cli *cli, const char *format, ...)
 
 int cli_status(int err)
 {
+    if (err == WEIR_ERR_CONFLICT) {
+        return STATUS_CONFLICT;
+    }
+    if (err == WEIR_ERR_STALE_EPOCH || err == WEIR_ERR_SEQUENCE_GAP) {
+        return STATUS_FENCED;
+    }
     switch ((enum err)err) {
     case ERR_NONE:
         return STATUS_OK;

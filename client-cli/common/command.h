@@ -21,6 +21,8 @@ enum {
     STATUS_TIMED_OUT = 7,
     STATUS_SKIPPED = 8,     // produced, but for lines that were passed over as asked
     STATUS_NOT_CURRENT = 9, // saved, but other members may have newer events
+    STATUS_CONFLICT = 10,   // the namespace is not at the expected version
+    STATUS_FENCED = 11,     // the producer's epoch is stale, or its sequence has a gap
     STATUS_SIGNAL = 128,    // plus the signal's number
 };
 

@@ -12,6 +12,7 @@
 
 #include "client-cli/common/views.h"
 #include "proto/base/list.h"
+#include "proto/model/numbered.h"
 #include "proto/text/calendar.h"
 
 struct run {
@@ -265,6 +266,20 @@ static size_t find_attribute(const struct copies *copies, const struct weir_draf
     return i;
 }
 
+static bool has_room(const struct copies *copies, const struct weir_draft *draft, const char *key,
+                     size_t value_length)
+{
+    bool has_parent = !id_is_none(draft->parent);
+    if (copies->is_for_leader) {
+        if (draft->attributes_count + has_parent + NUMBERED_ATTRIBUTES >= ATTRIBUTES_MAX) {
+            return false;
+        }
+        value_length += NUMBERED_ATTRIBUTES_BYTES_MAX;
+    }
+    return event_attributes_have_room(copies->attributes, draft->attributes_count, has_parent, key,
+                                      value_length);
+}
+
 // With `replaces`, takes the place of an attribute with this key. False: there is no room.
 static bool put_attribute(struct copies *copies, struct weir_draft *draft, bool replaces,
                           const char *key, struct weir_bytes value)
@@ -272,8 +287,7 @@ static bool put_attribute(struct copies *copies, struct weir_draft *draft, bool 
     size_t count = draft->attributes_count;
     size_t i = replaces ? find_attribute(copies, draft, key) : count;
     bool keeps_size = i < count && copies->attributes[i].value.length >= value.length;
-    if (!keeps_size && !event_attributes_have_room(copies->attributes, count,
-                                                   !id_is_none(draft->parent), key, value.length)) {
+    if (!keeps_size && !has_room(copies, draft, key, value.length)) {
         return false;
     }
     copies->attributes[i] =
@@ -369,14 +383,15 @@ int copies_sent(struct copies *copies, struct weir_id old, struct reason *reason
 int copies_stored(struct copies *copies, const struct weir_produced *produced)
 {
     struct weir_id new = produced->first;
+    bool has_ids = produced->err == 0 && !id_is_none(new);
     int err = 0;
     for (uint32_t i = 0; err == 0 && i < produced->count; i++, new.counter++) {
         struct weir_id old;
         memcpy(&old, copies->awaiting.data + copies->settled, sizeof old);
         copies->settled += sizeof old;
-        err = produced->err == 0 && !id_is_none(old) ? note_new_id(copies, old, new) : 0;
+        err = has_ids && !id_is_none(old) ? note_new_id(copies, old, new) : 0;
     }
-    if (produced->err == 0 && produced->count > 0) {
+    if (has_ids && produced->count > 0 && new.counter > copies->highest) {
         copies->highest = new.counter - 1;
     }
     if (copies->settled > copies->awaiting.length / 2) {

@@ -26,6 +26,7 @@ struct copies {
     bool is_whole;                    // the last line said that nothing is missing behind it
 
     // Of the last draft:
+    bool is_for_leader; // set by the caller: the leader needs room for its attributes
     struct event_identity identity;
     bool is_incomplete;
     bool is_unmarked;

@@ -14,6 +14,7 @@
 #include "client-cli/produce/produce_file.h"
 #include "client-cli/produce/produce_input.h"
 #include "proto/base/limits.h"
+#include "proto/model/numbered.h"
 #include "proto/text/parse.h"
 
 enum {
@@ -28,8 +29,12 @@ enum {
     OPTION_CONNECT_TIMEOUT,
     OPTION_REPLICAS,
     OPTION_TIMEOUT,
+    OPTION_EXPECT,
+    OPTION_KEY,
+    OPTION_PRODUCER,
     IN_FLIGHT_DEFAULT = 4096,
     START_TIMEOUT_MS = 60000, // of streams
+    LEADER_TIMEOUT_MS = 5000, // of a single produce with conditions
 };
 
 struct options {
@@ -49,6 +54,7 @@ struct options {
     uint64_t in_flight_max;
     uint64_t connect_timeout_ms;
     bool has_connect_timeout;
+    uint32_t timeout_ms; // 0: not given
     struct after_options after;
     struct producer_options produce;
 };
@@ -63,10 +69,24 @@ static const struct argp_option option_table[] = {
     {"lines", OPTION_LINES, "FILE|-", 0, "Make an event of each line, as soon as it arrives", 1},
     {"json", OPTION_JSON, "FILE|-", 0,
      "Make an event of each line, a JSON object as printed by `weir consume --output json': "
-     "namespace, data or data_base64, parent, attributes",
+     "namespace, data or data_base64, parent, attributes. A number is ignored",
      1},
     {"parent", 'P', "ID", 0, "The event that caused the new ones", 2},
     {"attr", OPTION_ATTRIBUTE, "KEY=VALUE", 0, "An attribute; repeatable", 2},
+    {"expect", OPTION_EXPECT, "any|none|exists|N", 0,
+     "Give the events the next numbers of their namespace, if its version (its last number) is as "
+     "expected; none is version 0. Otherwise the exit status is 10. With --lines or --json, this "
+     "is "
+     "for the first event of each namespace; after none or N, nobody else may append in between",
+     2},
+    {"key", OPTION_KEY, "KEY", 0,
+     "Store the events only if the namespace has no produce with this key; otherwise print the ids "
+     "of that produce. Not with --lines or --json",
+     2},
+    {"producer", OPTION_PRODUCER, "NAME", 0,
+     "Store no event twice when a connection is lost. A new run with this name takes over the "
+     "namespace: an older run then ends with exit status 11",
+     2},
     {"quiet", 'q', NULL, 0, "Print nothing, not even ids, unless something goes wrong", 3},
     {"output", OPTION_OUTPUT, "FORMAT", 0, "How to print the ids: human or json (default: human)",
      3},
@@ -78,6 +98,7 @@ static const struct argp_option option_table[] = {
      "With --lines or --json: the encoding of the text, such as windows-1252 (see `iconv -l'); "
      "binary: change nothing, not even Windows line endings (default: UTF-8; UTF-16 is recognised)",
      4},
+    {"e", OPTION_ENCODING, "NAME", OPTION_HIDDEN, NULL, 4}, // short for it in 0.2.0
     {"copy", OPTION_COPY, NULL, 0,
      "With --json: copy events from another cluster. They get new ids, also as parents of events "
      "copied in the same run. The attributes original-id, original-time and original-parent keep "
@@ -97,7 +118,9 @@ static const struct argp_option option_table[] = {
      "Wait until N nodes, including this one, have stored the events (default: 1), or until "
      "--timeout. If fewer have by then, the events are still stored, and the exit status is 4",
      4},
-    {"timeout", OPTION_TIMEOUT, "DURATION", 0, "With --replicas: how long to wait (default: 5s)",
+    {"timeout", OPTION_TIMEOUT, "DURATION", 0,
+     "With --replicas: how long to wait (default: 5s). With --expect, --key or --producer: how "
+     "long to try (default: 5s; with --lines or --json, see --connect-timeout)",
      4},
     {"t", OPTION_TIMEOUT, "DURATION", OPTION_HIDDEN, NULL, 4}, // short for it in 0.1.0
     {0},
@@ -138,6 +161,25 @@ static void add_attribute(struct options *options, const char *text, struct argp
     };
 }
 
+static void check_conditions(const struct options *options, struct argp_state *state)
+{
+    const struct producer_options *produce = &options->produce;
+    bool has_conditions = producer_has_conditions(produce);
+    if (produce->key && produce->producer) {
+        argp_error(state, "--key and --producer cannot be combined");
+    }
+    if (produce->key && (options->lines || options->json)) {
+        argp_error(state, "--key names a single produce; with --lines or --json, use --producer");
+    }
+    if (has_conditions && produce->replicas > 0) {
+        argp_error(state, "--replicas cannot be combined with --expect, --key or --producer, which "
+                          "always wait for a majority");
+    }
+    if (options->timeout_ms > 0 && produce->replicas == 0 && !has_conditions) {
+        argp_error(state, "--timeout needs --replicas, --expect, --key or --producer");
+    }
+}
+
 static void check_together(const struct options *options, struct argp_state *state)
 {
     if (options->lines && options->json) {
@@ -157,9 +199,7 @@ static void check_together(const struct options *options, struct argp_state *sta
     if (options->is_copy && !options->json) {
         argp_error(state, "--copy needs --json");
     }
-    if (options->produce.replicas_timeout_ms > 0 && options->produce.replicas == 0) {
-        argp_error(state, "--timeout needs --replicas");
-    }
+    check_conditions(options, state);
     if (!options->name && !options->json) {
         argp_error(state, "missing namespace: -n NS");
     }
@@ -180,7 +220,7 @@ static void set_timeout(struct options *options, const char *text, struct argp_s
     if (!parse_duration_ms(text, &ms) || ms == 0 || ms > UINT32_MAX) {
         argp_error(state, "--timeout: '%s' is not a duration (500ms, 5s, 1m)", text);
     }
-    options->produce.replicas_timeout_ms = (uint32_t)ms;
+    options->timeout_ms = (uint32_t)ms;
 }
 
 static void set_in_flight(struct options *options, const char *text, struct argp_state *state)
@@ -218,6 +258,64 @@ static void set_file(const char **file, const char *option, const char *text,
         argp_error(state, "%s is given twice; use one file at a time", option);
     }
     *file = text;
+}
+
+static void set_expect(struct producer_options *produce, const char *text, struct argp_state *state)
+{
+    produce->version = 0;
+    produce->expect = WEIR_EXPECT_VERSION;
+    if (strcmp(text, "any") == 0) {
+        produce->expect = WEIR_EXPECT_ANY;
+    } else if (strcmp(text, "exists") == 0) {
+        produce->expect = WEIR_EXPECT_EXISTS;
+    } else if (strcmp(text, "none") != 0 &&
+               !parse_number(text, 0, SEQUENCE_MAX, &produce->version)) {
+        argp_error(state, "--expect: '%s' is not any, none, exists or a version", text);
+    }
+}
+
+static const char *checked_name(const char *option, const char *text, struct argp_state *state)
+{
+    struct reason reason;
+    struct produce_conditions conditions = {
+        .producer_kind = strcmp(option, "--key") == 0 ? PRODUCER_KEY : PRODUCER_NAMED,
+        .producer = bytes_of_text(text),
+    };
+    if (produce_conditions_check(&conditions, &reason) != 0) {
+        argp_error(state, "%s: %s", option, reason.text);
+    }
+    return text;
+}
+
+// The options that say how the events are stored.
+static error_t parse_storing(int key, const char *argument, struct argp_state *state)
+{
+    struct options *options = state->input;
+    switch (key) {
+    case OPTION_CONNECT_TIMEOUT:
+        set_connect_timeout(options, argument, state);
+        return 0;
+    case OPTION_IN_FLIGHT:
+        set_in_flight(options, argument, state);
+        return 0;
+    case OPTION_REPLICAS:
+        set_replicas(options, argument, state);
+        return 0;
+    case OPTION_TIMEOUT:
+        set_timeout(options, argument, state);
+        return 0;
+    case OPTION_EXPECT:
+        set_expect(&options->produce, argument, state);
+        return 0;
+    case OPTION_KEY:
+        options->produce.key = checked_name("--key", argument, state);
+        return 0;
+    case OPTION_PRODUCER:
+        options->produce.producer = checked_name("--producer", argument, state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
 }
 
 static error_t parse(int key, char *argument, struct argp_state *state)
@@ -261,18 +359,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_COPY:
         options->is_copy = true;
         return 0;
-    case OPTION_CONNECT_TIMEOUT:
-        set_connect_timeout(options, argument, state);
-        return 0;
-    case OPTION_IN_FLIGHT:
-        set_in_flight(options, argument, state);
-        return 0;
-    case OPTION_REPLICAS:
-        set_replicas(options, argument, state);
-        return 0;
-    case OPTION_TIMEOUT:
-        set_timeout(options, argument, state);
-        return 0;
     case 'q':
         options->connection->is_quiet = true;
         return 0;
@@ -283,7 +369,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         check_together(options, state);
         return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return parse_storing(key, argument, state);
     }
 }
 
@@ -297,10 +383,18 @@ static const struct argp produce_argp = {
            "  weir produce -n /orders -d 'two eggs' --replicas 2 --timeout 2s\n"
            "  weir produce -n /photos --file egg.jpg\n"
            "  tail -F access.log | weir produce -n /web/access --lines - --quiet\n"
+           "  weir produce -n /accounts/7 -d +100 -d -30 --expect 1\n"
+           "  weir produce -n /mail -d hello --key order-42\n"
+           "  tail -F log | weir produce -n /web --lines - --producer web1\n"
            "  weir consume --output json | weir -H other.example produce --json - --copy\n"
            "\n"
            "If the connection is lost, --lines and --json reconnect and continue. Events that were "
-           "not acknowledged are sent again: a few may be stored twice, but none are lost.",
+           "not acknowledged are sent again: a few may be stored twice, but none are lost. With "
+           "--expect or --producer, none are stored twice.\n"
+           "\n"
+           "--expect, --key and --producer need a majority of the nodes. Exit status 7 means that "
+           "no leader got the events in time, so they are not stored. With --expect, each id is "
+           "followed by the event's number and time.",
     .children = after_children,
 };
 
@@ -320,7 +414,8 @@ static void fill_drafts(const struct options *options, struct weir_draft *drafts
 
 // Whether libweir takes them, before anything is connected. 0, or the exit status after saying what
 // is wrong.
-static int check_drafts(const struct weir_draft *drafts, size_t count)
+static int check_drafts(const struct options *options, const struct weir_draft *drafts,
+                        size_t count)
 {
     struct weir *weir;
     int err = weir_new(NULL, 0, &weir, NULL);
@@ -328,7 +423,9 @@ static int check_drafts(const struct weir_draft *drafts, size_t count)
         cli_say("%s", err_text(err));
         return STATUS_FAILURE;
     }
-    err = weir_produce(weir, drafts, count, NULL, NULL);
+    struct weir_produce_options how = {
+        .size = sizeof how, .key = producer_has_conditions(&options->produce) ? "any" : NULL};
+    err = weir_produce(weir, drafts, count, &how, NULL);
     if (err == WEIR_ERR_LIMIT && count > 1) {
         cli_say("too much for one produce: %s; use --lines", weir_reason_text(weir));
     } else if (err != 0) {
@@ -345,9 +442,18 @@ static void say_success(const struct producer *producer, struct bytes name, bool
         return;
     }
     (void)!status_append_shown(&to, names_several ? bytes_of_text("several namespaces") : name, "");
-    fprintf(stderr, "Successfully produced %" PRIu64 " event%s%s%.*s\n", producer->acknowledged,
-            producer->acknowledged == 1 ? "" : "s", to.length > 0 ? " to " : "", (int)to.length,
-            (const char *)to.data);
+    char version[sizeof ", now at version 18446744073709551615"] = "";
+    if (producer->version > 0 && !names_several) {
+        snprintf(version, sizeof version, ", now at version %" PRIu64, producer->version);
+    }
+    if (producer->is_repeat && producer->options->key) {
+        fprintf(stderr, "Already produced to %.*s with this key: nothing was stored again\n",
+                (int)to.length, (const char *)to.data);
+    } else {
+        fprintf(stderr, "Successfully produced %" PRIu64 " event%s%s%.*s%s\n",
+                producer->acknowledged, producer->acknowledged == 1 ? "" : "s",
+                to.length > 0 ? " to " : "", (int)to.length, (const char *)to.data, version);
+    }
     buffer_deinit(&to);
 }
 
@@ -374,8 +480,13 @@ static int produce_drafts(struct producer *producer, const struct weir_draft *dr
                 drafts[0].data.length, max);
         return STATUS_FAILURE;
     }
-    int err = producer_add(producer, drafts, count);
-    return err != 0 ? cli_failed(producer->weir, err) : producer_finish(producer);
+    struct reason reason = {0};
+    int err = producer_add(producer, drafts, count, 0, &reason);
+    if (err != 0) {
+        cli_say("%s", reason.text);
+        return producer->status ? producer->status : cli_status(err);
+    }
+    return producer_finish(producer);
 }
 
 static int produce_and_warn(struct producer *producer, const char *name,
@@ -386,7 +497,17 @@ static int produce_and_warn(struct producer *producer, const char *name,
     bool is_slip =
         !producer->options->is_quiet && name_slips_find(&slips, producer->weir, name, &slip);
     name_slips_deinit(&slips);
+    if (!producer->options->is_quiet && producer->options->expect == WEIR_EXPECT_NO_NUMBER) {
+        producer_ask_version(producer, name);
+    }
     int status = produce_drafts(producer, drafts, count);
+    uint64_t version = status == 0 && !producer->is_repeat ? producer_take_version(producer) : 0;
+    if (version > 0) {
+        cli_say(
+            "this namespace has numbered events, but without --expect the new %s no number, and "
+            "the version stays %" PRIu64 "; --expect any gives the next number",
+            count == 1 ? "event has" : "events have", version);
+    }
     if (status == 0 && is_slip) {
         cli_say("%s", slip.text);
     }
@@ -484,6 +605,20 @@ static void set_patience(struct options *options)
     }
 }
 
+static void set_time_limit(struct options *options)
+{
+    struct producer_options *produce = &options->produce;
+    if (!producer_has_conditions(produce)) {
+        produce->replicas_timeout_ms = options->timeout_ms;
+        return;
+    }
+    produce->timeout_ms = options->timeout_ms;
+    if (options->timeout_ms == 0 && !produce->is_stream) {
+        uint64_t ms = LEADER_TIMEOUT_MS + options->connect_timeout_ms + options->after.timeout_ms;
+        produce->timeout_ms = ms < UINT32_MAX ? (uint32_t)ms : 0;
+    }
+}
+
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {
@@ -503,12 +638,13 @@ static int run(struct cli *cli, int argc, char **argv)
     options.produce.after = options.after.cursor;
     options.produce.after_timeout_ms = options.after.timeout_ms;
     set_patience(&options);
+    set_time_limit(&options);
     options.produce.batch_events_max =
         options.produce.is_stream ? produce_input_batch_max(options.in_flight_max) : 0;
     // Also for a stream, whose lines would fail on these options one by one, and only then.
     size_t count = options.data_count > 0 ? options.data_count : 1;
     fill_drafts(&options, drafts, count);
-    int status = check_drafts(drafts, count);
+    int status = check_drafts(&options, drafts, count);
     status = status != 0 ? status : produce_all(cli, &options, drafts, count);
     free(options.data);
     free(drafts);

@@ -51,15 +51,15 @@ static void note_name(struct stream *stream, const char *name)
 }
 
 static int add(struct stream *stream, const struct weir_draft *drafts, uint32_t count,
-               struct reason *reason)
+               uint64_t number, struct reason *reason)
 {
     struct reason slip;
     const struct producer_options *options = stream->producer->options;
     bool is_slip = !options->is_quiet && !options->is_import &&
                    name_slips_find(&stream->slips, stream->producer->weir, drafts[0].name, &slip);
-    int err = producer_add(stream->producer, drafts, count);
+    int err = producer_add(stream->producer, drafts, count, number, reason);
     if (err != 0) {
-        return reason_set(reason, err, "%s", weir_reason_text(stream->producer->weir));
+        return err;
     }
     if (is_slip) {
         progress_clear(&stream->producer->progress);
@@ -87,11 +87,14 @@ static int add_copy(struct stream *stream, struct weir_draft *draft, struct reas
 {
     struct copies *copies = stream->input->copies;
     struct weir_id old = id_to(stream->json.id);
+    const struct producer_options *options = stream->producer->options;
+    uint64_t number = 0;
+    copies->is_for_leader = number > 0 || producer_has_conditions(options);
     int outcome = copies_prepare(copies, old, bytes_to(stream->json.timestamp), draft, reason);
     if (outcome != 0) {
         return outcome == COPIES_WAIT ? ERR_BUSY : outcome == COPIES_SKIP ? 0 : outcome;
     }
-    int err = add(stream, draft, 1, reason);
+    int err = add(stream, draft, 1, number, reason);
     return err != 0 ? err : copies_sent(copies, old, reason);
 }
 
@@ -125,7 +128,7 @@ static int add_json(struct stream *stream, struct bytes line, struct reason *rea
     if (input->check_name && input->check_name(input->context, draft.name, reason) != 0) {
         return ERR_INVALID;
     }
-    return copies ? add_copy(stream, &draft, reason) : add(stream, &draft, 1, reason);
+    return copies ? add_copy(stream, &draft, reason) : add(stream, &draft, 1, 0, reason);
 }
 
 static void end_with(struct stream *stream, const char *text)
@@ -173,8 +176,9 @@ static void warn_of_bytes(struct stream *stream, struct bytes line)
 static bool add_drafts(struct stream *stream)
 {
     struct reason reason = {0};
-    int err =
-        stream->drafts_count > 0 ? add(stream, stream->drafts, stream->drafts_count, &reason) : 0;
+    int err = stream->drafts_count > 0
+                  ? add(stream, stream->drafts, stream->drafts_count, 0, &reason)
+                  : 0;
     if (err == ERR_BUSY) {
         stream->is_full = true;
         return false;

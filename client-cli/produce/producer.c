@@ -2,7 +2,8 @@
 // connection is lost with events in flight, they may or may not have been stored. Those of a stream
 // are sent again, in their order, because a log had better have a line twice than not at all; how
 // many there were is said. A single event is not: its reader can look. What was not sent
-// goes to the next node, or to the same one when it is back.
+// goes to the next node, or to the same one when it is back. Events with conditions are always sent
+// again, and are stored once.
 
 #include "client-cli/produce/producer.h"
 
@@ -12,6 +13,7 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
+#include "client-cli/produce/produced_text.h"
 #include "proto/base/limits.h"
 
 // A node that stood still stores what it was sent before, and an import that had given it up would
@@ -19,6 +21,8 @@
 enum { IMPORT_SILENCE_MS = 3600000 };
 
 enum { START_REPORT_MS = 5000 }; // between two reports of why the first events are refused
+
+enum { VERSION_WAIT_MS = 100 }; // for an answer that was asked for before the produce
 
 static int wait_for_start(struct producer *producer, struct weir_options *connection)
 {
@@ -50,18 +54,29 @@ static bool prints_ids(const struct producer_options *options)
            (fcntl(STDOUT_FILENO, F_GETFL) & O_ACCMODE) != O_RDONLY;
 }
 
+static uint64_t epoch_patience_ms(const struct producer_options *options)
+{
+    if (options->timeout_ms > 0) {
+        return options->timeout_ms;
+    }
+    return options->start_timeout_ms > 0 ? options->start_timeout_ms : UINT64_MAX;
+}
+
 int producer_open(struct producer *producer, const struct cli *cli,
                   const struct producer_options *options)
 {
     struct connection_addresses addresses;
     connection_options_addresses(&cli->connection, &addresses);
     bool is_patient = options->lost_timeout_ms > 0;
+    // libweir repeats a single produce with conditions within its time limit, and says why it
+    // failed.
+    bool is_left_to_library = !options->is_stream && producer_has_conditions(options);
     struct weir_options connection = {
         .addresses = addresses.list,
         .addresses_count = addresses.count,
         .begins_with_first = true,
-        .reconnect =
-            is_patient || addresses.count > 1 ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
+        .reconnect = is_patient || is_left_to_library || addresses.count > 1 ? WEIR_RECONNECT_LATER
+                                                                             : WEIR_RECONNECT_NEVER,
         .batch_events_max = options->batch_events_max,
         .pending_events_max = PRODUCER_EVENTS_MAX + PRODUCE_EVENTS_MAX,
         .repeats = options->is_stream && is_patient,
@@ -72,7 +87,10 @@ int producer_open(struct producer *producer, const struct cli *cli,
         .cli = cli,
         .options = options,
         .prints_ids = prints_ids(options),
-        .reconnects = connection.reconnect != WEIR_RECONNECT_NEVER,
+        .reconnects = connection.reconnect != WEIR_RECONNECT_NEVER && !is_left_to_library,
+        .sequences = {.cli = cli,
+                      .name = options->producer,
+                      .patience_ms = epoch_patience_ms(options)},
         .lost_until = INSTANT_NEVER,
     };
     output_init(&producer->output, cli->signal);
@@ -85,10 +103,22 @@ void producer_close(struct producer *producer)
 {
     progress_clear(&producer->progress);
     weir_free(producer->weir);
+    sequences_deinit(&producer->sequences);
     output_deinit(&producer->output);
 }
 
-int producer_add(struct producer *producer, const struct weir_draft *drafts, size_t count)
+// A conflict does not stop the requests that are under way after it, and a later request may find
+// the version that it expects. So a stream with expectations has a producer: after a conflict, the
+// later requests have a gap in their sequence.
+static bool needs_sequence(const struct producer_options *options, uint64_t number)
+{
+    bool may_conflict =
+        options->expect == WEIR_EXPECT_EXISTS || options->expect == WEIR_EXPECT_VERSION;
+    return options->producer || number > 0 || (options->is_stream && may_conflict);
+}
+
+int producer_add(struct producer *producer, const struct weir_draft *drafts, size_t count,
+                 uint64_t number, struct reason *reason)
 {
     const struct producer_options *options = producer->options;
     struct weir_produce_options how = {
@@ -97,33 +127,61 @@ int producer_add(struct producer *producer, const struct weir_draft *drafts, siz
         .after_timeout_ms = options->after_timeout_ms,
         .replicas = options->replicas,
         .replicas_timeout_ms = options->replicas_timeout_ms,
+        .expect = number > 0 ? WEIR_EXPECT_VERSION : options->expect,
+        .version = number > 0 ? number - 1 : options->version,
+        .key = options->key,
+        .timeout_ms = options->timeout_ms > 0 ? options->timeout_ms : WEIR_TIMEOUT_NEVER,
     };
-    return weir_produce(producer->weir, drafts, count, &how, NULL);
-}
-
-static int print_id_json(struct producer *producer, const char *id, uint32_t nodes_durable)
-{
-    return producer->options->replicas > 0
-               ? output_text(&producer->output, "{\"id\":\"%.25s\",\"nodes\":%u}\n", id,
-                             nodes_durable)
-               : output_text(&producer->output, "{\"id\":\"%.25s\"}\n", id);
-}
-
-static int print_ids(struct producer *producer, const struct weir_produced *produced)
-{
-    struct weir_id id = produced->first;
-    bool is_json = producer->options->format == FORMAT_JSON;
-    for (uint32_t i = 0; i < produced->count && producer->prints_ids; i++, id.counter++) {
-        char text[WEIR_ID_TEXT_SIZE];
-        weir_id_format(id, text);
-        text[WEIR_ID_TEXT_SIZE - 1] = '\n';
-        int err = is_json ? print_id_json(producer, text, produced->nodes_durable)
-                          : buffer_append(&producer->output.buffer, bytes_of(text, sizeof text));
-        if (err != 0) {
-            return err;
+    struct sequence *sequence = NULL;
+    if (needs_sequence(options, number)) {
+        struct weir_reason invalid;
+        if (weir_name_check(drafts[0].name, &invalid) != 0) {
+            return reason_set(reason, ERR_INVALID, "%s", invalid.text);
         }
+        int status =
+            sequences_find(&producer->sequences, producer->weir, drafts[0].name, &sequence, reason);
+        if (status != 0) {
+            producer->status = producer->status ? producer->status : status;
+            return ERR_IO;
+        }
+        how.producer = sequences_name(&producer->sequences);
+        how.epoch = sequence->epoch;
+        how.sequence = sequence->next;
+        how.version += options->expect == WEIR_EXPECT_VERSION ? sequence->events : 0;
+    }
+    int err = weir_produce(producer->weir, drafts, count, &how, NULL);
+    if (err != 0) {
+        return reason_set(reason, err, "%s", weir_reason_text(producer->weir));
+    }
+    if (sequence) {
+        sequence->next++;
+        sequence->events += count;
     }
     return 0;
+}
+
+void producer_ask_version(struct producer *producer, const char *name)
+{
+    const struct weir_request_options options = {.size = sizeof options, .never_moves = true};
+    (void)!weir_namespace_version(producer->weir, name, NULL, &options, &producer->version_ticket);
+}
+
+static void on_result(struct producer *producer, const struct weir_result *result)
+{
+    if (result->ticket == producer->version_ticket) {
+        producer->version_ticket = 0;
+        producer->version_found = result->version;
+    }
+}
+
+uint64_t producer_take_version(struct producer *producer)
+{
+    const struct weir_result *result;
+    if (producer->version_ticket != 0 &&
+        weir_wait_result(producer->weir, producer->version_ticket, VERSION_WAIT_MS, &result) == 0) {
+        on_result(producer, result);
+    }
+    return producer->version_found;
 }
 
 static void note_late(struct producer *producer, const struct weir_produced *produced)
@@ -149,13 +207,22 @@ static int on_stored(struct producer *producer, const struct weir_produced *prod
         producer->has_remarked = true;
     }
     note_late(producer, produced);
-    return print_ids(producer, produced);
+    producer->version = produced->version;
+    producer->is_repeat = produced->is_repeat;
+    struct produced_style style = {.is_json = producer->options->format == FORMAT_JSON,
+                                   .shows_nodes = producer->options->replicas > 0};
+    return producer->prints_ids ? produced_text_append(&producer->output, produced, style) : 0;
 }
 
 // The events of one request are refused alike, one call after the other: it is said once.
 static void on_refused(struct producer *producer, const struct weir_produced *produced)
 {
     struct reason said = producer->said;
+    bool is_out_of_turn =
+        produced->err == WEIR_ERR_CONFLICT || produced->err == WEIR_ERR_SEQUENCE_GAP;
+    if (is_out_of_turn && producer->status != 0) {
+        return; // it follows from the first refusal
+    }
     reason_set(&producer->said, produced->err, "%s", produced->text);
     if (strcmp(said.text, producer->said.text) != 0) {
         progress_clear(&producer->progress);
@@ -217,6 +284,9 @@ static int on_produced(struct producer *producer, const struct weir_produced *pr
         }
     } else if (produced->err == WEIR_ERR_UNKNOWN) {
         producer->unknown += produced->count;
+        if (producer_has_conditions(producer->options)) {
+            on_refused(producer, produced);
+        }
     } else {
         on_refused(producer, produced);
     }
@@ -295,7 +365,7 @@ static void on_connection(struct producer *producer, const struct weir_notice *n
     }
     progress_clear(&producer->progress);
     cli_say("connected again, to %s", notice->connection->address);
-    if (producer->repeated > 0) {
+    if (producer->repeated > 0 && !producer_has_conditions(producer->options)) {
         cli_say("%" PRIu64 " event%s sent again, and may be stored twice", producer->repeated,
                 producer->repeated == 1 ? " was" : "s were");
         producer->repeated = 0;
@@ -343,6 +413,9 @@ static int take(struct producer *producer)
             notice->kind == WEIR_NOTICE_PRODUCED ? on_produced(producer, notice->produced) : 0;
         if (status != 0) {
             return status;
+        }
+        if (notice->kind == WEIR_NOTICE_RESULT) {
+            on_result(producer, notice->result);
         }
         if (notice->kind == WEIR_NOTICE_DISCONNECTED && producer->options->is_import) {
             return end_import(producer, notice->connection->text);
@@ -412,7 +485,13 @@ int producer_finish(struct producer *producer)
     status = status != 0 ? status : flush(producer);
     progress_clear(&producer->progress);
     if (status == 0 && producer->unknown > 0) {
-        say_unknown(producer->unknown);
+        const struct producer_options *options = producer->options;
+        if (options->is_stream || !producer_has_conditions(options)) {
+            say_unknown(producer->unknown);
+        } else {
+            cli_say("%s", options->key ? "the same command can be repeated safely"
+                                       : "with --key, such a produce can be repeated safely");
+        }
         status = STATUS_FAILURE;
     }
     return producer->status ? producer->status : status;

@@ -9,6 +9,7 @@
 #include "client-cli/common/print_event.h"
 #include "client-cli/common/progress.h"
 #include "client-cli/produce/copies.h"
+#include "client-cli/produce/sequences.h"
 
 enum { PRODUCER_EVENTS_MAX = 1000000 }; // that can be in flight
 
@@ -24,7 +25,19 @@ struct producer_options {
     bool is_stream;            // what a lost connection leaves without an answer is sent again
     uint64_t start_timeout_ms; // to wait for a node that is not up yet; 0: not at all
     uint64_t lost_timeout_ms;  // to wait for one later; 0: see below; UINT64_MAX: for ever
+
+    // Conditions, as in libweir. In a stream, `version` is for the first events of each namespace.
+    enum weir_expect expect;
+    uint64_t version;
+    const char *key;
+    const char *producer;
+    uint32_t timeout_ms; // 0: no limit
 };
+
+static inline bool producer_has_conditions(const struct producer_options *options)
+{
+    return options->expect != WEIR_EXPECT_NO_NUMBER || options->key || options->producer;
+}
 
 struct producer {
     const struct cli *cli;
@@ -53,6 +66,11 @@ struct producer {
     bool has_remarked;         // that something is not ordered after its parent
     int status;                // of the first thing that went wrong, or 0
     struct reason said;        // of what was refused last
+    struct sequences sequences;
+    uint64_t version;        // the number of the last event that was acknowledged; 0: none
+    bool is_repeat;          // the last result was that of an earlier request
+    uint64_t version_ticket; // of producer_ask_version; 0: no answer is awaited
+    uint64_t version_found;
 };
 
 // Connects, and does so again when the connection is lost; with a lost_timeout_ms of 0 only if
@@ -62,9 +80,16 @@ int producer_open(struct producer *producer, const struct cli *cli,
                   const struct producer_options *options);
 void producer_close(struct producer *producer);
 
-// Adds events, all or none. The outcomes of weir_produce, whose reason is weir_reason_text.
-int producer_add(struct producer *producer, const struct weir_draft *drafts,
-                 size_t count) MUST_CHECK;
+// Adds events, all or none. `number` is the number that the first must get; 0: as the options say.
+// The errors of weir_produce, with a reason; ERR_IO: the producer has no epoch, and
+// producer->status is set.
+int producer_add(struct producer *producer, const struct weir_draft *drafts, size_t count,
+                 uint64_t number, struct reason *reason) MUST_CHECK;
+
+// Asks for the version of a namespace, together with the next events. Once those are answered,
+// producer_take_version returns it; 0 if the node does not tell it at once, for any reason.
+void producer_ask_version(struct producer *producer, const char *name);
+uint64_t producer_take_version(struct producer *producer);
 
 // Prints what was acknowledged so far, then sends and receives; with `waits`, not before more was
 // acknowledged, or `other` (NULL: none) is ready. 0 or the exit status: the connection or

@@ -1,0 +1,34 @@
+// The epoch and the next sequence of a named producer, for each namespace that it writes to.
+#pragma once
+
+#include "client-cli/common/command.h"
+#include "proto/base/tree.h"
+
+struct sequence {
+    struct tree_node node; // by the hash of the namespace
+    uint64_t epoch;
+    uint64_t next;
+    uint64_t events; // sent to the namespace so far
+};
+
+enum { SEQUENCES_OWN_NAME_SIZE = 32 };
+
+// Set the first three members, and leave the others zero.
+struct sequences {
+    const struct cli *cli;
+    const char *name;     // of the producer; NULL: it gets a random name for this run
+    uint64_t patience_ms; // to wait for a leader; UINT64_MAX: for ever
+    char own_name[SEQUENCES_OWN_NAME_SIZE];
+    struct tree tree;
+};
+
+void sequences_deinit(struct sequences *sequences);
+
+// Valid after the first sequences_find.
+const char *sequences_name(const struct sequences *sequences);
+
+// Finds the state for a namespace. For a new namespace, a producer with a given name waits for the
+// cluster, and takes an epoch above those of its earlier runs. Returns 0, or the exit status with a
+// reason.
+int sequences_find(struct sequences *sequences, struct weir *weir, const char *name,
+                   struct sequence **sequence_out, struct reason *reason) MUST_CHECK;
