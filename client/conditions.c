@@ -8,7 +8,11 @@
 
 #include "proto/base/utf8.h"
 
-static_assert(WEIR_PRODUCER_BYTES_MAX == (int)PRODUCER_BYTES_MAX, "the limit is the protocol's");
+static_assert(WEIR_PRODUCER_BYTES_MAX == (int)PRODUCER_BYTES_MAX &&
+                  WEIR_NUMBER_MAX == SEQUENCE_MAX &&
+                  WEIR_LEADER_ATTRIBUTES == (int)NUMBERED_ATTRIBUTES &&
+                  WEIR_LEADER_ATTRIBUTES_BYTES == (int)NUMBERED_ATTRIBUTES_BYTES_MAX,
+              "the limits are the protocol's");
 static_assert(WEIR_EXPECT_ANY == (int)EXPECT_ANY && WEIR_EXPECT_EXISTS == (int)EXPECT_EXISTS &&
                   WEIR_EXPECT_VERSION == (int)EXPECT_VERSION,
               "expectations pass through");

@@ -6,6 +6,7 @@ client_core_sources = files(
   'codec.c',
   'conditions.c',
   'definition.c',
+  'drafts.c',
   'handed.c',
   'produces.c',
   'requests.c',

@@ -12,7 +12,6 @@
 
 #include "client-cli/common/views.h"
 #include "proto/base/list.h"
-#include "proto/model/numbered.h"
 #include "proto/text/calendar.h"
 
 struct run {
@@ -271,10 +270,10 @@ static bool has_room(const struct copies *copies, const struct weir_draft *draft
 {
     bool has_parent = !id_is_none(draft->parent);
     if (copies->is_for_leader) {
-        if (draft->attributes_count + has_parent + NUMBERED_ATTRIBUTES >= ATTRIBUTES_MAX) {
+        if (draft->attributes_count + has_parent + WEIR_LEADER_ATTRIBUTES >= ATTRIBUTES_MAX) {
             return false;
         }
-        value_length += NUMBERED_ATTRIBUTES_BYTES_MAX;
+        value_length += WEIR_LEADER_ATTRIBUTES_BYTES;
     }
     return event_attributes_have_room(copies->attributes, draft->attributes_count, has_parent, key,
                                       value_length);

@@ -14,7 +14,6 @@
 #include "client-cli/produce/produce_file.h"
 #include "client-cli/produce/produce_input.h"
 #include "proto/base/limits.h"
-#include "proto/model/numbered.h"
 #include "proto/text/parse.h"
 
 enum {
@@ -269,22 +268,9 @@ static void set_expect(struct producer_options *produce, const char *text, struc
     } else if (strcmp(text, "exists") == 0) {
         produce->expect = WEIR_EXPECT_EXISTS;
     } else if (strcmp(text, "none") != 0 &&
-               !parse_number(text, 0, SEQUENCE_MAX, &produce->version)) {
+               !parse_number(text, 0, WEIR_NUMBER_MAX, &produce->version)) {
         argp_error(state, "--expect: '%s' is not any, none, exists or a version", text);
     }
-}
-
-static const char *checked_name(const char *option, const char *text, struct argp_state *state)
-{
-    struct reason reason;
-    struct produce_conditions conditions = {
-        .producer_kind = strcmp(option, "--key") == 0 ? PRODUCER_KEY : PRODUCER_NAMED,
-        .producer = bytes_of_text(text),
-    };
-    if (produce_conditions_check(&conditions, &reason) != 0) {
-        argp_error(state, "%s: %s", option, reason.text);
-    }
-    return text;
 }
 
 // The options that say how the events are stored.
@@ -308,10 +294,10 @@ static error_t parse_storing(int key, const char *argument, struct argp_state *s
         set_expect(&options->produce, argument, state);
         return 0;
     case OPTION_KEY:
-        options->produce.key = checked_name("--key", argument, state);
+        options->produce.key = argument;
         return 0;
     case OPTION_PRODUCER:
-        options->produce.producer = checked_name("--producer", argument, state);
+        options->produce.producer = argument;
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -423,8 +409,14 @@ static int check_drafts(const struct options *options, const struct weir_draft *
         cli_say("%s", err_text(err));
         return STATUS_FAILURE;
     }
-    struct weir_produce_options how = {
-        .size = sizeof how, .key = producer_has_conditions(&options->produce) ? "any" : NULL};
+    const uint8_t seed[WEIR_KEY_SEED_SIZE] = {0}; // nothing is sent
+    const struct weir_produce_options how = {
+        .size = sizeof how,
+        .expect = options->produce.expect,
+        .key = options->produce.key,
+        .producer = options->produce.producer,
+    };
+    weir_seed_keys(weir, seed);
     err = weir_produce(weir, drafts, count, &how, NULL);
     if (err == WEIR_ERR_LIMIT && count > 1) {
         cli_say("too much for one produce: %s; use --lines", weir_reason_text(weir));

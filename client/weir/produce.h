@@ -90,6 +90,8 @@ enum weir_expect {
 };
 
 enum { WEIR_PRODUCER_BYTES_MAX = 255, WEIR_KEY_SEED_SIZE = 16 };
+enum { WEIR_LEADER_ATTRIBUTES = 2, WEIR_LEADER_ATTRIBUTES_BYTES = 320 }; // room left in each event
+#define WEIR_NUMBER_MAX ((UINT64_C(1) << 53) - 1) // also of epochs and sequences
 #define WEIR_TIMEOUT_NEVER UINT32_MAX
 
 // Events with different `after` or `replicas` do not share a batch.
