@@ -433,6 +433,13 @@ static void assert_same_mark_reply(const struct reply *a, const struct reply *b)
     assert_same_id(a->mark.at, b->mark.at);
 }
 
+static void assert_same_namespaces_reply(const struct reply *a, const struct reply *b)
+{
+    assert_same_bytes(a->namespaces.rows, b->namespaces.rows);
+    assert_same_bytes(a->namespaces.versions, b->namespaces.versions);
+    ck_assert_int_eq(a->namespaces.more, b->namespaces.more);
+}
+
 void assert_same_reply(const struct reply *a, const struct reply *b)
 {
     ck_assert_uint_eq(a->kind, b->kind);
@@ -465,9 +472,7 @@ void assert_same_reply(const struct reply *a, const struct reply *b)
         assert_same_bytes(a->events, b->events);
         return;
     case REPLY_NAMESPACES:
-        assert_same_bytes(a->namespaces.rows, b->namespaces.rows);
-        assert_same_bytes(a->namespaces.versions, b->namespaces.versions);
-        ck_assert_int_eq(a->namespaces.more, b->namespaces.more);
+        assert_same_namespaces_reply(a, b);
         return;
     case REPLY_STATUS:
         assert_same_status(&a->status, &b->status);

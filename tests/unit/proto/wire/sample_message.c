@@ -343,6 +343,12 @@ static void sample_hello(struct sample *sample, struct request *request_out)
     };
 }
 
+static void sample_strand(struct sample *sample, struct request *request_out)
+{
+    request_out->strand.actor = (uint16_t)number(sample, 16);
+    request_out->strand.after = number(sample, 64);
+}
+
 void sample_request(struct sample *sample, enum request_kind kind, struct request *request_out)
 {
     sample->used = 0;
@@ -410,8 +416,7 @@ void sample_request(struct sample *sample, enum request_kind kind, struct reques
         sample_page(sample, &request_out->page);
         return;
     case REQUEST_STRAND:
-        request_out->strand.actor = (uint16_t)number(sample, 16);
-        request_out->strand.after = number(sample, 64);
+        sample_strand(sample, request_out);
         return;
     }
 }

@@ -203,8 +203,8 @@ END_TEST
 START_TEST(unknown_kinds_are_told_with_their_id)
 {
     static const char *UNKNOWN[] = {
-        "92 01 07", "92 00 07",         "92 40 07",   "93 4f 07 c0",
-        "92 56 07", "94 56 07 a161 80", "92 cc80 07", "92 cf ffffffffffffffff 07",
+        "92 01 07", "92 00 07",         "92 40 07",   "93 5e 07 c0",
+        "92 5f 07", "94 5f 07 a161 80", "92 cc80 07", "92 cf ffffffffffffffff 07",
     };
     for (size_t i = 0; i < sizeof UNKNOWN / sizeof UNKNOWN[0]; i++) {
         struct buffer bytes = {0};
@@ -246,7 +246,7 @@ START_TEST(every_error_has_a_name_of_its_own)
             ck_assert_str_ne(name, wire_error_name((enum wire_error)other));
         }
     }
-    ck_assert_uint_eq(named, 28);
+    ck_assert_uint_eq(named, 30);
     ck_assert_str_eq(wire_error_name(WIRE_INVALID_GLOB), "invalid_glob");
 }
 END_TEST
