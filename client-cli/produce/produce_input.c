@@ -88,7 +88,7 @@ static int add_copy(struct stream *stream, struct weir_draft *draft, struct reas
     struct copies *copies = stream->input->copies;
     struct weir_id old = id_to(stream->json.id);
     const struct producer_options *options = stream->producer->options;
-    uint64_t number = 0;
+    uint64_t number = options->is_import ? stream->json.number : 0;
     copies->is_for_leader = number > 0 || producer_has_conditions(options);
     int outcome = copies_prepare(copies, old, bytes_to(stream->json.timestamp), draft, reason);
     if (outcome != 0) {

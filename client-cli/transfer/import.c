@@ -37,7 +37,7 @@ struct import {
 static const struct argp_option option_table[] = {
     {"data-dir", OPTION_DATA_DIR, "DIR", 0,
      "Make the data directory of a new node, in which events keep their ids and times. It must be "
-     "empty or missing",
+     "empty or missing. Numbered events are refused: restore a backup instead",
      0},
     {"force", OPTION_FORCE, NULL, 0,
      "Import although a member cannot be reached, or the token may not read all namespaces. Events "
@@ -70,7 +70,8 @@ static const struct argp import_argp = {
            "original-id and original-time keep the old ones. Events that the cluster has already, "
            "from any import or restore, are not stored again, so the same command continues an "
            "import that was interrupted. Exit status 8: events were skipped because the cluster "
-           "may have them; 9: a member that did not answer may have copies too.\n"
+           "may have them; 9: a member that did not answer may have copies too. Numbered events "
+           "keep their numbers, which needs a majority; 10: a namespace is at another version.\n"
            "\n"
            "Examples:\n"
            "  weir import events.json\n"
@@ -219,6 +220,12 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
     } else if (import->imported > 0) {
         cli_remark(cli, "%" PRIu64 " event%s imported; the same command continues",
                    import->imported, import->imported == 1 ? " was" : "s were");
+    }
+    if (status == STATUS_CONFLICT) {
+        cli_say(
+            "numbered events keep their numbers, so a namespace must have exactly the events "
+            "before them. Import earlier exports first, and one at a time; `weir produce --json "
+            "--copy --expect any' stores events under new numbers");
     }
     uint64_t doubled = import->copies.doubled;
     if (doubled > 0) {

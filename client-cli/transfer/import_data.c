@@ -160,6 +160,12 @@ static int add_line(struct making *making, struct bytes line, struct reason *rea
     outcome = outcome != 0
                   ? outcome
                   : event_json_read(&making->json, line, (struct event_id){0}, NULL, 0, &why);
+    if (outcome == 0 && making->json.number > 0) {
+        outcome =
+            reason_set(&why, ERR_UNSUPPORTED,
+                       "--data-dir cannot store numbered events; restore a backup instead, or "
+                       "import into a running cluster");
+    }
     outcome = outcome == 0 ? add_event(making, &why) : outcome;
     return outcome >= 0 ? 0
                         : reason_set(reason, outcome, "line %" PRIu64 ": %s",
