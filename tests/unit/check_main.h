@@ -49,3 +49,12 @@ static inline void suite_add(Suite *suite, const TTest *test)
     tcase_add_test(test_case, test);
     suite_add_tcase(suite, test_case);
 }
+
+// The same for a test that runs once for each `_i` from `first` to before `end`.
+static inline void suite_add_loop(Suite *suite, const TTest *test, int first, int end)
+{
+    TCase *test_case = tcase_create(test->name);
+    tcase_set_timeout(test_case, 60);
+    tcase_add_loop_test(test_case, test, first, end);
+    suite_add_tcase(suite, test_case);
+}

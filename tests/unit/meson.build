@@ -308,6 +308,12 @@ unit_tests += {
       'replication/replica_network_queue.c',
     ),
   },
+  'replication/series': {
+    'folder': 'replication',
+    'dependencies': [replication, model, base],
+    'names': ['leading', 'series', 'voting'],
+    'sources': files('replication/series_fixture.c'),
+  },
 }
 
 unit_tests += {

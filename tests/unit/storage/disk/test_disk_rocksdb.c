@@ -584,14 +584,6 @@ START_TEST(a_destroyed_database_is_gone)
 }
 END_TEST
 
-static void suite_add_loop(Suite *suite, const TTest *test, int first, int end)
-{
-    TCase *test_case = tcase_create(test->name);
-    tcase_set_timeout(test_case, 60);
-    tcase_add_loop_test(test_case, test, first, end);
-    suite_add_tcase(suite, test_case);
-}
-
 int main(int argc, char **argv)
 {
     if (argc == 3) {

@@ -1,0 +1,188 @@
+// A candidate and leader of the series, against scripted voters.
+
+#include "tests/unit/check_main.h"
+#include "tests/unit/replication/series_fixture.h"
+
+static void propose(uint64_t counter)
+{
+    struct proposal slot = fixture_slot(NULL, counter);
+    fixture_step((struct replica_event){.kind = REPLICA_PROPOSE, .slot = slot.block});
+    proposal_clear(&slot);
+}
+
+static uint64_t promise_up_to(uint64_t clock)
+{
+    const struct promise own = {.actor = 1, .counter = clock};
+    fixture_step((struct replica_event){.kind = REPLICA_PROMISED, .promised = own});
+    return promises_heard(fixture.replica, SERIES);
+}
+
+START_TEST(a_candidate_promises_to_itself_last)
+{
+    fixture_open();
+    fixture_stand();
+    fixture_run(2000);
+    ck_assert(!fixture.is_writing);
+    fixture_send_voting(3, fixture_grant(3, VOTING_PREPARE));
+    ck_assert(fixture.is_writing);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_new_leader_proposes_the_slot_with_the_highest_ballot_again)
+{
+    fixture_open();
+    fixture_stand();
+    struct proposal slots[] = {fixture_slot(NULL, 200), fixture_slot(NULL, 300)};
+    for (uint16_t from = 2; from <= 3; from++) {
+        struct peer_voting vote = fixture_grant(from, VOTING_PREPARE);
+        vote.other.random = from - 2 == _i;
+        vote.slot = proposal_bytes(&slots[from - 2]);
+        fixture_send_voting(from, vote);
+    }
+    fixture_finish_write(0);
+    ck_assert(bytes_equal(fixture.voting[2][VOTING_ACCEPT].slot, proposal_bytes(&slots[_i])));
+    fixture_finish_round();
+    fixture_finish_round();
+    ck_assert_uint_eq(fixture.head.last, slots[_i].last);
+    ck_assert(fixture_status().phase == SERIES_OPENING && fixture.slots[2].is_term);
+    proposal_clear(&slots[0]);
+    proposal_clear(&slots[1]);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_slot_is_confirmed_only_by_the_round_after_it)
+{
+    fixture_open();
+    fixture_lead();
+    propose(500);
+    fixture_finish_round();
+    struct series_status status = fixture_status();
+    ck_assert(status.must_propose && status.head == 500 && status.confirmed_head < 500);
+    fixture_step((struct replica_event){.kind = REPLICA_PROPOSE});
+    fixture_finish_round();
+    ck_assert_uint_eq(fixture_status().confirmed_head, 500);
+    ck_assert_uint_eq(fixture.head.last, 500);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_vote_counts_only_for_its_ballot_serial_and_incarnation)
+{
+    fixture_open();
+    fixture_lead();
+    propose(500);
+    fixture_finish_write(0);
+    struct peer_voting wrong = fixture_grant(2, VOTING_ACCEPT);
+    *(_i == 0 ? &wrong.ballot.random : _i == 1 ? &wrong.serial : &wrong.incarnation) -= 1;
+    fixture_send_voting(2, wrong);
+    ck_assert(!fixture_status().may_propose);
+    fixture_finish_round();
+    ck_assert(fixture_status().may_propose);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(promises_stay_below_the_open_slot_and_the_lease)
+{
+    fixture_open();
+    fixture_lead();
+    propose(500);
+    ck_assert_uint_eq(promise_up_to(900), 499);
+    fixture_finish_round();
+    ck_assert_uint_eq(promise_up_to(900), 499); // chosen, but not in the log
+    fixture_step((struct replica_event){.kind = REPLICA_PROPOSE});
+    fixture_finish_round();
+    uint64_t lease = fixture.term.lease;
+    ck_assert_uint_eq(promise_up_to(lease + 5), lease);
+    fixture_finish_round();
+    fixture_finish_round();
+    ck_assert_uint_gt(fixture.term.id.counter, lease); // renewed
+    fixture_close();
+}
+END_TEST
+
+START_TEST(the_next_term_begins_above_the_lease)
+{
+    fixture_open();
+    fixture_lead();
+    uint64_t lease = fixture.term.lease;
+    fixture_restart(false);
+    fixture_lead();
+    ck_assert_uint_gt(fixture.term.id.counter, lease);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_changed_incarnation_is_replaced_and_ends_the_term)
+{
+    fixture_open();
+    fixture_lead();
+    struct ballot before = fixture_status().ballot;
+    const struct note_entry entry = {SERIES, fixture.head.last, fixture.head.hash};
+    fixture_send_status(3, 34, (struct ballot){0});
+    fixture_run(1000);
+    ck_assert(fixture_status().may_propose); // it has not caught up yet
+    fixture_send(3, (struct peer_message){PEER_NOTE, .note = {.entries = &entry, .count = 1}});
+    fixture_run(500);
+    fixture_finish_round();
+    fixture_finish_round();
+    ck_assert_uint_eq(voters_find(&fixture.term.voters, 3)->incarnation, 34);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADERLESS);
+    fixture_run(500);
+    ck_assert_int_gt(ballot_compare(fixture.voting[2][VOTING_PREPARE].ballot, before), 0);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_leader_that_cannot_serve_says_so)
+{
+    fixture_open();
+    fixture_lead();
+    ck_assert_uint_ne(fixture.voting[2][VOTING_STATUS].ballot.round, 0);
+    if (_i == 0) {
+        fixture.is_silent[2] = fixture.is_silent[3] = true;
+    } else if (_i == 1) {
+        propose(500); // the write never ends
+    } else if (_i == 2) {
+        fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE, .log = {.is_full = true}});
+    } else {
+        const struct strand_head foreign = {.actor = SERIES, .last = fixture.head.last + 9};
+        fixture_step((struct replica_event){.kind = REPLICA_COMMITTED, .committed = {&foreign, 1}});
+    }
+    fixture_run(1600);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADERLESS);
+    ck_assert_uint_eq(fixture.voting[2][VOTING_STATUS].ballot.round, 0);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_node_with_damage_in_the_series_does_not_stand)
+{
+    fixture_open();
+    fixture_step(
+        (struct replica_event){.kind = REPLICA_LOG_STATE, .log = {.is_series_damaged = true}});
+    fixture_send_status(2, INCARNATION_2, (struct ballot){0});
+    fixture_run(2000);
+    ck_assert_uint_eq(fixture.voting[2][VOTING_PREPARE].ballot.round, 0);
+    fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE});
+    fixture_stand();
+    fixture_close();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("leading");
+    suite_add(suite, a_candidate_promises_to_itself_last);
+    suite_add_loop(suite, a_new_leader_proposes_the_slot_with_the_highest_ballot_again, 0, 2);
+    suite_add(suite, a_slot_is_confirmed_only_by_the_round_after_it);
+    suite_add_loop(suite, a_vote_counts_only_for_its_ballot_serial_and_incarnation, 0, 3);
+    suite_add(suite, promises_stay_below_the_open_slot_and_the_lease);
+    suite_add(suite, the_next_term_begins_above_the_lease);
+    suite_add(suite, a_changed_incarnation_is_replaced_and_ends_the_term);
+    suite_add_loop(suite, a_leader_that_cannot_serve_says_so, 0, 4);
+    suite_add(suite, a_node_with_damage_in_the_series_does_not_stand);
+    return check_main(suite);
+}

@@ -1,0 +1,147 @@
+// The admission of a series, and its seal.
+
+#include "tests/unit/check_main.h"
+#include "tests/unit/replication/series_fixture.h"
+
+static void consent(uint16_t from, uint64_t incarnation)
+{
+    ck_assert_int_eq(fixture.ask[from].kind, ASK_SERIES);
+    const struct peer_answer answer = {.token = fixture.ask[from].token, .counter = incarnation};
+    fixture_send(from, (struct peer_message){PEER_ANSWER, .answer = answer});
+}
+
+static enum peer_answer_result ask(enum peer_ask_kind kind, uint16_t actor, uint64_t counter)
+{
+    const struct peer_ask question = {.token = 7, .kind = kind, .actor = actor, .counter = counter};
+    fixture.answer[2].token = 0;
+    fixture_send(2, (struct peer_message){PEER_ASK, .ask = question});
+    ck_assert_uint_eq(fixture.answer[2].token, 7);
+    return fixture.answer[2].result;
+}
+
+START_TEST(a_series_needs_the_consent_of_every_member)
+{
+    struct reason why;
+    fixture_open_without_series();
+    fixture_step((struct replica_event){.kind = REPLICA_WANT_SERIES});
+    consent(2, INCARNATION_2);
+    fixture_run(1500);
+    ck_assert(!fixture.written.is_series);
+    replica_series_why_not(fixture.replica, &why);
+    ck_assert_ptr_nonnull(strstr(why.text, "actor 3"));
+    consent(3, INCARNATION_3);
+    ck_assert(fixture.written.is_series && fixture.written.actor == SERIES);
+    ck_assert_uint_eq(fixture.written.term.voters.count, 3);
+    ck_assert_uint_eq(voters_find(&fixture.written.term.voters, 3)->incarnation, INCARNATION_3);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(consents_do_not_outlive_a_change_of_members)
+{
+    fixture_open_without_series();
+    fixture_step((struct replica_event){.kind = REPLICA_WANT_SERIES});
+    consent(2, INCARNATION_2);
+    fixture_tell_member((struct member_event){.kind = MEMBER_RETIRED, .actor = 3});
+    fixture_run(500);
+    ck_assert(!fixture.written.is_series); // actor 3 may have admitted a series that 2 knows by now
+    consent(2, INCARNATION_2);
+    ck_assert(fixture.written.is_series);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_member_consents_to_one_series_only)
+{
+    fixture_open_without_series();
+    ck_assert_int_eq(ask(ASK_SERIES, SERIES, 2 << 16), ANSWER_REFUSED); // the asker knows too few
+    fixture_step((struct replica_event){.kind = REPLICA_WANT_SERIES});
+    ck_assert_int_eq(ask(ASK_SERIES, SERIES + 1, 3 << 16), ANSWER_REFUSED);
+    fixture_close();
+
+    fixture_open();
+    ck_assert_int_eq(ask(ASK_SERIES, SERIES + 1, 3 << 16), ANSWER_REFUSED);
+    fixture_tell_member((struct member_event){.kind = MEMBER_RETIRED, .actor = SERIES, .seal = 9});
+    ck_assert_int_eq(ask(ASK_SERIES, SERIES + 1, 3 << 16 | SERIES), ANSWER_REFUSED);
+    const struct strand_head sealed = {.actor = SERIES, .last = 9};
+    fixture_step((struct replica_event){.kind = REPLICA_COMMITTED, .committed = {&sealed, 1}});
+    ck_assert_int_eq(ask(ASK_SERIES, SERIES + 1, 3 << 16 | SERIES), ANSWER_OK);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_series_is_sealed_when_a_majority_can_never_vote_again)
+{
+    fixture_open();
+    fixture_send_status(2, INCARNATION_2 + 1, (struct ballot){0});
+    fixture_run(5000);
+    ck_assert_int_ne(fixture.ask[2].kind, ASK_FENCE);
+    fixture_tell_member((struct member_event){.kind = MEMBER_RETIRED, .actor = 3});
+    fixture_run(1000);
+    ck_assert(fixture.ask[2].kind == ASK_FENCE && fixture.ask[2].actor == SERIES);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(no_seal_begins_while_a_member_is_away)
+{
+    fixture_open();
+    fixture.incarnation++; // as if the admission named an earlier incarnation of this node
+    fixture_restart(false);
+    fixture_step((struct replica_event){.kind = REPLICA_LINK_DOWN, .link_down = {.id = 3}});
+    fixture_send_status(2, INCARNATION_2 + 1, (struct ballot){0});
+    fixture_run(5000);
+    ck_assert_int_ne(fixture.ask[2].kind, ASK_FENCE);
+    struct reason why;
+    replica_series_why_not(fixture.replica, &why);
+    ck_assert_ptr_nonnull(strstr(why.text, "needs every member"));
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_voter_hands_its_numbered_events_over_before_it_is_retired)
+{
+    fixture_open();
+    fixture_lead();
+    ck_assert_int_eq(ask(ASK_FENCE, 1, 0), ANSWER_LATER);
+    const uint8_t key[] = {'f', 'e', 'n', 'c', 'e', '/', 0, 1};
+    fixture_step((struct replica_event){.kind = REPLICA_SAVED, .saved = {bytes_of(key, 8)}});
+    for (int i = 0; i < 4; i++) {
+        fixture_run(500);
+        fixture_step((struct replica_event){.kind = REPLICA_PROMISED, .promised = {1, 100}});
+    }
+    ck_assert_int_eq(ask(ASK_FENCE, 1, 0), ANSWER_LATER);
+    const struct note_entry entry = {SERIES, fixture.head.last, fixture.head.hash};
+    fixture_send(2, (struct peer_message){PEER_NOTE, .note = {.entries = &entry, .count = 1}});
+    ck_assert_int_eq(ask(ASK_FENCE, 1, 0), ANSWER_OK);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(commands_that_could_lose_numbered_events_are_refused)
+{
+    const struct replica_command commands[] = {
+        {.token = 1, .kind = COMMAND_RETIRE, .actor = SERIES, .is_forced = true},
+        {.token = 2, .kind = COMMAND_LOST, .actor = SERIES, .first = 1, .last = 200},
+    };
+    fixture_open();
+    fixture_lead();
+    fixture_step((struct replica_event){.kind = REPLICA_COMMAND, .command = commands[_i]});
+    ck_assert_int_eq(fixture.answered, ERR_INVALID);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADING);
+    fixture_close();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("series");
+    suite_add(suite, a_series_needs_the_consent_of_every_member);
+    suite_add(suite, consents_do_not_outlive_a_change_of_members);
+    suite_add(suite, a_member_consents_to_one_series_only);
+    suite_add(suite, a_series_is_sealed_when_a_majority_can_never_vote_again);
+    suite_add(suite, no_seal_begins_while_a_member_is_away);
+    suite_add(suite, a_voter_hands_its_numbered_events_over_before_it_is_retired);
+    suite_add_loop(suite, commands_that_could_lose_numbered_events_are_refused, 0, 2);
+    return check_main(suite);
+}

@@ -1,0 +1,194 @@
+// A voter of the series, against scripted candidates and leaders.
+
+#include "tests/unit/check_main.h"
+#include "tests/unit/replication/series_fixture.h"
+
+static const struct ballot LOW = {.round = 5, .random = 1};
+static const struct ballot HIGH = {.round = 6, .random = 0};
+
+// An ACCEPT at the end of `after` (NULL: the start), with an optional slot.
+static void accept_slot(uint16_t from, struct ballot ballot, const struct proposal *after,
+                        const struct proposal *slot)
+{
+    fixture_send_voting(from, (struct peer_voting){
+                                  .step = VOTING_ACCEPT,
+                                  .ballot = ballot,
+                                  .head = after ? after->last : 0,
+                                  .hash = after ? after->hash : (struct hash128){{0}},
+                                  .slot = slot ? proposal_bytes(slot) : bytes_of(NULL, 0),
+                              });
+}
+
+static void prepare_at_start(uint16_t from, struct ballot ballot)
+{
+    fixture_send_voting(from, (struct peer_voting){.step = VOTING_PREPARE, .ballot = ballot});
+}
+
+static const struct peer_voting *vote_to(uint16_t actor)
+{
+    ck_assert_uint_gt(fixture.votes_count[actor], 0);
+    return &fixture.voting[actor][VOTING_VOTE];
+}
+
+static struct proposal open_with_accepted_slot(void)
+{
+    fixture_open();
+    struct proposal slot = fixture_slot(NULL, 200);
+    accept_slot(2, LOW, NULL, &slot);
+    ck_assert_uint_eq(fixture.votes_count[2], 0);
+    fixture_finish_write(0);
+    ck_assert_uint_eq(vote_to(2)->flags, VOTING_GRANTED);
+    ck_assert_uint_eq(fixture.head.last, 0);
+    return slot;
+}
+
+START_TEST(the_chosen_slot_and_the_next_record_are_one_write)
+{
+    struct proposal first = open_with_accepted_slot();
+    struct proposal second = fixture_slot(&first, 300);
+    accept_slot(2, LOW, &first, &second);
+    ck_assert(bytes_equal(fixture.write.chunks, proposal_bytes(&first)));
+    ck_assert_uint_gt(fixture.write.record.length, proposal_bytes(&second).length);
+    fixture_finish_write(0);
+    ck_assert_uint_eq(vote_to(2)->head, 200);
+    proposal_clear(&first);
+    proposal_clear(&second);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_promise_returns_the_accepted_slot_after_a_restart)
+{
+    struct proposal slot = open_with_accepted_slot();
+    accept_slot(2, LOW, NULL, NULL); // erases nothing
+    fixture_restart(false);
+    prepare_at_start(3, HIGH);
+    fixture_finish_write(0);
+    ck_assert(bytes_equal(vote_to(3)->slot, proposal_bytes(&slot)));
+    ck_assert(ballot_equal(vote_to(3)->other, LOW));
+    ck_assert_uint_eq(vote_to(3)->incarnation, fixture.incarnation);
+
+    accept_slot(2, LOW, &slot, NULL);
+    ck_assert(!fixture.is_writing);
+    ck_assert(vote_to(2)->flags == 0 && ballot_equal(vote_to(2)->other, HIGH));
+    proposal_clear(&slot);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(an_accept_is_also_a_promise)
+{
+    fixture_open();
+    accept_slot(3, HIGH, NULL, NULL);
+    fixture_finish_write(0);
+    accept_slot(2, LOW, NULL, NULL);
+    ck_assert(!fixture.is_writing && vote_to(2)->flags == 0);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_failed_write_keeps_the_earlier_slot)
+{
+    struct proposal first = open_with_accepted_slot();
+    struct proposal second = fixture_slot(&first, 300);
+    accept_slot(2, LOW, &first, &second);
+    fixture_finish_write(ERR_FULL);
+    ck_assert_uint_eq(vote_to(2)->flags, 0);
+    prepare_at_start(3, HIGH);
+    fixture_finish_write(0);
+    ck_assert(bytes_equal(vote_to(3)->slot, proposal_bytes(&first)));
+    proposal_clear(&first);
+    proposal_clear(&second);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(another_slot_with_the_same_counters_is_not_appended)
+{
+    struct proposal slot = open_with_accepted_slot();
+    fixture_run(10);
+    struct proposal other = fixture_slot(NULL, 200);
+    accept_slot(3, HIGH, &other, NULL);
+    ck_assert(!fixture.is_writing);
+    ck_assert_uint_eq(fixture.votes_count[3], 0); // it waits until it has pulled that slot
+    proposal_clear(&slot);
+    proposal_clear(&other);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_longer_log_refuses_a_candidate)
+{
+    struct proposal slot = open_with_accepted_slot();
+    accept_slot(2, LOW, &slot, NULL);
+    fixture_finish_write(0);
+    prepare_at_start(3, HIGH);
+    ck_assert(!fixture.is_writing && vote_to(3)->flags == 0);
+    ck_assert_uint_eq(vote_to(3)->head, 200);
+    proposal_clear(&slot);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(candidates_are_ignored_until_the_leader_is_silent)
+{
+    fixture_open();
+    fixture_send_status(2, INCARNATION_2, LOW);
+    fixture_run(3000);
+    prepare_at_start(3, HIGH);
+    ck_assert(!fixture.is_writing);
+    ck_assert_int_eq(fixture_status().leader, 2);
+    fixture.is_silent[2] = true;
+    fixture_run(LEADER_SILENT_MS);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADERLESS);
+    prepare_at_start(3, HIGH);
+    ck_assert(fixture.is_writing);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_node_that_may_have_forgotten_becomes_another_voter)
+{
+    struct proposal slot = open_with_accepted_slot();
+    accept_slot(2, LOW, &slot, NULL);
+    fixture_finish_write(0);
+    bool is_restored = _i == 0;
+    if (!is_restored) {
+        fixture.head = (struct strand_head){0}; // the log has lost the slot
+    }
+    fixture_restart(is_restored);
+    uint64_t told = fixture.voting[2][VOTING_STATUS].incarnation;
+    ck_assert(told != 0 && told != fixture.incarnation);
+    fixture_restart(false);
+    ck_assert_uint_eq(fixture.voting[2][VOTING_STATUS].incarnation, told);
+    proposal_clear(&slot);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_fenced_member_neither_votes_nor_appends)
+{
+    struct proposal slot = open_with_accepted_slot();
+    fixture_send(3, (struct peer_message){PEER_ASK, .ask = {.kind = ASK_FENCE, .actor = SERIES}});
+    accept_slot(2, LOW, &slot, NULL);
+    ck_assert(!fixture.is_writing);
+    ck_assert_uint_eq(fixture.votes_count[2], 1);
+    proposal_clear(&slot);
+    fixture_close();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("voting");
+    suite_add(suite, the_chosen_slot_and_the_next_record_are_one_write);
+    suite_add(suite, a_promise_returns_the_accepted_slot_after_a_restart);
+    suite_add(suite, an_accept_is_also_a_promise);
+    suite_add(suite, a_failed_write_keeps_the_earlier_slot);
+    suite_add(suite, another_slot_with_the_same_counters_is_not_appended);
+    suite_add(suite, a_longer_log_refuses_a_candidate);
+    suite_add(suite, candidates_are_ignored_until_the_leader_is_silent);
+    suite_add_loop(suite, a_node_that_may_have_forgotten_becomes_another_voter, 0, 2);
+    suite_add(suite, a_fenced_member_neither_votes_nor_appends);
+    return check_main(suite);
+}
