@@ -29,6 +29,7 @@ replication_sources = files(
   'series.c',
   'series_admitting.c',
   'series_sealing.c',
+  'series_status.c',
   'series_view.c',
   'sources.c',
   'starting.c',

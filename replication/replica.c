@@ -405,7 +405,6 @@ static int take_event(struct replica *replica, const struct replica_event *event
         return 0;
     case REPLICA_SAVED:
         retiring_saved(replica, event->saved.key);
-        voting_saved(replica, event->saved.key);
         return 0;
     case REPLICA_BECAME:
         on_became(replica);

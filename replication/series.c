@@ -72,6 +72,8 @@ void series_take(struct replica *replica, const struct replica_event *event)
     series->has_all_news = event->has_all_news;
     if (event->kind == REPLICA_TERM_EVENT) {
         note_term(replica, &event->term);
+    } else if (event->kind == REPLICA_SAVED) {
+        voting_saved(replica, event->saved.key);
     } else if (event->kind == REPLICA_VOTED) {
         voting_written(replica, event->result);
     } else if (event->kind == REPLICA_PROPOSE) {
