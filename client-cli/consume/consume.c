@@ -3,13 +3,15 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client-cli/common/after_options.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/consume/backwards.h"
 #include "client-cli/consume/consumer.h"
+#include "client-cli/consume/read_options.h"
 #include "client-cli/subscriptions/group_consumer.h"
 #include "client-cli/subscriptions/subscription_options.h"
 #include "proto/base/limits.h"
+#include "proto/model/glob.h"
 
 enum {
     OPTION_FROM = 0x200,
@@ -23,6 +25,8 @@ enum {
     OPTION_ATTRIBUTE,
     OPTION_NOT_BEFORE,
     OPTION_TO,
+    OPTION_FROM_NUMBER,
+    OPTION_BACKWARDS,
 };
 
 enum { ATTRIBUTES_MATCHED_MAX = 16 }; // what libweir takes
@@ -32,9 +36,11 @@ struct options {
     struct consumer_options consumer;
     struct patterns patterns;
     struct weir_attribute attributes[ATTRIBUTES_MATCHED_MAX];
-    struct after_options after;
+    struct read_options read;
     struct subscription_options durable;
     const char *start; // the option that said where to start
+    bool is_backwards;
+    char name[NAMESPACE_BYTES_MAX + 1]; // with --from-number or --backwards
 };
 
 static const struct argp_option option_table[] = {
@@ -47,6 +53,7 @@ static const struct argp_option option_table[] = {
      0},
     {"to", OPTION_TO, "WHERE", OPTION_HIDDEN, NULL, 0}, // refused, or it would mean --token-file
     {"limit", 'l', "N", 0, "Stop after N events", 0},
+    {"li", 'l', "N", OPTION_HIDDEN, NULL, 0}, // short for it in 0.2.0
     {"attr", OPTION_ATTRIBUTE, "KEY=VALUE", 0,
      "Only events with this attribute; repeatable, then they must have all", 0},
     {"output", OPTION_OUTPUT, "FORMAT", 0,
@@ -57,6 +64,17 @@ static const struct argp_option option_table[] = {
     {NULL, 0, NULL, 0, "Where to start and continue:", 1},
     {"from", OPTION_FROM, "WHERE", 0,
      "Start at the beginning (the default), the end, an event ID, or after a CURSOR", 1},
+    {"f", OPTION_FROM, "WHERE", OPTION_HIDDEN, NULL, 1}, // short for it in 0.2.0
+    {"fr", OPTION_FROM, "WHERE", OPTION_HIDDEN, NULL, 1},
+    {"fro", OPTION_FROM, "WHERE", OPTION_HIDDEN, NULL, 1},
+    {"from-number", OPTION_FROM_NUMBER, "N", 0,
+     "Print the numbered events of one namespace from number N on; with --tail, N need not exist "
+     "yet. With --subscription: start it there",
+     1},
+    {"backwards", OPTION_BACKWARDS, NULL, 0,
+     "Print the numbered events of one namespace from the last, or from --from-number, down to "
+     "number 1",
+     1},
     {"start-after", 's', "ID|CURSOR", 0,
      "Start after this event or cursor. To continue later use a cursor or --cursor-file: events "
      "that arrive late from another node can have lower IDs",
@@ -79,6 +97,8 @@ static const struct argp_option option_table[] = {
      "JSON between the events: {\"mark\":\"frontier\",\"at\":ID}",
      2},
     {"batch", 'b', "N", 0, "Receive up to N KiB ahead of what is printed (default: 4096)", 2},
+    {"b", 'b', "N", OPTION_HIDDEN, NULL, 2}, // short for it in 0.2.0
+    {"ba", 'b', "N", OPTION_HIDDEN, NULL, 2},
     {"heartbeat", OPTION_HEARTBEAT, "MS", 0,
      "Report on standard error, with the cursor, when nothing has arrived for this long; also "
      "detects a dead node sooner",
@@ -207,11 +227,57 @@ static error_t parse_delivery(int key, char *argument, struct options *options,
     case OPTION_CURSOR_FILE:
         options->consumer.cursor_file = argument;
         return 0;
+    case OPTION_BACKWARDS:
+        options->is_backwards = true;
+        return 0;
+    case OPTION_ORDER:
+        set_order(subscribe, argument, state);
+        return 0;
+    case OPTION_MARKS:
+        subscribe->has_marks = true;
+        return 0;
     case OPTION_NO_RECONNECT:
         options->consumer.reconnects = false;
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
+    }
+}
+
+// Numbers count within one namespace, so the only pattern must be a name.
+static void find_name(struct options *options, struct argp_state *state)
+{
+    struct glob *glob = NULL;
+    struct reason reason;
+    bool is_exact = false;
+    if (options->patterns.count == 1 &&
+        glob_compile(bytes_of_text(options->patterns.texts[0]), &glob, &reason) == 0) {
+        struct bytes name = glob_prefix(glob, &is_exact);
+        snprintf(options->name, sizeof options->name, "%.*s", (int)name.length,
+                 (const char *)name.data);
+        glob_free(glob);
+    }
+    if (!is_exact) {
+        argp_error(state,
+                   "%s needs exactly one -n NAMESPACE without wildcards: each namespace has its "
+                   "own numbers",
+                   options->is_backwards ? "--backwards" : "--from-number");
+    }
+}
+
+static void check_backwards(const struct options *options, struct argp_state *state)
+{
+    const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
+    const char *unfit = subscribe->stop == WEIR_STOP_NEVER ? "--tail"
+                        : options->durable.name            ? "--subscription"
+                        : options->consumer.cursor_file    ? "--cursor-file"
+                        : subscribe->attributes_count > 0  ? "--attr"
+                        : subscribe->time_min_ms > 0       ? "--not-before"
+                        : subscribe->has_marks             ? "--marks"
+                        : subscribe->number_min == 0       ? options->start
+                                                           : NULL;
+    if (unfit) {
+        argp_error(state, "%s cannot be combined with --backwards", unfit);
     }
 }
 
@@ -224,6 +290,10 @@ static void check_together(const struct options *options, struct argp_state *sta
     }
     if (!options->durable.name) {
         return;
+    }
+    if (options->read.is_linearizable) {
+        argp_error(state, "--linearizable cannot be combined with --subscription, which waits for "
+                          "every event anyway");
     }
     const char *unfit = options->consumer.cursor_file         ? "--cursor-file"
                         : subscribe->has_marks                ? "--marks"
@@ -243,7 +313,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case ARGP_KEY_INIT:
         state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = &options->after;
+        state->child_inputs[1] = &options->read;
         state->child_inputs[2] = &options->durable;
         state->child_inputs[3] = &options->durable.definition;
         return 0;
@@ -275,11 +345,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case 't':
         subscribe->stop = WEIR_STOP_NEVER;
         return 0;
-    case OPTION_ORDER:
-        set_order(subscribe, argument, state);
-        return 0;
-    case OPTION_MARKS:
-        subscribe->has_marks = true;
+    case OPTION_FROM_NUMBER:
+        set_start(options, WEIR_START_BEGINNING, "--from-number", state);
+        subscribe->number_min = definition_options_start_number(argument, state);
         return 0;
     case OPTION_TO:
         argp_error(state, "there is no option --to: use --limit N to stop early, or --token-file "
@@ -290,6 +358,12 @@ static error_t parse(int key, char *argument, struct argp_state *state)
                    argument);
         return 0;
     case ARGP_KEY_END:
+        if (options->is_backwards) {
+            check_backwards(options, state);
+        }
+        if (options->is_backwards || subscribe->number_min > 0) {
+            find_name(options, state);
+        }
         check_together(options, state);
         return 0;
     default:
@@ -298,7 +372,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 }
 
 static const struct argp_child children[] = {{&connection_options_argp, 0, NULL, 0},
-                                             {&after_options_argp, 0, NULL, 0},
+                                             {&read_options_argp, 0, NULL, 0},
                                              {&subscription_options_argp, 0, NULL, 0},
                                              {&sharing_options_argp, 0, NULL, 0},
                                              {0}};
@@ -317,6 +391,8 @@ static const struct argp consume_argp = {
            "  weir consume -n '/food/**' --since yesterday\n"
            "  weir consume --tail --from end --output json | jq .data\n"
            "  weir consume --tail --cursor-file ~/food.cursor -n '/food/*/bacon'\n"
+           "  weir consume -n /accounts/7 --from-number 2 --linearizable\n"
+           "  weir consume -n /accounts/7 --backwards --limit 10\n"
            "  weir consume --subscription mail -n '/orders/**'\n"
            "  weir consume --subscription mail --stop-when-empty",
     .children = children,
@@ -335,7 +411,8 @@ static int run_group(const struct cli *cli, struct options *options)
     definition->attributes_count = subscribe->attributes_count;
     definition->time_min_ms = subscribe->time_min_ms;
     definition->order = subscribe->order;
-    definition->start = subscribe->start;
+    definition->start = subscribe->number_min > 0 ? WEIR_START_NUMBER : subscribe->start;
+    definition->start_number = subscribe->number_min;
     definition->start_id = subscribe->start_id;
     definition->start_cursor = subscribe->start_cursor;
     definition->start_time_ms = subscribe->start_time_ms;
@@ -351,8 +428,8 @@ static int run_group(const struct cli *cli, struct options *options)
                    .in_flight = durable->in_flight,
                    .credit_bytes = subscribe->credit_bytes,
                    .heartbeat_ms = subscribe->heartbeat_ms,
-                   .after = subscribe->after,
-                   .after_timeout_ms = subscribe->after_timeout_ms},
+                   .after = options->read.after.cursor,
+                   .after_timeout_ms = options->read.after.timeout_ms},
         .format = options->consumer.format,
         .limit = subscribe->limit,
         .is_manual = durable->is_manual,
@@ -362,6 +439,19 @@ static int run_group(const struct cli *cli, struct options *options)
         .stops_when_empty = durable->stops_when_empty,
     };
     return group_consumer_run(cli, &group);
+}
+
+static int run_backwards(const struct cli *cli, struct options *options)
+{
+    const struct backwards_options backwards = {
+        .name = options->name,
+        .from = options->consumer.subscribe.number_min,
+        .limit = options->consumer.subscribe.limit,
+        .format = options->consumer.format,
+        .reconnects = options->consumer.reconnects,
+        .read = &options->read,
+    };
+    return backwards_run(cli, &backwards);
 }
 
 static int run(struct cli *cli, int argc, char **argv)
@@ -376,9 +466,12 @@ static int run(struct cli *cli, int argc, char **argv)
     subscribe->patterns = options.patterns.texts;
     subscribe->patterns_count = options.patterns.count;
     subscribe->attributes = options.attributes;
-    subscribe->after = options.after.cursor;
-    subscribe->after_timeout_ms = options.after.timeout_ms;
-    return options.durable.name ? run_group(cli, &options) : consumer_run(cli, &options.consumer);
+    options.consumer.read = &options.read;
+    int status = options.durable.name   ? run_group(cli, &options)
+                 : options.is_backwards ? run_backwards(cli, &options)
+                                        : consumer_run(cli, &options.consumer);
+    read_options_deinit(&options.read);
+    return status;
 }
 
 const struct command command_consume = {

@@ -6,6 +6,7 @@
 #include "client-cli/consume/consumer.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <poll.h>
 #include <string.h>
@@ -264,7 +265,11 @@ static void say_nothing_matches(struct consumer *consumer)
 {
     const struct weir_subscribe_options *subscribe = &consumer->options->subscribe;
     progress_clear(&consumer->progress);
-    if (subscribe->patterns_count == 1) {
+    if (subscribe->number_min > 0) {
+        cli_remark(consumer->cli,
+                   "no event of '%s' with a number from %" PRIu64 " on yet; waiting for new events",
+                   subscribe->patterns[0], subscribe->number_min);
+    } else if (subscribe->patterns_count == 1) {
         cli_remark(consumer->cli, "nothing matches '%s' yet; waiting for new events",
                    subscribe->patterns[0]);
     } else {
@@ -456,7 +461,8 @@ static void say_nothing_printed(const struct consumer *consumer)
 {
     const struct weir_subscribe_options *subscribe = &consumer->options->subscribe;
     bool is_whole = subscribe->start == WEIR_START_LAST ||
-                    (subscribe->start == WEIR_START_BEGINNING && consumer->cursor.length == 0);
+                    (subscribe->start == WEIR_START_BEGINNING && consumer->cursor.length == 0 &&
+                     subscribe->number_min == 0);
     if (consumer->options->format == FORMAT_JSON || !isatty(STDERR_FILENO)) {
         return;
     }
@@ -580,10 +586,25 @@ static void follow(struct consumer *consumer)
     }
 }
 
+// A wait also ends when the reader of standard output has gone, which is not a failure.
+static int unless_reader_left(const struct consumer *consumer, int status)
+{
+    return status < STATUS_SIGNAL || *consumer->cli->signal ? status : STATUS_OK;
+}
+
 static int consume(struct consumer *consumer)
 {
     struct weir_subscribe_options options = consumer->options->subscribe;
     options.size = sizeof options;
+    struct read_options *read = consumer->options->read;
+    if (read) {
+        int status = read_options_await(read, consumer->cli, consumer->weir);
+        if (status != 0) {
+            return unless_reader_left(consumer, status);
+        }
+        options.after = read->after.cursor;
+        options.after_timeout_ms = read->after.timeout_ms;
+    }
     if (consumer->cursor.length > 0) {
         options.start = WEIR_START_CURSOR;
         options.start_cursor = (const char *)consumer->cursor.data;
@@ -636,8 +657,7 @@ static int open_weir(struct consumer *consumer)
     if (status == STATUS_FAILURE) {
         say_cluster(&consumer->file);
     }
-    bool has_reader = status < STATUS_SIGNAL || *consumer->cli->signal;
-    return has_reader ? status : STATUS_OK;
+    return unless_reader_left(consumer, status);
 }
 
 int consumer_run(const struct cli *cli, const struct consumer_options *options)

@@ -3,10 +3,12 @@
 
 #include "client-cli/common/command.h"
 #include "client-cli/common/print_event.h"
+#include "client-cli/consume/read_options.h"
 
 struct consumer_options {
     struct weir_subscribe_options subscribe; // but for its size
     const char *cursor_file;                 // NULL: none
+    struct read_options *read;               // replaces subscribe.after; NULL: none
     enum format format;
     bool reconnects;
     bool says_heartbeats;

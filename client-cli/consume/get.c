@@ -1,14 +1,14 @@
 // One event by its id.
 
-#include "client-cli/common/after_options.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/print_event.h"
+#include "client-cli/consume/read_options.h"
 
 struct options {
     struct connection_options *connection;
     enum format format;
     struct weir_id id;
-    struct after_options after;
+    struct read_options read;
 };
 
 static const struct argp_option option_table[] = {
@@ -24,7 +24,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case ARGP_KEY_INIT:
         state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = &options->after;
+        state->child_inputs[1] = &options->read;
         return 0;
     case ARGP_KEY_ARG:
         if (state->arg_num > 0) {
@@ -52,7 +52,7 @@ static const struct argp get_argp = {
            "  weir get 1.1 --output json\n"
            "  weir get 1-1 --output data > photo.jpg\n"
            "  weir -p 3001 get 1.1 --after @1.1",
-    .children = after_children,
+    .children = read_children,
 };
 
 static int print_found(const struct options *options, struct output *output,
@@ -69,6 +69,22 @@ static int print_found(const struct options *options, struct output *output,
     return output_end(output, outcome != 0 ? outcome : print_event(output, options->format, event));
 }
 
+static int get(const struct cli *cli, const struct options *options, struct weir *weir)
+{
+    const struct weir_request_options request = read_options_request(&options->read);
+    struct output output;
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    output_init(&output, cli->signal);
+    int err = weir_get(weir, options->id, &request, &ticket);
+    int status = cli_result(cli, weir, err, ticket, &result);
+    if (status == 0) {
+        status = print_found(options, &output, result);
+    }
+    output_deinit(&output);
+    return status;
+}
+
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {.connection = &cli->connection};
@@ -78,21 +94,11 @@ static int run(struct cli *cli, int argc, char **argv)
     if (status != 0) {
         return status;
     }
-    struct weir_request_options request = {
-        .size = sizeof request,
-        .after = options.after.cursor,
-        .after_timeout_ms = options.after.timeout_ms,
-    };
-    struct output output;
-    const struct weir_result *result;
-    uint64_t ticket = 0;
-    output_init(&output, cli->signal);
-    int err = weir_get(weir, options.id, &request, &ticket);
-    status = cli_result(cli, weir, err, ticket, &result);
+    status = read_options_await(&options.read, cli, weir);
     if (status == 0) {
-        status = print_found(&options, &output, result);
+        status = get(cli, &options, weir);
     }
-    output_deinit(&output);
+    read_options_deinit(&options.read);
     weir_free(weir);
     return status;
 }

@@ -1,9 +1,9 @@
 // The last events are a subscription that starts N matching events before the end and ends there.
 
-#include "client-cli/common/after_options.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/consume/consumer.h"
+#include "client-cli/consume/read_options.h"
 #include "proto/base/limits.h"
 #include "proto/text/parse.h"
 
@@ -13,7 +13,7 @@ struct options {
     struct connection_options *connection;
     struct consumer_options consumer;
     struct patterns patterns;
-    struct after_options after;
+    struct read_options read;
 };
 
 static const struct argp_option option_table[] = {
@@ -32,7 +32,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case ARGP_KEY_INIT:
         state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = &options->after;
+        state->child_inputs[1] = &options->read;
         return 0;
     case 'n':
         patterns_add(&options->patterns, argument, state);
@@ -60,7 +60,7 @@ static const struct argp last_argp = {
            "  weir last\n"
            "  weir last 1 -n '/food/**' --output json\n"
            "  weir last 100 --output raw",
-    .children = after_children,
+    .children = read_children,
 };
 
 static int run(struct cli *cli, int argc, char **argv)
@@ -75,9 +75,10 @@ static int run(struct cli *cli, int argc, char **argv)
     struct weir_subscribe_options *subscribe = &options.consumer.subscribe;
     subscribe->patterns = options.patterns.texts;
     subscribe->patterns_count = options.patterns.count;
-    subscribe->after = options.after.cursor;
-    subscribe->after_timeout_ms = options.after.timeout_ms;
-    return consumer_run(cli, &options.consumer);
+    options.consumer.read = &options.read;
+    int status = consumer_run(cli, &options.consumer);
+    read_options_deinit(&options.read);
+    return status;
 }
 
 const struct command command_last = {

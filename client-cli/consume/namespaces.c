@@ -2,11 +2,11 @@
 
 #include <inttypes.h>
 
-#include "client-cli/common/after_options.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/print_event.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
+#include "client-cli/consume/read_options.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json.h"
 
@@ -14,7 +14,7 @@ struct options {
     struct connection_options *connection;
     enum format format;
     const char *pattern;
-    struct after_options after;
+    struct read_options read;
 };
 
 static const struct argp_option option_table[] = {
@@ -38,7 +38,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case ARGP_KEY_INIT:
         state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = &options->after;
+        state->child_inputs[1] = &options->read;
         return 0;
     case ARGP_KEY_ARG:
         if (state->arg_num > 0) {
@@ -56,11 +56,12 @@ static const struct argp namespaces_argp = {
     .parser = parse,
     .args_doc = "[PATTERN]",
     .doc = "List namespaces, with their size and latest event.\v"
+           "A namespace with numbered events also shows its version: its last number.\n\n"
            "Examples:\n"
            "  weir namespaces\n"
            "  weir namespaces '/food/**'\n"
            "  weir namespaces --output json | jq -r .namespace",
-    .children = after_children,
+    .children = read_children,
 };
 
 static int print_header(struct output *output)
@@ -75,6 +76,9 @@ static int print_row_human(struct output *output, const struct weir_namespace *r
     int err =
         output_text(output, "%12" PRIu64 " %15" PRIu64 "  %s  ", row->events, row->bytes, last);
     err = err != 0 ? err : status_append_plain(&output->buffer, row->name);
+    if (err == 0 && row->version > 0) { // after the name, so that scripts keep their columns
+        err = output_text(output, "  (version %" PRIu64 ")", row->version);
+    }
     return err != 0 ? err : output_text(output, "\n");
 }
 
@@ -90,6 +94,9 @@ static int print_row_json(struct output *output, const struct weir_namespace *ro
     timestamp_format(row->last_timestamp_ms, last);
     int err = json_append(&output->buffer, "{\"namespace\":");
     err = err != 0 ? err : json_append_string(&output->buffer, bytes_from(row->name));
+    if (err == 0 && row->version > 0) {
+        err = output_text(output, ",\"version\":%" PRIu64, row->version);
+    }
     return err != 0 ? err
                     : output_text(output,
                                   ",\"events\":%" PRIu64 ",\"bytes\":%" PRIu64
@@ -127,11 +134,7 @@ static int print_page(const struct options *options, struct output *output,
 static int list(const struct cli *cli, const struct options *options, struct weir *weir,
                 struct output *output)
 {
-    struct weir_request_options request = {
-        .size = sizeof request,
-        .after = options->after.cursor,
-        .after_timeout_ms = options->after.timeout_ms,
-    };
+    const struct weir_request_options request = read_options_request(&options->read);
     struct buffer last_name = {0};
     int status = STATUS_OK;
     bool has_more = true;
@@ -171,7 +174,11 @@ static int run(struct cli *cli, int argc, char **argv)
     }
     struct output output;
     output_init(&output, cli->signal);
-    status = list(cli, &options, weir, &output);
+    status = read_options_await(&options.read, cli, weir);
+    if (status == 0) {
+        status = list(cli, &options, weir, &output);
+    }
+    read_options_deinit(&options.read);
     output_deinit(&output);
     weir_free(weir);
     return status;

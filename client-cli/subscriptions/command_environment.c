@@ -162,7 +162,7 @@ static bool is_of_an_event(const char *variable)
 {
     static const char *const names[] = {
         "WEIR_SUBSCRIPTION=", "WEIR_ID=",      "WEIR_NAMESPACE=", "WEIR_TIMESTAMP=",
-        "WEIR_PARENT=",       "WEIR_ATTEMPT=", ATTRIBUTE_PREFIX,
+        "WEIR_PARENT=",       "WEIR_ATTEMPT=", "WEIR_NUMBER=",    ATTRIBUTE_PREFIX,
     };
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (strncmp(variable, names[i], strlen(names[i])) == 0) {
@@ -280,6 +280,9 @@ int command_environment_make(struct command_environment *environment, char *cons
     err = err != 0 ? err : add(environment, "WEIR_ATTEMPT=%" PRIu32, event->attempt);
     if (err == 0 && event->parent.counter > 0) {
         err = add(environment, "WEIR_PARENT=%s", parent);
+    }
+    if (err == 0 && event->number > 0) {
+        err = add(environment, "WEIR_NUMBER=%" PRIu64, event->number);
     }
     return err != 0 ? err : add_attributes(environment, event, left_out, context);
 }

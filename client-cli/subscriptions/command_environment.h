@@ -20,10 +20,11 @@ int command_environment_inherit(struct command_environment *environment, char *c
                                 const struct connection_options *connection) WEIR_MUST_CHECK;
 
 // Makes what the process was given, without what belongs to an event, and with the event's fields:
-// WEIR_SUBSCRIPTION, WEIR_ID, WEIR_NAMESPACE, WEIR_TIMESTAMP, WEIR_PARENT (if it has one),
-// WEIR_ATTEMPT, WEIR_ATTRIBUTE_<KEY>. In KEY letters are upper case, and all but letters and digits
-// of ASCII is "_"; of several values the first counts. `left_out` is called for each attribute
-// that has no variable, and why. WEIR_ERR_MEMORY; WEIR_ERR_CORRUPT: the attributes are none.
+// WEIR_SUBSCRIPTION, WEIR_ID, WEIR_NAMESPACE, WEIR_TIMESTAMP, WEIR_PARENT and WEIR_NUMBER (if it
+// has them), WEIR_ATTEMPT, WEIR_ATTRIBUTE_<KEY>. In KEY letters are upper case, and all but letters
+// and digits of ASCII is "_"; of several values the first counts. `left_out` is called for each
+// attribute that has no variable, and why. WEIR_ERR_MEMORY; WEIR_ERR_CORRUPT: the attributes are
+// none.
 typedef void command_environment_left_out(void *context, struct weir_bytes key, const char *why);
 int command_environment_make(struct command_environment *environment, char *const *inherited,
                              const char *subscription, const struct weir_event *event,

@@ -23,6 +23,7 @@ enum {
     OPTION_CHECKPOINT_AFTER,
     OPTION_QUEUE,
     OPTION_TRANSIENT,
+    OPTION_FROM_NUMBER,
     COMPONENTS_MAX = 64,
     CONCURRENCY_MAX = 1024,
 };
@@ -42,6 +43,11 @@ bool definition_options_are_given(const struct definition_options *options)
 static const struct argp_option start_table[] = {
     {"from", OPTION_FROM, "WHERE", 0,
      "Start at the beginning (the default), the end, an event ID, or after a CURSOR", 10},
+    {"f", OPTION_FROM, "WHERE", OPTION_HIDDEN, NULL, 10}, // short for it in 0.2.0
+    {"fr", OPTION_FROM, "WHERE", OPTION_HIDDEN, NULL, 10},
+    {"fro", OPTION_FROM, "WHERE", OPTION_HIDDEN, NULL, 10},
+    {"from-number", OPTION_FROM_NUMBER, "N", 0,
+     "Start at number N of the subscription's only namespace; at most its version + 1", 10},
     {"start-after", 's', "ID|CURSOR", 0, "Start after this event or cursor", 10},
     {"st", 's', "ID|CURSOR", OPTION_HIDDEN, NULL, 10}, // short for it in 0.1.0
     {"since", OPTION_SINCE, "TIME", 0,
@@ -78,6 +84,11 @@ struct weir_id definition_options_start_id(const char *text, const char *option,
     return id;
 }
 
+uint64_t definition_options_start_number(const char *text, struct argp_state *state)
+{
+    return option_number(text, 1, INT64_MAX, "--from-number", state);
+}
+
 static void set_start_id(struct definition_options *options, enum weir_start start,
                          const char *text, const char *option, struct argp_state *state)
 {
@@ -105,6 +116,10 @@ static error_t parse_start(int key, char *argument, struct argp_state *state)
         } else {
             set_start_id(options, WEIR_START_AT_ID, argument, "--from", state);
         }
+        return 0;
+    case OPTION_FROM_NUMBER:
+        options->definition.start_number = definition_options_start_number(argument, state);
+        set_start(options, WEIR_START_NUMBER, "--from-number", state);
         return 0;
     case OPTION_SINCE:
         options->definition.start_time_ms = moment_of_option(argument, "--since", state);

@@ -24,7 +24,7 @@ struct definition_options {
 void definition_options_init(struct definition_options *options);
 
 // Parsers for use as children; the input of each is a struct definition_options.
-extern const struct argp start_options_argp;     // --from, --start-after, --since
+extern const struct argp start_options_argp;     // --from, --from-number, --start-after, --since
 extern const struct argp selection_options_argp; // --namespace, --attr, --order, ...
 extern const struct argp sharing_options_argp;   // --group-key, --concurrency, --attempts, ...
 
@@ -42,6 +42,9 @@ void definition_options_add_pattern(struct definition_options *options, const ch
 // The event ID that is the value of --from or -s, or ends the program with a usage error.
 struct weir_id definition_options_start_id(const char *text, const char *option,
                                            struct argp_state *state);
+
+// The value of --from-number, or ends the program with a usage error.
+uint64_t definition_options_start_number(const char *text, struct argp_state *state);
 
 // Has the library check the name and, unless it is NULL, the definition, before anything connects.
 // WEIR_ERR_INVALID and others, with a reason.

@@ -123,6 +123,7 @@ const struct argp exec_argp = {
     .args_doc = "-- COMMAND [ARGUMENT...]",
     .doc = "Run a command for each event of a durable subscription. The command gets the data on "
            "standard input, and the rest in WEIR_ID, WEIR_NAMESPACE, WEIR_TIMESTAMP, WEIR_PARENT, "
+           "WEIR_NUMBER, "
            "WEIR_ATTEMPT, WEIR_SUBSCRIPTION and WEIR_ATTRIBUTE_<KEY>. If it exits with 0 the event "
            "is done; otherwise it is tried again, and parked after --attempts.\v"
            "Run it several times, on any node, to share the events. The first SIGINT or SIGTERM is "

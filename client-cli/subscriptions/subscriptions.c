@@ -90,7 +90,8 @@ static void check_together(const struct options *options, struct argp_state *sta
                    definition->wanted ? definition->wanted : definition->shared);
     }
     if (options->action == ACTION_RESET && !definition->start) {
-        argp_error(state, "reset: missing new start: --from, --start-after or --since");
+        argp_error(state,
+                   "reset: missing new start: --from, --from-number, --start-after or --since");
     }
     if (options->action != ACTION_RESET && options->action != ACTION_CREATE && given) {
         argp_error(state, "%s cannot be used with %s", given, options->word);

@@ -45,6 +45,7 @@ integration_tests = {
   'lifecycle': 180,
   'links': 240,
   'membership': 240,
+  'numbered_reading': 180,
   'operations': 120,
   'packages': 120,
   'released': 240,

@@ -74,7 +74,10 @@ TABLE = {
     "client-cli/bench": COMMAND,
     "client-cli/produce": COMMAND,
     "client-cli/subscriptions": COMMAND,
-    "client-cli/consume": COMMAND + ["client-cli/subscriptions/"],
+    "client-cli/consume": COMMAND
+    + ["client-cli/subscriptions/"]
+    + ["proto/model/glob.h"]  # numbers need a pattern that is one name
+    + ["proto/model/numbered.h", "proto/model/version_vector.h"],  # the cursor of a barrier
     "client-cli/transfer": COMMAND
     + ["client-cli/produce/", "client-cli/consume/", "client-cli/admin/cluster_print.h"]
     + ["proto/model/chunk.h", "proto/model/version_vector.h"]  # what backups are made of

@@ -1,0 +1,118 @@
+// A barrier is a promise about one node. Its cursor carries the promise to whichever node serves
+// the read. Only the entries of series are kept: the first node's own plain events may be gone with
+// it, and another node would wait for them in vain.
+
+#include "client-cli/consume/read_options.h"
+
+#include "proto/model/numbered.h"
+#include "proto/model/version_vector.h"
+
+enum { OPTION_LINEARIZABLE = 0x380 };
+
+static const struct argp_option option_table[] = {
+    {"linearizable", OPTION_LINEARIZABLE, NULL, 0,
+     "See every numbered event that any node has acknowledged so far. Needs a majority of the "
+     "nodes",
+     80},
+    {0},
+};
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct read_options *options = state->input;
+    (void)argument;
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = &options->after;
+        return 0;
+    case OPTION_LINEARIZABLE:
+        options->is_linearizable = true;
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static const struct argp_child children[] = {{&after_options_argp, 0, NULL, 0}, {0}};
+
+const struct argp read_options_argp = {
+    .options = option_table, .parser = parse, .children = children};
+
+const struct argp_child read_children[] = {
+    {&connection_options_argp, 0, NULL, 0}, {&read_options_argp, 0, NULL, 0}, {0}};
+
+void read_options_deinit(struct read_options *options)
+{
+    buffer_deinit(&options->text);
+}
+
+static int raise_by_cursor(struct version_vector *vector, const char *cursor, uint16_t actor_min)
+{
+    struct version_vector parsed = {0};
+    struct reason reason;
+    int err = version_vector_parse(bytes_of_text(cursor), &parsed, &reason);
+    for (uint32_t i = 0; err == 0 && i < parsed.count; i++) {
+        struct version_entry entry = parsed.entries[i];
+        if (entry.actor >= actor_min) {
+            err = version_vector_raise(vector, entry.actor, entry.counter);
+        }
+    }
+    version_vector_deinit(&parsed);
+    return err;
+}
+
+static int raise_after(struct read_options *options, const char *held, struct version_vector *need)
+{
+    int err = raise_by_cursor(need, held, SERIES_ACTOR_MIN);
+    if (err == 0 && options->after.cursor) {
+        err = raise_by_cursor(need, options->after.cursor, 0);
+    }
+    if (err != 0) {
+        return err;
+    }
+    buffer_clear(&options->text);
+    err = version_vector_format(need, &options->text);
+    if (err == 0) {
+        err = buffer_append(&options->text, bytes_of("", 1));
+    }
+    options->after.cursor = err == 0 ? (const char *)options->text.data : NULL;
+    return err;
+}
+
+int read_options_raise(struct read_options *options, const struct weir_result *result)
+{
+    struct version_vector need = {0};
+    const char *held;
+    int err = weir_result_cursor(result, &held);
+    if (err == 0) {
+        err = raise_after(options, held, &need);
+    }
+    version_vector_deinit(&need);
+    if (err != 0) {
+        cli_say("cannot keep the cursor of the node's answer: %s",
+                err == WEIR_NOTHING ? "it has none" : err_text(err));
+        return STATUS_FAILURE;
+    }
+    return 0;
+}
+
+int read_options_await(struct read_options *options, const struct cli *cli, struct weir *weir)
+{
+    if (!options->is_linearizable) {
+        return 0;
+    }
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_barrier(weir, NULL, &ticket);
+    int status = cli_result(cli, weir, err, ticket, &result);
+    return status != 0 ? status : read_options_raise(options, result);
+}
+
+struct weir_request_options read_options_request(const struct read_options *options)
+{
+    return (struct weir_request_options){
+        .size = sizeof(struct weir_request_options),
+        .after = options->after.cursor,
+        .after_timeout_ms = options->after.timeout_ms,
+    };
+}

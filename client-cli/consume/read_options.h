@@ -1,0 +1,30 @@
+// The options that say how current a read must be: --after, and --linearizable.
+#pragma once
+
+#include "client-cli/common/after_options.h"
+#include "client-cli/common/command.h"
+
+// Zero-initialised: nothing was given.
+struct read_options {
+    struct after_options after;
+    bool is_linearizable;
+    struct buffer text; // holds after.cursor once it was raised
+};
+
+void read_options_deinit(struct read_options *options);
+
+// A parser for use as a child; its input is a struct read_options.
+extern const struct argp read_options_argp;
+// The children of a command that has no others: the connection's options, then these.
+extern const struct argp_child read_children[];
+
+// With --linearizable, waits for a round of the leader and then calls read_options_raise. Returns
+// 0, or says what is wrong and returns the exit status.
+int read_options_await(struct read_options *options, const struct cli *cli, struct weir *weir);
+
+// Raises after.cursor by the numbered events that the node held when it gave this result. A read
+// that waits for that cursor sees them on any node. Returns as read_options_await.
+int read_options_raise(struct read_options *options, const struct weir_result *result);
+
+// The options of a request that waits for after.cursor.
+struct weir_request_options read_options_request(const struct read_options *options);
