@@ -209,5 +209,21 @@ def a_released_client_reads_numbered_events_as_plain_ones(folder):
         node.weir("produce", "--json", "-", stdin=first.stdout, **old)
 
 
+@slow_test
+def a_released_consumer_from_before_the_series_is_sent_no_numbers(folder):
+    """It takes whole chunks, which the reset makes the node read, decompress and strip."""
+    server = Server(folder)
+    options = ("consume", "--subscription", "s", "--batch", "4", *JSON)
+    consumer = server.weir_start(*options, program=Programs("b3eeece").weir)
+    server.produce("/plain", "first")
+    consumer.stdout.wait_lines(1)
+    append_lines(server, ["z" * 100] * 1000)
+    consumer.stdout.wait_lines(1001)
+    server.weir("subscriptions", "reset", "s", "--from", "beginning")
+    consumer.stdout.wait_lines(2002)
+    events = [json.loads(line) for line in consumer.stdout.lines()]
+    expect_equal({event["attributes"] for event in events}, {None})
+
+
 if __name__ == "__main__":
     main()

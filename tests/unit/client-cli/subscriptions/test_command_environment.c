@@ -9,9 +9,9 @@
 #include "proto/model/event.h"
 #include "tests/unit/check_main.h"
 
-static char *const inherited[] = {(char *)"PATH=/bin", (char *)"WEIR_PORT=3001",
-                                  (char *)"WEIR_PARENT=of another event",
-                                  (char *)"WEIR_ATTRIBUTE_OLD=x", NULL};
+static char *const inherited[] = {
+    (char *)"PATH=/bin",     (char *)"WEIR_PORT=3001",       (char *)"WEIR_PARENT=of another event",
+    (char *)"WEIR_NUMBER=7", (char *)"WEIR_ATTRIBUTE_OLD=x", NULL};
 
 static unsigned left_out_count;
 
@@ -70,6 +70,7 @@ START_TEST(the_fields_are_there_and_those_of_another_event_are_not)
     ck_assert_str_eq(find(&environment, "WEIR_TIMESTAMP"), "2026-11-21T01:56:39.123Z");
     ck_assert_str_eq(find(&environment, "WEIR_ATTEMPT"), "3");
     ck_assert_ptr_null(find(&environment, "WEIR_PARENT"));
+    ck_assert_ptr_null(find(&environment, "WEIR_NUMBER"));
     ck_assert_ptr_null(find(&environment, "WEIR_ATTRIBUTE_OLD"));
     command_environment_deinit(&environment);
 }

@@ -3,7 +3,11 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
+#include "proto/model/chunk.h"
 #include "proto/model/event.h"
+#include "proto/model/numbered.h"
+#include "proto/model/series_event.h"
+#include "server/cluster/cluster_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
 #include "tests/unit/server/scripted_replica.h"
@@ -150,6 +154,49 @@ START_TEST(what_was_stored_again_before_is_left_out)
 }
 END_TEST
 
+// A slot of a series with one TERM and one numbered event.
+static struct block *numbered_block(void)
+{
+    struct buffer body = {0};
+    struct buffer chunks = {0};
+    struct chunk_header header = {
+        .flags = CHUNK_HAS_SYSTEM, .actor = SERIES_ACTOR_MIN, .count = 1, .first = 1, .open = 1};
+    ck_assert_int_eq(event_append_plain(&body, bytes_of_text(TERMS_NAMESPACE), bytes_of("t", 1)),
+                     0);
+    ck_assert_int_eq(chunk_append(&chunks, &header, buffer_bytes(&body), NULL), 0);
+    const struct event event = {.name = bytes_of_text("/a"), .data = bytes_of("x", 1)};
+    const struct event_number number = {.number = 1};
+    const struct event_origin origin = {PRODUCER_NAMED, bytes_of_text("web"), .count = 1};
+    header = (struct chunk_header){.actor = SERIES_ACTOR_MIN, .count = 1, .first = 2, .prev = 1};
+    buffer_clear(&body);
+    ck_assert_int_eq(event_append_numbered(&body, &event, &number, &origin), 0);
+    ck_assert_int_eq(chunk_append(&chunks, &header, buffer_bytes(&body), NULL), 0);
+    struct block *block = block_new(BLOCK_CHUNKS, chunks.length);
+    ck_assert_ptr_nonnull(block);
+    memcpy(block->data, chunks.data, chunks.length);
+    block->length = chunks.length;
+    buffer_deinit(&body);
+    buffer_deinit(&chunks);
+    return block;
+}
+
+START_TEST(copies_of_a_series_are_plain_and_have_no_terms)
+{
+    struct reissue reissue = {.actor = SERIES_ACTOR_MIN, .block = numbered_block()};
+    ck_assert_int_eq(reissue_build_piece(&reissue), 0);
+    struct bytes rest = buffer_bytes(&reissue.events);
+    struct event copy;
+    struct reason reason;
+    ck_assert_int_eq(event_next(&rest, &copy), 0);
+    ck_assert_uint_eq(rest.length, 0);
+    ck_assert_msg(event_validate(&copy, 1, false, &reason) == 0, "%s", reason.text);
+    block_unref(reissue.block);
+    buffer_deinit(&reissue.events);
+    buffer_deinit(&reissue.attributes);
+    free(reissue.runs);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("reissue");
@@ -157,5 +204,6 @@ int main(void)
     suite_add(suite, many_small_events_of_a_branch_are_stored_again);
     suite_add(suite, an_event_without_room_for_its_old_id_is_stored_again);
     suite_add(suite, what_was_stored_again_before_is_left_out);
+    suite_add(suite, copies_of_a_series_are_plain_and_have_no_terms);
     return check_main(suite);
 }

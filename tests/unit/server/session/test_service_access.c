@@ -502,6 +502,24 @@ START_TEST(a_parked_event_needs_the_right_to_where_it_was)
 }
 END_TEST
 
+START_TEST(a_version_needs_either_right_and_a_page_the_right_to_consume)
+{
+    begin();
+    grant(LIST("/written"), LIST("/read"));
+    struct request version = {.kind = REQUEST_VERSION, .version.name = bytes_of_text("/read")};
+    ck_assert_uint_eq(ask(version)->kind, REPLY_VERSION);
+    version.version.name = bytes_of_text("/written");
+    ck_assert_uint_eq(ask(version)->kind, REPLY_VERSION);
+    version.version.name = bytes_of_text("/other");
+    check_code(ask(version), WIRE_DENIED, "no right");
+    struct request page = {REQUEST_PAGE, .page = {.name = bytes_of_text("/read"), .events_max = 1}};
+    ck_assert_uint_eq(ask(page)->kind, REPLY_EVENTS);
+    page.page.name = bytes_of_text("/written");
+    check_code(ask(page), WIRE_DENIED, "no right");
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("service_access");
@@ -520,5 +538,6 @@ int main(void)
     suite_add(suite, status_says_nothing_about_others);
     suite_add(suite, events_of_access_are_hidden_from_everybody);
     suite_add(suite, a_parked_event_needs_the_right_to_where_it_was);
+    suite_add(suite, a_version_needs_either_right_and_a_page_the_right_to_consume);
     return check_main(suite);
 }
