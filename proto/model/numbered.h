@@ -8,7 +8,9 @@
 
 // Every series has an actor from here on. A node may have one too, so this is only a quick first
 // test for whether a chunk can hold the attributes below.
+#ifndef SERIES_ACTOR_MIN // the simulator, which has arrays by actor, sets a low one
 enum { SERIES_ACTOR_MIN = 60001 };
+#endif
 
 enum {
     PRODUCER_BYTES_MAX = 255, // of a producer's name, or of a key

@@ -24,7 +24,7 @@ void access_book_hold(struct access_book *book, unsigned machine, uint16_t actor
 enum {
     ACCESS_WRITES = NAMES_COUNT,
     ACCESS_VALID = 1 << 2 * NAMES_COUNT,
-    ACCESS_ALL = 2 * ACCESS_VALID - 1,
+    ACCESS_ALL = ACCESS_VALID | (ACCESS_VALID - 1),
 };
 uint32_t access_book_rights(const struct access_book *book, const struct machine *machine,
                             const uint8_t hash[HMAC_LENGTH]);

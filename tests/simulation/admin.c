@@ -123,6 +123,16 @@ static unsigned whom(const struct admin *admin, const struct order *order)
     return start;
 }
 
+// A sole voter whose disk is lost is retired only by force. The operator waits until all others can
+// be asked.
+static bool needs_force(const struct admin *admin, const struct order *order)
+{
+    struct world *world = admin->world;
+    return order->which == CLUSTER_RETIRE && world->is_calm && strstr(admin->answer, "--force") &&
+           history_strand(&world->history, order->actor)->is_lossy &&
+           series_book_has_voted_alone(&world->series, order->actor);
+}
+
 static void on_next(struct happening *happening)
 {
     struct admin *admin = container_of(happening, struct admin, next);
@@ -149,6 +159,7 @@ static void on_next(struct happening *happening)
         request.cluster.actor = order->actor;
         request.cluster.first = order->first;
         request.cluster.last = order->last;
+        request.cluster.is_forced = needs_force(admin, order);
         memory_must(request_encode(&request, &out));
         network_write(&admin->endpoint, buffer_bytes(&out));
         buffer_deinit(&out);

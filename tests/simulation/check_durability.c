@@ -23,7 +23,9 @@ void check_durability(struct world *world)
         struct event_id told = {.counter = produce->told.counter + produce->count - 1,
                                 .actor = produce->told.actor};
         struct event_id last = history_id_now(history, told);
-        for (unsigned m = 0; m < world->machines_count && produce->state == PRODUCE_ACKED; m++) {
+        // check_numbered.c judges the produces that went through a leader.
+        bool is_due = produce->state == PRODUCE_ACKED && !produce->is_judged;
+        for (unsigned m = 0; m < world->machines_count && is_due; m++) {
             const struct machine *machine = world->machines[m];
             bool is_held = produce->is_on_branch || branch_lacks(machine, last) || // check_rescue.c
                            version_vector_covers(&machine->store->published.vector, last);

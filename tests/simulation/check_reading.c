@@ -151,7 +151,8 @@ static void reader_open(struct reader *reader, struct world *world, unsigned mac
     const struct core_config config = {
         .name = "reader", .hello_timeout_ms = 2000, .silence_ms = 3000};
     struct request request = {.kind = REQUEST_SUBSCRIBE};
-    size_t writers = (size_t)world->producers_count * world->machines_count;
+    size_t writers =
+        (size_t)(world->producers_count + world->numbered_count) * world->machines_count;
     *reader = (struct reader){.world = world, .machine = machine};
     reader->endpoint.ops = &READER_OPS;
     reader->tick.happen = on_tick;

@@ -29,6 +29,12 @@ bool check_chunk_is_sound(struct machine *machine, struct event_id id); // on it
 // Reading: what was acknowledged comes to a client that reads everything, once, in order.
 void check_reading(struct world *world);
 
+// Numbered events: all answers are linearizable, no number is missing or doubled, no key is stored
+// twice, and no acknowledged event is lost.
+void check_numbered(struct world *world);
+// Every member that takes plain events takes numbered ones too. Lets time pass.
+void check_numbered_is_available(struct world *world);
+
 // Damage: every chunk on every disk is sound again.
 bool check_are_mended(struct world *world);
 void check_mending_failed(struct world *world, int64_t waited_ms);

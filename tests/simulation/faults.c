@@ -156,10 +156,9 @@ static void fault_disk(struct faults *faults)
     }
 }
 
-// A disk is lost: the operator retires the actor that was on it.
-static void wipe(struct faults *faults, struct machine *machine)
+void faults_wipe(struct machine *machine)
 {
-    struct world *world = faults->world;
+    struct world *world = machine->world;
     uint16_t actor = machine->identity.actor;
     machine_crash(machine, true);
     world_trace(world, "wiped", machine->index, actor, 0);
@@ -177,7 +176,7 @@ static void fault_wipe(struct faults *faults)
     bool is_only = admin_is_idle(faults->world->admin);
     if (is_only && machine->is_up && machine->index != 0 && machine->disk_life == 0 &&
         !check_is_only_member(faults->world, machine)) {
-        wipe(faults, machine);
+        faults_wipe(machine);
     }
 }
 
@@ -338,7 +337,7 @@ static void end_poison(struct faults *faults)
         struct machine *machine = faults->world->machines[faults->poisoned];
         faults->poisoned = UINT32_MAX;
         machine->is_poisoned = false;
-        wipe(faults, machine);
+        faults_wipe(machine);
     }
 }
 

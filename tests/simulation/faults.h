@@ -10,5 +10,7 @@ void faults_free(struct faults *faults);
 void faults_start(struct faults *faults);
 // All disks are slow until the end: much happens while a commit is under way.
 void faults_slow_commits(struct faults *faults);
+// A disk is lost: the operator retires the actor that was on it.
+void faults_wipe(struct machine *machine);
 // Everything is healed: paths, clocks, disks; who is down starts, who is frozen goes on.
 void faults_end(struct faults *faults);

@@ -11,8 +11,9 @@
 #include "tests/simulation/world.h"
 
 const char *const HISTORY_NAMES[NAMES_COUNT] = {
-    "/orders/eu/1", "/orders/eu/2", "/orders/us/1", "/orders/us/2", "/users/1",   "/users/2",
-    "/users/3",     "/metrics/cpu", "/metrics/mem", "/log",         "plain-name", "/a/b/c/d/e",
+    "/orders/eu/1", "/orders/eu/2", "/orders/us/1", "/orders/us/2", "/users/1",
+    "/users/2",     "/users/3",     "/metrics/cpu", "/metrics/mem", "/log",
+    "plain-name",   "/a/b/c/d/e",   "/orders/eu/n", "/users/n",     "/accounts/7",
 };
 
 void history_init(struct history *history, struct world *world)
@@ -106,9 +107,10 @@ static void check_produce(struct history *history, const struct history_strand *
         produce->first = (struct event_id){.counter = event->counter, .actor = actor};
         produce->is_on_branch = strand->is_branch;
     }
-    bool fits =
-        produce->first.actor == actor && produce->first.counter + event->place == event->counter &&
-        produce->stored == event->place && produce_name_at(produce, event->place) == event->name;
+    bool fits = produce->is_judged == strand->is_series && produce->first.actor == actor &&
+                produce->first.counter + event->place == event->counter &&
+                produce->stored == event->place &&
+                produce_name_at(produce, event->place) == event->name;
     produce->stored++;
     if (!fits) {
         world_violation(world, "identity",
@@ -121,8 +123,7 @@ static void check_produce(struct history *history, const struct history_strand *
     }
 }
 
-// The id under which an event was issued before.
-static struct event_id read_was(const struct event *event)
+struct event_id event_was(const struct event *event)
 {
     struct event_id was = {0};
     struct attribute attribute;
@@ -144,7 +145,7 @@ static struct history_event read_event(const struct event *event, uint64_t count
     struct history_event read = {.counter = counter,
                                  .produce = UINT32_MAX,
                                  .name = name_of(event->name),
-                                 .was = read_was(event)};
+                                 .was = event_was(event)};
     if (read.name != NAME_SYSTEM && event->data.length >= EVENT_MARK_LENGTH) {
         read.produce = (uint32_t)load_be64(event->data.data);
         read.place = (uint16_t)load_be32(event->data.data + 8);
@@ -247,6 +248,7 @@ void history_add_chunk(struct history *history, struct history_strand *strand,
             ledgers_take_event(history->world, id, strand->chunks_count - 1, &event);
             access_book_take(history->world->access, id, strand->chunks_count - 1, &event);
             take_retired(history, &event);
+            series_book_take(&history->world->series, id, &event);
         } else if (!strand->is_branch) {
             take_again(history, added, header->actor);
         }

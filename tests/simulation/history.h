@@ -9,9 +9,17 @@
 #include "proto/model/chunk.h"
 #include "proto/model/event_id.h"
 
+struct event;
 struct world;
 
-enum { NAMES_COUNT = 12, NAME_SYSTEM = NAMES_COUNT };
+// The names of plain events come first, and then those of numbered events.
+enum {
+    NAMES_PLAIN = 12,
+    NAMES_NUMBERED = 3,
+    NAMES_COUNT = NAMES_PLAIN + NAMES_NUMBERED,
+    NAME_SYSTEM = NAMES_COUNT,
+    NAME_KEYED = 9, // a plain name that also gets events with keys
+};
 extern const char *const HISTORY_NAMES[NAMES_COUNT];
 
 // Events carry in their data: the number of their produce and their place in it.
@@ -50,6 +58,8 @@ struct history_strand {
     bool is_branch; // of one machine alone (branch.h)
     bool is_sealed; // its owner is retired, and a backup may have more, behind the seal
     uint64_t seal;
+    bool is_series;
+    struct instant lost_at; // when its owner's disk was last lost, or went back
 };
 
 enum produce_state { PRODUCE_SENT, PRODUCE_ACKED, PRODUCE_REFUSED, PRODUCE_UNKNOWN };
@@ -66,7 +76,8 @@ struct history_produce {
     uint8_t state; // enum produce_state
     uint32_t life; // of the machine, when it was sent
     bool is_on_branch;
-    bool is_mixed; // its events have different names
+    bool is_mixed;  // its events have different names
+    bool is_judged; // by the leader of a series
 };
 
 struct history {
@@ -113,6 +124,9 @@ bool history_lives_on(const struct history_strand *strand, uint64_t above, uint6
 // The id that an event has now, after it was issued again, perhaps more than once.
 struct event_id history_id_now(const struct history *history, struct event_id id);
 
+// The id under which an event was issued before; actor 0: it was not.
+struct event_id event_was(const struct event *event);
+
 // A new produce; returns its number.
 uint32_t history_new_produce(struct history *history, unsigned machine, uint32_t life, uint8_t name,
                              uint32_t count);
@@ -120,5 +134,5 @@ uint32_t history_new_produce(struct history *history, unsigned machine, uint32_t
 // The name of the event at this place of a produce.
 static inline uint8_t produce_name_at(const struct history_produce *produce, uint32_t place)
 {
-    return produce->is_mixed ? (uint8_t)((produce->name + place * 5) % NAMES_COUNT) : produce->name;
+    return produce->is_mixed ? (uint8_t)((produce->name + place * 5) % NAMES_PLAIN) : produce->name;
 }

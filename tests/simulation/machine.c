@@ -370,6 +370,7 @@ void machine_open_store(struct machine *machine)
     memory_must(disk_memory_open(machine->index_medium, INDEX_FAMILIES, &machine->index_disk));
     int err =
         store_open(&config, machine->log, machine->index_disk, &machine->store, &recovery, &reason);
+    machine->has_found_loss = recovery.loss.text[0] != '\0';
     if (err != 0) {
         world_violation(world, "restart", "m%u cannot open its log: %s", machine->index,
                         reason.text);
@@ -391,6 +392,7 @@ static void open_cluster(struct machine *machine)
         .secret = world->options.has_secret ? bytes_of_text("a secret of the simulation")
                                             : bytes_of(NULL, 0),
         .is_restored = machine->is_restored,
+        .has_lost = machine->has_found_loss,
         .save_identity = save_identity,
         .own_directory = own_directory,
         .save_access = save_access,
@@ -399,7 +401,8 @@ static void open_cluster(struct machine *machine)
     };
     struct reason reason = {0};
     unsigned peers_max = world->options.is_large ? LARGE_PEERS_MAX : PEER_ADDRESSES_MAX;
-    for (unsigned i = 0; i < world->machines_count && config.peers_count < peers_max; i++) {
+    unsigned founders = world->machines_count - world->options.latecomers;
+    for (unsigned i = 0; i < founders && config.peers_count < peers_max; i++) {
         if (i != machine->index) {
             snprintf(peers[config.peers_count++].text, sizeof peers[0].text, "m%u:1", i);
         }
@@ -500,6 +503,7 @@ void machine_crash(struct machine *machine, bool has_power)
         return;
     }
     world_trace(world, "crash", machine->index, has_power, 0);
+    voting_watch_crash(&world->voting, machine->index);
     machine->is_up = false;
     machine->keeps_power = false;
     clear_steps(machine);
@@ -543,6 +547,15 @@ void machine_freeze(struct machine *machine, int64_t ns)
     }
 }
 
+void machine_stall_index(struct machine *machine, int64_t ms)
+{
+    if (machine->is_up) {
+        world_trace(machine->world, "slow index", machine->index, (uint64_t)ms, 0);
+        machine->index_rests_until = world_after_ms(machine->world, ms);
+        schedule_set(&machine->world->schedule, &machine->indexing, machine->index_rests_until);
+    }
+}
+
 void machine_thaw(struct machine *machine)
 {
     struct schedule *schedule = &machine->world->schedule;
@@ -571,6 +584,7 @@ static void media_replace(struct machine *machine, struct disk_medium *log,
     machine->disk_life++;
     branch_drop(machine);
     history_strand(&machine->world->history, machine->identity.actor)->is_lossy = true;
+    series_book_lose_disk(&machine->world->series, machine->identity.actor);
 }
 
 void machine_wipe(struct machine *machine)

@@ -50,7 +50,8 @@ struct machine {
     struct node_env env;
     struct list_node sockets;
     struct list_node dials;
-    uint64_t observed; // ordinal
+    bool has_found_loss; // at its start
+    uint64_t observed;   // ordinal
     bool turn_wanted;
     bool is_in_turn; // which sees by itself what is wanted
     struct happening loop;
@@ -89,6 +90,7 @@ void machine_crash(struct machine *machine, bool has_power);
 // As machine_crash, when the schedule comes to it; and starts again after `down_ns` (0: never).
 void machine_plan_crash(struct machine *machine, struct instant at, int64_t down_ns);
 void machine_freeze(struct machine *machine, int64_t ns);
+void machine_stall_index(struct machine *machine, int64_t ms);
 void machine_thaw(struct machine *machine); // what was put off happens now
 
 // While it is down: everything is lost; as if it was never there.

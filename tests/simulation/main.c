@@ -22,6 +22,9 @@ struct command {
     uint64_t last;
     double hours; // 0: once through the range
     unsigned nodes;
+    enum run_kind kind;
+    bool counts_rare;
+    bool counts_finds;
     bool is_traced;
     bool is_apart;
     struct event_id event; // whose way is told; or none
@@ -30,24 +33,31 @@ struct command {
 
 static void usage(FILE *out)
 {
-    fputs("usage: simulation [--seed N | --seeds A..B] [--hours H] [--nodes N] [--trace] "
-          "[--trace-id ID]\n"
-          "                  [--plant NAME] [--find NAME] [--list-plants]\n\n"
-          "Runs simulated clusters; the seed decides everything that happens.\n\n"
-          "  --seed N        one seed\n"
-          "  --seeds A..B    one after the other, up to the first violation\n"
-          "  --hours H       from the seed on, for so long\n"
-          "  --nodes N       so many machines, whatever the seed says, at most 1000; above 16\n"
-          "                  no faults but a parting in two: prints how fast they converge,\n"
-          "                  copies per event and what each node sends, beside the design's\n"
-          "                  figures\n"
-          "  --trace         print all that happens, up to a violation\n"
-          "  --trace-id ID   print the way of one event (ID: as 120.3), and what happened to the\n"
-          "                  cluster meanwhile; a single seed that fails does that by itself\n"
-          "  --plant NAME    with this bug planted\n"
-          "  --find NAME     from the seed on, search one that finds this planted bug\n"
-          "  --list-plants   print the names of all bugs\n",
-          out);
+    fputs(
+        "usage: simulation [--seed N | --seeds A..B] [--hours H] [--nodes N] [--trace] "
+        "[--trace-id ID]\n"
+        "                  [--plain | --numbered] [--rare] [--plant NAME] [--find NAME] [--rates]\n"
+        "                  [--list-plants]\n\n"
+        "Runs simulated clusters; the seed decides everything that happens.\n\n"
+        "  --seed N        one seed\n"
+        "  --seeds A..B    one after the other, up to the first violation\n"
+        "  --hours H       from the seed on, for so long\n"
+        "  --nodes N       so many machines, whatever the seed says, at most 1000; above 16\n"
+        "                  no faults but a parting in two: prints how fast they converge,\n"
+        "                  copies per event and what each node sends, beside the design's\n"
+        "                  figures\n"
+        "  --trace         print all that happens, up to a violation\n"
+        "  --trace-id ID   print the way of one event (ID: as 120.3), and what happened to the\n"
+        "                  cluster meanwhile; a single seed that fails does that by itself\n"
+        "  --plain         without numbered clients, which three seeds of four have otherwise\n"
+        "  --numbered      short runs with numbered clients, and faults that aim at the voters\n"
+        "  --rare          print how many seeds reach each rare situation; fail below 1 %\n"
+        "  --plant NAME    with this bug planted\n"
+        "  --find NAME     from the seed on, search one that finds this planted bug\n"
+        "  --rates         print how many of the seeds find each planted bug of numbered events,\n"
+        "                  or that of --plant; fail if none does\n"
+        "  --list-plants   print the names of all bugs\n",
+        out);
 }
 
 static double seconds(clockid_t clock)
@@ -94,7 +104,7 @@ static struct run_result run_one(const struct command *command, uint64_t seed)
 {
     struct options options;
     struct run_result result;
-    options_from_seed(&options, seed, command->nodes);
+    options_from_seed(&options, seed, command->nodes, command->kind);
     options.story.counter = command->event.counter;
     options.story.actor = command->event.actor;
     seed_now = seed;
@@ -111,7 +121,7 @@ static void tell_story(const struct command *command, uint64_t seed, const struc
 {
     struct options options;
     struct run_result result;
-    options_from_seed(&options, seed, command->nodes);
+    options_from_seed(&options, seed, command->nodes, command->kind);
     options.story = *story;
     if (story->counter > 0) {
         printf("\nThe way of event %" PRIu64 ".%u (*), and what happened to the cluster:\n",
@@ -120,14 +130,15 @@ static void tell_story(const struct command *command, uint64_t seed, const struc
         printf("\nWhat happened to the cluster before:\n");
     }
     run_seed(&options, false, &result);
-    printf("\nEverything that happened: simulation --seed %" PRIu64 " --trace\n", seed);
+    printf("\nEverything that happened: simulation%s --seed %" PRIu64 " --trace\n",
+           run_kind_option(command->kind), seed);
 }
 
 static int run_large(const struct command *command)
 {
     struct options options;
     double begun = used_seconds();
-    options_from_seed(&options, command->first, command->nodes);
+    options_from_seed(&options, command->first, command->nodes, RUN_PLAIN);
     printf("seed %" PRIu64 ", %u nodes\n", command->first, command->nodes);
     bool is_well = large_run(&options, command->is_traced);
     printf("%.0f s of a core\n", used_seconds() - begun);
@@ -143,6 +154,7 @@ static int run_seeds(const struct command *command)
     double until = seconds(CLOCK_MONOTONIC) + command->hours * 3600;
     double virtual_s = 0;
     uint64_t violations = 0;
+    struct rare_counts rare = {0};
     uint64_t seed = command->first;
     for (; command->hours > 0 ? seconds(CLOCK_MONOTONIC) < until : seed <= command->last; seed++) {
         if (command->first == command->last || command->is_traced) {
@@ -150,6 +162,7 @@ static int run_seeds(const struct command *command)
         }
         struct run_result result = run_one(command, seed);
         virtual_s += result.virtual_s;
+        rare_counts_add(&rare, result.seen);
         if (command->event.counter > 0 && !result.is_violated) {
             tell_story(command, seed, &result.story);
         }
@@ -179,7 +192,8 @@ static int run_seeds(const struct command *command)
            " violations, %.0f virtual seconds, %.1f for each second of "
            "a core\n",
            command->first, seed - 1, violations, virtual_s, virtual_s / (used > 0 ? used : 1));
-    return violations > 0 ? 1 : 0;
+    bool is_thorough = !command->counts_rare || rare_counts_report(&rare);
+    return violations == 0 && is_thorough ? 0 : 1;
 }
 
 static int list_plants(void)
@@ -196,7 +210,9 @@ static const struct option OPTIONS[] = {
     {"trace", no_argument, NULL, 't'},       {"plant", required_argument, NULL, 'p'},
     {"find", required_argument, NULL, 'f'},  {"list-plants", no_argument, NULL, 'l'},
     {"help", no_argument, NULL, 'h'},        {"trace-id", required_argument, NULL, 'i'},
-    {"apart", no_argument, NULL, 'a'},       {NULL, 0, NULL, 0},
+    {"apart", no_argument, NULL, 'a'},       {"plain", no_argument, NULL, 'P'},
+    {"numbered", no_argument, NULL, 'N'},    {"rare", no_argument, NULL, 'r'},
+    {"rates", no_argument, NULL, 'R'},       {NULL, 0, NULL, 0},
 };
 
 static bool set_seeds(struct command *command, const char *text)
@@ -228,6 +244,16 @@ static bool take_option(struct command *command, int option, const char *argumen
         return command->event.counter > 0;
     case 'a':
         command->is_apart = true;
+        return true;
+    case 'P':
+    case 'N':
+        command->kind = option == 'P' ? RUN_PLAIN : RUN_NUMBERED;
+        return true;
+    case 'r':
+        command->counts_rare = true;
+        return true;
+    case 'R':
+        command->counts_finds = true;
         return true;
     case 'p':
         planted = plant_of_name(argument);
@@ -265,6 +291,9 @@ int main(int argc, char **argv)
     }
     if (command.find) {
         return seeds_find(command.find, command.first, command.nodes);
+    }
+    if (command.counts_finds) {
+        return seeds_print_rates(command.first, command.last, command.nodes);
     }
     return run_seeds(&command);
 }

@@ -345,6 +345,25 @@ void network_cut(struct connection *connection)
     }
 }
 
+void network_sever(struct network *network, unsigned a, unsigned b, bool tells_a)
+{
+    LIST_FOR_EACH(&network->connections, link)
+    {
+        struct connection *connection = container_of(link, struct connection, link);
+        unsigned side_b = connection->hosts[0] == a;
+        if (connection->hosts[!side_b] != a || connection->hosts[side_b] != b) {
+            continue;
+        }
+        connection->is_cut = true;
+        drop(&connection->streams[0]);
+        drop(&connection->streams[1]);
+        reset(connection, side_b);
+        if (tells_a) {
+            reset(connection, !side_b);
+        }
+    }
+}
+
 struct connection *network_any(struct network *network, bool hosts_only)
 {
     uint64_t seen = 0;

@@ -34,7 +34,9 @@ static void check_new(struct machine *machine, const struct history_strand *stra
     const struct history *history = &world->history;
     struct event_id stable = {.counter = history->stable_counter, .actor = history->stable_actor};
     struct event_id id = {.counter = header->first, .actor = header->actor};
-    if (machine->store->config.actor != header->actor) {
+    if (strand->is_series) {
+        series_book_check_new(&world->series, machine, header);
+    } else if (machine->store->config.actor != header->actor) {
         world_violation(world, "identity",
                         "m%u holds a chunk %" PRIu64 ".%u that its owner does not", machine->index,
                         header->first, header->actor);
@@ -45,7 +47,7 @@ static void check_new(struct machine *machine, const struct history_strand *stra
                         " had been issued before it was restored",
                         machine->index, id.counter, id.actor, history->lost_counter);
     }
-    if (machine->is_given_up) {
+    if (machine->is_given_up && !strand->is_series) {
         return; // nobody else takes it any more
     }
     if (!strand->is_branch && event_id_compare(id, stable) <= 0) {

@@ -142,8 +142,56 @@ static void choose_access(struct options *options)
     options->has_secret |= options->access;
 }
 
-void options_from_seed(struct options *options, uint64_t seed, unsigned nodes)
+// Three seeds of four. Aimed faults are left out where a scenario needs its machines as they are.
+static void choose_numbered(struct options *options)
 {
+    struct random random;
+    random_init(&random, options->seed ^ 0x5e41e5ULL);
+    if (chance(&random, 75)) {
+        options->numbered = 2 + (unsigned)random_below(&random, 2);
+        options->numbered_think_ms = 100 + (unsigned)random_below(&random, 300);
+        options->ambushes = options->crashes && options->partitions && !options->old_disks &&
+                            !options->cloned_disks && !options->poison;
+    }
+}
+
+static void choose_voting(struct options *options, uint64_t seed, unsigned nodes)
+{
+    static const unsigned SIZES[] = {1, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6};
+    struct random random;
+    random_init(&random, seed ^ 0x707e5ULL);
+    unsigned own = SIZES[random_below(&random, sizeof SIZES / sizeof *SIZES)];
+    *options = (struct options){
+        .seed = seed,
+        .nodes = nodes > 0 ? nodes : own,
+        .scenario = SCENARIO_VOTING,
+        .numbered = 3,
+        .ambushes = true,
+        .faults_ms = 8000,
+        .think_ms = 400,
+        .batch_max = 1,
+        .stable_percent = 100,
+        .start_wait_ms = 500,
+        .recent_bytes = 1 * MIB,
+        .walk_bytes = 1 * MIB,
+    };
+    options->numbered_think_ms = 100 + (unsigned)random_below(&random, 200);
+    options->producers = options->consumers = chance(&random, 30);
+    options->latecomers = chance(&random, 25) ? (unsigned)random_below(&random, options->nodes) : 0;
+    options->compress = chance(&random, 30);
+    options->cuts = chance(&random, 30);
+    options->slow_paths = chance(&random, 30);
+    options->slow_disks = chance(&random, 30);
+    options->disk_faults = chance(&random, 15);
+    options->clock_jumps = chance(&random, 20);
+}
+
+void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind)
+{
+    if (kind == RUN_NUMBERED) {
+        choose_voting(options, seed, nodes);
+        return;
+    }
     struct random random;
     random_init(&random, seed ^ 0x5eed0f0971035ULL);
     unsigned own = 1 + (unsigned)random_below(&random, 7);
@@ -192,6 +240,9 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes)
         choose_backup(options);
         choose_upkeep(options);
         choose_access(options);
+    }
+    if (!options->is_large && kind == RUN_MIXED) {
+        choose_numbered(options);
     }
     // Not where a strand forks: its owner must meet the others and be rescued.
     if (options->nodes > 8 && options->scenario != SCENARIO_FORK) {

@@ -20,6 +20,7 @@ enum scenario_kind {
     SCENARIO_REPLACE, // one, in the place of a member whose disk is lost
     SCENARIO_ANEW,    // one, as a new cluster, when all disks are lost
     SCENARIO_TRIAL,   // one, as a cluster of its own beside the one that lives
+    SCENARIO_VOTING, // a short run with numbered clients, whose faults aim at the voters (ambush.h)
     SCENARIOS,
 };
 
@@ -33,11 +34,26 @@ struct story {
     int64_t from_ns;  // since when it is told what happens to the cluster
 };
 
+enum run_kind {
+    RUN_MIXED,    // most seeds have numbered clients beside everything else
+    RUN_PLAIN,    // none has
+    RUN_NUMBERED, // SCENARIO_VOTING
+};
+
+// The option of the command line that chooses it, after a space; or "".
+static inline const char *run_kind_option(enum run_kind kind)
+{
+    return kind == RUN_PLAIN ? " --plain" : kind == RUN_NUMBERED ? " --numbered" : "";
+}
+
 struct options {
     uint64_t seed;
     unsigned nodes;
+    unsigned latecomers; // the last machines start late, and the others do not know of them
     unsigned producers;
     unsigned consumers;
+    unsigned numbered; // clients
+    unsigned numbered_think_ms;
     unsigned ledgers;   // durable subscriptions
     int64_t faults_ms;  // how long the phase of faults lasts
     int64_t steady_ms;  // how long is measured at the end
@@ -73,8 +89,9 @@ struct options {
     bool full_disks;
     bool slow_clients;
     bool leaves;
-    bool access; // tokens (tokens.h)
+    bool ambushes; // ambush.h
+    bool access;   // tokens (tokens.h)
     struct story story;
 };
 
-void options_from_seed(struct options *options, uint64_t seed, unsigned nodes);
+void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind);

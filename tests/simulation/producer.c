@@ -259,19 +259,6 @@ static void connect_somewhere(struct producer *producer)
     }
 }
 
-static void append_attributes(uint32_t number, uint32_t place, struct buffer *out)
-{
-    char value = event_attribute(number, place);
-    if (value != '\0') {
-        const struct attribute attribute = {
-            .key = bytes_of_text(EVENT_ATTRIBUTE),
-            .value = bytes_of(&value, 1),
-            .value_is_text = true,
-        };
-        memory_must(attributes_append(out, &attribute, 1, (struct event_id){0}));
-    }
-}
-
 static void append_event(struct producer *producer, uint32_t number, uint32_t place)
 {
     struct world *world = producer->world;
@@ -283,7 +270,7 @@ static void append_event(struct producer *producer, uint32_t number, uint32_t pl
     store_be32(data + 8, place);
     memset(data + EVENT_MARK_LENGTH, 'x', padding);
     struct buffer attributes = {0};
-    append_attributes(number, place, &attributes);
+    event_append_attribute(number, place, &attributes);
     memory_must(event_append(&producer->events, bytes_of_text(HISTORY_NAMES[name]),
                              bytes_of(data, EVENT_MARK_LENGTH + padding),
                              buffer_bytes(&attributes)));
@@ -312,7 +299,7 @@ static void produce(struct producer *producer)
 {
     struct world *world = producer->world;
     uint32_t count = 1 + (uint32_t)random_below(&world->random, world->options.batch_max);
-    uint8_t name = (uint8_t)random_below(&world->random, NAMES_COUNT);
+    uint8_t name = (uint8_t)random_below(&world->random, NAMES_PLAIN);
     if (world_chance(world, 2)) {
         count = 65 + (uint32_t)random_below(&world->random, 200); // several chunks
     }

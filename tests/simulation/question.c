@@ -47,6 +47,9 @@ static struct event_id choose_id(const struct history *history, struct random *r
     struct event_id id = {.counter = 1 + below(random, 1000), .actor = 1};
     uint32_t actor =
         history->strands_count > 0 ? (uint32_t)below(random, history->strands_count) : 0;
+    while (history->world->numbered_count > 0 && actor > 0 && !history->strands[actor]) {
+        actor--; // most actors below that of a series are unused
+    }
     const struct history_strand *strand = actor > 0 ? history->strands[actor] : NULL;
     if (strand && strand->events_count > 0) {
         uint64_t back = below(random, RECENT_EVENTS);
@@ -137,13 +140,13 @@ static void fill_entries(const struct wanted *wanted, struct filter_entry *entri
 static void choose_namespaces(struct question *question, struct random *random)
 {
     struct request_namespaces *namespaces = &question->request.namespaces;
-    question->after_name = below(random, 3) == 0 ? HISTORY_NAMES[below(random, NAMES_COUNT)] : "";
+    question->after_name = below(random, 3) == 0 ? HISTORY_NAMES[below(random, NAMES_PLAIN)] : "";
     namespaces->pattern =
         question->wanted.entries_count == 1 && !question->wanted.entries[0].is_exact
             ? question->wanted.entries[0].text
             : bytes_of_text("**");
     namespaces->after_name = bytes_of_text(question->after_name);
-    namespaces->page_max = (uint32_t)below(random, NAMES_COUNT + 1);
+    namespaces->page_max = (uint32_t)below(random, NAMES_PLAIN + 1);
 }
 
 static const char *const START_NAMES[] = {

@@ -12,6 +12,7 @@
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
 #include "tests/simulation/admin.h"
+#include "tests/simulation/ambush.h"
 #include "tests/simulation/check_groups.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/consumer.h"
@@ -20,6 +21,7 @@
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/narration.h"
+#include "tests/simulation/numbered_client.h"
 #include "tests/simulation/pauses.h"
 #include "tests/simulation/producer.h"
 #include "tests/simulation/reader.h"
@@ -31,6 +33,7 @@
 
 enum {
     FOUNDING_MS = 3000,
+    LATE_MS = 5000,
     CONVERGE_MS = 3500,
     LINKS_SETTLE_MS = 3000, // dead ones go, others take their place
     CONSUME_MS = 6000,
@@ -52,19 +55,30 @@ static void look_at_groups(struct happening *happening)
     schedule_set(&world->schedule, happening, world_after_ms(world, LOOK_MS));
 }
 
-static void start_all(struct world *world)
+static void start_producers(struct world *world)
 {
-    for (unsigned i = 0; i < world->machines_count; i++) {
-        schedule_set(&world->schedule, &world->machines[i]->start,
-                     world_after_ms(world, world_between(world, 0, 300)));
-    }
     for (unsigned i = 0; i < world->producers_count; i++) {
         producer_start(world->producers[i]);
     }
+    for (unsigned i = 0; i < world->numbered_count; i++) {
+        numbered_client_start(world->numbered[i]);
+    }
+}
+
+static void start_all(struct world *world)
+{
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        bool is_late = i + world->options.latecomers >= world->machines_count;
+        schedule_set(&world->schedule, &world->machines[i]->start,
+                     world_after_ms(world, world_between(world, 0, is_late ? LATE_MS : 300)));
+    }
+    start_producers(world);
     for (unsigned i = 0; i < world->consumers_count; i++) {
         consumer_start(world->consumers[i]);
     }
-    reader_start(world->reader);
+    if (world->options.scenario != SCENARIO_VOTING) {
+        reader_start(world->reader);
+    }
     tokens_start(world->tokens);
     for (unsigned i = 0; i < world->ledgers_count; i++) {
         ledger_start(world->ledgers[i]);
@@ -78,6 +92,9 @@ static void stop_producers(struct world *world)
 {
     for (unsigned i = 0; i < world->producers_count; i++) {
         producer_stop(world->producers[i]);
+    }
+    for (unsigned i = 0; i < world->numbered_count; i++) {
+        numbered_client_stop(world->numbered[i]);
     }
 }
 
@@ -194,7 +211,11 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
         return false;
     }
     give_up_tails(world);
-    if (!come_to_order(world) || !converge(world, &again_ms)) {
+    if (!come_to_order(world)) {
+        return false;
+    }
+    check_numbered_is_available(world);
+    if (world->violation.check || !converge(world, &again_ms)) {
         return false;
     }
     if (world_pass_until(world, check_consumers_are_done, consume_ms, POLL_MS) < 0) {
@@ -227,16 +248,19 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
 static void run_steady(struct world *world)
 {
     int64_t converged_ms;
+    if (world->options.scenario == SCENARIO_VOTING) { // these runs are to be cheap
+        check_numbered(world);
+        return;
+    }
     world_pass(world, LINKS_SETTLE_MS);
     struct copies before = check_copies(world);
-    for (unsigned i = 0; i < world->producers_count; i++) {
-        producer_start(world->producers[i]);
-    }
+    start_producers(world);
     if (world_pass(world, world->options.steady_ms) && come_to_rest(world, &converged_ms)) {
         check_redundancy(world, before);
         check_availability(world);
         check_disks(world);
         check_reading(world);
+        check_numbered(world);
     }
 }
 
@@ -247,7 +271,8 @@ static void run_faults(struct world *world, struct faults *faults)
 {
     enum scenario_kind scenario = world->options.scenario;
     bool is_quiet = scenario != SCENARIO_ALONE && scenario != SCENARIO_FORK &&
-                    !world->options.old_disks && world_chance(world, 50);
+                    scenario != SCENARIO_VOTING && !world->options.old_disks &&
+                    world_chance(world, 50);
     int64_t quiet_ms = is_quiet ? world_between(world, 2000, 8000) : 0;
     if (world_pass(world, world->options.faults_ms - quiet_ms) && is_quiet) {
         stop_producers(world);
@@ -272,8 +297,10 @@ static void run_course(struct world *world, struct run_result *result)
         upkeep_start(world->upkeep);
         pauses_start(pauses);
         restores_start(restores);
+        ambush_start(world->ambush);
         run_faults(world, faults);
     }
+    ambush_end(world->ambush);
     upkeep_end(world->upkeep);
     scenario_end(scenario);
     pauses_end(pauses);
@@ -308,6 +335,7 @@ void run_seed(const struct options *options, bool is_traced, struct run_result *
     result.story = story_of(world, asked.counter > 0 ? asked : id_in_text(world->violation.text));
     name_actors(world, result.actors, sizeof result.actors);
     result.trace = world->trace;
+    result.seen = world->seen;
     result.virtual_s = (double)world->schedule.now.ns / 1e9;
     result.happenings = world->schedule.happened;
     result.events = world->history.events;

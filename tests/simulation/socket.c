@@ -10,6 +10,7 @@
 #include "proto/wire/peer_wire.h"
 #include "server/frontend/frontend.h"
 #include "server/turn.h"
+#include "tests/simulation/ambush.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/tap.h"
@@ -149,9 +150,32 @@ static void spoil(struct socket *socket)
     peer_scratch_deinit(&scratch);
 }
 
+// Removes the whole frames that the ambush wants lost.
+static void screen(struct socket *socket)
+{
+    struct ambush *ambush = socket->machine->world->ambush;
+    unsigned to = socket->machine->index;
+    unsigned from = network_other_host(&socket->endpoint, to);
+    struct bytes rest = buffer_bytes(&socket->unfed);
+    struct bytes frame;
+    size_t needed;
+    while (ambush_screens(ambush, from, to) &&
+           frame_next(&rest, FRAME_BYTES_MAX, &frame, &needed) == 0) {
+        if (ambush_drops(ambush, from, to, frame)) {
+            size_t length = FRAME_HEADER_LENGTH + frame.length;
+            rest.data = memmove((uint8_t *)rest.data - length, rest.data, rest.length);
+            socket->unfed.length -= length;
+            socket->wanted = 0;
+        }
+    }
+}
+
 static void feed(struct socket *socket)
 {
     struct machine *machine = socket->machine;
+    if (is_peer(socket)) {
+        screen(socket);
+    }
     if ((machine->loses_chunks || machine->gets_forged) && is_peer(socket)) {
         spoil(socket);
     }

@@ -33,6 +33,11 @@ static uint64_t read_bin_length(const uint8_t *front, size_t at)
                                : load_be32(front + at + 1);
 }
 
+static bool is_watched(const struct world *world, uint8_t kind)
+{
+    return world->numbered_count > 0 && (kind == PEER_VOTING || kind == PEER_PROMISES);
+}
+
 static void take_frame(struct tap *tap, struct world *world, const struct tap_stream *stream)
 {
     size_t at = FIELDS_AT;
@@ -43,6 +48,10 @@ static void take_frame(struct tap *tap, struct world *world, const struct tap_st
     }
     if (world_is_told(world) && stream == &tap->out) {
         narrate_message(world, tap->machine, tap->other, buffer_bytes(&stream->message));
+    }
+    if (stream == &tap->out && is_watched(world, kind)) {
+        voting_watch_message(&world->voting, tap->machine, tap->other,
+                             buffer_bytes(&stream->message));
     }
     if (stream == &tap->in && kind == PEER_CREDIT) {
         tap->granted += read_uint(stream->front, &at);
@@ -72,7 +81,9 @@ static void listen(struct tap *tap, struct world *world, struct tap_stream *stre
         memcpy(stream->front + stream->front_length, bytes.data, kept);
         bool is_in_head = stream->front_length < FRAME_HEADER_LENGTH;
         stream->front_length += kept;
-        if (world_is_told(world) && !is_in_head && stream == &tap->out) {
+        bool may_be_watched = stream->front_length < FRAME_HEADER_LENGTH + 2 ||
+                              is_watched(world, stream->front[FRAME_HEADER_LENGTH + 1]);
+        if ((world_is_told(world) || may_be_watched) && !is_in_head && stream == &tap->out) {
             memory_must(buffer_append(&stream->message, bytes_of(bytes.data, step)));
         }
         bytes = bytes_of(bytes.data + step, bytes.length - step);

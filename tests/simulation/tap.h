@@ -12,7 +12,7 @@ struct tap_stream {
     size_t front_length;
     size_t left; // of the frame, not looked at
     size_t length;
-    struct buffer message; // whole, where it is told what happens
+    struct buffer message; // whole, if it is told or decoded
 };
 
 // Zero-initialised listens from the first byte on.

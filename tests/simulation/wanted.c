@@ -55,7 +55,7 @@ void wanted_choose(struct wanted *wanted, struct random *random, bool may_have_c
     *wanted = (struct wanted){0};
     for (uint64_t i = 0; i < count; i++) {
         if (random_below(random, 3) == 0) {
-            add_name(wanted, (unsigned)random_below(random, NAMES_COUNT));
+            add_name(wanted, (unsigned)random_below(random, NAMES_PLAIN));
         } else {
             add_pattern(wanted, PATTERNS[random_below(random, PATTERNS_COUNT)]);
         }
@@ -94,11 +94,36 @@ void wanted_describe(const struct wanted *wanted, char *text, size_t length)
     }
 }
 
-static bool has_attribute(struct bytes attributes, char value)
+void event_append_attribute(uint32_t produce, uint32_t place, struct buffer *out)
 {
-    return value == '\0' ? attributes.length == 0
-                         : attributes.length > 0 &&
-                               ((const char *)attributes.data)[attributes.length - 1] == value;
+    char value = event_attribute(produce, place);
+    if (value != '\0') {
+        const struct attribute attribute = {
+            .key = bytes_of_text(EVENT_ATTRIBUTE),
+            .value = bytes_of(&value, 1),
+            .value_is_text = true,
+        };
+        memory_must(attributes_append(out, &attribute, 1, (struct event_id){0}));
+    }
+}
+
+static bool has_attribute(const struct event *event, char value)
+{
+    struct buffer stripped = {0};
+    struct event plain = *event;
+    struct event_number number;
+    struct event_origin origin;
+    if (event_number_of(event, &number) || event_origin_of(event, &origin)) {
+        memory_must(event_append_stripped(&stripped, event));
+        struct bytes rest = buffer_bytes(&stripped);
+        event_next_trusted(&rest, &plain);
+    }
+    struct bytes attributes = plain.attributes;
+    bool has = attributes.length == 0
+                   ? value == '\0'
+                   : value != '\0' && attributes.data[attributes.length - 1] == (uint8_t)value;
+    buffer_deinit(&stripped);
+    return has;
 }
 
 bool event_is_known(const struct history_event *known, uint64_t timestamp_ms,
@@ -112,5 +137,5 @@ bool event_is_known(const struct history_event *known, uint64_t timestamp_ms,
            load_be32((const uint8_t *)event->data.data + 8) == known->place &&
            bytes_equal(event->name, bytes_of_text(HISTORY_NAMES[known->name])) &&
            (known->was.actor != 0 ||
-            has_attribute(event->attributes, event_attribute(known->produce, known->place)));
+            has_attribute(event, event_attribute(known->produce, known->place)));
 }

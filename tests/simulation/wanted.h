@@ -41,6 +41,8 @@ static inline char event_attribute(uint32_t produce, uint32_t place) // '\0': it
     return number % 2 == 0 ? (char)('a' + number % ATTRIBUTE_VALUES) : '\0';
 }
 
+void event_append_attribute(uint32_t produce, uint32_t place, struct buffer *out);
+
 static inline bool wanted_has(const struct wanted *wanted, const struct history_event *event)
 {
     return wanted->has_name[event->name] && event->timestamp_ms >= wanted->timestamp_min_ms &&

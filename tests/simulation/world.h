@@ -6,7 +6,10 @@
 #include "tests/simulation/history.h"
 #include "tests/simulation/network.h"
 #include "tests/simulation/options.h"
+#include "tests/simulation/rare.h"
 #include "tests/simulation/schedule.h"
+#include "tests/simulation/series_book.h"
+#include "tests/simulation/voting_watch.h"
 
 struct machine;
 struct producer;
@@ -17,6 +20,8 @@ struct upkeep;
 struct admin;
 struct tokens;
 struct access_book;
+struct numbered_client;
+struct ambush;
 
 enum { MESSAGE_KINDS = 128 };
 
@@ -43,6 +48,13 @@ struct world {
     unsigned producers_count;
     struct consumer **consumers;
     unsigned consumers_count;
+    struct numbered_client **numbered;
+    unsigned numbered_count;
+    struct operations operations; // of the numbered clients
+    struct series_book series;
+    struct voting_watch voting;
+    struct ambush *ambush;
+    uint32_t seen; // a bit for each `enum rare` that has occurred
     struct reader *reader;
     struct upkeep *upkeep;
     struct ledger **ledgers; // of durable subscriptions
@@ -69,6 +81,11 @@ void world_violation(struct world *world, const char *check, const char *format,
 
 // Something happened: goes into the hash, and is printed when traced.
 void world_trace(struct world *world, const char *what, uint64_t a, uint64_t b, uint64_t c);
+
+static inline void world_note(struct world *world, enum rare situation)
+{
+    world->seen |= 1U << situation;
+}
 
 static inline struct instant world_after(const struct world *world, int64_t ns)
 {

@@ -6,10 +6,12 @@
 
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/admin.h"
+#include "tests/simulation/ambush.h"
 #include "tests/simulation/consumer.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
+#include "tests/simulation/numbered_client.h"
 #include "tests/simulation/producer.h"
 #include "tests/simulation/reader.h"
 #include "tests/simulation/tokens.h"
@@ -42,6 +44,13 @@ struct world *world_new(const struct options *options, bool is_traced)
     for (unsigned i = 0; i < options->consumers; i++) {
         world->consumers[i] = consumer_new(world, i);
     }
+    world->series.world = world->voting.world = world;
+    world->ambush = ambush_new(world);
+    world->numbered = memory_new(options->numbered + 1, sizeof *world->numbered);
+    world->numbered_count = options->numbered;
+    for (unsigned i = 0; i < options->numbered; i++) {
+        world->numbered[i] = numbered_client_new(world, i);
+    }
     world->reader = reader_new(world);
     world->upkeep = upkeep_new(world);
     world->ledgers = memory_new(options->ledgers, sizeof *world->ledgers);
@@ -60,6 +69,9 @@ void world_free(struct world *world)
     for (unsigned i = 0; i < world->consumers_count; i++) {
         consumer_free(world->consumers[i]);
     }
+    for (unsigned i = 0; i < world->numbered_count; i++) {
+        numbered_client_free(world->numbered[i]);
+    }
     reader_free(world->reader);
     tokens_free(world->tokens);
     upkeep_free(world->upkeep);
@@ -74,6 +86,10 @@ void world_free(struct world *world)
     if (world->trial) {
         machine_free(world->trial);
     }
+    ambush_free(world->ambush);
+    series_book_deinit(&world->series);
+    operations_deinit(&world->operations);
+    free(world->numbered);
     admin_free(world->admin);
     access_book_free(world->access);
     free(world->machines);

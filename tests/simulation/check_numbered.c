@@ -1,0 +1,212 @@
+// A client reads the namespaces of the numbered clients over the protocol, when all machines hold
+// the same. This read and the answers that the clients got are all that is judged; the history is
+// asked only whether the design admits a loss.
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "client/core/events.h"
+#include "server/session/node.h"
+#include "tests/simulation/checks.h"
+#include "tests/simulation/linearizable.h"
+#include "tests/simulation/machine.h"
+#include "tests/simulation/memory.h"
+#include "tests/simulation/numbered_client.h"
+#include "tests/simulation/plain_client.h"
+#include "tests/simulation/world_run.h"
+
+enum { READING_MS = 10000, POLL_MS = 5, SUBSCRIPTION_ID = 2, AVAILABLE_MS = 12000 };
+
+struct reading {
+    struct plain_client client;
+    bool is_done;
+    struct finding *findings; // by operation
+    uint32_t *order;
+    uint32_t order_count;
+    uint64_t times_ms[NAMES_COUNT]; // of the last numbered event
+};
+
+static void complain(struct world *world, uint32_t index, const char *what)
+{
+    struct reason text;
+    operation_describe(&world->operations, index, &text);
+    world_violation(world, "numbered", "%s %s", text.text, what);
+}
+
+static void take_event(struct reading *reading, const struct received_event *event)
+{
+    struct world *world = reading->client.world;
+    struct bytes data = event->fields.data;
+    struct event_number number = {0};
+    bool has_number = event_number_of(&event->fields, &number);
+    uint32_t index = data.length == OPERATION_DATA_LENGTH ? load_be32(data.data + EVENT_MARK_LENGTH)
+                                                          : UINT32_MAX;
+    if (index >= world->operations.count ||
+        world->operations.items[index].kind == OPERATION_PLAIN ||
+        event_was(&event->fields).actor != 0) {
+        if (has_number) {
+            world_violation(world, "numbered", "the plain event %" PRIu64 ".%u has a number",
+                            event->id.counter, event->id.actor);
+        }
+        return;
+    }
+    struct finding *finding = &reading->findings[index];
+    if (finding->count == 0) {
+        *finding = (struct finding){
+            .first = event->id, .number = number.number, .time_ms = number.time_ms};
+        reading->order[reading->order_count++] = index;
+    }
+    uint32_t place = finding->count++;
+    uint64_t *time_ms = &reading->times_ms[world->operations.items[index].intent.name];
+    if (load_be32(data.data + 8) != place || event->id.actor != finding->first.actor ||
+        event->id.counter != finding->first.counter + place ||
+        number.number != (finding->number > 0 ? finding->number + place : 0)) {
+        complain(world, index, "has events whose ids or numbers are not consecutive");
+    } else if (has_number && number.time_ms < *time_ms) {
+        complain(world, index, "has a time below that of the previous number");
+    }
+    *time_ms = has_number ? number.time_ms : *time_ms;
+}
+
+static void on_reply(struct plain_client *client, const struct reply *reply)
+{
+    struct reading *reading = container_of(client, struct reading, client);
+    if (reply->kind == REPLY_ERROR) {
+        world_violation(client->world, "numbered", "m%u refuses the final read: %.*s",
+                        client->machine, (int)reply->error.text.length, reply->error.text.data);
+    }
+    reading->is_done |= reply->kind == DELIVERY_END;
+    if (reply->kind != DELIVERY_SLICES) {
+        return;
+    }
+    struct events events;
+    struct received_event event;
+    struct request credit = {.kind = REQUEST_CREDIT, .id = SUBSCRIPTION_ID};
+    credit.credit.bytes = reply->events.length;
+    events_init(&events, reply->events, false, NULL, NULL);
+    while (events_next(&events, &event) == 0) {
+        take_event(reading, &event);
+    }
+    plain_client_send(client, &credit);
+}
+
+static void on_closed(struct plain_client *client)
+{
+}
+
+static const struct plain_client_ops OPS = {.take = on_reply, .closed = on_closed};
+
+static void read_all(struct reading *reading, unsigned machine)
+{
+    struct world *world = reading->client.world;
+    struct request request = {.kind = REQUEST_SUBSCRIBE, .id = SUBSCRIPTION_ID};
+    request.subscribe.end = END_NOW;
+    for (unsigned name = 0; name < NAMES_COUNT; name++) {
+        if (name >= NAMES_PLAIN || name == NAME_KEYED) {
+            request.subscribe.entries[request.subscribe.entries_count++] =
+                (struct filter_entry){.text = bytes_of_text(HISTORY_NAMES[name]), .is_exact = true};
+        }
+    }
+    reading->client.features = FEATURE_NUMBERS;
+    memory_must(plain_client_connect(&reading->client, machine) ? 0 : ERR_CLOSED);
+    plain_client_send(&reading->client, &request);
+    for (int64_t ms = 0; !reading->is_done && world_pass(world, POLL_MS); ms += POLL_MS) {
+        if (ms > READING_MS) {
+            world_violation(world, "numbered", "the final read at m%u does not end", machine);
+        }
+    }
+}
+
+// Whether the leader would have stored the produce in any state.
+static bool is_unconditional(const struct operation *operation)
+{
+    return operation->intent.expect == EXPECT_ANY &&
+           operation->intent.producer_kind == PRODUCER_NONE;
+}
+
+// The leader judges no produce after an earlier one of the same connection was not judged.
+static void check_pipeline(struct world *world, const struct finding *findings, uint32_t index)
+{
+    const struct operation *operations = world->operations.items;
+    for (uint32_t i = operations[index].previous; i != NO_OPERATION; i = operations[i].previous) {
+        const struct operation *earlier = &operations[i];
+        if (findings[i].count > 0) {
+            return; // its own predecessors were checked
+        }
+        bool is_skipped = is_unconditional(earlier) && earlier->error != WIRE_REFUSED &&
+                          !series_book_has_loss(&world->series);
+        if (operation_was_turned_away(earlier) || is_skipped) {
+            complain(world, index, "was judged after an earlier produce of its connection failed");
+        }
+    }
+}
+
+static void check_operation(struct world *world, const struct finding *findings, uint32_t index)
+{
+    const struct operation *operation = &world->operations.items[index];
+    uint32_t found = findings[index].count;
+    bool is_denied = operation_has_verdict(operation)
+                         ? operation->verdict.outcome != OUTCOME_STORED
+                         : operation->error != 0 && operation->error != WIRE_UNKNOWN_OUTCOME;
+    if (operation->error == WIRE_UNKNOWN_OUTCOME) {
+        world_note(world, found > 0 ? RARE_UNKNOWN_STORED : RARE_UNKNOWN_NOT_STORED);
+    }
+    if (found > 0 && found != operation->count) {
+        complain(world, index, "is in the log in part");
+    } else if (found > 0 && is_denied) {
+        complain(world, index, "is in the log, although its answer says that it is not");
+    } else if (operation->error == WIRE_REFUSED && !series_book_has_loss(&world->series)) {
+        complain(world, index, "is refused, although its namespace began with a numbered event");
+    } else if (found > 0 || operation_has_verdict(operation)) {
+        check_pipeline(world, findings, index);
+    }
+}
+
+void check_numbered(struct world *world)
+{
+    uint32_t count = world->operations.count;
+    if (count == 0 || world->violation.check) {
+        return;
+    }
+    struct reading reading = {
+        .findings = memory_new(count, sizeof *reading.findings),
+        .order = memory_new(count, sizeof *reading.order),
+    };
+    plain_client_init(&reading.client, world, &OPS, "final read");
+    read_all(&reading, (unsigned)(world->options.seed % world->machines_count));
+    plain_client_deinit(&reading.client);
+    series_book_settle(&world->series, world->machines[reading.client.machine]);
+    for (uint32_t i = 0; i < count && !world->violation.check; i++) {
+        if (world->operations.items[i].kind == OPERATION_PRODUCE) {
+            check_operation(world, reading.findings, i);
+        }
+    }
+    if (!world->violation.check) {
+        check_linearizable(world, reading.findings, reading.order, reading.order_count);
+    }
+    free(reading.findings);
+    free(reading.order);
+}
+
+// --- After healing -----------------------------------------------------------------------------
+
+static bool is_probed(struct world *world)
+{
+    return !numbered_client_probe_trouble(world->numbered[0]);
+}
+
+void check_numbered_is_available(struct world *world)
+{
+    for (unsigned i = 0; i < world->machines_count && world->numbered_count > 0; i++) {
+        const struct machine *machine = world->machines[i];
+        if (!machine->is_up || !atomic_load(&machine->node->view.may_produce)) {
+            continue; // check_availability judges that
+        }
+        numbered_client_probe(world->numbered[0], i);
+        if (world_pass_until(world, is_probed, AVAILABLE_MS, POLL_MS) < 0) {
+            world_violation(world, "availability",
+                            "m%u takes no numbered produce for %d ms, after all was healed: %s", i,
+                            AVAILABLE_MS, numbered_client_probe_trouble(world->numbered[0]));
+            return;
+        }
+    }
+}

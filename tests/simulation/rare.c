@@ -1,0 +1,51 @@
+// The names of the situations, and the limits of their shares.
+#include "tests/simulation/rare.h"
+
+#include <stdio.h>
+
+enum { PERCENT_MIN = 1, EXCUSED_PERCENT_MAX = 15 };
+
+static const char *const NAMES[RARE_COUNT] = {
+    [RARE_LEADER_CHANGED] = "another node becomes the leader",
+    [RARE_SLOT_PROPOSED_AGAIN] = "a slot is proposed again",
+    [RARE_RIVAL_SLOTS] = "two different slots are proposed for one head",
+    [RARE_OLD_BALLOT_REFUSED] = "a voter refuses the round of a former leader",
+    [RARE_VOTER_ADDED] = "a voter is added",
+    [RARE_VOTER_DROPPED] = "a voter is dropped",
+    [RARE_VOTER_REPLACED] = "a voter is replaced by a new incarnation",
+    [RARE_CRASH_AFTER_VOTE] = "a node crashes right after its vote",
+    [RARE_CRASH_AFTER_ANSWER] = "a node crashes right after its answer to a client",
+    [RARE_UNKNOWN_STORED] = "the answer is \"unknown\", and the events are stored",
+    [RARE_UNKNOWN_NOT_STORED] = "the answer is \"unknown\", and nothing is stored",
+    [RARE_RETRY_REPEATED] = "a retry finds the events of an attempt without an answer",
+    [RARE_SERIES_SEALED] = "a series is sealed",
+    [RARE_SERIES_CONTINUED] = "a new series continues a sealed one",
+    [RARE_TAIL_CUT] = "a seal cuts off slots that no majority held",
+    [RARE_LOSS_EXCUSED] = "excused: a majority of the voters lost their disks, and events",
+    [RARE_FORK_EXCUSED] = "excused: a voter went back unnoticed, and the series forked",
+};
+
+void rare_counts_add(struct rare_counts *counts, uint32_t seen)
+{
+    counts->seeds++;
+    for (unsigned i = 0; i < RARE_COUNT; i++) {
+        counts->seeds_with[i] += seen >> i & 1;
+    }
+}
+
+bool rare_counts_report(const struct rare_counts *counts)
+{
+    bool is_well = true;
+    for (unsigned i = 0; i < RARE_COUNT; i++) {
+        double percent = 100.0 * (double)counts->seeds_with[i] / (double)counts->seeds;
+        const char *fault = "";
+        if (i < RARE_LOSS_EXCUSED && percent < PERCENT_MIN) {
+            fault = ": TOO RARE";
+        } else if (i >= RARE_LOSS_EXCUSED && percent > EXCUSED_PERCENT_MAX) {
+            fault = ": TOO FREQUENT";
+        }
+        printf("%5.1f %% of the seeds: %s%s\n", percent, NAMES[i], fault);
+        is_well &= fault[0] == '\0';
+    }
+    return is_well;
+}

@@ -1,0 +1,40 @@
+// Situations that few runs would reach by chance. Each run notes which of them occurred, and a
+// series of runs fails if one of them is too rare.
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum rare {
+    RARE_LEADER_CHANGED,
+    RARE_SLOT_PROPOSED_AGAIN,
+    RARE_RIVAL_SLOTS,
+    RARE_OLD_BALLOT_REFUSED,
+    RARE_VOTER_ADDED,
+    RARE_VOTER_DROPPED,
+    RARE_VOTER_REPLACED,
+    RARE_CRASH_AFTER_VOTE,
+    RARE_CRASH_AFTER_ANSWER,
+    RARE_UNKNOWN_STORED,
+    RARE_UNKNOWN_NOT_STORED,
+    RARE_RETRY_REPEATED,
+    RARE_SERIES_SEALED,
+    RARE_SERIES_CONTINUED,
+    RARE_TAIL_CUT,
+    // The checks are weaker in runs with one of these, so they must not be frequent.
+    RARE_LOSS_EXCUSED,
+    RARE_FORK_EXCUSED,
+    RARE_COUNT,
+};
+
+// Zero-initialised is empty.
+struct rare_counts {
+    uint64_t seeds;
+    uint64_t seeds_with[RARE_COUNT];
+};
+
+// `seen` has a bit for each situation of one run.
+void rare_counts_add(struct rare_counts *counts, uint32_t seen);
+
+// Prints the share of each situation. Returns false if one is too rare, or an excuse too frequent.
+bool rare_counts_report(const struct rare_counts *counts);

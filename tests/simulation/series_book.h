@@ -1,0 +1,61 @@
+// The series as the observer knows them: their voters, the promises that were made for them, and
+// which losses the design admits.
+#pragma once
+
+#include "proto/model/peer_message.h"
+#include "tests/simulation/operations.h"
+
+struct machine;
+
+// A run of chunks that were in a log once, and are in none at the end.
+struct series_loss {
+    struct instant from;  // the first of them was written
+    struct instant until; // the next chunk that stayed was written
+    bool is_admitted;     // a majority of the first chunk's voters have lost their disks since
+};
+
+struct series_promise {
+    struct promise promise;
+    unsigned machine; // that sent it first
+};
+
+struct series_book {
+    struct world *world;
+    struct term_event *terms; // also the admissions, with a counter of 0
+    uint32_t terms_count;
+    uint32_t terms_capacity;
+    struct series_promise *promises; // the highest for each head
+    uint32_t promises_count;
+    uint32_t promises_capacity;
+    struct series_loss *losses;
+    uint32_t losses_count;
+    uint32_t losses_capacity;
+    bool may_fork; // a voter's disk went back, and nobody told its node
+};
+
+void series_book_deinit(struct series_book *book);
+
+// Takes a system event that a disk holds for the first time.
+void series_book_take(struct series_book *book, struct event_id id, const struct event *event);
+
+// Checks a chunk of a series that a disk holds for the first time.
+void series_book_check_new(struct series_book *book, const struct machine *machine,
+                           const struct chunk_header *header);
+
+// Checks a promise that a machine sends, if it is for a series.
+void series_book_check_promise(struct series_book *book, unsigned machine,
+                               const struct promise *promise);
+
+// The newest TERM of any series. NULL: no series was admitted.
+const struct term_event *series_book_newest(const struct series_book *book);
+
+bool series_book_has_voted_alone(const struct series_book *book, uint16_t actor);
+
+// Notes that the disk of this actor's node is lost, or went back.
+void series_book_lose_disk(struct series_book *book, uint16_t actor);
+
+// Finds the losses, by what this machine holds at the end. The next two functions need that.
+void series_book_settle(struct series_book *book, const struct machine *machine);
+bool series_book_has_loss(const struct series_book *book);
+// Whether the answer may rest on events whose loss the design admits.
+bool series_book_excuses(const struct series_book *book, const struct operation *operation);

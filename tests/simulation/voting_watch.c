@@ -1,0 +1,87 @@
+// Only messages are looked at, never the state of a replica.
+#include "tests/simulation/voting_watch.h"
+
+#include "proto/model/chunk.h"
+#include "proto/wire/peer_wire.h"
+#include "tests/simulation/ambush.h"
+#include "tests/simulation/memory.h"
+#include "tests/simulation/world.h"
+
+enum { RIGHT_AFTER_NS = 100000 };
+
+static void take_slot(struct voting_watch *watch, const struct peer_voting *accept)
+{
+    const struct watched_slot slot = {.series = accept->series,
+                                      .head = accept->head,
+                                      .hash = chunk_hash(accept->slot.data),
+                                      .ballot = accept->ballot};
+    for (uint32_t i = 0; i < WATCHED_SLOTS; i++) {
+        const struct watched_slot *old = &watch->slots[i];
+        if (old->series != slot.series || old->head != slot.head) {
+            continue;
+        }
+        if (ballot_equal(old->ballot, slot.ballot)) {
+            return;
+        }
+        bool is_same = hash128_equal(&old->hash, &slot.hash);
+        world_note(watch->world, is_same ? RARE_SLOT_PROPOSED_AGAIN : RARE_RIVAL_SLOTS);
+    }
+    watch->slots[watch->slots_count++ % WATCHED_SLOTS] = slot;
+}
+
+static void take_voting(struct voting_watch *watch, unsigned from, unsigned to,
+                        const struct peer_voting *voting)
+{
+    struct world *world = watch->world;
+    if (voting->step == VOTING_ACCEPT && voting->slot.length > 0) {
+        take_slot(watch, voting);
+    } else if (voting->step == VOTING_VOTE && (voting->flags & VOTING_GRANTED)) {
+        watch->voted_at[from] = world->schedule.now;
+    } else if (voting->step == VOTING_VOTE && ballot_compare(voting->other, voting->ballot) > 0) {
+        world_note(world, RARE_OLD_BALLOT_REFUSED);
+    }
+    ambush_see_message(world->ambush, from, to, voting);
+}
+
+void voting_watch_message(struct voting_watch *watch, unsigned from, unsigned to,
+                          struct bytes message)
+{
+    struct peer_scratch scratch = {0};
+    struct peer_message decoded;
+    struct reason reason;
+    if (from >= watch->world->machines_count) {
+        return; // the trial of a backup is another cluster
+    }
+    memory_must(peer_decode(message, &scratch, &decoded, &reason));
+    if (decoded.kind == PEER_VOTING) {
+        take_voting(watch, from, to, &decoded.voting);
+    }
+    for (uint32_t i = 0; decoded.kind == PEER_PROMISES && i < decoded.promises.count; i++) {
+        series_book_check_promise(&watch->world->series, from, &decoded.promises.entries[i]);
+    }
+    peer_scratch_deinit(&scratch);
+}
+
+void voting_watch_answer(struct voting_watch *watch, const struct operation *operation)
+{
+    watch->answered_at[operation->machine] = watch->world->schedule.now;
+    ambush_see_answer(watch->world->ambush, operation);
+}
+
+static bool is_right_after(const struct world *world, struct instant at)
+{
+    return at.ns > 0 && world->schedule.now.ns - at.ns <= RIGHT_AFTER_NS;
+}
+
+void voting_watch_crash(struct voting_watch *watch, unsigned machine)
+{
+    if (machine >= HOSTS_WITH_PATHS_MAX || watch->world->is_calm) {
+        return;
+    }
+    if (is_right_after(watch->world, watch->voted_at[machine])) {
+        world_note(watch->world, RARE_CRASH_AFTER_VOTE);
+    }
+    if (is_right_after(watch->world, watch->answered_at[machine])) {
+        world_note(watch->world, RARE_CRASH_AFTER_ANSWER);
+    }
+}

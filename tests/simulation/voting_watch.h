@@ -1,0 +1,33 @@
+// Follows the messages between voters: notes rare situations, has promises checked, and tells the
+// ambush when its moment has come.
+#pragma once
+
+#include "proto/model/series_event.h"
+#include "tests/simulation/network.h"
+
+struct operation;
+struct world;
+
+enum { WATCHED_SLOTS = 8 };
+
+struct watched_slot {
+    uint16_t series;
+    uint64_t head;
+    struct hash128 hash; // of its first chunk
+    struct ballot ballot;
+};
+
+struct voting_watch {
+    struct world *world;
+    struct watched_slot slots[WATCHED_SLOTS]; // a ring of the last that were proposed
+    uint32_t slots_count;
+    struct instant voted_at[HOSTS_WITH_PATHS_MAX]; // by machine
+    struct instant answered_at[HOSTS_WITH_PATHS_MAX];
+};
+
+// A machine is about to send this message of the kind VOTING or PROMISES.
+void voting_watch_message(struct voting_watch *watch, unsigned from, unsigned to,
+                          struct bytes message);
+// A client has got the leader's verdict.
+void voting_watch_answer(struct voting_watch *watch, const struct operation *operation);
+void voting_watch_crash(struct voting_watch *watch, unsigned machine);
