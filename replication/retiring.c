@@ -207,8 +207,8 @@ static void finish_retirement(struct replica *replica)
 
 void retiring_seal_series(struct replica *replica, uint16_t actor)
 {
-    if (!replica->retiring.retirement.is_open && open_retirement(replica, actor, false)) {
-        links_try_again(replica);
+    if (!replica->retiring.retirement.is_open) {
+        (void)open_retirement(replica, actor, false); // without memory, the next step tries again
     }
 }
 
@@ -539,9 +539,6 @@ static void tick_retirement(struct replica *replica)
     }
     if (round_tick(replica, &retirement->round) != 0 || retirement->is_written) {
         return;
-    }
-    if (is_series(replica, retirement->actor) && is_large(replica)) {
-        links_dial_awaited(replica, &retirement->round);
     }
     int64_t wait_ms = retirement->is_forced ? RETIRE_FORCED_WAIT_MS : RETIRE_WAIT_MS;
     bool is_over =
