@@ -8,6 +8,7 @@
 #include "proto/model/access_event.h"
 #include "proto/model/alarm.h"
 #include "proto/model/cluster_row.h"
+#include "proto/model/format.h"
 #include "proto/model/namespace_row.h"
 #include "proto/model/subscription_row.h"
 
@@ -65,6 +66,7 @@ static void fill_status(struct asked *asked)
         .disk_used_bytes = status->disk_used_bytes,
         .disk_free_bytes = status->disk_free_bytes,
         .index_behind = status->index_behind,
+        .format = status->format != 0 ? status->format : FORMAT_FIRST,
     };
     asked->result.status = &asked->status;
 }
@@ -91,6 +93,10 @@ static void fill_cluster(struct asked *asked)
         .scrub_checked = cluster->scrub_checked,
         .scrub_total = cluster->scrub_total,
         .text = view(cluster->text),
+        .format = cluster->format != 0 ? cluster->format : FORMAT_FIRST,
+        .leader = cluster->leader,
+        .voters = cluster->voters,
+        .voters_count = cluster->voters_count,
     };
     asked->result.cluster = &asked->cluster;
 }

@@ -222,7 +222,7 @@ static int check_action(const struct weir *weir, const struct weir_cluster_actio
     bool is_read = action->kind == WEIR_CLUSTER_STATUS || action->kind == WEIR_CLUSTER_VERIFY;
     bool has_actor = action->kind == WEIR_CLUSTER_RETIRE || action->kind == WEIR_CLUSTER_LOST ||
                      action->kind == WEIR_CLUSTER_FORGIVE;
-    if (action->kind > WEIR_CLUSTER_FORGIVE) {
+    if (action->kind > WEIR_CLUSTER_UPGRADE) {
         return reason_set(reason, ERR_UNSUPPORTED, "libweir %s does not know this action",
                           WEIR_VERSION);
     }

@@ -6,6 +6,8 @@
 
 #include "proto/base/list.h"
 #include "proto/model/chunk.h"
+#include "proto/model/numbered.h"
+#include "proto/model/series_event.h"
 #include "storage/store.h"
 
 #define BATCH_BYTES (1 * MIB) // about, unless one produce is larger
@@ -141,6 +143,26 @@ int backup_intake_read_list(struct backup_intake *intake, struct reason *reason)
     return err;
 }
 
+// `weir backup` of 0.2.0 writes format 1 for every cluster. A leader's TERM proves format 2.
+static int notice_terms(struct backup_intake *intake, const struct chunk_header *header,
+                        struct bytes chunk, struct reason *reason)
+{
+    if (header->actor < SERIES_ACTOR_MIN || intake->list.format >= FORMAT_NUMBERED) {
+        return 0;
+    }
+    struct bytes events;
+    struct event event;
+    int err = chunk_body(header, chunk, &intake->scratch, &events);
+    if (err) {
+        return reason_set(reason, err, "a chunk of the backup cannot be read: %s", err_text(err));
+    }
+    event_next_trusted(&events, &event);
+    if (bytes_equal(event.name, bytes_of_text(TERMS_NAMESPACE))) {
+        intake->list.format = FORMAT_NUMBERED;
+    }
+    return 0;
+}
+
 // Appends the chunk that begins with this header to the batch that is being filled.
 static int read_chunk(struct backup_intake *intake, const struct chunk_header *header,
                       struct bytes encoded_header, struct reason *reason)
@@ -168,8 +190,9 @@ static int read_chunk(struct backup_intake *intake, const struct chunk_header *h
     batch->append.events += header->count;
     batch->is_complete = header->open == 0;
     batch->last = intake->ends[header->actor] = chunk_last(header);
-    return chunk_validate(bytes_of(chunk, length), EVENT_DATA_BYTES_CEILING, &intake->scratch,
-                          reason);
+    struct bytes whole = bytes_of(chunk, length);
+    int err = chunk_validate(whole, EVENT_DATA_BYTES_CEILING, &intake->scratch, reason);
+    return err ? err : notice_terms(intake, header, whole, reason);
 }
 
 static int read_chunks(struct backup_intake *intake, struct reason *reason)
@@ -247,6 +270,9 @@ struct identity backup_intake_identity(const struct backup_intake *intake, bool 
 {
     struct identity identity = {.run_randoms_count = 1, .format = intake->list.format};
     memcpy(identity.cluster_name, intake->list.cluster_name, sizeof identity.cluster_name);
+    if (uuid_is_zero(&intake->list.node)) {
+        identity.format = FORMAT_NEWEST; // no node is behind an import: it begins a new cluster
+    }
     if (joins) {
         identity.cluster = intake->list.cluster;
     }

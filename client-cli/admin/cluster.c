@@ -115,12 +115,16 @@ static int print_answer(struct output *output, const struct cluster_options *opt
 static int act(const struct cli *cli, const struct cluster_options *options, struct weir *weir,
                struct output *output)
 {
-    const struct weir_result *result;
+    const struct weir_result *result = NULL;
     bool is_status = options->request.kind == WEIR_CLUSTER_STATUS;
     if (!is_status && (cli->connection.is_verbose || isatty(STDERR_FILENO))) {
         cli_remark(cli, "%s: waiting for the members of the cluster", options->action);
     }
     int status = ask(cli, options, weir, &result);
+    if (result && result->err == WEIR_ERR_UNSUPPORTED) {
+        cli_say("this node runs a version of weir without '%s': upgrade this node first",
+                options->action);
+    }
     return status != 0 ? status : output_end(output, print_answer(output, options, result));
 }
 
@@ -146,7 +150,7 @@ static int run(struct cli *cli, int argc, char **argv)
 
 const struct command command_cluster = {
     .name = "cluster",
-    .summary = "show the state of the cluster; retire, leave, rescue",
+    .summary = "show the state of the cluster; retire, leave, rescue, upgrade",
     .argp = &cluster_argp,
     .actions = cluster_actions,
     .run = run,

@@ -13,10 +13,15 @@
 enum { OPTION_FORCE = 0x200, OPTION_YES, OPTION_WAIT };
 
 const struct action cluster_actions[] = {
-    [WEIR_CLUSTER_STATUS] = {"status"},   [WEIR_CLUSTER_VERIFY] = {"verify"},
-    [WEIR_CLUSTER_RETIRE] = {"retire"},   [WEIR_CLUSTER_LEAVE] = {"leave"},
-    [WEIR_CLUSTER_RESCUE] = {"rescue"},   [WEIR_CLUSTER_LOST] = {"lost"},
-    [WEIR_CLUSTER_FORGIVE] = {"forgive"}, {0},
+    [WEIR_CLUSTER_STATUS] = {"status"},
+    [WEIR_CLUSTER_VERIFY] = {"verify"},
+    [WEIR_CLUSTER_RETIRE] = {"retire"},
+    [WEIR_CLUSTER_LEAVE] = {"leave"},
+    [WEIR_CLUSTER_RESCUE] = {"rescue"},
+    [WEIR_CLUSTER_LOST] = {"lost"},
+    [WEIR_CLUSTER_FORGIVE] = {"forgive"},
+    [WEIR_CLUSTER_UPGRADE] = {"upgrade"},
+    {0},
 };
 
 static const struct needs {
@@ -26,7 +31,7 @@ static const struct needs {
     [WEIR_CLUSTER_STATUS] = {0, false},  [WEIR_CLUSTER_VERIFY] = {0, false},
     [WEIR_CLUSTER_RETIRE] = {1, true},   [WEIR_CLUSTER_LEAVE] = {0, true},
     [WEIR_CLUSTER_RESCUE] = {0, true},   [WEIR_CLUSTER_LOST] = {2, true},
-    [WEIR_CLUSTER_FORGIVE] = {1, false},
+    [WEIR_CLUSTER_FORGIVE] = {1, false}, [WEIR_CLUSTER_UPGRADE] = {0, true},
 };
 static_assert(sizeof needs / sizeof needs[0] + 1 ==
                   sizeof cluster_actions / sizeof cluster_actions[0],
@@ -38,7 +43,8 @@ static const struct argp_option option_table[] = {
      "retire: do not wait for members that cannot be reached; events that only they hold may "
      "arrive late",
      0},
-    {"yes", OPTION_YES, NULL, 0, "retire, leave, rescue, lost: do not ask for confirmation", 0},
+    {"yes", OPTION_YES, NULL, 0,
+     "retire, leave, rescue, lost, upgrade: do not ask for confirmation", 0},
     {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 1},
     {0},
 };
@@ -147,7 +153,8 @@ const struct argp cluster_argp = {
                 "leave [--yes]\n"
                 "rescue [--yes]\n"
                 "lost ACTOR FIRST..LAST [--yes]\n"
-                "forgive ACTOR",
+                "forgive ACTOR\n"
+                "upgrade [--yes]",
     .doc = "Show the state of a cluster, and make decisions that only people can make.\v"
            "status   show members, links, lag and alarms\n"
            "verify   check that all members hold the same events; exit status 6 if not\n"
@@ -155,7 +162,8 @@ const struct argp cluster_argp = {
            "leave    take this node out of its cluster in an orderly way\n"
            "rescue   give this node a new actor, after its data was copied or restored\n"
            "lost     give up events of which no copy is left on any node\n"
-           "forgive  accept an actor again that was shut out for an impossible counter\n\n"
+           "forgive  accept an actor again that was shut out for an impossible counter\n"
+           "upgrade  switch to the newest format, once all members run this version\n\n"
            "Examples:\n"
            "  weir cluster status\n"
            "  weir cluster verify --wait 30s\n"
@@ -193,6 +201,11 @@ void cluster_options_question(const struct cluster_options *options,
                  "Events %" PRIu64 " to %" PRIu64 " of actor %u are skipped on every node, even if "
                  "a copy turns up later. Give them up?",
                  request->first, request->last, request->actor);
+        break;
+    case WEIR_CLUSTER_UPGRADE:
+        snprintf(out, CLUSTER_QUESTION_LENGTH,
+                 "Older versions of weir will no longer join this cluster, open its data "
+                 "directories or restore its new backups. Upgrade it?");
         break;
     case WEIR_CLUSTER_STATUS:
     case WEIR_CLUSTER_VERIFY:

@@ -205,6 +205,27 @@ static int print_links(struct output *output, const struct cluster_table *table)
     return output_text(output, between[0] == ',' ? "\n" : "Links:     encrypted\n");
 }
 
+// A node without a cluster has no format yet, and there are no voters before the first numbered
+// produce.
+static int print_numbering(struct output *output, const struct weir_cluster_status *cluster)
+{
+    if (cluster->actor == 0) {
+        return 0;
+    }
+    int err =
+        output_text(output, "Format:    %" PRIu32 "%s\n", cluster->format,
+                    cluster->format == 1 ? " (numbered events need 2: weir cluster upgrade)" : "");
+    if (err != 0 || cluster->voters_count == 0) {
+        return err;
+    }
+    err = cluster->leader != 0 ? output_text(output, "Leader:    actor %u", cluster->leader)
+                               : output_text(output, "Leader:    none");
+    for (size_t i = 0; err == 0 && i < cluster->voters_count; i++) {
+        err = output_text(output, "%s%u", i == 0 ? "; voters: " : ", ", cluster->voters[i]);
+    }
+    return err != 0 ? err : output_text(output, "\n");
+}
+
 static int print_alarms(struct output *output, const struct cluster_table *table)
 {
     int err = 0;
@@ -258,6 +279,7 @@ int cluster_print_status(struct output *output, const struct cluster_table *tabl
                                                          cluster->events_duplicate));
     err = err != 0 ? err : print_links(output, table);
     err = err != 0 ? err : print_scrub(output, cluster);
+    err = err != 0 ? err : print_numbering(output, cluster);
     err = err != 0 ? err : print_alarms(output, table);
     if (err == 0 && cluster->text.length > 0) {
         err = status_append_lines(&output->buffer, cluster->text);
@@ -359,7 +381,7 @@ int cluster_print_status_json(struct output *output, const struct cluster_table 
     const struct weir_cluster_status *status = table->status;
     const struct uuid cluster = status_uuid(status->cluster);
     const struct uuid node = status_uuid(status->node);
-    const struct reply_cluster reply = {
+    struct reply_cluster reply = {
         .cluster_name = bytes_from(status->cluster_name),
         .cluster = bytes_of(cluster.bytes, sizeof cluster.bytes),
         .node = bytes_of(node.bytes, sizeof node.bytes),
@@ -376,7 +398,12 @@ int cluster_print_status_json(struct output *output, const struct cluster_table 
         .scrub_checked = status->scrub_checked,
         .scrub_total = status->scrub_total,
         .text = bytes_from(status->text),
+        .format = status->format,
+        .leader = status->leader,
     };
+    for (size_t i = 0; i < status->voters_count && i < VOTERS_MAX; i++) {
+        reply.voters[reply.voters_count++] = status->voters[i];
+    }
     struct json_writer to = {.out = &output->buffer};
     status_json_open_cluster(&to, &reply);
     write_members(&to, table, true);

@@ -161,9 +161,20 @@ static int add_events(const struct cli *cli, const struct options *options, stru
         cli_say("this node has no cluster yet, and so no events: use another node");
         return STATUS_FAILURE;
     }
+    if (status->format > FORMAT_NEWEST) {
+        cli_say("the cluster has format %" PRIu32 ", which this version cannot save: upgrade weir "
+                "on this machine",
+                status->format);
+        return STATUS_FAILURE;
+    }
     int err = backup_writer_open(&writer, options->common.argument, &cluster, name, &reason);
     if (err) {
         return say_reason(&reason, err);
+    }
+    // The format covers the events up to the cursor of the same status. It never falls, because
+    // this node may lag behind the node of an earlier run.
+    if (status->format > writer.list.format) {
+        writer.list.format = status->format;
     }
     writer.list.node = node;
     writer.list.time_ms = moment_now_ms();

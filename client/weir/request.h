@@ -101,6 +101,7 @@ enum weir_cluster_kind {
     WEIR_CLUSTER_RESCUE = 4,  // this node, whose strand was forked or copied, gets a new actor
     WEIR_CLUSTER_LOST = 5,    // there is no copy left of `actor`'s events `first` to `last`
     WEIR_CLUSTER_FORGIVE = 6, // accept `actor` again, although its counter came from nowhere
+    WEIR_CLUSTER_UPGRADE = 7, // to the newest format, for good; safe to repeat
 };
 
 struct weir_cluster_action {
@@ -159,6 +160,7 @@ struct weir_node_status {
     uint64_t disk_used_bytes;
     uint64_t disk_free_bytes;
     uint64_t index_behind; // events that are not in the index of namespaces yet
+    uint32_t format;       // of its cluster: 1, or 2 with numbered events
 };
 
 struct weir_cluster_status {
@@ -178,6 +180,10 @@ struct weir_cluster_status {
     uint64_t scrub_checked; // out of scrub_total chunks
     uint64_t scrub_total;
     struct weir_bytes text; // for people: what an action did, or what VERIFY found
+    uint32_t format;        // 1, or 2 with numbered events
+    uint16_t leader;        // the actor that numbers events; 0: this node knows none
+    const uint16_t *voters; // their actors; none before the first numbered produce
+    size_t voters_count;
 };
 
 struct weir_access_answer; // see weir/access.h

@@ -5,6 +5,7 @@
 #include "proto/base/bytes.h"
 #include "proto/model/event_id.h"
 #include "proto/model/numbered.h"
+#include "proto/model/series_event.h"
 #include "proto/model/version_vector.h"
 
 enum reply_kind {
@@ -137,6 +138,7 @@ struct reply_status {
     uint64_t disk_free_bytes;
     uint64_t index_behind;
     struct bytes alarms; // "code: text" lines (alarm.h)
+    uint32_t format;     // of the cluster (format.h); 0: the node is too old to say
 };
 
 struct reply_cluster {
@@ -158,6 +160,10 @@ struct reply_cluster {
     struct bytes text;    // what a command did; VERIFY: the verdict
     struct bytes members; // cluster rows (cluster_row.h)
     struct bytes alarms;  // "code: text" lines
+    uint32_t format;      // format.h; 0: the node is too old to say this and the rest
+    uint16_t leader;      // of numbered produces; 0: the node knows none
+    uint16_t voters[VOTERS_MAX];
+    uint32_t voters_count;
 };
 
 struct reply_attached {

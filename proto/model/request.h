@@ -178,6 +178,7 @@ enum cluster_request_kind {
     CLUSTER_RESCUE = 4,  // this node's strand forked, or was copied: go on under a new actor id
     CLUSTER_LOST = 5,    // actor, first, last
     CLUSTER_FORGIVE = 6, // actor: lift the quarantine of a counter from nowhere
+    CLUSTER_UPGRADE = 7, // to the newest format (format.h)
 };
 
 // STATUS and VERIFY are answered with CLUSTER; the others too, once done, or with an error.

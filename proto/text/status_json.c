@@ -145,4 +145,11 @@ void status_json_open_cluster(struct json_writer *to, const struct reply_cluster
                       cluster->damaged_chunks, cluster->repaired_chunks, cluster->scrub_checked,
                       cluster->scrub_total);
     json_write_field(to, ",\"text\":", cluster->text);
+    json_write_format(to, ",\"format\":%" PRIu32, cluster->format);
+    put_number(to, ",\"leader\":", cluster->leader);
+    json_write(to, ",\"voters\":[");
+    for (uint32_t i = 0; i < cluster->voters_count; i++) {
+        json_write_format(to, "%s%u", i > 0 ? "," : "", cluster->voters[i]);
+    }
+    json_write(to, "]");
 }

@@ -88,6 +88,7 @@ static void unpack_status(struct unpack *unpack, struct reply_status *status)
     status->disk_free_bytes = unpack_u64(unpack, "disk free");
     status->index_behind = unpack_u64(unpack, "index behind");
     status->alarms = unpack_text(unpack, "alarms");
+    status->format = 0;
 }
 
 static void unpack_cluster(struct unpack *unpack, struct reply_cluster *cluster)
@@ -110,6 +111,26 @@ static void unpack_cluster(struct unpack *unpack, struct reply_cluster *cluster)
     cluster->text = unpack_text(unpack, "text");
     cluster->members = unpack_bin(unpack, "members");
     cluster->alarms = unpack_text(unpack, "alarms");
+    cluster->format = 0;
+    cluster->leader = 0;
+    cluster->voters_count = 0;
+}
+
+static void unpack_cluster_tail(struct unpack *unpack, struct reply_cluster *cluster)
+{
+    uint32_t more = unpack_array_of(unpack, 3, "format and voters");
+    cluster->format = unpack_u32(unpack, "format");
+    cluster->leader = unpack_u16(unpack, "leader");
+    uint32_t count = unpack_array(unpack, "voters");
+    if (count > VOTERS_MAX) {
+        unpack_fail(unpack, ERR_LIMIT, "voters", "has more than 5 entries");
+        return;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        cluster->voters[i] = unpack_u16(unpack, "a voter");
+    }
+    cluster->voters_count = count;
+    unpack_skip(unpack, more, "format and voters");
 }
 
 static void unpack_attached(struct unpack *unpack, struct reply_attached *attached)
@@ -235,6 +256,10 @@ static uint32_t unpack_tail(struct unpack *unpack, struct reply *reply)
         reply->subscriptions.consumers = unpack_bin(unpack, "consumers");
     } else if (reply->kind == REPLY_NAMESPACES) {
         reply->namespaces.versions = unpack_bin(unpack, "versions");
+    } else if (reply->kind == REPLY_STATUS) {
+        reply->status.format = unpack_u32(unpack, "format");
+    } else if (reply->kind == REPLY_CLUSTER) {
+        unpack_cluster_tail(unpack, &reply->cluster_status);
     } else if (reply->kind == REPLY_SUBSCRIBED) {
         reply->subscribed.entries = unpack_text(unpack, "what the token may read");
     } else {

@@ -73,6 +73,9 @@ static void pack_status(struct pack *pack, const struct reply_status *status)
     pack_uint(pack, status->disk_free_bytes);
     pack_uint(pack, status->index_behind);
     pack_text(pack, status->alarms);
+    if (status->format != 0) {
+        pack_uint(pack, status->format);
+    }
 }
 
 static void pack_cluster(struct pack *pack, const struct reply_cluster *cluster)
@@ -95,6 +98,17 @@ static void pack_cluster(struct pack *pack, const struct reply_cluster *cluster)
     pack_text(pack, cluster->text);
     pack_bin(pack, cluster->members);
     pack_text(pack, cluster->alarms);
+    if (cluster->format == 0) {
+        return;
+    }
+    assert(cluster->voters_count <= VOTERS_MAX);
+    pack_array(pack, 3);
+    pack_uint(pack, cluster->format);
+    pack_uint(pack, cluster->leader);
+    pack_array(pack, cluster->voters_count);
+    for (uint32_t i = 0; i < cluster->voters_count; i++) {
+        pack_uint(pack, cluster->voters[i]);
+    }
 }
 
 static void pack_mark(struct pack *pack, const struct reply *reply, struct buffer *out)
@@ -227,11 +241,11 @@ int reply_encode(const struct reply *reply, struct buffer *out)
         pack_namespaces(&pack, reply, out);
         break;
     case REPLY_STATUS:
-        pack_front(&pack, reply, 16, out);
+        pack_front(&pack, reply, reply->status.format != 0 ? 17 : 16, out);
         pack_status(&pack, &reply->status);
         break;
     case REPLY_CLUSTER:
-        pack_front(&pack, reply, 18, out);
+        pack_front(&pack, reply, reply->cluster_status.format != 0 ? 19 : 18, out);
         pack_cluster(&pack, &reply->cluster_status);
         break;
     case REPLY_ATTACHED:

@@ -330,7 +330,7 @@ static void unpack_page(struct unpack *unpack, struct request_page *page)
 static void unpack_cluster(struct unpack *unpack, struct request_cluster *cluster)
 {
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
-    if (which > CLUSTER_FORGIVE) {
+    if (which > CLUSTER_UPGRADE) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
         return;
     }

@@ -75,80 +75,47 @@ static bool do_all_linked_know(const struct cluster *cluster, struct event_id id
     return know;
 }
 
-// What must be done before clients can need a token there; NULL: nothing. In a larger cluster not
-// everybody is linked to everybody: there it counts what a member said last.
-static const char *remedy_for(const struct cluster *cluster, const struct replica_member *member)
-{
-    bool is_mesh = replica_active_count(cluster->replica) <= LINKS_FULL_MESH;
-    bool is_away = !member->is_connected && (is_mesh || member->abilities == 0);
-    return member->is_self                          ? NULL
-           : is_away                                ? ": wait for it, start or retire it"
-           : member->abilities & PEER_CHECKS_TOKENS ? NULL
-                                                    : ": upgrade it";
-}
-
-// Names the members that do not hold the event or, without an event, cannot check tokens now.
-// Returns how many these are.
-static uint32_t name_members(const struct cluster *cluster, struct event_id id,
-                             uint32_t *members_out, struct buffer *names)
-{
-    uint32_t named = 0;
-    *members_out = 0;
-    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
-        struct replica_member member;
-        replica_member_at(cluster->replica, i, &member);
-        const char *lacks = event_id_is_none(id)        ? remedy_for(cluster, &member)
-                            : member_holds(&member, id) ? NULL
-                                                        : "";
-        if (member.state == MEMBER_GONE || member.is_series) {
-            continue;
-        }
-        ++*members_out;
-        if (lacks) {
-            bool has_address = member.address && member.address[0] != '\0';
-            say_more(names, "%sactor %u%s%s%s%s", named++ > 0 ? ", " : "", member.actor,
-                     has_address ? " (" : "", has_address ? member.address : "",
-                     has_address ? ")" : "", lacks);
-        }
-    }
-    return named;
-}
-
 // "; 2 of 3 members know it. Until they are connected, these do not: actor 3 (db3:3000)"
 static void say_who_knows(const struct cluster *cluster, struct event_id id, bool is_removal,
                           struct buffer *out)
 {
-    struct buffer others = {0};
-    uint32_t members;
-    uint32_t missing = name_members(cluster, id, &members, &others);
+    struct member_names others = {0};
+    struct replica_member member;
+    while (member_names_next(&others, cluster, &member)) {
+        if (!member_holds(&member, id)) {
+            member_names_add(&others, &member, "");
+        }
+    }
+    uint32_t members = others.members;
+    uint32_t missing = others.count;
     if (missing == 0 && members > 1) {
         say_more(out, "; all %u members know it", members);
     } else if (missing > 0) {
         say_more(out, "; %u of %u members know it. Until they are connected, these do not%s: ",
                  members - missing, members, is_removal ? ", and accept the token" : "");
-        (void)!buffer_append(out, buffer_bytes(&others));
+        (void)!buffer_append(out, buffer_bytes(&others.text));
     }
-    buffer_deinit(&others);
+    buffer_deinit(&others.text);
 }
 
 // Whether clients can need a token from now on: every member must be able to check them, and have
 // proved that it knows the secret.
 static enum wire_error check_members(const struct cluster *cluster, struct reason *reason)
 {
-    struct buffer names = {0};
-    uint32_t members;
+    struct member_names unable = {0};
+    member_names_add_unable(&unable, cluster, PEER_CHECKS_TOKENS);
     bool is_wrong = true;
-    if (name_members(cluster, (struct event_id){0}, &members, &names) > 0) {
-        reason_set(reason, 0, "not all members can check tokens now: %.*s", (int)names.length,
-                   (const char *)names.data);
-    } else if (members > 1 && cluster->config.secret.length == 0) {
+    if (unable.count > 0) {
+        reason_set(reason, 0, "not all members can check tokens now: %.*s", (int)unable.text.length,
+                   (const char *)unable.text.data);
+    } else if (unable.members > 1 && cluster->config.secret.length == 0) {
         reason_set(reason, 0,
                    "the members have no secret, so anyone who can connect could become one: set "
                    "cluster_secret_file on every member, and restart them");
     } else {
         is_wrong = false;
     }
-    buffer_deinit(&names);
+    buffer_deinit(&unable.text);
     return is_wrong ? WIRE_REFUSED : 0;
 }
 

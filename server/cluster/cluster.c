@@ -294,6 +294,7 @@ static void arm(struct cluster *cluster)
     struct instant now = cluster->service->now;
     struct instant due = instant_earlier(cluster->due, cluster_repair_deadline(cluster));
     due = instant_earlier(due, cluster->retry_at);
+    due = instant_earlier(due, cluster->upgrade_until);
     due = cluster->reissue.is_running ? instant_earlier(due, cluster->reissue.retry_at) : due;
     if (due.ns == INSTANT_NEVER.ns) {
         return;
@@ -360,6 +361,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_access_turn(cluster);
     cluster_access_store_seed(cluster);
     cluster_dispatch(cluster); // behind the news, which `after` may name
+    cluster_upgrade_turn(cluster);
     tell_wants(cluster);
     cluster_repair(cluster);
     cluster_reissue_retry(cluster);
@@ -480,6 +482,7 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     cluster->config.admin_token_hash = NULL;
     cluster->retry_at = INSTANT_NEVER;
     cluster->due = INSTANT_NEVER;
+    cluster->upgrade_until = INSTANT_NEVER;
     cluster->timer.expired = timer_expired;
     cluster->repair.next_at = service->now;
     cluster->are_ends_stale = true;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "proto/model/cluster_row.h"
+#include "server/cluster/cluster_series.h"
 #include "server/cluster/cluster_state.h"
 #include "server/session/alarms.h"
 
@@ -170,6 +171,18 @@ static void fill_numbers(const struct cluster *cluster, struct reply_cluster *st
     status->scrub_total = store.scrub_total;
 }
 
+static void fill_voters(const struct cluster *cluster, struct reply_cluster *status)
+{
+    struct series_status series;
+    cluster_series(cluster, &series);
+    bool has_leader = series.phase != SERIES_ABSENT && series.phase != SERIES_LEADERLESS;
+    status->leader = has_leader ? series.leader : 0;
+    status->voters_count = series.phase != SERIES_ABSENT ? series.voters.count : 0;
+    for (uint32_t i = 0; i < status->voters_count; i++) {
+        status->voters[i] = series.voters.items[i].actor;
+    }
+}
+
 // Everything behind the other in one buffer; views are cut when it grows no more.
 static int fill_texts(struct cluster *cluster, struct reply_cluster *status, struct buffer *bytes)
 {
@@ -212,10 +225,12 @@ static int fill_answer(struct cluster *cluster, struct letter *letter)
         return ERR_MEMORY;
     }
     fill_numbers(cluster, status);
+    fill_voters(cluster, status);
     status->cluster_name = bytes_of_text(identity->cluster_name);
     status->cluster = bytes_of(identity->cluster.bytes, sizeof identity->cluster.bytes);
     status->node = bytes_of(identity->node.bytes, sizeof identity->node.bytes);
     status->actor = identity->actor;
+    status->format = identity_format(identity);
     status->text = bytes_of_text(letter->reason.text);
     return 0;
 }
@@ -238,13 +253,14 @@ static enum cluster_command_kind command_of(enum cluster_request_kind which)
     case CLUSTER_FORGIVE:
         return COMMAND_FORGIVE;
     case CLUSTER_STATUS:
+    case CLUSTER_UPGRADE:
         break;
     }
     return COMMAND_VERIFY;
 }
 
-static void letter_answer(struct cluster *cluster, struct letter *letter, enum wire_error error,
-                          const char *text)
+void cluster_letter_answer(struct cluster *cluster, struct letter *letter, enum wire_error error,
+                           const char *text)
 {
     list_remove(&letter->link);
     letter->kind = LETTER_ANSWERED;
@@ -274,13 +290,18 @@ void cluster_take_request(struct cluster *cluster, struct letter *letter)
 {
     const struct request_cluster *request = &letter->request.cluster;
     if (request->which == CLUSTER_STATUS) {
-        letter_answer(cluster, letter, 0, "");
+        cluster_letter_answer(cluster, letter, 0, "");
+        return;
+    }
+    if (request->which == CLUSTER_UPGRADE) {
+        cluster_upgrade(cluster, letter);
         return;
     }
     if (request->which == CLUSTER_LOST && is_whole_here(cluster, request)) {
-        letter_answer(cluster, letter, WIRE_REFUSED,
-                      "nothing was given up: no event in that range is missing or damaged on this "
-                      "node, and the other members fetch the events from here");
+        cluster_letter_answer(
+            cluster, letter, WIRE_REFUSED,
+            "nothing was given up: no event in that range is missing or damaged on this "
+            "node, and the other members fetch the events from here");
         return;
     }
     letter->token = ++cluster->token_next;
@@ -298,7 +319,7 @@ void cluster_take_request(struct cluster *cluster, struct letter *letter)
             },
     };
     if (cluster_tell(cluster, &event)) {
-        letter_answer(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        cluster_letter_answer(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
     }
 }
 
@@ -308,7 +329,7 @@ void cluster_answer(struct cluster *cluster, uint64_t token, int result, const c
     {
         struct letter *letter = container_of(link, struct letter, link);
         if (letter->token == token) {
-            letter_answer(cluster, letter, result ? WIRE_REFUSED : 0, text);
+            cluster_letter_answer(cluster, letter, result ? WIRE_REFUSED : 0, text);
             return;
         }
     }
@@ -318,7 +339,8 @@ void cluster_refuse_letters(struct cluster *cluster)
 {
     struct list_node *link;
     while ((link = list_first(&cluster->letters)) != NULL) {
-        letter_answer(cluster, container_of(link, struct letter, link), WIRE_SHUTTING_DOWN,
-                      "this node is stopping: the other members may still complete the request");
+        cluster_letter_answer(
+            cluster, container_of(link, struct letter, link), WIRE_SHUTTING_DOWN,
+            "this node is stopping: the other members may still complete the request");
     }
 }

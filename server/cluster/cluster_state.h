@@ -155,6 +155,8 @@ struct cluster {
     bool cannot_give_up;      // what leads to a lost range is damaged here, too
     struct list_node letters; // commands that the replica has
     uint64_t token_next;
+    struct instant
+        upgrade_until; // UPGRADE waits for the members until then; INSTANT_NEVER: none does
     struct {
         uint64_t hash;
         struct instant at;
@@ -277,16 +279,44 @@ void cluster_fill_hollow(struct cluster *cluster, const struct chunk_header *nex
 // Makes ranges hollow that end at the seal of a retired actor. Each turn.
 void cluster_fill_sealed(struct cluster *cluster);
 
+// --- member_names.c ----------------------------------------------------------------------------
+
+// Zero-initialised is empty. The caller frees the text.
+struct member_names {
+    struct buffer text; // "actor 2 (db2:3000), actor 3"; cut short without memory
+    uint32_t count;     // of the members in the text
+    uint32_t members;   // of the nodes that member_names_next has returned
+    uint32_t next;
+};
+
+// Walks over the nodes that are not retired, and counts them. False after the last.
+bool member_names_next(struct member_names *names, const struct cluster *cluster,
+                       struct replica_member *member_out);
+// `remark` follows the name.
+void member_names_add(struct member_names *names, const struct replica_member *member,
+                      const char *remark);
+// Names the members that lack the ability or cannot be reached, each with the remedy.
+void member_names_add_unable(struct member_names *names, const struct cluster *cluster,
+                             enum peer_ability ability);
+
+// --- cluster_upgrade.c -------------------------------------------------------------------------
+
+void cluster_upgrade(struct cluster *cluster, struct letter *letter); // takes over the letter
+void cluster_upgrade_turn(struct cluster *cluster); // answers once the members have followed
+
 // --- cluster_reply.c ---------------------------------------------------------------------------
 
 // Answers a CLUSTER request, or gives it to the replica. Takes over the letter.
 void cluster_take_request(struct cluster *cluster, struct letter *letter);
 void cluster_answer(struct cluster *cluster, uint64_t token, int result, const char *text);
+// Unless there is an error, the answer has the status of the cluster, too.
+void cluster_letter_answer(struct cluster *cluster, struct letter *letter, enum wire_error error,
+                           const char *text);
 void cluster_refuse_letters(struct cluster *cluster); // those that the replica has, at the end
 void cluster_publish_alarms(struct cluster *cluster); // in the node, for alarms_list
 
 // NULL: it is gone.
-static inline struct peer *cluster_peer(struct cluster *cluster, link_id id)
+static inline struct peer *cluster_peer(const struct cluster *cluster, link_id id)
 {
     LIST_FOR_EACH(&cluster->peers, link)
     {

@@ -122,7 +122,7 @@ void format_gate_follow(struct peer *peer, bool brings_chunks)
 // The nodes that found a cluster together are all linked to the founder, and must be able to join.
 static uint32_t format_to_found(const struct cluster *cluster)
 {
-    uint32_t format = FORMAT_NEWEST;
+    uint32_t format = cluster->config.founds_first_format ? FORMAT_FIRST : FORMAT_NEWEST;
     LIST_FOR_EACH(&cluster->peers, link)
     {
         const struct peer *peer = container_of(link, struct peer, link);

@@ -21,6 +21,7 @@ void status_fill(struct service *service, bool is_whole, struct reply_status *st
         .cluster = bytes_of(identity->cluster.bytes, sizeof identity->cluster.bytes),
         .node = bytes_of(identity->node.bytes, sizeof identity->node.bytes),
         .actor = identity->actor,
+        .format = identity_format(identity),
     };
     if (!is_whole) {
         return;

@@ -56,6 +56,7 @@ integration_tests = {
   'read_only': 120,
   'readiness': 120,
   'released_tests': 300,
+  'released_upgrade': 120,
   'renewal': 120,
   'replication': 300,
   'restart': 180,
@@ -73,6 +74,7 @@ integration_tests = {
   'tls_client': 120,
   'torture': 300,
   'unused_node': 120,
+  'upgrade': 120,
   'wire': 30,
   'write_errors': 120,
 }

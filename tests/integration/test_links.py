@@ -74,11 +74,10 @@ class Member(Server):
 def links_with_members_without_tls_stay_plain(folder):
     released = Programs("6bf7308").server
     for name, dialled, dialler in (("to", released, SERVER), ("from", SERVER, released)):
-        with (
-            Member(folder, f"{name}-1", program=dialled) as first,
-            Member(folder, f"{name}-2", first.port, program=dialler) as second,
-        ):
-            first.produce("/a", "x")
+        first = Member(folder, f"{name}-1", program=released)  # so the cluster has format 1
+        first.produce("/a", "x")
+        first.program = dialled
+        with first.restart(), Member(folder, f"{name}-2", first.port, program=dialler) as second:
             wait_until(lambda n=second: len(n.events()) == 1, "the event is there", 30)
             new = first if dialled == SERVER else second
             expect_equal(links(new), [False], "whether links are encrypted")

@@ -151,6 +151,7 @@ def check_names(cluster):
 def a_node_goes_back_to_the_old_version_and_forward_again(folder, version):
     programs = Programs(version)
     with cluster_of(folder, *[SERVER] * 3) as cluster:
+        cluster.restart_with_first_format()
         work = ("consume", "--subscription", SUBSCRIPTION, "-n", "/numbers", "--output", "json")
         produce_of_everything(cluster[1], 200)
         done = ids_of(cluster[1].weir(*work, "-l", "150").lines)
@@ -170,6 +171,7 @@ def a_node_goes_back_to_the_old_version_and_forward_again(folder, version):
 @slow_test
 def nodes_that_need_tokens_refuse_one_that_goes_back_to_a_version_without_them(folder):
     with cluster_of(folder, *[SERVER] * 3) as cluster:
+        cluster.restart_with_first_format()
         cluster[2].weir("access", "on")
         run_as(cluster[1], Programs("6bf7308").server)
         wait_until(lambda: cluster[2].has_alarm("version"), "node 1 is refused", 30)
@@ -181,7 +183,7 @@ def nodes_that_need_tokens_refuse_one_that_goes_back_to_a_version_without_them(f
 
 
 @each_version
-def old_nodes_join_what_new_ones_have_founded_and_the_other_way_round(folder, version):
+def old_nodes_join_new_ones_of_format_1_and_the_other_way_round(folder, version):
     programs = Programs(version)
     for name, first, second in (
         ("new", SERVER, programs.server),
@@ -191,7 +193,7 @@ def old_nodes_join_what_new_ones_have_founded_and_the_other_way_round(folder, ve
         os.mkdir(place)
         with cluster_of(place, first) as cluster:
             produce_of_everything(cluster[1], 200)
-            cluster[1].restart()
+            cluster.restart_with_first_format()
             cluster[1].produce("/a", "after a restart")
             for number, program in ((2, second), (3, first)):
                 set_up(cluster.add(number), program)

@@ -298,6 +298,14 @@ class Server:
         self.stop()
         return self.start()
 
+    def set_first_format(self):
+        """Makes the directory of a stopped node look as if an older version had founded it."""
+        path = os.path.join(self.data, "identity")
+        with open(path, encoding="utf-8") as file:
+            lines = [line for line in file if not line.startswith("cluster-format:")]
+        with open(path, "w", encoding="utf-8") as file:
+            file.writelines(["format: 2\n", *lines[1:]])
+
     def rss_bytes(self):
         with open(f"/proc/{self.process.pid}/status", encoding="ascii") as status:
             for line in status:

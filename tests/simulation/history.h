@@ -44,6 +44,7 @@ struct history_chunk {
     bool is_lost;            // given up: no copy was left
     struct instant first_at; // when its owner published it
     struct instant last_at;  // and the last machine that did
+    uint32_t format;         // of its owner, when that published it
     uint32_t machines;       // that did
 };
 

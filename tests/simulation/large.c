@@ -94,7 +94,11 @@ static void found(struct world *world)
     for (unsigned i = 0; i < world->machines_count; i++) {
         struct identity *identity = &world->machines[i]->identity;
         *identity = (struct identity){
-            .cluster_name = "simulated", .cluster = cluster, .actor = (uint16_t)(i + 1)};
+            .cluster_name = "simulated",
+            .cluster = cluster,
+            .actor = (uint16_t)(i + 1),
+            .format = FORMAT_NEWEST,
+        };
         random_bytes(&world->random, identity->node.bytes, sizeof identity->node.bytes);
         identity_begin_run(identity, random_u64(&world->random));
     }

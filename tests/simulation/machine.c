@@ -387,6 +387,7 @@ static void open_cluster(struct machine *machine)
     struct cluster_config config = {
         .identity = machine->identity,
         .home = machine->identity.actor == 0 ? machine->home : (struct uuid){{0}},
+        .founds_first_format = world->options.upgrades,
         .start_wait_ms = world->options.start_wait_ms,
         .peers = peers,
         .secret = world->options.has_secret ? bytes_of_text("a secret of the simulation")

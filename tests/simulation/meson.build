@@ -84,6 +84,7 @@ simulation = executable(
     'stream.c',
     'tap.c',
     'tokens.c',
+    'upgrade.c',
     'upkeep.c',
     'voting_watch.c',
     'wanted.c',

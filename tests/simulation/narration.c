@@ -111,7 +111,7 @@ static const char *const COMMANDS[] = {
     [CLUSTER_STATUS] = "status",   [CLUSTER_VERIFY] = "verify",
     [CLUSTER_RETIRE] = "retire",   [CLUSTER_LEAVE] = "leave",
     [CLUSTER_RESCUE] = "rescue",   [CLUSTER_LOST] = "give up what is lost",
-    [CLUSTER_FORGIVE] = "forgive",
+    [CLUSTER_FORGIVE] = "forgive", [CLUSTER_UPGRADE] = "upgrade",
 };
 static const char *const REQUESTS[] = {
     [REQUEST_SUBSCRIBE] = "SUBSCRIBE",
@@ -319,6 +319,7 @@ void name_actors(const struct world *world, char *text, size_t length)
 const char *check_meaning(const char *check)
 {
     static const char *const MEANINGS[][2] = {
+        {"format", "the format rises only by command, and before the chunks that need it"},
         {"access", "nobody reads or writes without a right, or is refused what is his for ever"},
         {"after", "a request with `after` is served when the node holds what it names, not before"},
         {"ahead", "a group's checkpoint says of no event that it is done that nobody acknowledged"},

@@ -15,6 +15,7 @@
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/narration.h"
+#include "tests/simulation/upgrade.h"
 
 // No clock gets there by itself.
 #define POISON_COUNTER ((uint64_t)1 << 49)
@@ -123,6 +124,7 @@ static void take_chunk(struct machine *machine, const struct chunk_header *heade
     if (*held == strand->chunks_count) {
         check_new(machine, strand, header);
         history_add_chunk(&world->history, strand, header, chunk);
+        strand->chunks[*held].format = identity_format(&machine->identity);
     } else if (!hash128_equal(&hash, &strand->chunks[*held].hash)) {
         world_violation(world, "identity",
                         "m%u (actor %u) holds other events as %" PRIu64
@@ -130,6 +132,7 @@ static void take_chunk(struct machine *machine, const struct chunk_header *heade
                         machine->index, machine->store->config.actor, header->first, header->actor);
         return;
     }
+    upgrade_check_chunk(machine, &strand->chunks[*held], header->actor);
     strand->chunks[*held].last_at = world->schedule.now;
     strand->chunks[*held].machines++;
     (*held)++;

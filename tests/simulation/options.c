@@ -142,6 +142,12 @@ static void choose_access(struct options *options)
     options->has_secret |= options->access;
 }
 
+// Every seventh seed, but not where a scenario needs its links or its operator for itself.
+static void choose_upgrade(struct options *options)
+{
+    options->upgrades = options->seed % 7 == 5 && options->scenario == SCENARIO_NONE;
+}
+
 // Three seeds of four. Aimed faults are left out where a scenario needs its machines as they are.
 static void choose_numbered(struct options *options)
 {
@@ -240,6 +246,7 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
         choose_backup(options);
         choose_upkeep(options);
         choose_access(options);
+        choose_upgrade(options);
     }
     if (!options->is_large && kind == RUN_MIXED) {
         choose_numbered(options);

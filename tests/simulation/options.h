@@ -91,6 +91,7 @@ struct options {
     bool leaves;
     bool ambushes; // ambush.h
     bool access;   // tokens (tokens.h)
+    bool upgrades; // the cluster begins with format 1 (upgrade.h)
     struct story story;
 };
 

@@ -28,6 +28,7 @@
 #include "tests/simulation/restores.h"
 #include "tests/simulation/scenario.h"
 #include "tests/simulation/tokens.h"
+#include "tests/simulation/upgrade.h"
 #include "tests/simulation/upkeep.h"
 #include "tests/simulation/world_run.h"
 
@@ -259,6 +260,7 @@ static void run_steady(struct world *world)
         check_redundancy(world, before);
         check_availability(world);
         check_disks(world);
+        upgrade_check_done(world);
         check_reading(world);
         check_numbered(world);
     }
@@ -294,6 +296,7 @@ static void run_course(struct world *world, struct run_result *result)
     if (world_pass(world, world_between(world, 0, FOUNDING_MS))) {
         faults_start(faults);
         scenario_start(scenario);
+        upgrade_start(world);
         upkeep_start(world->upkeep);
         pauses_start(pauses);
         restores_start(restores);

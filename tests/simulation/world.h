@@ -59,6 +59,7 @@ struct world {
     struct upkeep *upkeep;
     struct ledger **ledgers; // of durable subscriptions
     unsigned ledgers_count;
+    struct happening upgrade; // upgrade.h
     struct happening look; // at what nodes hold of groups
     struct admin *admin;
     struct tokens *tokens;

@@ -80,6 +80,7 @@ void world_free(struct world *world)
     }
     world->ledgers_count = 0;
     schedule_clear(&world->schedule, &world->look);
+    schedule_clear(&world->schedule, &world->upgrade);
     for (unsigned i = 0; i < world->machines_count; i++) {
         machine_free(world->machines[i]);
     }

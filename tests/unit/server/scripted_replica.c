@@ -338,6 +338,12 @@ bool replica_is_founder(const struct replica *replica)
     return false;
 }
 
+bool replica_takes_founder(const struct replica *replica, const struct peer_hello *hello)
+{
+    (void)replica;
+    return hello->is_founder;
+}
+
 uint32_t replica_members_count(const struct replica *replica)
 {
     return 0;

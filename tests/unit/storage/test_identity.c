@@ -269,6 +269,25 @@ START_TEST(an_older_format_is_read)
 }
 END_TEST
 
+START_TEST(the_format_of_the_cluster_is_kept_and_a_newer_one_is_refused)
+{
+    struct data_dir *dir = open_dir();
+    struct identity identity;
+    write_text("identity", TEXT, strlen(TEXT));
+    ck_assert_int_eq(identity_read(dir, &identity, &reason), 0);
+    ck_assert_uint_eq(identity_format(&identity), FORMAT_FIRST);
+    identity.format = FORMAT_NEWEST;
+    ck_assert_int_eq(identity_write(dir, &identity, &reason), 0);
+    identity.format = 0;
+    ck_assert_int_eq(identity_read(dir, &identity, &reason), 0);
+    ck_assert_uint_eq(identity.format, FORMAT_NEWEST);
+    identity.format = FORMAT_NEWEST + 1;
+    ck_assert_int_eq(identity_write(dir, &identity, &reason), 0);
+    ck_assert_int_eq(identity_read(dir, &identity, &reason), ERR_VERSION);
+    data_dir_close(dir);
+}
+END_TEST
+
 START_TEST(a_node_without_a_cluster_is_read_as_written)
 {
     struct data_dir *dir = open_dir();
@@ -436,6 +455,7 @@ int main(void)
     suite_add_in_directory(suite, an_identity_is_read_as_written);
     suite_add_in_directory(suite, the_text_is_stable);
     suite_add_in_directory(suite, an_older_format_is_read);
+    suite_add_in_directory(suite, the_format_of_the_cluster_is_kept_and_a_newer_one_is_refused);
     suite_add_in_directory(suite, a_node_without_a_cluster_is_read_as_written);
     suite_add_in_directory(suite, a_cluster_name_is_one_line);
     suite_add_in_directory(suite, every_shortened_identity_is_refused);

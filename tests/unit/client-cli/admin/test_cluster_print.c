@@ -117,6 +117,26 @@ START_TEST(people_see_who_lags_who_is_waited_for_and_every_alarm)
 }
 END_TEST
 
+START_TEST(the_format_the_leader_and_the_voters_are_shown)
+{
+    static const uint16_t voters[] = {1, 2, 5};
+    struct sample sample;
+    struct output output = {0};
+    sample_init(&sample);
+    sample.status.format = 2;
+    sample.status.voters = voters;
+    sample.status.voters_count = 3;
+    ck_assert_int_eq(cluster_print_status(&output, &sample.table), 0);
+    expect_text(&output, "Format:    2\nLeader:    none; voters: 1, 2, 5\n");
+    sample.status.leader = 5;
+    ck_assert_int_eq(cluster_print_status(&output, &sample.table), 0);
+    expect_text(&output, "Leader:    actor 5; voters: 1, 2, 5\n");
+    ck_assert_int_eq(cluster_print_status_json(&output, &sample.table), 0);
+    expect_text(&output, "\"format\":2,\"leader\":5,\"voters\":[1,2,5]");
+    output_deinit(&output);
+}
+END_TEST
+
 START_TEST(people_see_that_links_are_encrypted)
 {
     struct sample sample;
@@ -262,6 +282,7 @@ int main(void)
 {
     Suite *suite = suite_create("client-cli/cluster_print");
     suite_add(suite, people_see_who_lags_who_is_waited_for_and_every_alarm);
+    suite_add(suite, the_format_the_leader_and_the_voters_are_shown);
     suite_add(suite, people_see_that_links_are_encrypted);
     suite_add(suite, only_a_member_in_trouble_holds_the_frontier_back);
     suite_add(suite, json_has_everything);

@@ -348,6 +348,7 @@ static void assert_same_status(const struct reply_status *a, const struct reply_
     ck_assert_uint_eq(a->disk_used_bytes, b->disk_used_bytes);
     ck_assert_uint_eq(a->disk_free_bytes, b->disk_free_bytes);
     ck_assert_uint_eq(a->index_behind, b->index_behind);
+    ck_assert_uint_eq(a->format, b->format);
     assert_same_bytes(a->alarms, b->alarms);
 }
 
@@ -368,6 +369,12 @@ static void assert_same_cluster(const struct reply_cluster *a, const struct repl
     ck_assert_uint_eq(a->repaired_chunks, b->repaired_chunks);
     ck_assert_uint_eq(a->scrub_checked, b->scrub_checked);
     ck_assert_uint_eq(a->scrub_total, b->scrub_total);
+    ck_assert_uint_eq(a->format, b->format);
+    ck_assert_uint_eq(a->leader, b->leader);
+    ck_assert_uint_eq(a->voters_count, b->voters_count);
+    for (uint32_t i = 0; i < a->voters_count; i++) {
+        ck_assert_uint_eq(a->voters[i], b->voters[i]);
+    }
     assert_same_bytes(a->text, b->text);
     assert_same_bytes(a->members, b->members);
     assert_same_bytes(a->alarms, b->alarms);

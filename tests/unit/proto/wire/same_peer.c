@@ -31,6 +31,7 @@ static void assert_same_hello(const struct peer_hello *a, const struct peer_hell
     ck_assert_mem_eq(a->nonce, b->nonce, sizeof a->nonce);
     ck_assert(uuid_equal(&a->access_on, &b->access_on));
     assert_same_text(a->access_held, b->access_held);
+    ck_assert_uint_eq(a->format, b->format);
 }
 
 static void assert_same_note(const struct peer_note *a, const struct peer_note *b)

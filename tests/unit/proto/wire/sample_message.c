@@ -211,7 +211,7 @@ static struct bytes ranges(struct sample *sample)
 static void sample_cluster(struct sample *sample, struct request_cluster *cluster)
 {
     *cluster = (struct request_cluster){
-        .which = (enum cluster_request_kind)random_below(&sample->random, CLUSTER_FORGIVE + 1),
+        .which = (enum cluster_request_kind)random_below(&sample->random, CLUSTER_UPGRADE + 1),
         .actor = (uint16_t)number(sample, 16),
         .first = number(sample, 63),
         .last = number(sample, 63),
@@ -454,6 +454,7 @@ static struct reply_status reply_status(struct sample *sample)
         .disk_free_bytes = number(sample, 64),
         .index_behind = number(sample, 64),
         .alarms = bytes_up_to(sample, 65536),
+        .format = number32(sample) | 1,
     };
 }
 
@@ -478,6 +479,10 @@ static struct reply_cluster reply_cluster(struct sample *sample)
         .text = bytes_up_to(sample, 300),
         .members = bytes_up_to(sample, 65536),
         .alarms = bytes_up_to(sample, 300),
+        .format = number32(sample) | 1,
+        .leader = (uint16_t)number(sample, 16),
+        .voters = {1, 2, 300, 4, (uint16_t)number(sample, 16)},
+        .voters_count = (uint32_t)random_below(&sample->random, VOTERS_MAX + 1),
     };
 }
 

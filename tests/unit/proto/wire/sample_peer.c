@@ -101,6 +101,7 @@ static void sample_hello(struct sample *sample, struct peer_hello *hello)
     random_bytes(&sample->random, hello->nonce, sizeof hello->nonce);
     hello->access_on.bytes[0] = (uint8_t)(1 + number(sample, 7));
     hello->access_held = text(sample, NAME_BYTES_MAX);
+    hello->format = (uint32_t)number(sample, 32) | 2;
 }
 
 static void sample_note(struct sample *sample, struct peer_note *note)

@@ -147,11 +147,11 @@ static bool is_hello(struct bytes message)
     return message.data[0] == 0xdc && message.data[3] == PEER_HELLO;
 }
 
-// All but whose channel it is may be left out of FORWARD_END, and access out of HELLO.
+// All but whose channel it is may be left out of FORWARD_END, and access and format out of HELLO.
 static void missing_elements(decode_function *decoder, struct bytes message)
 {
     uint32_t optional = is_forward_end(message) ? (uint32_t)message_elements(message) - 3 : 0;
-    optional = is_hello(message) ? 1 : optional;
+    optional = is_hello(message) ? 2 : optional;
     assert_missing_elements_refused(decoder, message, optional);
 }
 

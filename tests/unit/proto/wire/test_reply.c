@@ -117,10 +117,12 @@ END_TEST
 // How many elements a kind has whose last one may be left out; 0: none may.
 static size_t elements_with_optional(struct bytes message)
 {
-    uint8_t kind = message.data[0] < 0xa0 ? message.data[1] : 0;
+    uint8_t kind = message.data[0] < 0xa0 ? message.data[1] : message.data[3];
     return kind == DELIVERY_MARK         ? 6
            : kind == REPLY_SUBSCRIPTIONS ? 7
            : kind == REPLY_SUBSCRIBED    ? 4
+           : kind == REPLY_STATUS        ? 20
+           : kind == REPLY_CLUSTER       ? 22
            : kind == REPLY_NAMESPACES    ? 6
                                          : 0;
 }

@@ -12,6 +12,19 @@
 
 static const char SECRET[] = "a secret that all members know";
 
+static const struct peer_message HAND_HELLO = {
+    .kind = PEER_HELLO,
+    .hello =
+        {
+            .version_min = 1,
+            .version_max = 1,
+            .abilities = PEER_READS_FORMAT_2,
+            .node = {{1}},
+            .runs_count = 1,
+            .run_number = 1,
+        },
+};
+
 static void begin(struct cluster_fixture *fixture, unsigned nodes, const char *secret)
 {
     scripted = (struct scripted){0};
@@ -524,6 +537,45 @@ static void make_chunk(struct buffer *chunk, size_t length, uint64_t first, void
     free(data);
 }
 
+// The peer has no actor, so only its chunks make the node look at its format.
+static void send_chunk_of_format(struct cluster_fixture *fixture, uint32_t format)
+{
+    struct frontend *frontend;
+    struct buffer chunk = {0};
+    const struct frontend_config config = {
+        .service = fixture->nodes[0].service, .peer_name = "hand:1", .is_local = true};
+    ck_assert_int_eq(FRONTEND_PEER.open(&config, &frontend), 0);
+    struct peer_message message = HAND_HELLO;
+    message.hello.format = format;
+    ck_assert_int_eq(say(frontend, &message, fixture->now), 0);
+    ck_assert_int_eq(say(frontend, &(struct peer_message){.kind = PEER_PROOF}, fixture->now), 0);
+    ck_assert_uint_eq(fixture->nodes[0].identity.format, FORMAT_FIRST);
+    make_chunk(&chunk, 100, 1, NULL);
+    message = (struct peer_message){.kind = PEER_CHUNKS,
+                                    .chunks = {.actor = 9, .chunks = buffer_bytes(&chunk)}};
+    ck_assert_int_eq(say(frontend, &message, fixture->now), ERR_CLOSED);
+    FRONTEND_PEER.close(frontend);
+    buffer_deinit(&chunk);
+    cluster_settle(fixture);
+    ck_assert_uint_eq(cluster_held(fixture, 0, 9), 0);
+}
+
+START_TEST(no_chunk_is_taken_from_a_node_of_a_higher_format)
+{
+    static struct cluster_fixture fixture;
+    scripted = (struct scripted){0};
+    cluster_fixture_init(&fixture, 1, 1);
+    fixture.has_first_format = true;
+    cluster_node_open(&fixture, 0, 1, NULL);
+    cluster_settle(&fixture);
+    send_chunk_of_format(&fixture, FORMAT_NEWEST + 1);
+    ck_assert_ptr_nonnull(strstr(fixture.nodes[0].log_text, "cannot read"));
+    send_chunk_of_format(&fixture, FORMAT_NEWEST);
+    ck_assert_uint_eq(fixture.nodes[0].identity.format, FORMAT_NEWEST);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(chunks_beyond_the_credit_are_refused)
 {
     static struct cluster_fixture fixture;
@@ -540,11 +592,7 @@ START_TEST(chunks_beyond_the_credit_are_refused)
         .is_local = true,
     };
     ck_assert_int_eq(FRONTEND_PEER.open(&config, &frontend), 0);
-    struct peer_message message = {
-        .kind = PEER_HELLO,
-        .hello = {.version_min = 1, .version_max = 1, .runs_count = 1, .run_number = 1},
-    };
-    message.hello.node.bytes[0] = 1;
+    struct peer_message message = HAND_HELLO;
     ck_assert_int_eq(say(frontend, &message, fixture.now), 0);
     message = (struct peer_message){.kind = PEER_PROOF};
     ck_assert_int_eq(say(frontend, &message, fixture.now), 0);
@@ -588,11 +636,7 @@ START_TEST(a_hello_ahead_of_the_dialers_is_refused)
     cluster_node_open(&fixture, 0, 1, SECRET);
     cluster_settle(&fixture);
     struct frontend *frontend = open_by_hand(&fixture, 1000);
-    struct peer_message message = {
-        .kind = PEER_HELLO,
-        .hello = {.version_min = 1, .version_max = 1, .runs_count = 1, .run_number = 1},
-    };
-    message.hello.node.bytes[0] = 1;
+    struct peer_message message = HAND_HELLO;
     ck_assert_int_lt(say(frontend, &message, fixture.now), 0);
     frontend->ops->close(frontend);
     cluster_fixture_deinit(&fixture);
@@ -630,11 +674,7 @@ START_TEST(a_frame_that_holds_too_much_is_refused)
     cluster_node_open(&fixture, 0, 1, NULL);
     cluster_settle(&fixture);
     struct frontend *frontend = open_by_hand(&fixture, 0);
-    struct peer_message message = {
-        .kind = PEER_HELLO,
-        .hello = {.version_min = 1, .version_max = 1, .runs_count = 1, .run_number = 1},
-    };
-    message.hello.node.bytes[0] = 1;
+    struct peer_message message = HAND_HELLO;
     ck_assert_int_eq(say(frontend, &message, fixture.now), 0);
     message = (struct peer_message){.kind = PEER_PROOF};
     ck_assert_int_eq(say(frontend, &message, fixture.now), 0);
@@ -666,11 +706,7 @@ START_TEST(what_was_read_before_the_limit_came_is_not_sent)
     cluster_produce(&fixture, 0, 10, 100);
     cluster_settle(&fixture);
     struct frontend *frontend = open_by_hand(&fixture, 0);
-    struct peer_message message = {
-        .kind = PEER_HELLO,
-        .hello = {.version_min = 1, .version_max = 1, .runs_count = 1, .run_number = 1},
-    };
-    message.hello.node.bytes[0] = 1;
+    struct peer_message message = HAND_HELLO;
     ck_assert_int_eq(say(frontend, &message, fixture.now), 0);
     message = (struct peer_message){.kind = PEER_PROOF};
     ck_assert_int_eq(say(frontend, &message, fixture.now), 0);
@@ -706,6 +742,7 @@ int main(void)
     suite_add(suite, the_chunk_below_a_counter_is_found);
     suite_add(suite, a_range_that_is_lost_everywhere_is_passed_over);
     suite_add(suite, who_is_behind_a_range_that_is_lost_is_told_of_it);
+    suite_add(suite, no_chunk_is_taken_from_a_node_of_a_higher_format);
     suite_add(suite, chunks_beyond_the_credit_are_refused);
     suite_add(suite, a_hello_ahead_of_the_dialers_is_refused);
     suite_add(suite, the_time_for_a_hello_counts_from_the_connection);

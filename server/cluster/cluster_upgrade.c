@@ -1,0 +1,120 @@
+// `weir cluster upgrade`: raises the format at this node once every member can read it. The other
+// members follow when their links are back (format_gate.c), and the answer waits for that, so that
+// the new features work at every node when the command returns.
+
+#include "server/cluster/cluster_state.h"
+
+enum { MEMBERS_WAIT_MS = 5000 };
+
+static bool has_newest_format(const struct peer *peer)
+{
+    return peer && peer->state == PEER_LINKED && peer->hello->message.hello.format >= FORMAT_NEWEST;
+}
+
+static void name_lacking(struct member_names *names, const struct cluster *cluster)
+{
+    struct replica_member member;
+    while (member_names_next(names, cluster, &member)) {
+        if (!member.is_self && !has_newest_format(cluster_peer(cluster, member.link))) {
+            member_names_add(names, &member, "");
+        }
+    }
+}
+
+// A node of a large cluster has links to only some members, so it waits only for those.
+static bool is_large(const struct cluster *cluster)
+{
+    return replica_active_count(cluster->replica) > LINKS_FULL_MESH;
+}
+
+static void answer(struct cluster *cluster, struct letter *letter, const char *state)
+{
+    struct member_names lacking = {0};
+    struct reason text;
+    name_lacking(&lacking, cluster);
+    reason_set(&text, 0, "the cluster %s format %d", state, FORMAT_NEWEST);
+    struct reason head = text;
+    if (lacking.count > 0 && is_large(cluster)) {
+        reason_set(&text, 0, "%s; %u of %u members have confirmed it, and pass it on to the others",
+                   head.text, lacking.members - lacking.count, lacking.members);
+    } else if (lacking.count > 0) {
+        reason_set(&text, 0, "%s; these members adopt it when they are connected: %.*s", head.text,
+                   (int)lacking.text.length, (const char *)lacking.text.data);
+    } else if (lacking.members > 1) {
+        reason_set(&text, 0, "%s; all %u members know it", head.text, lacking.members);
+    }
+    buffer_deinit(&lacking.text);
+    cluster_letter_answer(cluster, letter, 0, text.text);
+}
+
+static enum wire_error raise_format(struct cluster *cluster, struct reason *why_not)
+{
+    if (!replica_may_produce(cluster->replica, why_not)) {
+        return WIRE_NOT_MEMBER;
+    }
+    struct member_names unable = {0};
+    member_names_add_unable(&unable, cluster, PEER_READS_FORMAT_2);
+    if (unable.count > 0) {
+        reason_set(why_not, 0, "not all members can change to format %d now: %.*s", FORMAT_NEWEST,
+                   (int)unable.text.length, (const char *)unable.text.data);
+    }
+    buffer_deinit(&unable.text);
+    if (unable.count > 0) {
+        return WIRE_REFUSED;
+    }
+    int err = format_gate_raise(cluster, FORMAT_NEWEST);
+    if (err) {
+        reason_set(why_not, 0,
+                   "cannot write the new format to the file identity (%s): check this node's disk, "
+                   "and try again",
+                   err_text(err));
+        return WIRE_REFUSED;
+    }
+    return 0;
+}
+
+void cluster_upgrade(struct cluster *cluster, struct letter *letter)
+{
+    const struct identity *identity = node_identity(cluster->node);
+    if (identity->actor == 0 || identity_format(identity) < FORMAT_NEWEST) {
+        struct reason why_not = {0};
+        enum wire_error error = raise_format(cluster, &why_not);
+        if (error) {
+            cluster_letter_answer(cluster, letter, error, why_not.text);
+            return;
+        }
+        cluster->upgrade_until = instant_add(cluster->service->now, duration_ms(MEMBERS_WAIT_MS));
+    }
+    if (cluster->upgrade_until.ns == INSTANT_NEVER.ns) {
+        answer(cluster, letter, "already has");
+        return;
+    }
+    list_append(&cluster->letters, &letter->link);
+}
+
+static bool have_members_confirmed(const struct cluster *cluster)
+{
+    struct member_names lacking = {0};
+    name_lacking(&lacking, cluster);
+    buffer_deinit(&lacking.text);
+    return is_large(cluster) ? lacking.members - lacking.count > LINKS_WANTED : lacking.count == 0;
+}
+
+void cluster_upgrade_turn(struct cluster *cluster)
+{
+    if (cluster->upgrade_until.ns == INSTANT_NEVER.ns) {
+        return;
+    }
+    if (!instant_reached(cluster->upgrade_until, cluster->service->now) &&
+        !have_members_confirmed(cluster)) {
+        return;
+    }
+    cluster->upgrade_until = INSTANT_NEVER;
+    LIST_FOR_EACH(&cluster->letters, link)
+    {
+        struct letter *letter = container_of(link, struct letter, link);
+        if (letter->request.cluster.which == CLUSTER_UPGRADE) {
+            answer(cluster, letter, "now has");
+        }
+    }
+}

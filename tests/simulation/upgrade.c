@@ -1,0 +1,58 @@
+#include "tests/simulation/upgrade.h"
+
+#include <inttypes.h>
+
+#include "tests/simulation/admin.h"
+#include "tests/simulation/machine.h"
+
+static void order_upgrade(struct happening *happening)
+{
+    struct world *world = container_of(happening, struct world, upgrade);
+    admin_order(world->admin, CLUSTER_UPGRADE, 0, UINT32_MAX);
+}
+
+void upgrade_start(struct world *world)
+{
+    if (!world->options.upgrades) {
+        return;
+    }
+    world->upgrade.happen = order_upgrade;
+    int64_t ms = world_between(world, 0, world->options.faults_ms * 2 / 3);
+    schedule_set(&world->schedule, &world->upgrade, world_after_ms(world, ms));
+}
+
+void upgrade_check_chunk(const struct machine *machine, const struct history_chunk *chunk,
+                         uint16_t actor)
+{
+    struct world *world = machine->world;
+    uint32_t format = identity_format(&machine->identity);
+    if (format < chunk->format) {
+        world_violation(world, "format",
+                        "m%u has format %u, and holds event %" PRIu64 ".%u of format %u",
+                        machine->index, format, chunk->first, actor, chunk->format);
+    }
+    bool is_ordered = world->upgrade.happen && !happening_is_set(&world->upgrade);
+    if (world->options.upgrades && !is_ordered && format > FORMAT_FIRST) {
+        world_violation(world, "format", "m%u has format %u before the upgrade", machine->index,
+                        format);
+    }
+}
+
+void upgrade_check_done(struct world *world)
+{
+    // The upgrade may have been lost with the only disk that had it.
+    const struct options *options = &world->options;
+    bool may_be_lost = options->upgrades && (options->old_disks || options->wiped_disks);
+    uint32_t expected = may_be_lost ? 0 : FORMAT_NEWEST;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        const struct machine *machine = world->machines[i];
+        if (!machine->is_up || machine->identity.actor == 0) {
+            continue;
+        }
+        uint32_t format = identity_format(&machine->identity);
+        expected = expected != 0 ? expected : format;
+        if (format != expected) {
+            world_violation(world, "format", "m%u has format %u, not %u", i, format, expected);
+        }
+    }
+}

@@ -1,0 +1,17 @@
+// Some clusters begin with format 1 (options.upgrades) and are upgraded while faults go on.
+#pragma once
+
+#include "tests/simulation/history.h"
+#include "tests/simulation/world.h"
+
+struct machine;
+
+// Plans the command for some time in the phase of faults.
+void upgrade_start(struct world *world);
+
+// A machine has stored this chunk: its format must be at least that of the chunk's owner back then.
+void upgrade_check_chunk(const struct machine *machine, const struct history_chunk *chunk,
+                         uint16_t actor);
+
+// When the cluster is at rest, all members have the same format: the newest, unless disks are lost.
+void upgrade_check_done(struct world *world);
