@@ -6,7 +6,7 @@ import signal
 import uuid as uuids
 
 from fault_proxy import FaultProxy
-from weir_test import Failure, Server, expect, free_port, wait_until
+from weir_test import Failure, Server, expect, wait_until
 
 
 def secret_env(folder):
@@ -23,7 +23,6 @@ class Member(Server):
     def __init__(self, folder, **options):
         os.makedirs(folder, exist_ok=True)
         super().__init__(folder, start=False, **options)
-        self.port = free_port()
 
     def start_with(self, *peers, options=()):
         """Stops it first if it runs."""
@@ -79,7 +78,7 @@ class Node(Member):
         self.proxy_port = cluster.proxy.add(number)
         folder = os.path.join(cluster.folder, f"node{number}")
         super().__init__(folder)
-        self.port, self.options = 0, list(options)
+        self.options = list(options)
 
     def arguments(self):
         peers = [
