@@ -69,7 +69,7 @@ static int print_found(const struct options *options, struct output *output,
     return output_end(output, outcome != 0 ? outcome : print_event(output, options->format, event));
 }
 
-static int get(const struct cli *cli, const struct options *options, struct weir *weir)
+static int get_event(const struct cli *cli, const struct options *options, struct weir *weir)
 {
     const struct weir_request_options request = read_options_request(&options->read);
     struct output output;
@@ -96,7 +96,7 @@ static int run(struct cli *cli, int argc, char **argv)
     }
     status = read_options_await(&options.read, cli, weir);
     if (status == 0) {
-        status = get(cli, &options, weir);
+        status = get_event(cli, &options, weir);
     }
     read_options_deinit(&options.read);
     weir_free(weir);
