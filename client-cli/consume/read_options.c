@@ -11,9 +11,7 @@ enum { OPTION_LINEARIZABLE = 0x380 };
 
 static const struct argp_option option_table[] = {
     {"linearizable", OPTION_LINEARIZABLE, NULL, 0,
-     "See every numbered event that any node has acknowledged so far. Needs a majority of the "
-     "nodes",
-     80},
+     "See every numbered event that any node has acknowledged so far; needs a majority", 80},
     {0},
 };
 

@@ -3,10 +3,12 @@
 
 import json
 import os
+import subprocess
 
 from cluster import Cluster
 from released import Programs
-from weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
+from weir_test import CLI, ENVIRONMENT, Server
+from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 
 NAME = "/accounts/7"
 JSON = ("--output", "json")
@@ -173,6 +175,29 @@ def a_linearizable_read_fails_rather_than_lag(folder):
         for command in (("last",), ("consume", "-n", NAME, "--backwards", "--no-reconnect")):
             result = cluster[3].weir(*command, "--linearizable", status=None, seconds=30)
             expect(result.status != 0 and not result.stdout, "a read without a majority", result)
+
+
+@test
+def a_read_that_changes_nodes_never_settles_for_one_that_lags(folder):
+    with Cluster(folder, 3) as cluster:
+        append_when_led(cluster[1], 1, "a")
+        cluster.wait_equal()
+        cluster.proxy.part([1, 2], [3])
+        append_when_led(cluster[1], 1, "b")
+        append_lines(cluster[1], ["x"] * 19998)
+        lagging_first = hosts(cluster[3], cluster[1])
+        last = cluster[3].weir("last", "1", "--linearizable", *lagging_first, *JSON)
+        expect_equal(numbers_in(last.lines), [20000])
+
+        # The full pipe holds the command up until its node is gone.
+        options = (*hosts(cluster[1], cluster[3]), "-n", NAME, "--backwards", *JSON)
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+        with subprocess.Popen([CLI, "consume", *options], env=ENVIRONMENT, **pipes) as reader:
+            first = reader.stdout.readline()
+            cluster[1].kill()
+            printed = numbers_in([first, *reader.stdout])
+            expect_equal(reader.wait(30), 7, reader.stderr.read())
+        expect_equal(printed, list(range(20000, 20000 - len(printed), -1)))
 
 
 def without_numbers(events):
