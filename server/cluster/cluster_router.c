@@ -58,7 +58,8 @@ void cluster_router_finish(struct cluster *cluster)
     LIST_FOR_EACH(&cluster->peers, link)
     {
         struct peer *peer = container_of(link, struct peer, link);
-        if (peer->routed && router_link_has_message(peer->routed)) {
+        if (peer->routed && !peer->is_numbered_announced && router_link_has_message(peer->routed)) {
+            peer->is_numbered_announced = true;
             peer_mark_ready(peer);
         }
     }

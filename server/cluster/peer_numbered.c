@@ -27,6 +27,7 @@ int peer_receive_numbered(struct peer *peer, const struct peer_message *message,
 bool peer_next_numbered(struct peer *peer, struct peer_item *item_out)
 {
     struct peer_message message;
+    peer->is_numbered_announced = false;
     if (!router_link_take_message(peer->routed, &message)) {
         return false;
     }

@@ -120,6 +120,7 @@ struct peer {
     bool is_chunks_turn; // else what is forwarded goes first
 
     struct router_link *routed; // while the state is PEER_LINKED; else NULL
+    bool is_numbered_announced; // the network was woken for its messages, and has taken none since
     size_t numbered_bytes;      // of events sent in NUMBERED since chunks last had their turn
     bool is_member;             // false: not known yet
 };

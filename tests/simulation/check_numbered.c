@@ -198,8 +198,9 @@ void check_numbered_is_available(struct world *world)
 {
     for (unsigned i = 0; i < world->machines_count && world->numbered_count > 0; i++) {
         const struct machine *machine = world->machines[i];
-        if (!machine->is_up || !atomic_load(&machine->node->view.may_produce)) {
-            continue; // check_availability judges that
+        if (!machine->is_up || !atomic_load(&machine->node->view.may_produce) ||
+            identity_format(&machine->identity) < FORMAT_NUMBERED) {
+            continue; // check_availability and upgrade_check_done judge that
         }
         numbered_client_probe(world->numbered[0], i);
         if (world_pass_until(world, is_probed, AVAILABLE_MS, POLL_MS) < 0) {

@@ -25,6 +25,7 @@ enum {
     SCRUB_NS = 20000000,
     SCRUB_ROUND_NS = 2000000000,
     PASSES_MAX = 8,
+    RESTLESS_MAX = 1000,
     DATA_BYTES_MAX = 64 * 1024,
     DRAIN_MAX = 100000,
     LARGE_PEERS_MAX = 6, // of a cluster that is there already
@@ -227,6 +228,10 @@ static void on_loop(struct happening *happening)
     machine->is_in_turn = false;
     if (world->options.access) {
         access_book_check_open(world->access, machine);
+    }
+    machine->restless = machine->turn_wanted ? machine->restless + 1 : 0;
+    if (machine->restless > RESTLESS_MAX) {
+        world_violation(world, "liveness", "the loop of m%u spins", machine->index);
     }
     if (machine->turn_wanted) {
         machine_want_turn(machine);

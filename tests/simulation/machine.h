@@ -53,7 +53,8 @@ struct machine {
     bool has_found_loss; // at its start
     uint64_t observed;   // ordinal
     bool turn_wanted;
-    bool is_in_turn; // which sees by itself what is wanted
+    unsigned restless; // turns in a row after which it wanted another at once
+    bool is_in_turn;   // which sees by itself what is wanted
     struct happening loop;
     struct happening commit;
     struct happening read;
