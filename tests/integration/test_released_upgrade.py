@@ -129,5 +129,22 @@ def version_0_2_restores_only_backups_of_format_1(folder):
     expect("a newer version of weir has written this backup" in refused.stderr, refused)
 
 
+@slow_test
+def numbered_events_in_a_backup_by_version_0_2_are_restored_with_format_2(folder):
+    programs = Programs("b3eeece")
+    node, restored = member(folder, "node"), member(folder, "restored")
+    wait_until(node.start_with().may_produce, "a cluster is founded")
+    node.produce("/orders", "x", options=("--expect", "0"))
+    backup = os.path.join(folder, "backup")
+    node.weir("backup", backup, program=programs.weir)
+    restore = ("restore", backup, "--data-dir")
+    old_server = {"PATH": os.path.dirname(programs.server)}
+    run_weir(*restore, backup + "2", env=old_server, program=programs.weir, status=1)
+    run_weir(*restore, restored.data, env={"PATH": os.path.dirname(SERVER)})
+    wait_until(restored.start_with().may_produce, "a cluster is founded")
+    expect_equal(format_of(restored), 2, "format")
+    restored.produce("/orders", "y", options=("--expect", "1"))
+
+
 if __name__ == "__main__":
     main()

@@ -59,6 +59,28 @@ def the_upgrade_needs_every_member_and_returns_when_all_have_followed(folder):
 
 
 @test
+def numbered_events_work_at_every_member_right_after_the_upgrade(folder):
+    numbered = ("produce", "-n", "/orders", "-d", "x", "--expect", "any")
+    with Cluster(folder, 3) as cluster:
+        cluster.restart_with_first_format()
+        refused = cluster[2].weir(*numbered, status=1).stderr
+        expect("weir cluster upgrade" in refused, "the remedy is not named", refused)
+        status = cluster[2].cluster_status()
+        expect_equal((status["leader"], status["voters"]), (None, []), "leader and voters")
+        wait_for_one_cluster(*cluster.running())
+        upgrade(cluster[1])
+        for node in reversed(cluster.running()):
+            node.weir(*numbered)
+
+        def agree():
+            said = [node.cluster_status() for node in cluster.running()]
+            leaders = {status["leader"] for status in said}
+            return leaders in ({1}, {2}, {3}) and all(s["voters"] == [1, 2, 3] for s in said)
+
+        wait_until(agree, "all name the same leader and three voters")
+
+
+@test
 def a_member_that_missed_the_upgrade_follows_when_it_returns(folder):
     with Cluster(folder, 2) as cluster:
         cluster[2].stop()
