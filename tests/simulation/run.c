@@ -304,6 +304,7 @@ static void run_course(struct world *world, struct run_result *result)
         run_faults(world, faults);
     }
     ambush_end(world->ambush);
+    upgrade_end(world);
     upkeep_end(world->upkeep);
     scenario_end(scenario);
     pauses_end(pauses);

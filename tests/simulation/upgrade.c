@@ -21,6 +21,14 @@ void upgrade_start(struct world *world)
     schedule_set(&world->schedule, &world->upgrade, world_after_ms(world, ms));
 }
 
+void upgrade_end(struct world *world)
+{
+    const struct options *options = &world->options;
+    if (options->upgrades && (options->old_disks || options->wiped_disks)) {
+        order_upgrade(&world->upgrade);
+    }
+}
+
 void upgrade_check_chunk(const struct machine *machine, const struct history_chunk *chunk,
                          uint16_t actor)
 {
@@ -40,19 +48,11 @@ void upgrade_check_chunk(const struct machine *machine, const struct history_chu
 
 void upgrade_check_done(struct world *world)
 {
-    // The upgrade may have been lost with the only disk that had it.
-    const struct options *options = &world->options;
-    bool may_be_lost = options->upgrades && (options->old_disks || options->wiped_disks);
-    uint32_t expected = may_be_lost ? 0 : FORMAT_NEWEST;
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
-        if (!machine->is_up || machine->identity.actor == 0) {
-            continue;
-        }
         uint32_t format = identity_format(&machine->identity);
-        expected = expected != 0 ? expected : format;
-        if (format != expected) {
-            world_violation(world, "format", "m%u has format %u, not %u", i, format, expected);
+        if (machine->is_up && machine->identity.actor != 0 && format != FORMAT_NEWEST) {
+            world_violation(world, "format", "m%u still has format %u", i, format);
         }
     }
 }

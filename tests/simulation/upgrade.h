@@ -8,10 +8,12 @@ struct machine;
 
 // Plans the command for some time in the phase of faults.
 void upgrade_start(struct world *world);
+// Repeats it if it may have been lost with the only disk that had it.
+void upgrade_end(struct world *world);
 
 // A machine has stored this chunk: its format must be at least that of the chunk's owner back then.
 void upgrade_check_chunk(const struct machine *machine, const struct history_chunk *chunk,
                          uint16_t actor);
 
-// When the cluster is at rest, all members have the same format: the newest, unless disks are lost.
+// When the cluster is at rest, every member has the newest format.
 void upgrade_check_done(struct world *world);
