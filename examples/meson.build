@@ -3,6 +3,7 @@ examples = []
 foreach name : ['produce', 'consume', 'respond', 'worker']
   examples += executable(name, files(name + '.c'), dependencies: [libweir])
 endforeach
+examples += executable('bank', files('bank.c'), dependencies: [libweir, dependency('threads')])
 examples += executable(
   'loop_poll',
   files('connect.c', 'loop_poll.c'),

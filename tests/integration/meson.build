@@ -9,6 +9,7 @@ integration_tests = {
   'attempts': 120,
   'backup': 180,
   'bad_input': 180,
+  'bank': 240,
   'boundary': 180,
   'cli': 180,
   'cli_backlog': 120,
