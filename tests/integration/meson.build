@@ -47,6 +47,7 @@ integration_tests = {
   'links': 240,
   'membership': 240,
   'numbered_reading': 180,
+  'numbered_cli': 180,
   'operations': 120,
   'packages': 120,
   'released': 240,
