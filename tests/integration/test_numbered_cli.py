@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import subprocess
 
 from cluster import Cluster
@@ -195,10 +196,8 @@ def without_a_majority_a_produce_says_that_it_is_not_stored(folder):
         expect_equal(produce(cluster[2], "/a", *options, seconds=40).lines, first.lines)
         cluster[1].kill()
         cluster[2].kill()
-        wait_until(
-            lambda: sum(m["connected"] for m in cluster[3].cluster_status()["members"]) <= 1,
-            "the links to close",
-        )
+        for number in (1, 2):
+            cluster[3].process.stderr.wait_line(re.compile(f"link to actor {number} .* has ended"))
         refused = produce(cluster[3], "/a", "-d", "y", "--expect", "1", status=NOT_STORED)
         expect("not stored" in refused.stderr, "not told", refused)
         produce(cluster[3], "/b", "-d", "plain")

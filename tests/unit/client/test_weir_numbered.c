@@ -1,5 +1,6 @@
 // The public API: produces with conditions, barriers and versions.
 
+#include "client/weir_state.h"
 #include "proto/base/limits.h"
 #include "tests/unit/client/scripted_cluster.h"
 
@@ -261,6 +262,23 @@ START_TEST(a_client_that_never_reconnects_gets_the_first_outcome)
 }
 END_TEST
 
+START_TEST(results_that_are_only_waited_for_do_not_pile_up)
+{
+    begin((struct weir_options){0});
+    struct produces *produces = &cluster.weir->produces;
+    struct weir_produced produced;
+    for (uint64_t ticket = 1; ticket <= 10; ticket++) {
+        produce_expecting(ticket - 1, 0);
+        store(take_id(), OUTCOME_STORED, ticket);
+        weir_pump(cluster.weir);
+        ck_assert_int_eq(produces_take_ticket(produces, ticket, &produced), 0);
+    }
+    ck_assert_ptr_eq(list_first(&produces->batches), list_last(&produces->batches));
+    ck_assert_uint_eq(produces->pending_bytes, 0);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 START_TEST(conditions_that_no_leader_would_accept_are_refused_at_once)
 {
     static const struct weir_produce_options invalid[] = {
@@ -326,6 +344,7 @@ int main(void)
     suite_add(suite, a_node_without_a_leader_is_not_asked_again_if_it_could_not_answer_in_time);
     suite_add(suite, a_refusal_after_an_unanswered_attempt_leaves_the_outcome_unknown);
     suite_add(suite, a_client_that_never_reconnects_gets_the_first_outcome);
+    suite_add(suite, results_that_are_only_waited_for_do_not_pile_up);
     suite_add(suite, conditions_that_no_leader_would_accept_are_refused_at_once);
     suite_add(suite, a_barrier_tries_each_node_and_a_version_may_stay_with_its_node);
     return check_main(suite);

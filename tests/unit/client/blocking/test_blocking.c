@@ -176,6 +176,27 @@ START_TEST(a_node_that_is_silent_when_tls_begins_is_given_up)
 }
 END_TEST
 
+// The node is silent, so only the time limit can end the wait. The parentheses call the function
+// that programs of 0.2.0 call, whose struct ends after `context`.
+START_TEST(a_wait_ends_with_the_time_limit_and_fills_only_the_struct_that_the_program_has)
+{
+    struct weir *weir = opened();
+    const struct weir_draft draft = {.size = sizeof draft, .name = "/a"};
+    const struct weir_produce_options options = {
+        .size = sizeof options, .expect = WEIR_EXPECT_ANY, .timeout_ms = 1, .context = weir};
+    uint64_t tickets[2];
+    ck_assert_int_eq(weir_produce(weir, &draft, 1, &options, &tickets[0]), 0);
+    ck_assert_int_eq(weir_produce(weir, &draft, 1, &options, &tickets[1]), 0);
+    struct weir_produced produced = {.number = 7};
+    ck_assert_int_eq((weir_wait_produced)(weir, tickets[0], -1, &produced), 0);
+    ck_assert_int_eq(produced.err, WEIR_ERR_UNKNOWN);
+    ck_assert(produced.context == weir && produced.number == 7);
+    ck_assert_int_eq(weir_wait_produced(weir, tickets[1], -1, &produced), 0);
+    ck_assert_uint_eq(produced.number, 0);
+    weir_free(weir);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client/sockets/blocking");
@@ -183,6 +204,7 @@ int main(void)
         a_turn_in_which_the_connection_was_lost_has_brought_something,
         a_turn_in_which_nobody_could_be_connected_has_brought_something,
         a_node_that_is_silent_when_tls_begins_is_given_up,
+        a_wait_ends_with_the_time_limit_and_fills_only_the_struct_that_the_program_has,
     };
     for (size_t i = 0; i < sizeof tests / sizeof *tests; i++) {
         TCase *test_case = tcase_create(tests[i]->name);
