@@ -13,6 +13,7 @@
 
 #include "client/conditions.h"
 #include "client/drafts.h"
+#include "client/roster.h"
 #include "proto/base/limits.h"
 
 enum { TICKETS_FIRST = 256, SPARE_BYTES_MAX = 1024 * 1024 };
@@ -25,6 +26,8 @@ enum {
     RANDOM_KEY_LENGTH = WEIR_KEY_SEED_SIZE + sizeof(uint64_t), // the seed and the ticket
     CONDITIONAL_BYTES = sizeof(struct outgoing) + sizeof(struct conditional), // count as pending
 };
+
+#define NOTHING_STORED "nothing was stored"
 
 static struct ticket *ticket_at(const struct produces *produces, uint64_t ticket)
 {
@@ -192,7 +195,7 @@ static int add_conditions(struct produces *produces, const struct produces_call 
         .conditions = conditions,
         .timeout_ms = call->timeout_ms > 0 ? call->timeout_ms : TIMEOUT_MS_DEFAULT,
         .until = INSTANT_NEVER,
-        .refuser_until = INSTANT_NEVER,
+        .refusers_until = INSTANT_NEVER,
     };
     memcpy(conditional->producer, conditions.producer.data, conditions.producer.length);
     conditional->conditions.producer.data = conditional->producer;
@@ -332,7 +335,7 @@ static void settle(struct produces *produces, struct outgoing *outgoing, int err
         struct reason cause = outgoing->reason;
         outgoing->err = reason_set(&outgoing->reason, ERR_UNKNOWN,
                                    "an attempt got no answer, so the events may or may not be "
-                                   "stored. Last error: %s",
+                                   "stored. The last attempt: %s",
                                    cause.text);
     }
 }
@@ -520,16 +523,17 @@ static void give_up(struct produces *produces, struct outgoing *first, int err, 
     assert(first->conditional && first->state == OUTGOING_QUEUED);
     struct reason cause;
     reason_set(&cause, err, "%s", text[0] ? text : "no node could be reached");
+    bool tells_outcome = strstr(cause.text, NOTHING_STORED) != NULL; // as a node's refusal does
     for (struct list_node *node = &first->node; node != &produces->batches; node = node->next) {
         struct outgoing *outgoing = outgoing_of(node);
         if (!is_unfinished_conditional(outgoing)) {
             continue;
         }
-        const char *verdict = outgoing->conditional->is_unknown ? "" : "not stored in time: ";
         bool is_sent = outgoing->state == OUTGOING_SENT;
+        bool adds_outcome = !is_sent && !outgoing->conditional->is_unknown && !tells_outcome;
         outgoing->is_behind_failure = true;
         outgoing->err = reason_set(&outgoing->reason, err, "%s%s",
-                                   err == ERR_TIMEOUT && !is_sent ? verdict : "", cause.text);
+                                   adds_outcome ? NOTHING_STORED ": " : "", cause.text);
         if (!is_sent) {
             settle(produces, outgoing, err);
             produces->given_up++;
@@ -577,6 +581,8 @@ bool produces_check_time(struct produces *produces, struct instant now)
     return false;
 }
 
+static_assert(ROSTER_ADDRESSES_MAX <= 64, "each address has a bit in `refusers`");
+
 void produces_note_no_leader(struct outgoing *outgoing, uint32_t node, struct instant ready_at,
                              struct instant now)
 {
@@ -585,8 +591,9 @@ void produces_note_no_leader(struct outgoing *outgoing, uint32_t node, struct in
         return;
     }
     struct instant sent = conditional->started.ns > ready_at.ns ? conditional->started : ready_at;
-    conditional->refuser = node;
-    conditional->refuser_until.ns = conditional->until.ns - (now.ns - sent.ns);
+    struct instant last_start = {.ns = conditional->until.ns - (now.ns - sent.ns) * 3 / 2};
+    conditional->refusers |= UINT64_C(1) << node;
+    conditional->refusers_until = instant_earlier(conditional->refusers_until, last_start);
 }
 
 void produces_connected(struct produces *produces, uint32_t node, struct instant now)
@@ -598,9 +605,9 @@ void produces_connected(struct produces *produces, uint32_t node, struct instant
             continue;
         }
         const struct conditional *conditional = outgoing->conditional;
-        bool is_refuser = conditional->refuser == node;
+        bool is_refuser = conditional->refusers >> node & 1;
         if (instant_reached(conditional->until, now) ||
-            (is_refuser && instant_reached(conditional->refuser_until, now))) {
+            (is_refuser && instant_reached(conditional->refusers_until, now))) {
             give_up(produces, outgoing, ERR_TIMEOUT, outgoing->reason.text);
         }
     }

@@ -30,9 +30,8 @@ struct conditional {
     bool is_unknown;  // an attempt may have been stored
     struct instant started;
     struct instant until;
-    // The last node that had no leader would not answer again in time after `refuser_until`.
-    uint32_t refuser; // its place in the roster
-    struct instant refuser_until;
+    uint64_t refusers;             // nodes that had no leader: a bit for each place in the roster
+    struct instant refusers_until; // after that, they would not answer another attempt in time
     uint8_t producer[];
 };
 
@@ -147,8 +146,8 @@ uint64_t produces_lost(struct produces *produces, uint64_t stream_sent, const ch
 bool produces_check_time(struct produces *produces, struct instant now) MUST_CHECK;
 
 // The node at this place in the roster, connected since `ready_at`, has no leader for the request.
-// If the client returns to it with less time left than this attempt took, produces_connected ends
-// the request: another attempt could only turn "not stored" into "unknown".
+// If the client returns to it with too little time left for such an attempt, produces_connected
+// ends the request: the time limit would cut the attempt off, and turn "not stored" into "unknown".
 void produces_note_no_leader(struct outgoing *outgoing, uint32_t node, struct instant ready_at,
                              struct instant now);
 void produces_connected(struct produces *produces, uint32_t node, struct instant now);

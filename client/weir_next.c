@@ -110,6 +110,9 @@ void weir_on_answer(struct weir *weir, const struct notice *notice)
         struct reason why;
         reason_set(&why, 0, "%.*s", (int)reply->error.text.length,
                    (const char *)reply->error.text.data);
+        if (notice->request == REQUEST_NUMBERED && reply->error.code == WIRE_UNKNOWN_OUTCOME) {
+            reason_set(&why, 0, "the node has lost the leader"); // its text asks for a repeat
+        }
         weir->is_refused = true; // a pause, unless there is another node
         weir_begin_leaving(weir, why.text);
     }

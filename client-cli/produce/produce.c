@@ -33,7 +33,7 @@ enum {
     OPTION_PRODUCER,
     IN_FLIGHT_DEFAULT = 4096,
     START_TIMEOUT_MS = 60000, // of streams
-    LEADER_TIMEOUT_MS = 5000, // of a single produce with conditions
+    LEADER_TIMEOUT_MS = 6000, // of a single produce: two nodes can say that they have no leader
 };
 
 struct options {
@@ -119,7 +119,7 @@ static const struct argp_option option_table[] = {
      4},
     {"timeout", OPTION_TIMEOUT, "DURATION", 0,
      "With --replicas: how long to wait (default: 5s). With --expect, --key or --producer: how "
-     "long to try (default: 5s; with --lines or --json, see --connect-timeout)",
+     "long to try (default: 6s; with --lines or --json, see --connect-timeout)",
      4},
     {"t", OPTION_TIMEOUT, "DURATION", OPTION_HIDDEN, NULL, 4}, // short for it in 0.1.0
     {0},

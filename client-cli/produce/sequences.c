@@ -87,7 +87,7 @@ static int wait_for_epoch(const struct sequences *sequences, struct weir *weir, 
             return cli_status_of_signal(cli);
         }
         struct instant now = clock_now();
-        if (outcome != WEIR_ERR_BUSY || until.ns - now.ns < now.ns - began.ns) {
+        if (outcome != WEIR_ERR_BUSY || until.ns - now.ns < (now.ns - began.ns) * 3 / 2) {
             reason_set(reason, 0, "not stored, because the producer got no epoch: %s", why.text);
             return outcome == WEIR_ERR_BUSY ? STATUS_TIMED_OUT : cli_status(outcome);
         }

@@ -184,7 +184,7 @@ START_TEST(when_time_is_over_only_a_produce_that_no_leader_got_is_not_stored)
     ck_assert_int_eq(weir_deadline(cluster.weir), cluster.now + MS);
     pass_ms(1);
     ck_assert_ptr_nonnull(strstr(expect_result(WEIR_ERR_UNKNOWN)->text, "may or may not"));
-    ck_assert_str_eq(expect_result(WEIR_ERR_TIMEOUT)->text, "not stored in time: as scripted");
+    ck_assert_str_eq(expect_result(WEIR_ERR_TIMEOUT)->text, "nothing was stored: as scripted");
     cluster_deinit(&cluster);
 }
 END_TEST
@@ -206,14 +206,17 @@ END_TEST
 START_TEST(a_node_without_a_leader_is_not_asked_again_if_it_could_not_answer_in_time)
 {
     begin((struct weir_options){0});
-    produce_expecting(0, 5000);
+    produce_expecting(0, 6000);
     pass_ms(10);
-    uint64_t id = take_id();
-    pass_ms(3000);
-    cluster_error(&cluster, id, WIRE_NO_LEADER);
-    leave();
-    cluster_lose(&cluster); // the other node is down
-    cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED);
+    for (size_t node = 0; node < 2; node++) {
+        if (node == 1) {
+            cluster_greet(&cluster, "b:2");
+        }
+        uint64_t id = take_id();
+        pass_ms(2500);
+        cluster_error(&cluster, id, WIRE_NO_LEADER);
+        leave();
+    }
     cluster_connect(&cluster, "a:1");
     cluster_say_hello(&cluster);
     expect_result(WEIR_ERR_TIMEOUT);
