@@ -3,7 +3,6 @@
 
 import json
 import os
-import re
 import subprocess
 
 from cluster import Cluster
@@ -196,10 +195,12 @@ def without_a_majority_a_produce_says_that_it_is_not_stored(folder):
         expect_equal(produce(cluster[2], "/a", *options, seconds=40).lines, first.lines)
         cluster[1].kill()
         cluster[2].kill()
-        for number in (1, 2):
-            cluster[3].process.stderr.wait_line(re.compile(f"link to actor {number} .* has ended"))
+        wait_until(
+            lambda: cluster[3].weir("cluster", "status").stdout.count("  down  ") == 2,
+            "the end of both links",
+        )
         refused = produce(cluster[3], "/a", "-d", "y", "--expect", "1", status=NOT_STORED)
-        expect("not stored" in refused.stderr, "not told", refused)
+        expect("nothing was stored" in refused.stderr, "not told", refused)
         produce(cluster[3], "/b", "-d", "plain")
 
 
