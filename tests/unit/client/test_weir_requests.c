@@ -290,7 +290,7 @@ START_TEST(namespaces_come_row_by_row)
     cluster_reply(&cluster, &(struct reply){.kind = REPLY_NAMESPACES,
                                             .id = request.id,
                                             .cursor = bytes_of("\x80", 1),
-                                            .namespaces = {buffer_bytes(&rows), true}});
+                                            .namespaces = {buffer_bytes(&rows), .more = true}});
     const struct weir_result *result = expect_result(&cluster, ticket, WEIR_RESULT_NAMESPACES, 0);
     const struct weir_namespace *found;
     ck_assert(result->has_more);
