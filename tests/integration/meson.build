@@ -48,6 +48,7 @@ integration_tests = {
   'membership': 240,
   'numbered_cli': 180,
   'numbered_reading': 180,
+  'numbered_cluster': 180,
   'operations': 120,
   'packages': 120,
   'released': 240,

@@ -1,0 +1,244 @@
+#!/usr/bin/env python3
+"""Numbered produces in clusters of real nodes, while nodes fail, join and leave."""
+
+import os
+import shutil
+
+import wire
+from cluster import Cluster, Member, wait_for_one_cluster
+from weir_test import SERVER, expect, expect_equal, main, run_weir, test, wait_until
+
+NUMBERED, BARRIER, VERSION = 20, 21, 22
+R_NUMBERED, R_BARRIER = 79, 86
+NO_LEADER = 46
+STORED, REPEATED, CONFLICT = range(3)
+ANY, AT_VERSION = 1, 3
+RETRIED = (NO_LEADER, wire.UNKNOWN_OUTCOME, wire.NOT_MEMBER)
+
+
+def send(connection, data, version=None, key=None):
+    """Sends a numbered produce of one event to /a."""
+    expectation = [ANY] if version is None else [AT_VERSION, version]
+    producer = [1, key.encode()] if key else None
+    return connection.send(NUMBERED, None, expectation, producer, 1, wire.event("/a", data))
+
+
+def ask(node, data, **conditions):
+    with wire.Connection(node) as connection:
+        send(connection, data, **conditions)
+        return connection.receive(30)
+
+
+def outcome_and_number(reply):
+    expect(reply[0] == R_NUMBERED, "not a verdict", reply)
+    return reply[3], reply[6]
+
+
+def append(node, number):
+    """Stores event `number`, and repeats the request with its key as a client does."""
+
+    def verdict():
+        reply = ask(node, str(number).encode(), version=number - 1, key=f"key {number}")
+        return None if reply[0] == wire.R_ERROR and reply[3] in RETRIED else reply
+
+    outcome, stored = outcome_and_number(wait_until(verdict, f"event {number} is stored", 30))
+    expect(outcome in (STORED, REPEATED), "the produce was not stored", outcome)
+    expect_equal(stored, number, "number")
+
+
+def expect_numbers(node, count):
+    """After a barrier the node has the events 1 to `count`, each once."""
+
+    def passes_barrier():
+        with wire.Connection(node) as connection:
+            return connection.ask(BARRIER)[0] == R_BARRIER
+
+    wait_until(passes_barrier, "a barrier is answered", 30)
+    found = [(event["number"], event["data"]) for event in node.events("-n", "/a")]
+    expect_equal(found, [(n, str(n)) for n in range(1, count + 1)], "numbered events")
+
+
+def leader_of(*nodes):
+    """Waits until all of them are the voters."""
+
+    def leader():
+        statuses = [node.cluster_status() for node in nodes]
+        actors = [status["node"]["actor"] for status in statuses]
+        if any(sorted(status["voters"]) != sorted(actors) for status in statuses):
+            return None
+        return dict(zip(actors, nodes)).get(statuses[0]["leader"])
+
+    return wait_until(leader, f"{len(nodes)} voters with a leader", 30)
+
+
+def start_members(folder, count):
+    nodes = [Member(os.path.join(folder, str(i))) for i in range(count)]
+    for node in nodes:
+        node.start_with(*(other for other in nodes if other is not node))
+    wait_for_one_cluster(*nodes)
+    append(nodes[-1], 1)
+    leader = leader_of(*nodes)
+    return [leader] + [node for node in nodes if node is not leader]
+
+
+@test
+def any_node_accepts_and_shows_its_own_writes(folder):
+    nodes = start_members(folder, 3)
+    for number, node in enumerate(nodes, 2):
+        with wire.Connection(node) as connection:
+            send(connection, str(number).encode(), version=number - 1, key="at " + str(number))
+            expect_equal(outcome_and_number(connection.receive()), (STORED, number), "verdict")
+            expect_equal(connection.ask(VERSION, None, "/a", b"")[3], number, "version")
+    for node in nodes:
+        expect_equal(outcome_and_number(ask(node, b"x", key="at 3")), (REPEATED, 3), "a retry")
+        expect_equal(outcome_and_number(ask(node, b"x", version=1))[0], CONFLICT, "outcome")
+        expect_numbers(node, 4)
+
+
+@test
+def pipeline_keeps_its_order_through_a_follower(folder):
+    leader, follower = start_members(folder, 2)
+    count = 3000
+    with wire.Connection(follower) as connection:
+        for number in range(2, count + 1):
+            send(connection, str(number).encode(), version=number - 1)
+        verdicts = sorted(outcome_and_number(connection.receive()) for _ in range(count - 1))
+    expect_equal(verdicts, [(STORED, n) for n in range(2, count + 1)], "verdicts")
+    expect_numbers(leader, count)
+
+
+@test
+def largest_requests_pass_through_a_follower(folder):
+    _, follower, _ = start_members(folder, 3)
+    events = b"".join(wire.event("/large", os.urandom(1000 * 1000)) for _ in range(14))
+    with wire.Connection(follower) as connection:
+        for _ in range(2):
+            connection.send(NUMBERED, None, [ANY], None, 14, events)
+        verdicts = [outcome_and_number(connection.receive(30)) for _ in range(2)]
+    expect_equal(verdicts, [(STORED, 1), (STORED, 15)], "verdicts")
+
+
+@test
+def numbers_continue_after_the_leader_is_killed(folder):
+    leader, second, third = start_members(folder, 3)
+    append(leader, 2)
+    leader.kill()
+    append(second, 3)
+    append(third, 4)
+    leader.start()
+    expect_numbers(leader, 4)
+    append(leader, 5)
+
+
+@test
+def minority_refuses_and_still_takes_plain_produces(folder):
+    with Cluster(folder, 3) as cluster:
+        nodes = cluster.running()
+        append(nodes[0], 1)
+        leader = leader_of(*nodes)
+        others = [node for node in nodes if node is not leader]
+        for node in others:
+            node.freeze()
+        with wire.Connection(leader) as connection:
+            send(connection, b"2", version=1, key="key 2")
+            connection.expect_error(connection.receive(), wire.UNKNOWN_OUTCOME, NO_LEADER)
+            send(connection, b"never")
+            connection.expect_error(connection.receive(), NO_LEADER)
+        with wire.Connection(leader) as connection:
+            connection.send(BARRIER)
+            send(connection, b"never")
+            for _ in range(2):
+                connection.expect_error(connection.receive(), NO_LEADER)
+        leader.produce("/plain", "x")
+        for node in others:
+            node.thaw()
+        append(others[0], 2)
+        expect_numbers(leader, 2)
+
+
+@test
+def one_node_grows_to_three_that_survive_its_loss(folder):
+    first, second, third = (Member(os.path.join(folder, name)) for name in "123")
+    first.start_with()
+    append(first, 1)
+    for number, node in enumerate((second, third), 2):
+        node.start_with(first)
+        wait_until(node.may_produce, "the new node has joined", 30)
+        append(node, number)
+    leader_of(first, second, third)
+    first.kill()
+    append(second, 4)
+    expect_numbers(third, 4)
+
+
+@test
+def two_nodes_need_both_until_the_dead_one_is_retired(folder):
+    dead, survivor = start_members(folder, 2)
+    append(dead, 2)
+    actor = str(dead.status()["node"]["actor"])
+    dead.kill()
+    reply = ask(survivor, b"3", version=2, key="key 3")
+    expect(reply[0] == wire.R_ERROR and reply[3] in RETRIED, "one of two has answered", reply)
+    survivor.weir("cluster", "retire", actor, "--yes", seconds=60)
+    append(survivor, 3)
+    expect_numbers(survivor, 3)
+
+
+@test
+def leaders_leave_until_one_node_is_left(folder):
+    nodes = start_members(folder, 3)
+    for number in (2, 3):
+        leader = leader_of(*nodes)
+        leader.weir("cluster", "leave", "--yes", seconds=60)
+        leader.kill()
+        nodes.remove(leader)
+        append(nodes[0], number)
+    expect_numbers(nodes[0], 3)
+
+
+@test
+def copied_directory_votes_only_after_its_rescue(folder):
+    leader, second, copied = start_members(folder, 3)
+    copy = os.path.join(folder, "copy")
+    copied.stop()
+    shutil.copytree(copied.data, copy)
+    copied.start()
+    append(copied, 2)
+    copied.stop()
+    shutil.rmtree(copied.data)
+    shutil.copytree(copy, copied.data)
+    append(second, 3)
+    copied.start()
+    wait_until(lambda: copied.has_alarm("copy"), "the copy is noticed", 30)
+    expect_equal(ask(copied, b"never")[3], wire.NOT_MEMBER, "error at the copy")
+    second.stop()
+    expect(ask(leader, b"4", key="key 4")[0] == wire.R_ERROR, "the copy has voted")
+    second.start()
+    append(second, 4)
+    copied.weir("cluster", "rescue", "--yes", seconds=60)
+    append(copied, 5)
+    leader_of(leader, second, copied)
+    leader.kill()
+    append(copied, 6)
+    expect_numbers(second, 6)
+
+
+@test
+def cluster_founded_from_a_backup_continues_the_numbers(folder):
+    nodes = start_members(folder, 2)
+    append(nodes[0], 2)
+    backup = os.path.join(folder, "backup")
+    nodes[0].weir("backup", backup)
+    for node in nodes:
+        node.stop()
+    restored = Member(os.path.join(folder, "restored"))
+    path = os.path.dirname(SERVER) + ":" + os.environ["PATH"]
+    run_weir("restore", backup, "--data-dir", restored.data, env={"PATH": path})
+    restored.start_with()
+    append(restored, 3)
+    expect_equal(outcome_and_number(ask(restored, b"x", key="key 2")), (REPEATED, 2), "a retry")
+    expect_numbers(restored, 3)
+
+
+if __name__ == "__main__":
+    main()
