@@ -106,10 +106,9 @@ static void fail_because(struct router *router, struct numbered_request *request
     fail_request(router, request, error, bytes_of_text(text.text));
 }
 
-static void fail_all(struct router *router, struct list_node *requests, enum wire_error error,
-                     const char *cause)
+static void fail_waiting(struct router *router, enum wire_error error, const char *cause)
 {
-    LIST_FOR_EACH(requests, link)
+    LIST_FOR_EACH(&router->waiting, link)
     {
         fail_because(router, numbered_request_of(link), error, cause);
     }
@@ -205,6 +204,11 @@ static int take_result(struct router_link *link, const struct peer_judged *judge
     }
     if (judged->error) {
         fail_request(router, request, (enum wire_error)judged->error, judged->text);
+        return 0;
+    }
+    if (request->pipeline && request->pipeline->is_given_up) {
+        fail_because(router, request, WIRE_UNKNOWN_OUTCOME,
+                     "an earlier produce on this connection has timed out");
         return 0;
     }
     request->verdict = judged->verdict;
@@ -341,7 +345,7 @@ bool router_hand_over(struct router *router, const struct router_view *view)
         return !list_is_empty(&router->waiting);
     }
     if (!link->handed && !(link->handed = calloc(JOBS_MAX, sizeof *link->handed))) {
-        fail_all(router, &router->waiting, WIRE_BUSY, TEXT_NO_MEMORY);
+        fail_waiting(router, WIRE_BUSY, TEXT_NO_MEMORY);
         return false;
     }
     uint64_t clock = highest_counter(router->service);
@@ -392,7 +396,14 @@ static void finish_held(struct router *router)
 
 static void fail_judged(struct router *router, const char *cause)
 {
-    fail_all(router, &router->judged, WIRE_UNKNOWN_OUTCOME, cause);
+    LIST_FOR_EACH(&router->judged, link)
+    {
+        struct numbered_request *request = numbered_request_of(link);
+        if (request->pipeline) {
+            request->pipeline->is_given_up = true;
+        }
+        fail_because(router, request, WIRE_UNKNOWN_OUTCOME, cause);
+    }
     router->judged_bytes = 0;
 }
 
@@ -588,7 +599,7 @@ void router_shut_down(struct router *router)
         abandon_requests(container_of(node, struct router_link, link), WIRE_SHUTTING_DOWN,
                          STOPPING);
     }
-    fail_all(router, &router->waiting, WIRE_SHUTTING_DOWN, STOPPING);
+    fail_waiting(router, WIRE_SHUTTING_DOWN, STOPPING);
     return_finished(router);
     timer_clear(&router->service->timers, &router->timer);
 }

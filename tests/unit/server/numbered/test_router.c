@@ -58,8 +58,11 @@ START_TEST(head_that_never_comes_is_unknown)
     store_plain_event(); // the head comes closer
     routed_pass_ms(JUST_IN_TIME_MS);
     assert_unanswered(id);
+    uint64_t later = routed_produce(1);
     routed_pass_ms(A_LITTLE_MORE_MS);
     assert_error(id, WIRE_UNKNOWN_OUTCOME);
+    routed_judge(1, 0, 0);
+    assert_error(later, WIRE_UNKNOWN_OUTCOME);
 }
 END_TEST
 
