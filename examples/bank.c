@@ -58,7 +58,7 @@ struct client {
 };
 
 // Prints a message and returns false.
-__attribute__((format(printf, 1, 2))) static bool fail(const char *format, ...)
+__attribute__((format(printf, 1, 2))) static bool report_failure(const char *format, ...)
 {
     char text[512];
     va_list arguments;
@@ -73,7 +73,7 @@ static bool open_client(const struct weir_options *options, struct weir **weir_o
 {
     struct weir_reason reason;
     return weir_open(options, 60000, weir_out, &reason) == 0 ||
-           fail("cannot connect: %s", reason.text);
+           report_failure("cannot connect: %s", reason.text);
 }
 
 // --- Events ------------------------------------------------------------------------------------
@@ -133,7 +133,7 @@ static bool keep_entry(struct account *account, const struct entry *entry)
         size_t capacity = 2 * account->capacity + 64;
         struct entry *entries = realloc(account->entries, capacity * sizeof *entries);
         if (!entries) {
-            return fail("out of memory");
+            return report_failure("out of memory");
         }
         account->entries = entries;
         account->capacity = capacity;
@@ -151,19 +151,20 @@ static bool apply_event(struct ledger *ledger, const struct weir_event *event)
     unsigned index;
     struct entry entry = {.id = event->id};
     if (sscanf(name, "/bank/%u", &index) != 1 || index >= ACCOUNTS || !parse_entry(text, &entry)) {
-        return fail("%s has an event that the bank did not write: %s", name, text);
+        return report_failure("%s has an event that the bank did not write: %s", name, text);
     }
     struct account *account = &ledger->accounts[index];
     if (event->number != account->version + 1) {
-        return fail("%s has number %" PRIu64 " after %" PRIu64, name, event->number,
-                    account->version);
+        return report_failure("%s has number %" PRIu64 " after %" PRIu64, name, event->number,
+                              account->version);
     }
     if (ledger->keeps_entries && !keep_entry(account, &entry)) {
         return false;
     }
     account->version = event->number;
     account->balance += entry.kind == DEBIT ? -(int64_t)entry.amount : entry.amount;
-    return account->balance >= 0 || fail("%s is overdrawn at number %" PRIu64, name, event->number);
+    return account->balance >= 0 ||
+           report_failure("%s is overdrawn at number %" PRIu64, name, event->number);
 }
 
 // Applies the events of a subscription until it ends.
@@ -172,7 +173,7 @@ static bool read_events(struct weir *weir, const struct weir_subscribe_options *
 {
     uint64_t subscription;
     if (weir_subscribe(weir, options, &subscription) != 0) {
-        return fail("cannot read: %s", weir_reason_text(weir));
+        return report_failure("cannot read: %s", weir_reason_text(weir));
     }
     const struct weir_notice *notice;
     while (weir_wait_next(weir, -1, &notice) == 0) {
@@ -180,10 +181,10 @@ static bool read_events(struct weir *weir, const struct weir_subscribe_options *
             return false;
         }
         if (notice->kind == WEIR_NOTICE_END) {
-            return notice->end->err == 0 || fail("cannot read: %s", notice->end->text);
+            return notice->end->err == 0 || report_failure("cannot read: %s", notice->end->text);
         }
     }
-    return fail("cannot read: %s", weir_reason_text(weir));
+    return report_failure("cannot read: %s", weir_reason_text(weir));
 }
 
 // Reads the new events of an account. The node may be behind the leader.
@@ -209,7 +210,7 @@ static bool read_bank(struct weir *weir, struct ledger *ledger)
         uint64_t ticket;
         if (weir_barrier(weir, NULL, &ticket) != 0 ||
             weir_wait_result(weir, ticket, -1, &result) != 0) {
-            return fail("cannot read: %s", weir_reason_text(weir));
+            return report_failure("cannot read: %s", weir_reason_text(weir));
         }
     } while (result->err == WEIR_ERR_BUSY); // no node had a leader
     struct weir_subscribe_options options = {
@@ -221,7 +222,7 @@ static bool read_bank(struct weir *weir, struct ledger *ledger)
     };
     // The cursor makes another node wait for the same events, if the client moves there.
     if (result->err != 0 || weir_result_cursor(result, &options.after) != 0) {
-        return fail("cannot read: %s", result->err != 0 ? result->text : "no cursor");
+        return report_failure("cannot read: %s", result->err != 0 ? result->text : "no cursor");
     }
     return read_events(weir, &options, ledger);
 }
@@ -247,8 +248,9 @@ static bool match_credits(struct ledger *ledger)
             struct entry *debit = find_entry(ledger, credit->other, credit->debit_number);
             if (!debit || debit->kind != DEBIT || debit->other != account ||
                 debit->amount != credit->amount || debit->is_credited) {
-                return fail("/bank/%u has a credit without a debit of its own at number %" PRIu64,
-                            account, number);
+                return report_failure(
+                    "/bank/%u has a credit without a debit of its own at number %" PRIu64, account,
+                    number);
             }
             debit->is_credited = true;
         }
@@ -259,8 +261,8 @@ static bool match_credits(struct ledger *ledger)
 // --- Writing -----------------------------------------------------------------------------------
 
 // Appends an event and prints its receipt. *number_out is 0 after a conflict.
-static bool append(struct weir *weir, unsigned account, struct entry entry,
-                   struct weir_produce_options options, uint64_t *number_out)
+static bool append_entry(struct weir *weir, unsigned account, struct entry entry,
+                         struct weir_produce_options options, uint64_t *number_out)
 {
     char name[TEXT_SIZE];
     char text[TEXT_SIZE];
@@ -273,24 +275,26 @@ static bool append(struct weir *weir, unsigned account, struct entry entry,
     struct weir_produced produced;
     if (weir_produce(weir, &draft, 1, &options, &ticket) != 0 ||
         weir_wait_produced(weir, ticket, -1, &produced) != 0) {
-        return fail("cannot append to %s: %s", name, weir_reason_text(weir));
+        return report_failure("cannot append to %s: %s", name, weir_reason_text(weir));
     }
     if (produced.err == WEIR_ERR_CONFLICT) {
         *number_out = 0;
         return true;
     }
     if (produced.err != 0) {
-        return fail("cannot append to %s: %s", name, produced.text);
+        return report_failure("cannot append to %s: %s", name, produced.text);
     }
     char receipt[2 * TEXT_SIZE];
     entry.id = produced.first;
     format_receipt(account, produced.number, &entry, receipt);
     *number_out = produced.number;
-    return (fputs(receipt, stdout) >= 0 && fflush(stdout) == 0) || fail("cannot print a receipt");
+    return (fputs(receipt, stdout) >= 0 && fflush(stdout) == 0) ||
+           report_failure("cannot print a receipt");
 }
 
 // Finishes the transfer that began with this debit. Repeating it does no harm.
-static bool credit(struct weir *weir, unsigned from, uint64_t number, const struct entry *debit)
+static bool finish_transfer(struct weir *weir, unsigned from, uint64_t number,
+                            const struct entry *debit)
 {
     char key[TEXT_SIZE];
     snprintf(key, sizeof key, "debit-%u-%" PRIu64, from, number);
@@ -298,12 +302,12 @@ static bool credit(struct weir *weir, unsigned from, uint64_t number, const stru
         .kind = CREDIT, .amount = debit->amount, .other = from, .debit_number = number};
     struct weir_produce_options options = {.expect = WEIR_EXPECT_ANY, .key = key};
     uint64_t credit_number;
-    return append(weir, debit->other, entry, options, &credit_number);
+    return append_entry(weir, debit->other, entry, options, &credit_number);
 }
 
 // Moves the amount, unless the account has too little.
-static bool transfer(struct weir *weir, struct ledger *ledger, unsigned from, unsigned to,
-                     unsigned amount)
+static bool move_money(struct weir *weir, struct ledger *ledger, unsigned from, unsigned to,
+                       unsigned amount)
 {
     const struct account *account = &ledger->accounts[from];
     const struct entry debit = {.kind = DEBIT, .amount = amount, .other = to};
@@ -317,11 +321,11 @@ static bool transfer(struct weir *weir, struct ledger *ledger, unsigned from, un
         }
         struct weir_produce_options options = {.expect = WEIR_EXPECT_VERSION,
                                                .version = account->version};
-        if (!append(weir, from, debit, options, &number)) {
+        if (!append_entry(weir, from, debit, options, &number)) {
             return false;
         }
     }
-    return credit(weir, from, number, &debit);
+    return finish_transfer(weir, from, number, &debit);
 }
 
 // A conflict means that the account is open already.
@@ -331,7 +335,7 @@ static bool open_accounts(struct weir *weir)
     const struct weir_produce_options options = {.expect = WEIR_EXPECT_VERSION, .version = 0};
     for (unsigned account = 0; account < ACCOUNTS; account++) {
         uint64_t number;
-        if (!append(weir, account, opening, options, &number)) {
+        if (!append_entry(weir, account, opening, options, &number)) {
             return false;
         }
     }
@@ -343,7 +347,8 @@ static bool resume_transfers(struct weir *weir, const struct ledger *ledger)
     for (unsigned from = 0; from < ACCOUNTS; from++) {
         const struct entry *entry;
         for (uint64_t number = 1; (entry = find_entry(ledger, from, number)); number++) {
-            if (entry->kind == DEBIT && !entry->is_credited && !credit(weir, from, number, entry)) {
+            if (entry->kind == DEBIT && !entry->is_credited &&
+                !finish_transfer(weir, from, number, entry)) {
                 return false;
             }
         }
@@ -362,7 +367,7 @@ static void *run_client(void *argument)
         unsigned from = (unsigned)rand_r(&client->seed) % ACCOUNTS;
         unsigned to = (from + 1 + (unsigned)rand_r(&client->seed) % (ACCOUNTS - 1)) % ACCOUNTS;
         unsigned amount = 1 + (unsigned)rand_r(&client->seed) % OPENING_BALANCE;
-        is_ok = transfer(weir, &client->ledger, from, to, amount);
+        is_ok = move_money(weir, &client->ledger, from, to, amount);
     }
     if (!is_ok) {
         *client->has_failed = true;
@@ -389,7 +394,7 @@ static bool run_clients(const struct weir_options *options, const struct ledger 
             client->ledger.accounts[i].balance = ledger->accounts[i].balance;
         }
         if (pthread_create(&client->thread, NULL, run_client, client) != 0) {
-            fail("cannot start a thread");
+            report_failure("cannot start a thread");
             has_failed = true;
             break;
         }
@@ -408,7 +413,7 @@ static bool check_receipts(const struct ledger *ledger)
         unsigned account;
         uint64_t number;
         if (sscanf(line, "%u %" SCNu64, &account, &number) != 2) {
-            return fail("not a receipt: %.*s", (int)strcspn(line, "\n"), line);
+            return report_failure("not a receipt: %.*s", (int)strcspn(line, "\n"), line);
         }
         const struct entry *entry = find_entry(ledger, account, number);
         char stored[2 * TEXT_SIZE] = "";
@@ -416,10 +421,11 @@ static bool check_receipts(const struct ledger *ledger)
             format_receipt(account, number, entry, stored);
         }
         if (strcmp(line, stored) != 0) {
-            return fail("an acknowledged event is lost: %.*s", (int)strcspn(line, "\n"), line);
+            return report_failure("an acknowledged event is lost: %.*s", (int)strcspn(line, "\n"),
+                                  line);
         }
     }
-    return !ferror(stdin) || fail("cannot read the receipts");
+    return !ferror(stdin) || report_failure("cannot read the receipts");
 }
 
 // Money is in an account, or in transit between a debit and its credit.
@@ -439,8 +445,8 @@ static bool check_sum(const struct ledger *ledger)
     printf("%" PRIu64 " events, %" PRId64 " in accounts, %" PRId64 " in transit\n", events,
            balances, in_transit);
     return balances + in_transit == ACCOUNTS * OPENING_BALANCE ||
-           fail("the sum is %" PRId64 ", not %d", balances + in_transit,
-                ACCOUNTS * OPENING_BALANCE);
+           report_failure("the sum is %" PRId64 ", not %d", balances + in_transit,
+                          ACCOUNTS * OPENING_BALANCE);
 }
 
 int main(int argc, char **argv)
