@@ -243,7 +243,7 @@ static bool may_stand(const struct replica *replica)
            !should_make_way(replica, voters);
 }
 
-static void stand(struct replica *replica)
+static void begin_candidacy(struct replica *replica)
 {
     struct series_state *series = &replica->series;
     struct leading_state *state = &series->leading;
@@ -276,7 +276,7 @@ static void consider_standing(struct replica *replica)
         return;
     }
     if (may_stand(replica)) {
-        stand(replica);
+        begin_candidacy(replica);
     } else {
         stand_after(replica, SERIES_POLL_MS);
     }

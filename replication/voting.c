@@ -162,8 +162,8 @@ void voting_refuse(struct replica *replica, link_id link, const struct peer_voti
     send_vote(replica, link, message, (struct peer_voting){.other = higher});
 }
 
-static void grant(struct replica *replica, const struct vote_request *request,
-                  const struct vote_record *record)
+static void grant_vote(struct replica *replica, const struct vote_request *request,
+                       const struct vote_record *record)
 {
     struct peer_voting vote = {.flags = VOTING_GRANTED};
     if (request->message.step == VOTING_PREPARE && record->slot.block &&
@@ -301,7 +301,7 @@ static bool begin_write(struct replica *replica, bool has_record)
     request_move(&state->writing, &state->waiting);
     state->write_began = replica->now;
     if (IS_PLANTED(PLANTED_VOTE_BEFORE_SYNC) && state->writing.link != 0) {
-        grant(replica, &state->writing, &state->next);
+        grant_vote(replica, &state->writing, &state->next);
     }
     return true;
 }
@@ -331,7 +331,7 @@ void voting_advance(struct replica *replica)
     if (decision == DECISION_REFUSE) {
         voting_refuse(replica, request->link, &request->message, promised);
     } else if (!is_record_changed(state) && !state->appended.block) {
-        grant(replica, request, &state->saved);
+        grant_vote(replica, request, &state->saved);
     } else if (!begin_write(replica, is_record_changed(state))) {
         voting_refuse(replica, request->link, &request->message, promised);
     }
@@ -354,7 +354,7 @@ void voting_written(struct replica *replica, int result)
     if (result != 0 || (is_fenced && !IS_PLANTED(PLANTED_FENCED_VOTES))) {
         voting_refuse(replica, request->link, &request->message, state->saved.promised);
     } else if (request->message.series == series->open) {
-        grant(replica, request, &state->saved);
+        grant_vote(replica, request, &state->saved);
     }
     request_clear(request);
     proposal_clear(&state->next.slot);

@@ -102,6 +102,25 @@ const struct strand_end *store_port_ends(const struct store_port *port, uint32_t
     return port->ends.entries;
 }
 
+const struct strand_end *store_port_end(const struct store_port *port, uint16_t actor)
+{
+    uint32_t count;
+    const struct strand_end *ends = store_port_ends(port, &count);
+    uint32_t low = 0;
+    while (low < count) {
+        uint32_t middle = low + (count - low) / 2;
+        if (ends[middle].actor == actor) {
+            return &ends[middle];
+        }
+        if (ends[middle].actor < actor) {
+            low = middle + 1;
+        } else {
+            count = middle;
+        }
+    }
+    return NULL;
+}
+
 uint64_t store_port_ordinal(const struct store_port *port)
 {
     return port->ordinal;

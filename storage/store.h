@@ -197,6 +197,8 @@ struct strand_end {
     struct hash128 hash;
 };
 const struct strand_end *store_port_ends(const struct store_port *port, uint32_t *count_out);
+// The same of one actor; NULL: nothing of it is held.
+const struct strand_end *store_port_end(const struct store_port *port, uint16_t actor);
 
 // Every record (APPEND_RECORDS). Blocking; at a start. The callback's error ends it.
 typedef int store_record_found(void *context, struct bytes key, struct bytes value);

@@ -161,15 +161,20 @@ static int print_rows(struct output *output, const struct cluster_table *table)
 
 // After every event, the frontier briefly waits for some member. That is worth a warning only if
 // the member has no link, or its events are overdue.
-static bool is_keeping_up(const struct cluster_table *table, uint16_t actor)
+static bool is_keeping_up(const struct weir_member *row)
+{
+    return row && row->is_connected && row->lag_ms < OVERDUE_MS;
+}
+
+// NULL: the actor has no row.
+static const struct weir_member *find_row(const struct cluster_table *table, uint16_t actor)
 {
     for (size_t i = 0; i < table->members_count; i++) {
-        const struct weir_member *row = &table->members[i];
-        if (row->actor == actor) {
-            return row->is_connected && row->lag_ms < OVERDUE_MS;
+        if (table->members[i].actor == actor) {
+            return &table->members[i];
         }
     }
-    return false;
+    return NULL;
 }
 
 static int print_frontier(struct output *output, const struct cluster_table *table)
@@ -178,10 +183,14 @@ static int print_frontier(struct output *output, const struct cluster_table *tab
     if (cluster->waits_for == 0) {
         return output_text(output, "Frontier:  %" PRIu64 "\n", cluster->frontier);
     }
+    const struct weir_member *row = find_row(table, cluster->waits_for);
+    if (!row && cluster->voters_count > 0) { // the series
+        return output_text(output, "Frontier:  %" PRIu64 ", %s\n", cluster->frontier,
+                           cluster->leader != 0 ? "advances with the next update from the leader"
+                                                : "held back until there is a leader");
+    }
     return output_text(output, "Frontier:  %" PRIu64 ", %s actor %u\n", cluster->frontier,
-                       is_keeping_up(table, cluster->waits_for)
-                           ? "advances with the next update from"
-                           : "held back by",
+                       is_keeping_up(row) ? "advances with the next update from" : "held back by",
                        cluster->waits_for);
 }
 

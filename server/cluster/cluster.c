@@ -259,27 +259,6 @@ void cluster_fail(struct cluster *cluster, const char *what)
     cluster_publish_alarms(cluster);
 }
 
-// --- Small help --------------------------------------------------------------------------------
-
-const struct strand_end *cluster_end(const struct cluster *cluster, uint16_t actor)
-{
-    uint32_t count;
-    const struct strand_end *ends = store_port_ends(cluster->service->port, &count);
-    uint32_t low = 0;
-    while (low < count) {
-        uint32_t middle = low + (count - low) / 2;
-        if (ends[middle].actor == actor) {
-            return &ends[middle];
-        }
-        if (ends[middle].actor < actor) {
-            low = middle + 1;
-        } else {
-            count = middle;
-        }
-    }
-    return NULL;
-}
-
 // --- Turns -------------------------------------------------------------------------------------
 
 static void timer_expired(struct timer *timer)
@@ -374,7 +353,7 @@ void cluster_turn(struct cluster *cluster)
         }
     }
     cluster_router_hand_over(cluster);
-    leader_turn(cluster->leader);
+    cluster_run_leader(cluster);
     cluster_router_finish(cluster);
     move_consumers(cluster);
     groups_turn(cluster->groups);

@@ -2,7 +2,7 @@
 // node.
 
 #include "proto/base/planted.h"
-#include "server/cluster/cluster_series.h"
+#include "replication/series_status.h"
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/leader.h"
 
@@ -15,12 +15,18 @@ enum {
 
 static void series_of(void *context, struct series_status *status_out)
 {
-    cluster_series(context, status_out);
+    const struct cluster *cluster = context;
+    replica_series(cluster->replica, status_out);
+    status_out->may_propose &= !cluster->series.has_proposal;
 }
 
+// The driver tells the replica after the leader's turn, so the leader never runs inside a step.
 static void propose_slot(void *context, struct block *slot)
 {
-    cluster_propose(context, slot);
+    struct cluster *cluster = context;
+    assert(!cluster->series.has_proposal);
+    cluster->series.has_proposal = true;
+    cluster->series.proposal = slot ? block_ref(slot) : NULL;
 }
 
 static void read_rows(void *context, struct read *read)
@@ -78,9 +84,9 @@ int cluster_make_leader(struct cluster *cluster)
                 .ordinal = newest_ordinal,
                 .clock = own_clock,
                 .refusal = own_refusal,
-                .wall_ms = wall_clock_ms,
+                .slot_time_ms = wall_clock_ms,
                 .compress_state = allowed_compress_state,
-                .wake = wake_first_loop,
+                .ask_for_turn = wake_first_loop,
             },
         .seed = cluster->node->seed,
         .cache_bytes_max = cache_share < CACHE_BYTES_MAX ? cache_share : CACHE_BYTES_MAX,

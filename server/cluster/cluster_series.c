@@ -6,10 +6,12 @@
 #include <assert.h>
 
 #include "server/cluster/cluster_state.h"
+#include "server/numbered/leader.h"
 
 enum {
     LOG_CHECK_MS = 250,
     WANT_MS = 100,
+    ROUNDS_PER_TURN_MAX = 4, // a sole voter ends a round without a slot at once
     // A link with so many bytes of slots waiting gets no further slot. Voting tolerates lost
     // messages, and the voter catches up by pulling.
     SLOTS_QUEUED_BYTES_MAX = 2 * 1024 * 1024,
@@ -43,9 +45,20 @@ void cluster_want_series(struct cluster *cluster)
     }
 }
 
-void cluster_propose(struct cluster *cluster, struct block *slot)
+void cluster_run_leader(struct cluster *cluster)
 {
-    cluster_tell_surely(cluster, &(struct replica_event){.kind = REPLICA_PROPOSE, .slot = slot});
+    struct series_driver *series = &cluster->series;
+    for (int i = 0; i < ROUNDS_PER_TURN_MAX; i++) {
+        leader_turn(cluster->leader);
+        if (!series->has_proposal) {
+            return;
+        }
+        struct replica_event event = {.kind = REPLICA_PROPOSE, .slot = series->proposal};
+        series->has_proposal = false;
+        cluster_tell_surely(cluster, &event);
+        block_unref(event.slot);
+    }
+    service_wake(cluster->service);
 }
 
 // --- Votes -------------------------------------------------------------------------------------

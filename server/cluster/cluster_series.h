@@ -2,7 +2,6 @@
 // never from inside a step of the replica.
 #pragma once
 
-#include "proto/model/block.h"
 #include "replication/series_status.h"
 
 struct cluster;
@@ -16,7 +15,3 @@ void cluster_series_why_not(const struct cluster *cluster, struct reason *why_ou
 // A request waits while the phase is ABSENT. This node then tries for some seconds to admit a
 // series. May be called in every turn.
 void cluster_want_series(struct cluster *cluster);
-
-// Begins the next round; `may_propose` must hold. Takes its own reference to the slot, a block of
-// chunks; NULL: the round has no slot. If the slot cannot be stored, the term ends.
-void cluster_propose(struct cluster *cluster, struct block *slot);

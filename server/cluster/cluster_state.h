@@ -87,6 +87,8 @@ struct repair {
 struct series_driver {
     struct append append; // of a vote
     struct append_record record;
+    bool has_proposal;       // of the leader's service; the replica was not told yet
+    struct block *proposal;  // may be NULL
     bool is_written;         // and the replica was not told yet
     struct instant want_at;  // the replica is told again that a series is wanted
     struct instant check_at; // the replica is told again about the state of the log
@@ -178,9 +180,6 @@ void cluster_tell_surely(struct cluster *cluster, struct replica_event *event);
 // Something that must not be lost is lost: ends all links, refuses produce until a restart.
 void cluster_fail(struct cluster *cluster, const char *what);
 
-// Where this node's copy of a strand ends, as of the port's last refresh; NULL: nothing is held.
-const struct strand_end *cluster_end(const struct cluster *cluster, uint16_t actor);
-
 // A warning about a peer that may come again and again: logged once a minute per host and text.
 void cluster_complain(struct cluster *cluster, const char *name, const char *text);
 
@@ -222,6 +221,7 @@ int cluster_read_log(struct cluster *cluster, struct reason *reason) MUST_CHECK;
 void cluster_write_vote(struct cluster *cluster, const struct replica_vote *vote);
 void cluster_tell_vote(struct cluster *cluster);    // if it is written; after the heads
 void cluster_check_series(struct cluster *cluster); // tells the state of the log, if that is due
+void cluster_run_leader(struct cluster *cluster);   // its turn, and the rounds that it begins
 void cluster_send_voting(struct peer *peer, const struct peer_message *message);
 
 // --- cluster_router.c --------------------------------------------------------------------------
@@ -314,6 +314,12 @@ void cluster_letter_answer(struct cluster *cluster, struct letter *letter, enum 
                            const char *text);
 void cluster_refuse_letters(struct cluster *cluster); // those that the replica has, at the end
 void cluster_publish_alarms(struct cluster *cluster); // in the node, for alarms_list
+
+// Where this node's copy of a strand ends, as of the port's last refresh; NULL: nothing is held.
+static inline const struct strand_end *cluster_end(const struct cluster *cluster, uint16_t actor)
+{
+    return store_port_end(cluster->service->port, actor);
+}
 
 // NULL: it is gone.
 static inline struct peer *cluster_peer(const struct cluster *cluster, link_id id)

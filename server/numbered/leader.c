@@ -8,7 +8,7 @@
 
 #include "server/numbered/leader_state.h"
 
-enum { ROUNDS_PER_TURN_MAX = 4 }; // a sole voter ends a round without a slot at once
+enum { ROUNDS_PER_TURN_MAX = 4 };
 
 int leader_new(const struct leader_config *config, struct leader **leader_out)
 {
@@ -184,7 +184,7 @@ void leader_turn(struct leader *leader)
     uint64_t serial = leader->serial;
     call_done(leader);
     if (steps == ROUNDS_PER_TURN_MAX || leader->serial != serial) {
-        leader->config.env.wake(leader->config.env.context);
+        leader->config.env.ask_for_turn(leader->config.env.context);
     }
 }
 

@@ -54,15 +54,15 @@ struct leader_request {
 struct leader_env {
     void *context;
     void (*series)(void *context, struct series_status *status_out);
-    void (*propose)(void *context, struct block *slot); // see cluster_propose
+    void (*propose)(void *context, struct block *slot); // NULL: a round without one
     void (*read)(void *context, struct read *read);     // comes back through leader_read
-    uint64_t (*ordinal)(
-        void *context);               // of the newest chunk in the log; `series` is not ahead of it
-    uint64_t (*clock)(void *context); // see store_clock
+    // Of the newest chunk in the log; `series` is not ahead of it.
+    uint64_t (*ordinal)(void *context);
+    uint64_t (*clock)(void *context);                     // see store_clock
     int (*refusal)(void *context, struct reason *reason); // see store_refusal
-    uint64_t (*wall_ms)(void *context);
+    uint64_t (*slot_time_ms)(void *context);
     void *(*compress_state)(void *context); // NULL: chunks stay plain
-    void (*wake)(void *context);            // asks for another turn
+    void (*ask_for_turn)(void *context);
 };
 
 struct leader_config {

@@ -32,7 +32,7 @@ static void begin_slot(struct leader *leader)
         .first = above + 1,
         .prev = series->head,
         .prev_hash = series->hash,
-        .timestamp_ms = env->wall_ms(env->context),
+        .timestamp_ms = env->slot_time_ms(env->context),
     };
     slot_begin(&leader->slot, &place, env->compress_state(env->context));
 }
