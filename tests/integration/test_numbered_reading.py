@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 
+import wire
 from cluster import Cluster
 from released import Programs
 from weir_test import CLI, ENVIRONMENT, Server
@@ -130,7 +131,9 @@ def parked_and_replayed_copies_are_plain(folder):
     failing = ("-n", NAME, "--attempts", "1", "--stop-when-empty", "--", "false")
     server.weir("exec", "--subscription", "s", *failing, status=None)
     [parked] = server.events("-n", "/$weir/parked/s")
-    expect("number" not in parked, "the parked copy has no number", parked)
+    with wire.Connection(server) as connection:  # the command line would hide the attributes
+        stored = connection.ask(wire.GET, None, wire.id_key(parked["id"]))[3]
+    expect(b"paid" in stored and b"$n" not in stored and b"$by" not in stored, "the copy", stored)
     server.weir("subscriptions", "replay", "s")
     events = server.events("-n", NAME)
     expect_equal([(e.get("number"), e["attributes"]) for e in events],
