@@ -15,7 +15,7 @@ static const struct argp_option option_table[] = {
     {0},
 };
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static error_t parse_linearizable(int key, char *argument, struct argp_state *state)
 {
     struct read_options *options = state->input;
     (void)argument;
@@ -34,7 +34,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 static const struct argp_child children[] = {{&after_options_argp, 0, NULL, 0}, {0}};
 
 const struct argp read_options_argp = {
-    .options = option_table, .parser = parse, .children = children};
+    .options = option_table, .parser = parse_linearizable, .children = children};
 
 const struct argp_child read_children[] = {
     {&connection_options_argp, 0, NULL, 0}, {&read_options_argp, 0, NULL, 0}, {0}};

@@ -143,7 +143,8 @@ START_TEST(what_cannot_be_asked_for_is_refused_with_a_reason)
          WEIR_ERR_INVALID},
         {{.size = sizeof cases->options, .start = WEIR_START_AT_ID}, WEIR_ERR_INVALID},
         {{.size = sizeof cases->options, .start = WEIR_START_LAST}, WEIR_ERR_LIMIT},
-        {{.size = sizeof cases->options, .start = (enum weir_start)7}, WEIR_ERR_UNSUPPORTED},
+        {{.size = sizeof cases->options, .start = (enum weir_start)8}, WEIR_ERR_UNSUPPORTED},
+        {{.size = sizeof cases->options, .start = WEIR_START_NUMBER}, WEIR_ERR_INVALID},
         {{.size = sizeof cases->options, .credit_bytes = (uint64_t)2 << 30}, WEIR_ERR_LIMIT},
     };
     struct scripted_cluster cluster;
