@@ -206,12 +206,13 @@ static void restore_alone(struct machine *machine)
 {
     enum { LEASE_MS = COUNTER_LEASE_STEP / COUNTERS_PER_MS_MAX + 1 };
     struct world *world = machine->world;
-    uint16_t actor = machine->identity.actor;
-    uint32_t held = actor < machine->held_capacity ? machine->held[actor] : 0;
     for (unsigned i = 0; i < world->consumers_count; i++) {
         consumer_leave(world->consumers[i], machine->index); // nothing is on its way any more
     }
-    history_lose_rest(&world->history, actor, held);
+    for (uint32_t actor = 1; actor < world->history.strands_count; actor++) { // series, too
+        uint32_t held = actor < machine->held_capacity ? machine->held[actor] : 0;
+        history_lose_rest(&world->history, (uint16_t)actor, held);
+    }
     schedule_set(&world->schedule, &machine->start,
                  world_after_ms(world, (int64_t)(machine->life + 1) * LEASE_MS));
 }
