@@ -340,7 +340,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_access_turn(cluster);
     cluster_access_store_seed(cluster);
     cluster_dispatch(cluster); // behind the news, which `after` may name
-    cluster_upgrade_turn(cluster);
+    cluster_answer_upgrades(cluster);
     tell_wants(cluster);
     cluster_repair(cluster);
     cluster_reissue_retry(cluster);

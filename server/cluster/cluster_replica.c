@@ -608,10 +608,7 @@ static void become_done(struct cluster *cluster, struct deferred *deferred, bool
         cluster_access_joined(&cluster->access);
     }
     deferred_free(cluster, deferred);
-    LIST_FOR_EACH(&cluster->peers, link)
-    {
-        peer_end(container_of(link, struct peer, link), 0, "this node introduces itself anew");
-    }
+    peers_end(cluster, "this node introduces itself anew");
     cluster_tell_surely(cluster, &event);
 }
 

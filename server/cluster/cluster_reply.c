@@ -259,8 +259,8 @@ static enum cluster_command_kind command_of(enum cluster_request_kind which)
     return COMMAND_VERIFY;
 }
 
-void cluster_letter_answer(struct cluster *cluster, struct letter *letter, enum wire_error error,
-                           const char *text)
+static void letter_answer(struct cluster *cluster, struct letter *letter, enum wire_error error,
+                          const char *text)
 {
     list_remove(&letter->link);
     letter->kind = LETTER_ANSWERED;
@@ -286,22 +286,53 @@ static bool is_whole_here(struct cluster *cluster, const struct request_cluster 
     return is_whole;
 }
 
+static void take_upgrade(struct cluster *cluster, struct letter *letter)
+{
+    struct reason why_not = {0};
+    bool has_risen;
+    enum wire_error error = cluster_upgrade_begin(cluster, &has_risen, &why_not);
+    if (error) {
+        letter_answer(cluster, letter, error, why_not.text);
+        return;
+    }
+    if (has_risen) {
+        peers_end(cluster, "the format of the cluster has changed");
+    }
+    list_append(&cluster->letters, &letter->link);
+}
+
+void cluster_answer_upgrades(struct cluster *cluster)
+{
+    if (cluster_upgrade_waits(cluster)) {
+        return;
+    }
+    LIST_FOR_EACH(&cluster->letters, link)
+    {
+        struct letter *letter = container_of(link, struct letter, link);
+        if (letter->request.cluster.which == CLUSTER_UPGRADE) {
+            struct reason text;
+            cluster_upgrade_describe(cluster, &text);
+            letter_answer(cluster, letter, 0, text.text);
+        }
+    }
+    cluster->upgrade_until = INSTANT_NEVER;
+}
+
 void cluster_take_request(struct cluster *cluster, struct letter *letter)
 {
     const struct request_cluster *request = &letter->request.cluster;
     if (request->which == CLUSTER_STATUS) {
-        cluster_letter_answer(cluster, letter, 0, "");
+        letter_answer(cluster, letter, 0, "");
         return;
     }
     if (request->which == CLUSTER_UPGRADE) {
-        cluster_upgrade(cluster, letter);
+        take_upgrade(cluster, letter);
         return;
     }
     if (request->which == CLUSTER_LOST && is_whole_here(cluster, request)) {
-        cluster_letter_answer(
-            cluster, letter, WIRE_REFUSED,
-            "nothing was given up: no event in that range is missing or damaged on this "
-            "node, and the other members fetch the events from here");
+        letter_answer(cluster, letter, WIRE_REFUSED,
+                      "nothing was given up: no event in that range is missing or damaged on this "
+                      "node, and the other members fetch the events from here");
         return;
     }
     letter->token = ++cluster->token_next;
@@ -319,7 +350,7 @@ void cluster_take_request(struct cluster *cluster, struct letter *letter)
             },
     };
     if (cluster_tell(cluster, &event)) {
-        cluster_letter_answer(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        letter_answer(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
     }
 }
 
@@ -329,7 +360,7 @@ void cluster_answer(struct cluster *cluster, uint64_t token, int result, const c
     {
         struct letter *letter = container_of(link, struct letter, link);
         if (letter->token == token) {
-            cluster_letter_answer(cluster, letter, result ? WIRE_REFUSED : 0, text);
+            letter_answer(cluster, letter, result ? WIRE_REFUSED : 0, text);
             return;
         }
     }
@@ -339,8 +370,7 @@ void cluster_refuse_letters(struct cluster *cluster)
 {
     struct list_node *link;
     while ((link = list_first(&cluster->letters)) != NULL) {
-        cluster_letter_answer(
-            cluster, container_of(link, struct letter, link), WIRE_SHUTTING_DOWN,
-            "this node is stopping: the other members may still complete the request");
+        letter_answer(cluster, container_of(link, struct letter, link), WIRE_SHUTTING_DOWN,
+                      "this node is stopping: the other members may still complete the request");
     }
 }

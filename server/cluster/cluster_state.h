@@ -190,13 +190,20 @@ void cluster_dispatch(struct cluster *cluster);
 
 // --- format_gate.c -----------------------------------------------------------------------------
 
-// Makes a higher format durable, publishes it and ends all links. ERR_BUSY: this node is changing
-// its identity; ERR_MEMORY, or an error of the disk.
+// Makes a higher format durable, and publishes it. The caller must then end all links. ERR_BUSY:
+// this node is changing its identity; ERR_MEMORY, or an error of the disk.
 int format_gate_raise(struct cluster *cluster, uint32_t format) MUST_CHECK;
 // False if a proven peer would be in this node's cluster, and cannot read its format.
 bool format_gate_accepts(const struct peer *peer, struct reason *why_not);
-// Adopts a higher format of a linked peer, which ends the link. To be called before each message.
-void format_gate_follow(struct peer *peer, bool brings_chunks);
+enum format_outcome {
+    FORMAT_FITS,
+    FORMAT_CHANGES,   // all links must end
+    FORMAT_UNKNOWN,   // this link must end, see `why`
+    FORMAT_NOT_SAVED, // likewise
+};
+// Adopts a higher format of a linked peer. To be called before each of its messages.
+enum format_outcome format_gate_follow(const struct peer *peer, bool brings_chunks,
+                                       struct reason *why) MUST_CHECK;
 // The format that this node has after it has founded or joined that cluster.
 uint32_t format_gate_choose(const struct cluster *cluster, const struct replica_become *become);
 
@@ -301,19 +308,41 @@ void member_names_add_unable(struct member_names *names, const struct cluster *c
 
 // --- cluster_upgrade.c -------------------------------------------------------------------------
 
-void cluster_upgrade(struct cluster *cluster, struct letter *letter); // takes over the letter
-void cluster_upgrade_turn(struct cluster *cluster); // answers once the members have followed
+// Raises the format, unless it is the newest. *has_risen_out: the caller must end all links.
+enum wire_error cluster_upgrade_begin(struct cluster *cluster, bool *has_risen_out,
+                                      struct reason *why_not) MUST_CHECK;
+// Whether the answer must still wait for members to follow.
+bool cluster_upgrade_waits(const struct cluster *cluster);
+void cluster_upgrade_describe(const struct cluster *cluster, struct reason *text_out);
 
 // --- cluster_reply.c ---------------------------------------------------------------------------
 
 // Answers a CLUSTER request, or gives it to the replica. Takes over the letter.
 void cluster_take_request(struct cluster *cluster, struct letter *letter);
 void cluster_answer(struct cluster *cluster, uint64_t token, int result, const char *text);
-// Unless there is an error, the answer has the status of the cluster, too.
-void cluster_letter_answer(struct cluster *cluster, struct letter *letter, enum wire_error error,
-                           const char *text);
-void cluster_refuse_letters(struct cluster *cluster); // those that the replica has, at the end
-void cluster_publish_alarms(struct cluster *cluster); // in the node, for alarms_list
+void cluster_answer_upgrades(struct cluster *cluster); // once the members have followed
+void cluster_refuse_letters(struct cluster *cluster);  // those that the replica has, at the end
+void cluster_publish_alarms(struct cluster *cluster);  // in the node, for alarms_list
+
+// Where this node's copy of a strand ends, as of the port's last refresh; NULL: nothing is held.
+static inline const struct strand_end *cluster_end(const struct cluster *cluster, uint16_t actor)
+{
+    uint32_t count;
+    const struct strand_end *ends = store_port_ends(cluster->service->port, &count);
+    uint32_t low = 0;
+    while (low < count) {
+        uint32_t middle = low + (count - low) / 2;
+        if (ends[middle].actor == actor) {
+            return &ends[middle];
+        }
+        if (ends[middle].actor < actor) {
+            low = middle + 1;
+        } else {
+            count = middle;
+        }
+    }
+    return NULL;
+}
 
 // Where this node's copy of a strand ends, as of the port's last refresh; NULL: nothing is held.
 static inline const struct strand_end *cluster_end(const struct cluster *cluster, uint16_t actor)

@@ -27,24 +27,25 @@ static bool is_large(const struct cluster *cluster)
     return replica_active_count(cluster->replica) > LINKS_FULL_MESH;
 }
 
-static void answer(struct cluster *cluster, struct letter *letter, const char *state)
+void cluster_upgrade_describe(const struct cluster *cluster, struct reason *text_out)
 {
     struct member_names lacking = {0};
-    struct reason text;
+    struct reason head;
     name_lacking(&lacking, cluster);
-    reason_set(&text, 0, "the cluster %s format %d", state, FORMAT_NEWEST);
-    struct reason head = text;
+    reason_set(&head, 0, "the cluster %s has format %d",
+               cluster->upgrade_until.ns == INSTANT_NEVER.ns ? "already" : "now", FORMAT_NEWEST);
+    *text_out = head;
     if (lacking.count > 0 && is_large(cluster)) {
-        reason_set(&text, 0, "%s; %u of %u members have confirmed it, and pass it on to the others",
+        reason_set(text_out, 0,
+                   "%s; %u of %u members have confirmed it, and pass it on to the others",
                    head.text, lacking.members - lacking.count, lacking.members);
     } else if (lacking.count > 0) {
-        reason_set(&text, 0, "%s; these members adopt it when they are connected: %.*s", head.text,
-                   (int)lacking.text.length, (const char *)lacking.text.data);
+        reason_set(text_out, 0, "%s; these members adopt it when they are connected: %.*s",
+                   head.text, (int)lacking.text.length, (const char *)lacking.text.data);
     } else if (lacking.members > 1) {
-        reason_set(&text, 0, "%s; all %u members know it", head.text, lacking.members);
+        reason_set(text_out, 0, "%s; all %u members know it", head.text, lacking.members);
     }
     buffer_deinit(&lacking.text);
-    cluster_letter_answer(cluster, letter, 0, text.text);
 }
 
 static enum wire_error raise_format(struct cluster *cluster, struct reason *why_not)
@@ -73,48 +74,31 @@ static enum wire_error raise_format(struct cluster *cluster, struct reason *why_
     return 0;
 }
 
-void cluster_upgrade(struct cluster *cluster, struct letter *letter)
+enum wire_error cluster_upgrade_begin(struct cluster *cluster, bool *has_risen_out,
+                                      struct reason *why_not)
 {
     const struct identity *identity = node_identity(cluster->node);
-    if (identity->actor == 0 || identity_format(identity) < FORMAT_NEWEST) {
-        struct reason why_not = {0};
-        enum wire_error error = raise_format(cluster, &why_not);
-        if (error) {
-            cluster_letter_answer(cluster, letter, error, why_not.text);
-            return;
-        }
-        cluster->upgrade_until = instant_add(cluster->service->now, duration_ms(MEMBERS_WAIT_MS));
+    *has_risen_out = false;
+    if (identity->actor != 0 && identity_format(identity) == FORMAT_NEWEST) {
+        return 0;
     }
-    if (cluster->upgrade_until.ns == INSTANT_NEVER.ns) {
-        answer(cluster, letter, "already has");
-        return;
+    enum wire_error error = raise_format(cluster, why_not);
+    if (error) {
+        return error;
     }
-    list_append(&cluster->letters, &letter->link);
+    *has_risen_out = true;
+    cluster->upgrade_until = instant_add(cluster->service->now, duration_ms(MEMBERS_WAIT_MS));
+    return 0;
 }
 
-static bool have_members_confirmed(const struct cluster *cluster)
+bool cluster_upgrade_waits(const struct cluster *cluster)
 {
+    if (cluster->upgrade_until.ns == INSTANT_NEVER.ns ||
+        instant_reached(cluster->upgrade_until, cluster->service->now)) {
+        return false;
+    }
     struct member_names lacking = {0};
     name_lacking(&lacking, cluster);
     buffer_deinit(&lacking.text);
-    return is_large(cluster) ? lacking.members - lacking.count > LINKS_WANTED : lacking.count == 0;
-}
-
-void cluster_upgrade_turn(struct cluster *cluster)
-{
-    if (cluster->upgrade_until.ns == INSTANT_NEVER.ns) {
-        return;
-    }
-    if (!instant_reached(cluster->upgrade_until, cluster->service->now) &&
-        !have_members_confirmed(cluster)) {
-        return;
-    }
-    cluster->upgrade_until = INSTANT_NEVER;
-    LIST_FOR_EACH(&cluster->letters, link)
-    {
-        struct letter *letter = container_of(link, struct letter, link);
-        if (letter->request.cluster.which == CLUSTER_UPGRADE) {
-            answer(cluster, letter, "now has");
-        }
-    }
+    return is_large(cluster) ? lacking.members - lacking.count <= LINKS_WANTED : lacking.count > 0;
 }

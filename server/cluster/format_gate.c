@@ -37,10 +37,6 @@ int format_gate_raise(struct cluster *cluster, uint32_t format)
     if (identity.actor != 0) {
         service_log(cluster->service, LOG_INFO, "the cluster now has format %u", format);
     }
-    LIST_FOR_EACH(&cluster->peers, link)
-    {
-        peer_end(container_of(link, struct peer, link), 0, "the format of the cluster has changed");
-    }
     return 0;
 }
 
@@ -87,34 +83,32 @@ static bool is_member_link(const struct peer *peer)
 
 // A copy of a member, or a cluster that this node only might join, must not end the way back to an
 // older version. So their format counts only when their chunks arrive.
-void format_gate_follow(struct peer *peer, bool brings_chunks)
+enum format_outcome format_gate_follow(const struct peer *peer, bool brings_chunks,
+                                       struct reason *why)
 {
     struct cluster *cluster = peer->cluster;
     const struct peer_hello *hello = &peer->hello->message.hello;
     if (hello->format <= own_format(cluster) || peer->state != PEER_LINKED ||
         is_of_other_cluster(cluster, hello)) {
-        return;
+        return FORMAT_FITS;
     }
     if (!brings_chunks && (node_actor(cluster->node) == 0 || !is_member_link(peer))) {
-        return;
+        return FORMAT_FITS;
     }
-    struct reason text;
     if (hello->format > FORMAT_NEWEST) {
-        reason_set(&text, 0,
+        reason_set(why, 0,
                    "the cluster has format %u, which weir " WEIR_VERSION
                    " cannot read: upgrade that node",
                    hello->format);
-        cluster_complain(cluster, peer->name, text.text);
-        peer_end(peer, REFUSAL_VERSION, text.text);
-        return;
+        return FORMAT_UNKNOWN;
     }
     int err = format_gate_raise(cluster, hello->format);
     if (err && err != ERR_BUSY) {
-        reason_set(&text, 0, "cannot write format %u to this node's identity (%s): trying again",
+        reason_set(why, 0, "cannot write format %u to this node's identity (%s): trying again",
                    hello->format, err_text(err));
-        cluster_complain(cluster, peer->name, text.text);
+        return FORMAT_NOT_SAVED;
     }
-    peer_end(peer, 0, "this node does not have the format of the cluster yet");
+    return FORMAT_CHANGES; // after ERR_BUSY, by the hellos of the new identity
 }
 
 // --- A new identity ----------------------------------------------------------------------------

@@ -347,6 +347,18 @@ void peer_upgraded(struct peer *peer, struct bytes binding, const char *why)
     }
 }
 
+static void follow_format(struct peer *peer, bool brings_chunks)
+{
+    struct reason why;
+    enum format_outcome outcome = format_gate_follow(peer, brings_chunks, &why);
+    if (outcome == FORMAT_CHANGES) {
+        peers_end(peer->cluster, "the format of the cluster has changed");
+    } else if (outcome != FORMAT_FITS) {
+        cluster_complain(peer->cluster, peer->name, why.text);
+        peer_end(peer, outcome == FORMAT_UNKNOWN ? REFUSAL_VERSION : 0, why.text);
+    }
+}
+
 // The last step of the greeting, on both sides: now the replica learns of the link.
 static void take_proof(struct peer *peer, const struct peer_proof *proof)
 {
@@ -403,7 +415,7 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     if (!uuid_is_zero(&peer->hello->message.hello.access_on)) {
         peer->cluster->access.is_stale = true; // the next turn looks whether that counts
     }
-    format_gate_follow(peer, false);
+    follow_format(peer, false);
 }
 
 // --- What comes in -----------------------------------------------------------------------------
@@ -429,7 +441,7 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
         .message = {.link = peer->id, .message = message},
     };
     int err = 0;
-    format_gate_follow(peer, message->kind == PEER_CHUNKS);
+    follow_format(peer, message->kind == PEER_CHUNKS);
     if (peer->state == PEER_ENDED) {
         return ERR_CLOSED;
     }
@@ -693,6 +705,14 @@ void peer_end(struct peer *peer, uint32_t refusal, const char *text)
     timer_clear(&peer->cluster->service->timers, &peer->timer);
     peer_mark_ready(peer);
     service_wake(peer->cluster->service); // for the turn that tells the replica
+}
+
+void peers_end(struct cluster *cluster, const char *text)
+{
+    LIST_FOR_EACH(&cluster->peers, link)
+    {
+        peer_end(container_of(link, struct peer, link), 0, text);
+    }
 }
 
 void peer_release(struct peer *peer)

@@ -133,6 +133,9 @@ void peer_send(struct peer *peer, const struct peer_message *message);
 // Ends the link from inside: says why, if `refusal` is not 0.
 void peer_end(struct peer *peer, uint32_t refusal, const char *text);
 
+// Ends all links, because the hellos of this node are out of date.
+void peers_end(struct cluster *cluster, const char *text);
+
 // Sends the ends of channels that the durable subscriptions have queued for any link, and ends the
 // links that they have asked to close.
 void peers_flush_forwards(struct cluster *cluster);

@@ -60,7 +60,7 @@ struct world {
     struct ledger **ledgers; // of durable subscriptions
     unsigned ledgers_count;
     struct happening upgrade; // upgrade.h
-    struct happening look; // at what nodes hold of groups
+    struct happening look;    // at what nodes hold of groups
     struct admin *admin;
     struct tokens *tokens;
     struct access_book *access;
