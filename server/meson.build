@@ -162,6 +162,8 @@ frontend_sources = files(
   'frontend/output.c',
   'frontend/peer.c',
   'frontend/http/answer.c',
+  'frontend/http/backwards.c',
+  'frontend/http/conditions.c',
   'frontend/http/cursor.c',
   'frontend/http/event.c',
   'frontend/http/gate.c',

@@ -47,6 +47,7 @@ integration_tests = {
   'links': 240,
   'membership': 240,
   'numbered_cli': 180,
+  'numbered_http': 120,
   'numbered_reading': 180,
   'numbered_cluster': 180,
   'operations': 120,

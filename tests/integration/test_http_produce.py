@@ -6,49 +6,8 @@ import threading
 from http.client import HTTPConnection
 
 from cluster import Cluster
+from http_requests import LINES, Answer, ask, post, refused
 from weir_test import SLOWNESS, Server, expect, expect_equal, main, test
-
-LINES = {"Content-Type": "application/x-ndjson"}
-
-
-class Answer:
-    """A whole answer to one request."""
-
-    def __init__(self, response):
-        self.status = response.status
-        self.headers = {key.lower(): value for key, value in response.getheaders()}
-        self.body = response.read()
-
-    def json(self):
-        return json.loads(self.body)
-
-    def __repr__(self):
-        return f"{self.status} {self.headers} {self.body[:1000]!r}"
-
-
-def ask(server, method, target, body=None, headers=None, status=200):
-    """One request on a connection of its own; Failure unless it has that status."""
-    connection = HTTPConnection("127.0.0.1", server.port, timeout=20 * SLOWNESS)
-    try:
-        connection.request(method, target, body, headers or {})
-        answer = Answer(connection.getresponse())
-    finally:
-        connection.close()
-    expect(answer.status == status, f"{method} {target[:200]}: expected {status}", answer)
-    if status >= 400:
-        expect_equal(answer.headers["content-type"], "application/problem+json", "type of an error")
-        expect_equal(answer.json()["status"], status, "status in the body")
-    return answer
-
-
-def post(server, target, body=b"", headers=None, status=201):
-    return ask(server, "POST", target, body, headers, status)
-
-
-def refused(server, target, body=b"", headers=None, status=400):
-    """The sentence."""
-    return post(server, target, body, headers, status).json()["detail"]
-
 
 # --- Producing ------------------------------------------------------------------------------------
 
@@ -152,7 +111,7 @@ def wrong_requests_store_nothing_and_say_why(folder):
         said = refused(server, target, "x")
         expect(word in said, f"{target}: {word} is not said", said)
     conditions = ("If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since", "If")
-    for name in ("Idempotency-Key", "Producer-Id", "Content-Encoding", "If-Range", *conditions):
+    for name in ("Producer-Name", "Content-Encoding", "If-Range", *conditions):
         said = refused(server, "/events/a", "x", {name: "*"}, status=501)
         expect(name in said, f"{name} is not named", said)
     said = refused(server, "/events/a", "x", {"ce-type": "%C0%A0"})

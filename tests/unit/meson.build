@@ -118,7 +118,7 @@ unit_tests += {
 unit_tests += {
   'server/frontend/http': {
     'dependencies': [frontend, node, storage, wire, text, model, base],
-    'names': ['cursor', 'gate', 'http', 'media', 'parser', 'produce', 'read', 'target'],
+    'names': ['conditions', 'cursor', 'gate', 'http', 'media', 'parser', 'produce', 'read', 'target'],
     'sources': files(
       'server/native_fixture.c',
       'server/node_fixture.c',

@@ -6,6 +6,7 @@
 #include "server/frontend/http/answer.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -37,6 +38,8 @@ static const char *status_text(unsigned status)
         {404, "Not Found"},
         {405, "Method Not Allowed"},
         {408, "Request Timeout"},
+        {409, "Conflict"},
+        {412, "Precondition Failed"},
         {413, "Content Too Large"},
         {415, "Unsupported Media Type"},
         {431, "Request Header Fields Too Large"},
@@ -88,6 +91,13 @@ void http_add_header(struct http *http, const char *name, struct bytes value)
     }
     json_write(&to, "\r\n");
     note_error(http, to.err);
+}
+
+void http_add_number_header(struct http *http, const char *name, uint64_t number)
+{
+    char text[24];
+    snprintf(text, sizeof text, "%" PRIu64, number);
+    http_add_header(http, name, bytes_of_text(text));
 }
 
 // The time as HTTP wants it, made anew when a second has passed.
@@ -164,6 +174,7 @@ int http_answer_problem(struct http *http, const struct http_problem *problem, c
     json_write_format(&to, "{\"type\":\"urn:weir:%s\",\"title\":\"%s\",\"status\":%u,\"detail\":",
                       problem->type, status_text(problem->status), problem->status);
     json_write_string(&to, bytes_of_text(detail));
+    json_write(&to, problem->members != NULL ? problem->members : "");
     json_write(&to, "}\n");
     if (problem->status == 401) {
         http_add_header(http, "WWW-Authenticate", bytes_of_text("Bearer"));

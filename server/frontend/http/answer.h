@@ -10,6 +10,7 @@
 struct http_problem {
     unsigned status;
     const char *type;
+    const char *members; // more JSON for the body, each member after a comma; NULL: none
 };
 static const struct http_problem HTTP_BAD_REQUEST = {400, "bad_request"};
 static const struct http_problem HTTP_BAD_PARAMETER = {400, "bad_parameter"};
@@ -26,6 +27,7 @@ static const struct http_problem HTTP_NOT_IMPLEMENTED = {501, "not_implemented"}
 
 // A header that the next answer gets. Bytes that would end it are left out.
 void http_add_header(struct http *http, const char *name, struct bytes value);
+void http_add_number_header(struct http *http, const char *name, uint64_t number);
 
 // A whole answer. `type` NULL: no body.
 void http_answer(struct http *http, unsigned status, const char *type, struct bytes body);

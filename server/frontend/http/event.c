@@ -107,8 +107,13 @@ static int read_attributes(struct http *http, struct bytes rest, char type[TYPE_
 }
 
 // The data may be a page that somebody else has written: a browser must not run it as this node's.
-static int begin_raw(struct http *http, const struct event *event)
+static int begin_raw(struct http *http, const struct slice *slice, const struct event *event)
 {
+    const struct event_id id = {.counter = slice->first, .actor = slice->actor};
+    uint64_t number = event_number_or_0(id, event);
+    if (number > 0) {
+        http_add_number_header(http, "Weir-Number", number);
+    }
     char type[TYPE_LENGTH_MAX + 1] = "application/octet-stream";
     int err = read_attributes(http, event->attributes, type);
     if (err == 0) {
@@ -152,7 +157,7 @@ void http_event_take(struct http *http, struct session_item *item)
     int err = slice_next(&rest, &slice);
     err = err != 0 ? err : event_next(&slice.events, &sending->event);
     if (err == 0) {
-        err = sending->is_raw ? begin_raw(http, &sending->event) : begin_json(http, &slice);
+        err = sending->is_raw ? begin_raw(http, &slice, &sending->event) : begin_json(http, &slice);
     }
     if (err != 0) {
         http_cut(http);

@@ -8,6 +8,7 @@
 #include "proto/base/list.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/media.h"
+#include "server/frontend/http/parameter.h"
 #include "server/frontend/http/settings.h"
 #include "server/session/readiness.h"
 #include "server/turn.h"
@@ -276,8 +277,61 @@ static int admit_head(struct http *http, struct http_request *request, bool is_a
                : buffer_append(&http->out, bytes_of_text("HTTP/1.1 100 Continue\r\n\r\n"));
 }
 
+static int ask_route(struct http *http, struct http_request *request);
+
+// A linearizable read keeps a copy of its head while it waits for the barrier. Then it is parsed
+// again, and goes to its own route.
+static int ask_barrier(struct http *http, struct http_request *request)
+{
+    const struct request barrier = {.kind = REQUEST_BARRIER, .id = http->request_id};
+    if (request->message.length > HTTP_HEAD_BYTES_MAX) {
+        return http_answer_problem(
+            http, &HTTP_TOO_LARGE,
+            "a linearizable read has at most %d bytes: send it without a body",
+            HTTP_HEAD_BYTES_MAX);
+    }
+    int err = buffer_append(&http->deferred_head, request->message);
+    if (err != 0) {
+        return err;
+    }
+    return session_submit(http->session, &barrier, request->now);
+}
+
+static void end_barrier(struct http *http)
+{
+    buffer_deinit(&http->deferred_head);
+}
+
+static void take_barrier(struct http *http, struct session_item *item)
+{
+    const struct reply *reply = &item->head;
+    if (reply->kind == REPLY_ERROR) {
+        // A node that was started with --read-only refuses barriers: another node can answer.
+        enum wire_error code = reply->error.code;
+        http_answer_error(http, code == WIRE_REFUSED ? WIRE_NOT_MEMBER : code, reply->error.text);
+        return;
+    }
+    struct buffer head = http->deferred_head;
+    http->deferred_head = (struct buffer){0};
+    http->route = NULL;
+    struct http_request request = {.now = service_now(http->config.service),
+                                   .has_passed_barrier = true};
+    int err = read_head(http, buffer_bytes(&head), &request);
+    if (err == 0) {
+        err = ask_route(http, &request);
+    }
+    if (err != 0 && err != HTTP_ANSWERED) {
+        http_answer_error(http, WIRE_BUSY, bytes_of_text(TEXT_NO_MEMORY));
+    }
+    http_target_deinit(&request.target);
+    buffer_deinit(&request.joined);
+    buffer_deinit(&head);
+}
+
 static int ask_route(struct http *http, struct http_request *request)
 {
+    static const struct http_route barrier = {
+        .ask = ask_barrier, .take = take_barrier, .end = end_barrier};
     struct bytes path = request->target.raw_path;
     const char *verbs = http_route_verbs(path);
     http->keeps_alive = request->head.keeps_alive && !readiness_is_stopping(http->config.service);
@@ -292,6 +346,14 @@ static int ask_route(struct http *http, struct http_request *request)
         http_add_header(http, "Allow", bytes_of_text(verbs));
         return http_answer_problem(http, &HTTP_WRONG_METHOD, "this path takes only %s", verbs);
     }
+    bool is_linearizable = false;
+    if (http->route->reads_events &&
+        http_flag_read(http, &request->target, "linearizable", &is_linearizable) != 0) {
+        return HTTP_ANSWERED;
+    }
+    if (is_linearizable && !request->has_passed_barrier) {
+        http->route = &barrier;
+    }
     http->request_id++;
     int err = http->route->ask(http, request);
     if (err != 0) {
@@ -305,7 +367,7 @@ static int ask_route(struct http *http, struct http_request *request)
 static int take_message(struct http *http, struct bytes message, bool is_new, bool is_all,
                         struct instant now)
 {
-    struct http_request request = {.now = now};
+    struct http_request request = {.message = message, .now = now};
     int err = read_head(http, message, &request);
     if (err == 0 && is_new) {
         err = admit_head(http, &request, is_all);
@@ -373,7 +435,8 @@ static int http_feed(struct frontend *frontend, struct bytes bytes, struct insta
         http_answer_problem(http, &HTTP_TOO_LARGE, "the request is longer than %llu bytes",
                             (unsigned long long)FRAME_BYTES_MAX);
     } else if (is_new || is_all) {
-        outcome = take_message(http, bytes, is_new, is_all, now);
+        struct bytes message = bytes_of(bytes.data, is_all ? *wanted_out : bytes.length);
+        outcome = take_message(http, message, is_new, is_all, now);
     }
     if (outcome == SESSION_SATURATED) {
         http->receiver = (struct http_receiver){0}; // it comes again, from its beginning

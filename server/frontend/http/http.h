@@ -22,12 +22,14 @@ struct http;
 
 // A request, as long as a call lasts.
 struct http_request {
+    struct bytes message; // the request as it came
     struct http_head head;
     struct http_target target;
     struct bytes rest; // of the path: "food/eggs" of "/events/food/eggs"; data NULL of "/events"
     struct bytes body;
     struct buffer joined; // the body, if it came in chunks
     struct instant now;
+    bool has_passed_barrier;
 };
 
 // One thing that can be asked for.
@@ -49,6 +51,8 @@ struct http_route {
 
     // The request is answered, or the client gone: frees what was kept for it. NULL: nothing was.
     void (*end)(struct http *http);
+
+    bool reads_events; // it takes ?linearizable
 };
 
 struct http {
@@ -71,16 +75,17 @@ struct http {
     void *kept;    // by the route, until its `end`
     unsigned note; // the route's own: what `take` must know of the request
     bool is_1_0;
-    bool is_head;          // no body is sent
-    bool keeps_alive;      // the connection, afterwards
-    bool has_begun;        // the head of the answer is in `out`
-    bool is_endless;       // the answer has no end: what the client sends means nothing
-    bool is_event_source;  // it takes server-sent events: any status but 200 ends it for good
-    uint64_t unread;       // bytes that still come of the request, whether it is answered or not
-    bool is_over;          // nothing more is answered, and the connection ends
-    char date[30];         // "Sat, 21 Nov 2026 01:56:39 GMT"
-    uint64_t date_second;  // when that was
-    struct buffer headers; // that the answer gets besides the usual ones, "Name: value\r\n"
+    bool is_head;         // no body is sent
+    bool keeps_alive;     // the connection, afterwards
+    bool has_begun;       // the head of the answer is in `out`
+    bool is_endless;      // the answer has no end: what the client sends means nothing
+    bool is_event_source; // it takes server-sent events: any status but 200 ends it for good
+    uint64_t unread;      // bytes that still come of the request, whether it is answered or not
+    bool is_over;         // nothing more is answered, and the connection ends
+    char date[30];        // "Sat, 21 Nov 2026 01:56:39 GMT"
+    uint64_t date_second; // when that was
+    struct buffer deferred_head; // of a request that waits for a barrier
+    struct buffer headers;       // that the answer gets besides the usual ones, "Name: value\r\n"
 
     struct buffer out;
     size_t out_sent;

@@ -159,10 +159,11 @@ void http_namespaces_take(struct http *http, struct session_item *item)
     }
     struct json_writer to = http_piece(http);
     json_write(&to, is_array && is_first ? "{\"namespaces\":[" : "");
+    struct bytes versions = reply->namespaces.versions;
     for (struct bytes rows = reply->namespaces.rows; to.err == 0 && rows.length > 0;) {
         to.err = namespace_row_next(&rows, &row);
         json_write(&to, is_array && !is_first ? "," : "");
-        info_put_namespace(&row, &to);
+        info_put_namespace(&row, namespace_version_next(&versions), &to);
         json_write(&to, is_array ? "" : "\n");
         is_first = false;
     }

@@ -26,3 +26,16 @@ bool http_accepts(const struct http_head *head, const char *type)
     }
     return is_found;
 }
+
+void http_append_unquoted(struct bytes value, struct buffer *out)
+{
+    bool is_quoted = false;
+    for (size_t i = 0; i < value.length; i++) {
+        if (value.data[i] == '"') {
+            is_quoted = !is_quoted;
+            continue;
+        }
+        i += is_quoted && value.data[i] == '\\' && i + 1 < value.length;
+        out->data[out->length++] = value.data[i];
+    }
+}

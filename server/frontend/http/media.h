@@ -8,3 +8,7 @@ bool http_type_is(struct bytes value, const char *type);
 
 // Whether the client names the type in Accept. "*/*" names none: everybody sends that.
 bool http_accepts(const struct http_head *head, const char *type);
+
+// Appends a header's value without its quotes, inside which a backslash escapes the next character.
+// `out` must have room for the whole value.
+void http_append_unquoted(struct bytes value, struct buffer *out);

@@ -1,12 +1,16 @@
 // POST: the body is an event, or with application/x-ndjson on /events a line of JSON is one, and
-// all of them are one produce. The service copies what it takes, so nothing is kept here but
-// whether the client wants to know how many events and nodes there are.
+// all of them are one produce. The service copies what it takes, so only the request's
+// conditions are kept here, and whether the client wants to know how many events and nodes there
+// are.
 
 #include <ctype.h>
+#include <inttypes.h>
 
 #include "proto/base/utf8.h"
+#include "proto/text/calendar.h"
 #include "proto/text/event_json.h"
 #include "server/frontend/http/answer.h"
+#include "server/frontend/http/conditions.h"
 #include "server/frontend/http/cursor.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/parameter.h"
@@ -60,20 +64,6 @@ static int add_parameter(struct http *http, struct order *order, struct bytes va
     return add_attribute(http, order, key, value);
 }
 
-// What quotes hold, in which a backslash stands before any character; as HTTP says. Appends.
-static void append_unquoted(struct bytes value, struct buffer *out)
-{
-    bool is_quoted = false;
-    for (size_t i = 0; i < value.length; i++) {
-        if (value.data[i] == '"') {
-            is_quoted = !is_quoted;
-            continue;
-        }
-        i += is_quoted && value.data[i] == '\\' && i + 1 < value.length;
-        out->data[out->length++] = value.data[i];
-    }
-}
-
 // "ce-type: com.example.made" of CloudEvents. order->text has room for all of them.
 static int add_cloud_header(struct http *http, struct order *order,
                             const struct http_header *header)
@@ -84,7 +74,7 @@ static int add_cloud_header(struct http *http, struct order *order,
         text->data[text->length++] = (uint8_t)tolower(header->name.data[i]);
     }
     size_t begin = text->length;
-    append_unquoted(header->value, text);
+    http_append_unquoted(header->value, text);
     struct bytes coded = bytes_of(text->data + begin, text->length - begin);
     text->length = begin; // decoded where it lies, since that makes nothing longer
     int err = http_percent_decode(coded, false, text);
@@ -117,7 +107,7 @@ static int read_header(struct http *http, struct order *order, const struct http
     }
     bool is_coded =
         http_name_is(name, "content-encoding") && !http_name_is(header->value, "identity");
-    if (is_coded || http_name_is(name, "idempotency-key") || begins_with(name, "producer-")) {
+    if (is_coded || (begins_with(name, "producer-") && !http_is_condition_header(name))) {
         return http_answer_problem(
             http, &HTTP_NOT_IMPLEMENTED,
             "nothing was stored: this version of weir cannot do what %.*s asks for",
@@ -261,17 +251,64 @@ static int append_lines(struct http *http, const struct order *order, struct byt
     return err;
 }
 
+static int submit_plain(struct http *http, const struct order *order, struct bytes events,
+                        uint32_t count, struct instant now)
+{
+    const struct request request = {
+        .kind = REQUEST_PRODUCE,
+        .id = http->request_id,
+        .produce = {.after = order->after,
+                    .events_count = count,
+                    .events = events,
+                    .replicas = (uint32_t)order->replicas,
+                    .replicas_timeout_ms = order->after.timeout_ms},
+    };
+    return session_submit(http->session, &request, now);
+}
+
+static int submit_numbered(struct http *http, const struct order *order, struct bytes events,
+                           uint32_t count, struct instant now)
+{
+    struct http_conditions *conditions = http->kept;
+    if (order->replicas > 0) {
+        http_conditions_answer_error(
+            http, conditions, WIRE_INVALID_ARGUMENT,
+            bytes_of_text("nothing was stored: omit replicas, because a majority of the voters "
+                          "stores a request with an expected version, a key or a producer"));
+        return HTTP_ANSWERED;
+    }
+    struct event first;
+    struct bytes rest = events;
+    if (event_next(&rest, &first) == 0 && buffer_append(&conditions->name, first.name) != 0) {
+        return ERR_MEMORY;
+    }
+    const struct request request = {
+        .kind = REQUEST_NUMBERED,
+        .id = http->request_id,
+        .numbered = {.after = order->after,
+                     .events_count = count,
+                     .events = events,
+                     .conditions = conditions->asked},
+    };
+    return session_submit(http->session, &request, now);
+}
+
 int http_produce(struct http *http, struct http_request *asked)
 {
     struct order order = {0};
     struct buffer events = {0};
-    struct request request = {.kind = REQUEST_PRODUCE, .id = http->request_id};
-    struct request_produce *produce = &request.produce;
-    int err = read_order(http, &order, asked);
+    uint32_t count = 0;
+    struct http_conditions *conditions = NULL;
+    int err = http_conditions_read(http, asked, &conditions);
+    if (err != 0) {
+        return err;
+    }
+    http->kept = conditions;
+    err = read_order(http, &order, asked);
     if (err == 0 && order.has_lines) {
-        err = append_lines(http, &order, asked->body, &events, &produce->events_count);
+        err = append_lines(http, &order, asked->body, &events, &count);
     } else if (err == 0) {
-        produce->events_count = 1;
+        count = 1;
         err = append_event(&events, buffer_bytes(&order.name), asked->body, order.attributes,
                            order.attributes_count, order.parent);
     }
@@ -279,11 +316,9 @@ int http_produce(struct http *http, struct http_request *asked)
         bool has_slash = order.name.length == 0 || order.name.data[0] == '/';
         http->note = (order.has_lines ? NOTE_LINES : 0u) |
                      (order.replicas > 0 ? NOTE_REPLICAS : 0u) | (has_slash ? 0u : NOTE_NO_SLASH);
-        produce->after = order.after;
-        produce->events = buffer_bytes(&events);
-        produce->replicas = (uint32_t)order.replicas;
-        produce->replicas_timeout_ms = order.after.timeout_ms;
-        err = session_submit(http->session, &request, asked->now);
+        err = conditions != NULL
+                  ? submit_numbered(http, &order, buffer_bytes(&events), count, asked->now)
+                  : submit_plain(http, &order, buffer_bytes(&events), count, asked->now);
     }
     buffer_deinit(&events);
     buffer_deinit(&order.name);
@@ -292,26 +327,49 @@ int http_produce(struct http *http, struct http_request *asked)
     return err;
 }
 
+void http_produce_end(struct http *http)
+{
+    http_conditions_free(http->kept);
+    http->kept = NULL;
+}
+
 // --- The answer --------------------------------------------------------------------------------
 
-void http_produce_take(struct http *http, struct session_item *item)
+static void put_verdict(const struct produce_verdict *verdict, struct json_writer *to)
 {
-    const struct reply *reply = &item->head;
-    const struct reply_produced *produced = &reply->produced;
+    if (verdict->number > 0) {
+        char time[TIMESTAMP_TEXT_LENGTH + 1];
+        timestamp_format(verdict->time_ms, time);
+        json_write_format(to, ",\"number\":%" PRIu64 ",\"timestamp\":\"%s\"", verdict->number,
+                          time);
+    }
+    json_write_format(to, ",\"repeated\":%s",
+                      verdict->outcome == OUTCOME_REPEATED ? "true" : "false");
+}
+
+// `verdict` is NULL for a plain produce. The id is unknown only for the repeat of an old sequence.
+static void answer_stored(struct http *http, const struct reply_produced *produced,
+                          const struct produce_verdict *verdict, struct bytes cursor)
+{
     char location[] = "/event/0000000000000000000000000";
     char *id = location + strlen("/event/");
     struct buffer body = {0};
     struct json_writer to = {.out = &body};
-    if (reply->kind == REPLY_ERROR) {
-        http_answer_error(http, reply->error.code, reply->error.text);
-        return;
+    bool has_id = !event_id_is_none(produced->first);
+    if (has_id) {
+        event_id_format(produced->first, id);
+        http_add_header(http, "Location", bytes_of_text(location));
+        json_write(&to, "{\"id\":\"");
+        json_write(&to, id);
+        json_write(&to, "\"");
+    } else {
+        json_write(&to, "{\"id\":null");
     }
-    event_id_format(produced->first, id);
-    json_write(&to, "{\"id\":\"");
-    json_write(&to, id);
-    json_write(&to, "\"");
-    if (http->note & NOTE_LINES) {
+    if (has_id && (http->note & NOTE_LINES)) {
         json_write_format(&to, ",\"count\":%u", produced->count);
+    }
+    if (verdict != NULL) {
+        put_verdict(verdict, &to);
     }
     if (http->note & NOTE_REPLICAS) {
         json_write_format(&to, ",\"nodes\":%u", produced->nodes_durable);
@@ -324,14 +382,31 @@ void http_produce_take(struct http *http, struct session_item *item)
                         "time\"");
     }
     json_write(&to, ",\"cursor\":\"");
-    to.err = to.err != 0 ? to.err : http_cursor_append(http, reply->cursor, &body);
+    to.err = to.err != 0 ? to.err : http_cursor_append(http, cursor, &body);
     json_write(&to, "\"}\n");
     if (to.err != 0) {
         http_cut(http); // they are stored: no other answer would be true
     } else {
         bool is_late = produced->remarks & REMARK_REPLICAS_LATE;
-        http_add_header(http, "Location", bytes_of_text(location));
         http_answer(http, is_late ? 202 : 201, "application/json", buffer_bytes(&body));
     }
     buffer_deinit(&body);
+}
+
+void http_produce_take(struct http *http, struct session_item *item)
+{
+    const struct reply *reply = &item->head;
+    const struct http_conditions *conditions = http->kept;
+    const struct produce_verdict *verdict = &reply->numbered.verdict;
+    if (reply->kind == REPLY_ERROR && conditions == NULL) {
+        http_answer_error(http, reply->error.code, reply->error.text);
+    } else if (reply->kind == REPLY_ERROR) {
+        http_conditions_answer_error(http, conditions, reply->error.code, reply->error.text);
+    } else if (reply->kind == REPLY_PRODUCED) {
+        answer_stored(http, &reply->produced, NULL, reply->cursor);
+    } else if (http_conditions_take_verdict(http, conditions, verdict) == 0) {
+        const struct reply_produced produced = {
+            .first = verdict->first, .count = verdict->count, .remarks = reply->numbered.remarks};
+        answer_stored(http, &produced, verdict, reply->cursor);
+    }
 }

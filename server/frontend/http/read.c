@@ -18,6 +18,7 @@ struct reading {
     struct buffer start;
     struct buffer end;
     struct buffer after;
+    bool is_backwards;
     bool is_over; // the client has all that it asked for
 };
 
@@ -239,6 +240,54 @@ static int read_request(struct reading *reading, struct http_request *asked)
     return err != 0 ? err : choose_format(reading, &asked->head);
 }
 
+// Reads from-number and backwards. Reading backwards has no cursors and no filters.
+static int read_numbers(struct reading *reading, const struct http_head *head)
+{
+    static const char *const forwards_only[] = {"follow", "cursors", "from",       "since",
+                                                "last",   "attr",    "not-before", "order"};
+    struct http *http = reading->http;
+    int err = http_flag_read(http, reading->target, "backwards", &reading->is_backwards);
+    if (err != 0) {
+        return err;
+    }
+    for (size_t i = 0; reading->is_backwards && i < sizeof forwards_only / sizeof *forwards_only;
+         i++) {
+        if (http_parameter_find(reading->target, forwards_only[i]) != NULL) {
+            return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                       "backwards: it cannot be combined with %s",
+                                       forwards_only[i]);
+        }
+    }
+    if (reading->is_backwards &&
+        (http->is_event_source || http_header_find(head, "Last-Event-ID").length > 0)) {
+        return refuse_read(reading, "backwards: server-sent events only go forwards; accept "
+                                    "application/x-ndjson or application/json");
+    }
+    return http_number_read(http, reading->target, "from-number", 1, SEQUENCE_MAX,
+                            &reading->subscribe->number_min);
+}
+
+static int ask_backwards(const struct reading *reading, struct instant now)
+{
+    const struct request_subscribe *subscribe = reading->subscribe;
+    struct filter *filter;
+    struct reason reason;
+    struct bytes name;
+    int err = filter_new(subscribe->entries, subscribe->entries_count, &filter, &reason);
+    if (err != 0) {
+        return err == ERR_MEMORY ? err : refuse_read(reading, reason.text);
+    }
+    if (filter_only_name(filter, &name)) {
+        err = http_stream_ask_backwards(reading->http, name, subscribe->number_min,
+                                        &subscribe->after, now);
+    } else {
+        err = refuse_read(reading, "backwards: numbers count within a namespace, so name exactly "
+                                   "one, as in /events/accounts/7");
+    }
+    filter_unref(filter);
+    return err;
+}
+
 int http_read(struct http *http, struct http_request *asked)
 {
     struct request request = {.kind = REQUEST_SUBSCRIBE, .id = http->request_id};
@@ -247,14 +296,20 @@ int http_read(struct http *http, struct http_request *asked)
         .target = &asked->target,
         .subscribe = &request.subscribe,
     };
-    int err = read_request(&reading, asked);
+    int err = read_numbers(&reading, &asked->head);
+    if (err == 0) {
+        err = read_request(&reading, asked);
+    }
     if (err == 0 && reading.is_over) {
         http_answer(http, 204, NULL, (struct bytes){0});
     } else if (err == 0) {
         request.subscribe.limit = reading.options.limit;
         request.subscribe.heartbeat_ms = HTTP_HEARTBEAT_MS;
         err = http_stream_new(http, &reading.options);
-        err = err != 0 ? err : session_submit(http->session, &request, asked->now);
+        if (err == 0) {
+            err = reading.is_backwards ? ask_backwards(&reading, asked->now)
+                                       : session_submit(http->session, &request, asked->now);
+        }
     }
     buffer_deinit(&reading.name);
     buffer_deinit(&reading.start);

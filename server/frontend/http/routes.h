@@ -6,6 +6,7 @@
 // produce.c: POST /events and /events/PATH
 int http_produce(struct http *http, struct http_request *request);
 void http_produce_take(struct http *http, struct session_item *item);
+void http_produce_end(struct http *http);
 
 // read.c: GET /events and /events/PATH; stream.c: the answer
 int http_read(struct http *http, struct http_request *request);

@@ -11,6 +11,7 @@
 #include "proto/model/slice.h"
 #include "proto/text/event_text.h"
 #include "server/frontend/http/answer.h"
+#include "server/frontend/http/backwards.h"
 #include "server/frontend/http/cursor.h"
 #include "server/frontend/http/routes.h"
 
@@ -34,6 +35,7 @@ struct http_stream {
     uint64_t events_since_cursor; // written since the last cursor line
     uint64_t bytes_since_cursor;
     bool has_events;
+    struct http_backwards *backwards; // NULL: the events come from a subscription
 
     // What is being written.
     struct block *block; // NULL: nothing
@@ -65,6 +67,19 @@ int http_stream_new(struct http *http, const struct http_stream_options *options
     return buffer_append(&stream->end, options->end);
 }
 
+int http_stream_ask_backwards(struct http *http, struct bytes name, uint64_t from,
+                              const struct request_after *after, struct instant now)
+{
+    struct http_stream *stream = http->kept;
+    const struct request request = {
+        .kind = REQUEST_VERSION,
+        .id = http->request_id,
+        .version = {.after = *after, .name = name},
+    };
+    stream->backwards = http_backwards_new(name, from, stream->options.limit);
+    return stream->backwards != NULL ? session_submit(http->session, &request, now) : ERR_MEMORY;
+}
+
 void http_stream_end(struct http *http)
 {
     struct http_stream *stream = http->kept;
@@ -73,6 +88,7 @@ void http_stream_end(struct http *http)
         version_vector_deinit(&stream->cursor);
         buffer_deinit(&stream->end);
         block_unref(stream->block);
+        http_backwards_free(stream->backwards);
         free(stream);
     }
 }
@@ -161,7 +177,11 @@ static void put_retry(const struct http *http, struct json_writer *to)
 static bool next_event(struct http_stream *stream, int *err)
 {
     struct slice *slice = &stream->slice;
-    if (slice->events.length == 0) {
+    if (stream->backwards != NULL) {
+        if (!http_backwards_next(stream->backwards, slice)) {
+            return false;
+        }
+    } else if (slice->events.length == 0) {
         if (stream->slices.length == 0) {
             return false;
         }
@@ -255,11 +275,49 @@ static int give_back(struct http *http)
     return session_submit(http->session, &request, service_now(http->config.service));
 }
 
+static void ask_page(struct http *http)
+{
+    const struct http_stream *stream = http->kept;
+    const struct request request = {
+        .kind = REQUEST_PAGE,
+        .id = http->request_id,
+        .page = http_backwards_request(stream->backwards),
+    };
+    if (session_submit(http->session, &request, service_now(http->config.service)) != 0) {
+        http_cut(http);
+    }
+}
+
+// Writes a piece of the page. After its last event, asks for the next page or ends the answer.
+static void continue_page(struct http *http)
+{
+    struct http_stream *stream = http->kept;
+    struct json_writer to = http_piece(http);
+    put_events(stream, &to);
+    bool is_written = !stream->is_within && !http_backwards_has_events(stream->backwards);
+    bool is_last = is_written && !http_backwards_has_pages(stream->backwards);
+    if (is_last) {
+        json_write(&to, stream->options.format == HTTP_JSON ? "]}\n" : "{\"mark\":\"end\"}\n");
+    }
+    http_piece_end(http, &to);
+    if (is_last) {
+        http_end(http);
+    } else if (is_written) {
+        block_unref(stream->block);
+        stream->block = NULL;
+        ask_page(http);
+    }
+}
+
 bool http_stream_make_more(struct http *http)
 {
     struct http_stream *stream = http->kept;
     if (stream == NULL || stream->block == NULL) {
         return false;
+    }
+    if (stream->backwards != NULL) {
+        continue_page(http);
+        return true;
     }
     struct json_writer to = http_piece(http);
     put_events(stream, &to);
@@ -340,8 +398,10 @@ static void end_badly(struct http *http, enum wire_error code, struct bytes text
         json_write_format(
             &to, "{\"mark\":\"error\",\"type\":\"%s\",\"detail\":", http_problem_of(code).type);
         json_write_string(&to, text);
-        json_write(&to, ",");
-        put_cursor_key(stream, &to);
+        json_write(&to, stream->backwards == NULL ? "," : "}\n");
+        if (stream->backwards == NULL) {
+            put_cursor_key(stream, &to);
+        }
     }
     http_piece_end(http, &to);
     if (stream->options.format == HTTP_SSE) {
@@ -366,6 +426,24 @@ static void take_end(struct http *http, const struct reply *end)
     http_end(http);
 }
 
+static void take_page(struct http *http, struct block *block)
+{
+    struct http_stream *stream = http->kept;
+    stream->block = block;
+    struct bytes slices = block != NULL ? block_bytes(block) : (struct bytes){0};
+    if (http_backwards_take_page(stream->backwards, slices) != 0) {
+        end_badly(http, WIRE_CORRUPT,
+                  bytes_of_text("this node cannot read the events: use another one"));
+        return;
+    }
+    if (!http->has_begun) {
+        take_start(http, (struct bytes){0});
+    }
+    if (http->route != NULL) { // the answer to HEAD has already ended
+        continue_page(http);
+    }
+}
+
 void http_stream_take(struct http *http, struct session_item *item)
 {
     struct http_stream *stream = http->kept;
@@ -376,6 +454,11 @@ void http_stream_take(struct http *http, struct session_item *item)
         stream->slices = bytes_of(item->block->data + item->offset, item->length);
     } else if (head->kind == REPLY_SUBSCRIBED) {
         take_start(http, head->cursor);
+    } else if (head->kind == REPLY_VERSION) {
+        http_backwards_set_version(stream->backwards, head->version.version);
+        ask_page(http);
+    } else if (head->kind == REPLY_EVENTS) {
+        take_page(http, item->block);
     } else if (head->kind == DELIVERY_MARK) {
         take_mark(http, head);
     } else if (head->kind == DELIVERY_END) {

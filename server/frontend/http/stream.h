@@ -21,3 +21,8 @@ struct http_stream_options {
 
 // For the request that is being answered, kept until its end (routes.h). ERR_MEMORY.
 int http_stream_new(struct http *http, const struct http_stream_options *options) MUST_CHECK;
+
+// Makes the new stream read the namespace backwards (backwards.h), and submits its first request.
+// Such a stream has no cursors. Returns as session_submit does, or ERR_MEMORY.
+int http_stream_ask_backwards(struct http *http, struct bytes name, uint64_t from,
+                              const struct request_after *after, struct instant now) MUST_CHECK;

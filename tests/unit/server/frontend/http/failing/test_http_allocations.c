@@ -164,6 +164,7 @@ static const struct {
     {"POST /events?namespace=/a" HOST "Content-Type: application/x-ndjson\r\n"
      "Content-Length: 35\r\n\r\n{\"data\":\"plain\"}\n{\"data\":\"\\u0041\"}\n",
      "\"count\":2,"},
+    {"GET /events/a?backwards" HOST "\r\n", "{\"mark\":\"end\"}"},
     {"GET /event/201.1" HOST "\r\n", "\"namespace\":\"/a\""},
     {"GET /event/1.1?raw&wait-for=@" HOST "\r\n", "some text, and a bit more of it"},
     {"GET /namespaces?namespace=/kind1/*" HOST "\r\n", "\"events\":200,"},
