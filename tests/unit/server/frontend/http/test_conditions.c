@@ -15,7 +15,7 @@
 static struct node_fixture fixture;
 static struct native_client client;
 
-static void begin(unsigned format)
+static void open_node(unsigned format)
 {
     node_fixture_init(&fixture, 1);
     atomic_store(&fixture.node->view.has_cluster, true);
@@ -26,7 +26,7 @@ static void begin(unsigned format)
     ck_assert_int_eq(FRONTEND_HTTP.open(&config, &client.frontend), 0);
 }
 
-static void end(void)
+static void close_node(void)
 {
     native_client_close(&client);
     node_fixture_deinit(&fixture);
@@ -77,7 +77,7 @@ START_TEST(passes_conditions_to_the_leader)
          "web",
          {EXPECT_VERSION, 9, PRODUCER_NAMED, {0}, 4, 7}},
     };
-    begin(FORMAT_NUMBERED);
+    open_node(FORMAT_NUMBERED);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         send_request(cases[i].line, cases[i].headers);
         const struct produce_conditions *got = &leader_request()->conditions;
@@ -92,7 +92,7 @@ START_TEST(passes_conditions_to_the_leader)
         expect_answer(
             "201", "\"number\":10,\"timestamp\":\"1970-01-01T00:00:01.001Z\",\"repeated\":false,");
     }
-    end();
+    close_node();
 }
 END_TEST
 
@@ -118,19 +118,19 @@ START_TEST(answers_each_verdict)
          "Producer-Expected-Seq: 0\r\n"},
         {{OUTCOME_SEQUENCE_GAP}, "409", "Producer-Expected-Seq: 0\r\n"},
     };
-    begin(FORMAT_NUMBERED);
+    open_node(FORMAT_NUMBERED);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         send_request("POST /events/a?expect=3", PRODUCER);
         leader_request()->verdict = cases[i].verdict;
         expect_answer(cases[i].status, cases[i].part);
     }
-    end();
+    close_node();
 }
 END_TEST
 
 START_TEST(tells_not_stored_from_unknown)
 {
-    begin(FORMAT_NUMBERED);
+    open_node(FORMAT_NUMBERED);
     send_request("POST /events/a", KEY);
     leader_request()->error = WIRE_NO_LEADER;
     expect_answer("503", "urn:weir:no_leader");
@@ -139,7 +139,7 @@ START_TEST(tells_not_stored_from_unknown)
     expect_answer("520", "urn:weir:unknown_outcome");
     send_request("POST /events/a", "");
     expect_answer("201", "\"cursor\"");
-    end();
+    close_node();
 }
 END_TEST
 
@@ -168,31 +168,31 @@ START_TEST(refuses_wrong_requests)
         {"GET /events/a?linearizable=maybe", "", "linearizable: "},
         {"GET /status?linearizable", "", "unknown parameter"},
     };
-    begin(FORMAT_NUMBERED);
+    open_node(FORMAT_NUMBERED);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         send_request(cases[i][0], cases[i][1]);
         expect_answer("400", cases[i][2]);
     }
-    end();
+    close_node();
 }
 END_TEST
 
 START_TEST(names_the_upgrade_in_the_first_format)
 {
-    begin(FORMAT_FIRST);
+    open_node(FORMAT_FIRST);
     send_request("POST /events/a", KEY);
     expect_answer("501", "`weir cluster upgrade`; with ?once=no");
     send_request("POST /events/a?expect=any", KEY);
     expect_answer("501", "`weir cluster upgrade`\"");
     send_request("POST /events/a?once=no", KEY);
     expect_answer("201", "\"cursor\"");
-    end();
+    close_node();
 }
 END_TEST
 
 START_TEST(reads_only_after_the_barrier)
 {
-    begin(FORMAT_NUMBERED);
+    open_node(FORMAT_NUMBERED);
     send_request("GET /namespaces?linearizable", "Accept: application/json\r\n");
     ck_assert(leader_request()->is_barrier);
     native_pull(&client);
