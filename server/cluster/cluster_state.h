@@ -344,12 +344,6 @@ static inline const struct strand_end *cluster_end(const struct cluster *cluster
     return NULL;
 }
 
-// Where this node's copy of a strand ends, as of the port's last refresh; NULL: nothing is held.
-static inline const struct strand_end *cluster_end(const struct cluster *cluster, uint16_t actor)
-{
-    return store_port_end(cluster->service->port, actor);
-}
-
 // NULL: it is gone.
 static inline struct peer *cluster_peer(const struct cluster *cluster, link_id id)
 {
