@@ -142,7 +142,9 @@ static void decide_pulling(struct replica *replica)
     bool is_in_step = series->leader_link != 0 && series->is_able &&
                       series_is_voter(replica, &series->term.voters) &&
                       instant_reached(series->voting.lags_until, replica->now);
-    bool is_pushed = is_in_step || series->leading.phase >= LEADING_OPENING;
+    // A foreign slot reaches a leader only if it pulls, so the planted bug needs that too.
+    bool is_pushed = is_in_step || (series->leading.phase >= LEADING_OPENING &&
+                                    !IS_PLANTED(PLANTED_TERM_SURVIVES_SLOT));
     replica->limits_changed |= is_pushed != series->is_pushed;
     series->is_pushed = is_pushed;
 }

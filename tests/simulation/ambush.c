@@ -159,6 +159,20 @@ void ambush_isolate(struct ambush *ambush, unsigned set, bool is_told)
     network_paths_changed(&world->network);
 }
 
+void ambush_hold(struct ambush *ambush, unsigned from, unsigned receivers, bool is_held)
+{
+    struct world *world = ambush->world;
+    for (unsigned to = 0; to < world->machines_count; to++) {
+        struct path *path = network_path(&world->network, from, to);
+        if (to != from && (receivers >> to & 1)) {
+            path->is_blocked = is_held;
+            path->blocked_until = world->schedule.now;
+            world_trace(world, "held", from, to, is_held);
+        }
+    }
+    network_paths_changed(&world->network);
+}
+
 void ambush_mend(struct ambush *ambush)
 {
     struct world *world = ambush->world;

@@ -1,9 +1,12 @@
 // The plots. Most leave the voters in different states, and then take away the only node that knows
 // better: a slot is in the leader's log alone, and a bare majority has accepted it.
+#include "server/session/node.h"
 #include "tests/simulation/admin.h"
 #include "tests/simulation/ambush_state.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/faults.h"
+#include "tests/simulation/memory.h"
+#include "tests/simulation/numbered_client.h"
 
 enum {
     MS = 1000, // times are in microseconds
@@ -84,20 +87,15 @@ static void leap(struct ambush *ambush)
     if (machine->is_up) {
         machine->store->commit.clock += ambush_chance(ambush, 50) ? 1000 : 2 * COUNTER_LEASE_STEP;
         world_trace(ambush->world, "leap", machine->index, machine->store->commit.clock, 0);
-        ambush_visit(ambush, ambush->target);
     }
 }
 
-// The others can still hear the leader, if it is mended before their links time out.
+// The leader still hears the others. Its own messages arrive late, before the links time out.
 static void fall_silent(struct ambush *ambush)
 {
-    struct network *network = &ambush->world->network;
-    for (unsigned to = 0; to < ambush->world->machines_count; to++) {
-        network_path(network, ambush->target, to)->is_blocked = to != ambush->target;
-    }
-    network_paths_changed(network);
-    world_trace(ambush->world, "partition", only(ambush->target), true, 0);
+    ambush_hold(ambush, ambush->target, EVERYBODY, true);
     leap(ambush);
+    ambush_visit(ambush, ambush->target);
     ambush_after(ambush, ambush_finish, between(ambush, 1400, 1900) * MS);
 }
 
@@ -204,6 +202,7 @@ static void lagging_restart(struct ambush *ambush)
     unsigned candidate = ambush_pick(ambush, followers(ambush) & ~ambush->lucky, 1);
     ambush_lose(ambush, EVERYBODY, EVERYBODY, LOST_PREPARE);
     ambush_spare(ambush, candidate, ~ambush->lucky, LOST_PREPARE);
+    ambush_lose(ambush, EVERYBODY, only(ambush->target), LOST_ACCEPT);
     ambush_crash(ambush, ambush->target, 1);
     ambush_after(ambush, ambush_finish, between(ambush, 700, 1200) * MS);
 }
@@ -239,12 +238,18 @@ static unsigned third(const struct ambush *ambush)
     return followers(ambush) & ~only(ambush->other);
 }
 
+static void delayed_fall(struct ambush *ambush)
+{
+    ambush_mend(ambush);
+    ambush_isolate(ambush, third(ambush), true);
+    ambush_after(ambush, ambush_finish, WAIT);
+}
+
 static void delayed_release(struct ambush *ambush)
 {
-    unsigned fallen = only(ambush->leader);
-    ambush_mend(ambush);
-    ambush_isolate(ambush, fallen, true);
-    ambush_after(ambush, ambush_finish, WAIT);
+    ambush_spare(ambush, only(ambush->target), EVERYBODY, LOST_ACCEPT);
+    ambush_hold(ambush, ambush->target, only(ambush->other), false);
+    ambush_after(ambush, delayed_fall, APPENDED);
 }
 
 static void delayed_hear_new(struct ambush *ambush, unsigned from,
@@ -267,8 +272,8 @@ static void delayed_hear_old(struct ambush *ambush, unsigned from,
     if (from != ambush->target || !has_slot(message)) {
         return;
     }
-    network_path(&ambush->world->network, from, ambush->other)->is_blocked = true;
-    network_paths_changed(&ambush->world->network);
+    ambush_hold(ambush, from, only(ambush->other), true);
+    ambush_hold(ambush, ambush->other, only(from), true); // or it would learn of the crash
     ambush_lose(ambush, EVERYBODY, EVERYBODY, LOST_PREPARE);
     ambush_spare(ambush, third(ambush), only(from), LOST_PREPARE);
     ambush_lose(ambush, EVERYBODY, EVERYBODY, LOST_ACCEPT);
@@ -312,23 +317,136 @@ static void answered_begin(struct ambush *ambush)
 
 static void sealed_visit(struct ambush *ambush)
 {
+    bool goes_on = --ambush->rounds > 0 && !admin_is_idle(ambush->world->admin);
     ambush_visit(ambush, ambush->target);
-    ambush_after(ambush, --ambush->rounds > 0 ? sealed_visit : ambush_finish, 40 * MS);
+    ambush_after(ambush, goes_on ? sealed_visit : ambush_finish, 100 * MS);
 }
 
+// The member that seals is far away, so the others are fenced for a while.
 static void sealed_begin(struct ambush *ambush)
 {
     struct world *world = ambush->world;
-    unsigned slow = first_of(ambush_pick(ambush, EVERYBODY, 1));
+    unsigned far = ambush_pick(ambush, ~only(ambush->target), 1);
+    unsigned asked = far != 0 ? first_of(far) : ambush->target;
     for (unsigned to = 0; to < world->machines_count; to++) {
-        if (to != slow) {
-            network_path(&world->network, slow, to)->latency_ns = 100 * 1000000LL;
+        if (to != asked) {
+            network_path(&world->network, asked, to)->latency_ns = 150 * 1000000LL;
         }
     }
-    admin_order(world->admin, CLUSTER_RETIRE, series_book_newest(&world->series)->id.actor,
-                UINT32_MAX);
-    ambush->rounds = 6;
-    ambush_after(ambush, sealed_visit, 180 * MS);
+    admin_order(world->admin, CLUSTER_RETIRE, series_book_newest(&world->series)->id.actor, asked);
+    ambush->rounds = 20;
+    ambush_after(ambush, sealed_visit, 200 * MS);
+}
+
+// --- Two leaders, with one voter between them --------------------------------------------------
+
+static void bridged_leap(struct ambush *ambush)
+{
+    ambush_hold(ambush, ambush->target, EVERYBODY, true);
+    leap(ambush);
+    ambush_after(ambush, ambush_finish, WAIT);
+}
+
+// The old leader can get the new leader's slots from `other`, and hears nothing of the election.
+static void bridged_open(struct ambush *ambush)
+{
+    ambush_hold(ambush, ambush->target, only(ambush->other), false);
+    ambush_after(ambush, bridged_leap, 200 * MS);
+}
+
+static void bridged_hear(struct ambush *ambush, unsigned from, const struct peer_voting *message)
+{
+    if (from != ambush->target && message->step == VOTING_ACCEPT) {
+        ambush_after(ambush, bridged_open, 10 * MS);
+    }
+}
+
+static void bridged_begin(struct ambush *ambush)
+{
+    struct world *world = ambush->world;
+    ambush->other = first_of(ambush_pick(ambush, followers(ambush), 1));
+    unsigned rival = first_of(third(ambush));
+    ambush_hold(ambush, ambush->target, EVERYBODY, true);
+    network_sever(&world->network, ambush->target, rival, true);
+    ambush_lose(ambush, only(ambush->other), EVERYBODY, LOST_PREPARE);
+    for (unsigned i = 0; i < world->numbered_count; i++) {
+        numbered_client_visit(world->numbered[i], rival);
+    }
+    ambush_listen(ambush, bridged_hear, ambush_finish, WAIT + 300 * MS);
+}
+
+// --- Several voters are added at once ----------------------------------------------------------
+// The old followers accept the TERM that adds them, and hear nothing after it. The leader has one
+// more slot chosen, by the new voters, and falls. Only the old followers may stand.
+
+static unsigned unstarted(const struct ambush *ambush)
+{
+    unsigned set = 0;
+    for (unsigned i = 0; i < ambush->world->machines_count; i++) {
+        const struct machine *machine = machine_at(ambush, i);
+        set |= machine->life == 0 && !happening_is_set(&machine->start) ? only(i) : 0;
+    }
+    return set;
+}
+
+static void growth_fall(struct ambush *ambush)
+{
+    ambush_spare(ambush, EVERYBODY, EVERYBODY, LOST_ACCEPT);
+    ambush_lose(ambush, ambush->lucky, EVERYBODY, LOST_PREPARE);
+    ambush_isolate(ambush, only(ambush->target), true);
+    ambush_after(ambush, ambush_finish, WAIT);
+}
+
+static void growth_hear(struct ambush *ambush, unsigned from, const struct peer_voting *message)
+{
+    struct chunk_header header;
+    if (!begins_round(ambush, from, message)) {
+        return;
+    }
+    if (ambush->stage == GROWTH_BEFORE && has_slot(message)) {
+        memory_must(chunk_header_parse(message->slot, &header));
+        ambush->stage = header.flags & CHUNK_HAS_SYSTEM ? GROWTH_TERM : GROWTH_BEFORE;
+    } else if (ambush->stage == GROWTH_TERM) {
+        ambush_lose(ambush, EVERYBODY, ~ambush->lucky, LOST_ACCEPT | LOST_CHUNKS);
+        ambush->stage = GROWTH_CHANGED;
+    } else if (ambush->stage == GROWTH_CHANGED && has_slot(message)) {
+        ambush->stage = GROWTH_SLOT;
+    } else if (ambush->stage == GROWTH_SLOT) {
+        ambush_lose(ambush, only(from), EVERYBODY, LOST_ACCEPT | LOST_CHUNKS);
+        ambush_after(ambush, growth_fall, APPENDED);
+    }
+}
+
+// A round stays open until all newcomers can vote.
+static void growth_wait(struct ambush *ambush)
+{
+    bool are_able = true;
+    for (unsigned i = 0; i < ambush->world->machines_count; i++) {
+        const struct node *node = machine_at(ambush, i)->node;
+        are_able &= node && atomic_load(&node->view.may_produce);
+    }
+    if (!are_able && --ambush->rounds > 0) {
+        ambush_after(ambush, growth_wait, 100 * MS);
+        return;
+    }
+    ambush_spare(ambush, EVERYBODY, EVERYBODY, LOST_VOTE);
+    ambush->stage = GROWTH_BEFORE;
+    ambush_listen(ambush, growth_hear, ambush_finish, WAIT);
+}
+
+static void growth_begin(struct ambush *ambush)
+{
+    struct world *world = ambush->world;
+    ambush->lucky = unstarted(ambush);
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        if (ambush->lucky >> i & 1) {
+            schedule_set(&world->schedule, &machine_at(ambush, i)->start, world->schedule.now);
+        }
+    }
+    ambush_lose(ambush, EVERYBODY, only(ambush->target), LOST_VOTE);
+    ambush_visit(ambush, ambush->target);
+    ambush->rounds = 30;
+    ambush_after(ambush, growth_wait, 100 * MS);
 }
 
 // --- A voter's disk goes back, and its node knows it -------------------------------------------
@@ -359,8 +477,8 @@ static void forgetful_restore(struct ambush *ambush)
     }
     ambush_crash(ambush, ambush->target, 1);
     ambush_spare(ambush, EVERYBODY, EVERYBODY, LOST_ACCEPT);
-    ambush_lose(ambush, only(ambush->target), EVERYBODY, LOST_PREPARE);
-    ambush_after(ambush, ambush_finish, between(ambush, 500, 1000) * MS);
+    ambush_lose(ambush, only(ambush->target), EVERYBODY, LOST_PREPARE | LOST_VOTE);
+    ambush_after(ambush, ambush_finish, between(ambush, 900, 1500) * MS);
 }
 
 static void forgetful_starve(struct ambush *ambush)
@@ -368,7 +486,8 @@ static void forgetful_starve(struct ambush *ambush)
     unsigned rest = followers(ambush) & ~only(ambush->other);
     unsigned count = ambush_majority(ambush) > 2 ? ambush_majority(ambush) - 2 : 0;
     let_only_lucky_accept(ambush, only(ambush->other) | ambush_pick(ambush, rest, count));
-    ambush_lose(ambush, EVERYBODY, ~only(ambush->target), LOST_CHUNKS);
+    ambush_lose(ambush, only(ambush->target), EVERYBODY, LOST_CHUNKS);
+    ambush_lose(ambush, ambush->lucky, EVERYBODY, LOST_CHUNKS);
     ambush_after(ambush, ambush_finish, WAIT);
     ambush->on_answer = forgetful_restore;
     ambush_visit(ambush, ambush->target);
@@ -447,8 +566,10 @@ void ambush_begin_plot(struct ambush *ambush)
         {strike_begin, others > 0 ? 8 : 0},
         {strike_with_late_votes, others > 1 ? 2 : 0},
         {strike_with_slow_indexes, others > 0 && is_short_run ? 1 : 0},
-        {lagging_begin, others > 1 ? 1 : 0},
-        {delayed_begin, others == 2 ? 1 : 0},
+        {lagging_begin, others > 1 ? 2 : 0},
+        {bridged_begin, others == 2 && is_short_run ? 2 : 0},
+        {growth_begin, unstarted(ambush) != 0 && may_seal ? 10 : 0},
+        {delayed_begin, others == 2 ? 2 : 0},
         {sealed_begin, may_seal ? 1 : 0},
         {forgetful_begin, may_lose ? 2 : 0},
         {wiped_begin, !may_lose || ambush->has_lost_disk ? 0

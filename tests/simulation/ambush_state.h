@@ -14,6 +14,8 @@ enum lost_kind {
 
 enum { EVERYBODY = (1 << HOSTS_WITH_PATHS_MAX) - 1 };
 
+enum growth_stage { GROWTH_BEFORE, GROWTH_TERM, GROWTH_CHANGED, GROWTH_SLOT };
+
 typedef void plot_step(struct ambush *ambush);
 // Runs in the middle of the sender's turn, so it may only plan a crash or a cut, not do it.
 typedef void plot_listener(struct ambush *ambush, unsigned from, const struct peer_voting *message);
@@ -36,6 +38,7 @@ struct ambush {
     unsigned lucky;    // the set that gets the leader's ACCEPT
     unsigned rounds;   // with a slot, until the leader falls
     uint64_t serial;   // of the leader's last round
+    enum growth_stage stage;
     bool crashes_voter;
     bool has_lost_disk; // in this run
     struct snapshot *snapshot;
@@ -69,6 +72,8 @@ void ambush_lose(struct ambush *ambush, unsigned senders, unsigned receivers, un
 void ambush_spare(struct ambush *ambush, unsigned senders, unsigned receivers, unsigned kinds);
 // Cuts this set off. The others notice it at once; the set itself only if `is_told`.
 void ambush_isolate(struct ambush *ambush, unsigned set, bool is_told);
+// Holds the bytes on the way from one machine to a set, or lets them go on.
+void ambush_hold(struct ambush *ambush, unsigned from, unsigned receivers, bool is_held);
 void ambush_mend(struct ambush *ambush);
 // Crashes a machine after its turn. Everything that it has sent arrives.
 void ambush_crash(struct ambush *ambush, unsigned machine, int64_t down_ms);

@@ -407,7 +407,8 @@ static void open_cluster(struct machine *machine)
     };
     struct reason reason = {0};
     unsigned peers_max = world->options.is_large ? LARGE_PEERS_MAX : PEER_ADDRESSES_MAX;
-    unsigned founders = world->machines_count - world->options.latecomers;
+    unsigned founders =
+        world->machines_count - (machine->disk_life == 0 ? world->options.latecomers : 0);
     for (unsigned i = 0; i < founders && config.peers_count < peers_max; i++) {
         if (i != machine->index) {
             snprintf(peers[config.peers_count++].text, sizeof peers[0].text, "m%u:1", i);

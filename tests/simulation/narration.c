@@ -80,6 +80,7 @@ static const struct sentence SENTENCES[] = {
     {"series", CLUSTER, "actor $an is admitted as a series, with $bn voters"},
     {"term", CLUSTER, "actor $an leads, with $cn voters, from counter $bn on"},
     {"slow index", CLUSTER, "the index of $am stands still for $bn ms"},
+    {"held", CLUSTER, "the way from $am to $bm is blocked: $cy"},
     {"dropped", DETAIL, "a message of kind $cn from $am to $bm is lost"},
     {"dialled", DETAIL, "$am has a connection to $cm"},
     {"dial failed", DETAIL, "$am cannot reach $cm"},

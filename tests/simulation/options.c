@@ -173,7 +173,7 @@ static void choose_voting(struct options *options, uint64_t seed, unsigned nodes
         .scenario = SCENARIO_VOTING,
         .numbered = 3,
         .ambushes = true,
-        .faults_ms = 8000,
+        .faults_ms = 12000,
         .think_ms = 400,
         .batch_max = 1,
         .stable_percent = 100,
@@ -184,6 +184,9 @@ static void choose_voting(struct options *options, uint64_t seed, unsigned nodes
     options->numbered_think_ms = 100 + (unsigned)random_below(&random, 200);
     options->producers = options->consumers = chance(&random, 30);
     options->latecomers = chance(&random, 25) ? (unsigned)random_below(&random, options->nodes) : 0;
+    if (options->nodes >= 5 && chance(&random, 40)) {
+        options->latecomers = options->nodes - 3;
+    }
     options->compress = chance(&random, 30);
     options->cuts = chance(&random, 30);
     options->slow_paths = chance(&random, 30);

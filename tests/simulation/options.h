@@ -49,7 +49,7 @@ static inline const char *run_kind_option(enum run_kind kind)
 struct options {
     uint64_t seed;
     unsigned nodes;
-    unsigned latecomers; // the last machines start late, and the others do not know of them
+    unsigned latecomers; // the ambush starts the last machines, which the others do not know
     unsigned producers;
     unsigned consumers;
     unsigned numbered; // clients

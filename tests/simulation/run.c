@@ -34,7 +34,6 @@
 
 enum {
     FOUNDING_MS = 3000,
-    LATE_MS = 5000,
     CONVERGE_MS = 3500,
     LINKS_SETTLE_MS = 3000, // dead ones go, others take their place
     CONSUME_MS = 6000,
@@ -68,10 +67,9 @@ static void start_producers(struct world *world)
 
 static void start_all(struct world *world)
 {
-    for (unsigned i = 0; i < world->machines_count; i++) {
-        bool is_late = i + world->options.latecomers >= world->machines_count;
+    for (unsigned i = 0; i < world->machines_count - world->options.latecomers; i++) {
         schedule_set(&world->schedule, &world->machines[i]->start,
-                     world_after_ms(world, world_between(world, 0, is_late ? LATE_MS : 300)));
+                     world_after_ms(world, world_between(world, 0, 300)));
     }
     start_producers(world);
     for (unsigned i = 0; i < world->consumers_count; i++) {
@@ -292,8 +290,9 @@ static void run_course(struct world *world, struct run_result *result)
     struct scenario *scenario = scenario_new(world);
     struct pauses *pauses = pauses_new(world);
     struct restores *restores = restores_new(world);
+    int64_t founding_ms = world->options.scenario == SCENARIO_VOTING ? 1000 : FOUNDING_MS;
     start_all(world);
-    if (world_pass(world, world_between(world, 0, FOUNDING_MS))) {
+    if (world_pass(world, world_between(world, 0, founding_ms))) {
         faults_start(faults);
         scenario_start(scenario);
         upgrade_start(world);
