@@ -327,21 +327,7 @@ void cluster_publish_alarms(struct cluster *cluster);  // in the node, for alarm
 // Where this node's copy of a strand ends, as of the port's last refresh; NULL: nothing is held.
 static inline const struct strand_end *cluster_end(const struct cluster *cluster, uint16_t actor)
 {
-    uint32_t count;
-    const struct strand_end *ends = store_port_ends(cluster->service->port, &count);
-    uint32_t low = 0;
-    while (low < count) {
-        uint32_t middle = low + (count - low) / 2;
-        if (ends[middle].actor == actor) {
-            return &ends[middle];
-        }
-        if (ends[middle].actor < actor) {
-            low = middle + 1;
-        } else {
-            count = middle;
-        }
-    }
-    return NULL;
+    return store_port_end(cluster->service->port, actor);
 }
 
 // NULL: it is gone.
