@@ -20,7 +20,7 @@ struct numbered_pipeline {
     struct ballot ballot;  // all of those name this ballot
     uint64_t link;         // and went over this link
     bool is_broken;        // a request has failed, so no later one may be judged
-    bool is_given_up; // a verdict was answered as unknown, so the later verdicts are too
+    bool is_given_up;      // a verdict was answered as unknown, so the later verdicts are too
 };
 
 struct numbered_request {
