@@ -284,6 +284,16 @@ static bool is_held_back(const struct numbered_request *request, const struct ro
            (pipeline->link != link->id || !ballot_equal(pipeline->ballot, ballot));
 }
 
+// The wait for a leader counts towards the timeout of a request, unless verdicts came meanwhile.
+static struct instant timeout_start(const struct router *router,
+                                    const struct numbered_request *request)
+{
+    struct instant start = router->service->now;
+    start.ns -= duration_ms(ROUTER_TIMEOUT_MS - ROUTER_GRACE_MS).ns;
+    start = instant_reached(start, request->waiting_since) ? request->waiting_since : start;
+    return instant_reached(start, router->verdict_at) ? router->verdict_at : start;
+}
+
 static void hand_over(struct router_link *link, struct numbered_request *request)
 {
     struct router *router = link->router;
@@ -294,7 +304,7 @@ static void hand_over(struct router_link *link, struct numbered_request *request
         link->token_chain = token;
     }
     if (link->live_count++ == 0) {
-        link->progress_at = router->service->now;
+        link->progress_at = timeout_start(router, request);
     }
     link->bytes += handed->bytes;
     list_remove(&request->queued.link);

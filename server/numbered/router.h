@@ -16,6 +16,8 @@ struct router_link;
 // A request fails after this time without progress. While its leader is still known to lead, it
 // gets ROUTER_MS_PER_MIB more for the events that are under way.
 enum { ROUTER_TIMEOUT_MS = 2500, ROUTER_MS_PER_MIB = 1000 };
+// A leader that gets a request late has at least this time to answer.
+enum { ROUTER_GRACE_MS = 300 };
 
 // The series as of this turn.
 struct router_view {

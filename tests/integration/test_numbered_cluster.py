@@ -6,7 +6,7 @@ import shutil
 
 import wire
 from cluster import Cluster, Member, wait_for_one_cluster
-from weir_test import SERVER, expect, expect_equal, main, run_weir, test, wait_until
+from weir_test import SERVER, expect, expect_equal, main, run_weir, slow_test, test, wait_until
 
 NUMBERED, BARRIER, VERSION = 20, 21, 22
 R_NUMBERED, R_BARRIER = 79, 86
@@ -107,7 +107,7 @@ def pipeline_keeps_its_order_through_a_follower(folder):
     expect_numbers(leader, count)
 
 
-@test
+@slow_test
 def largest_requests_pass_through_a_follower(folder):
     _, follower, _ = start_members(folder, 3)
     events = b"".join(wire.event("/large", os.urandom(1000 * 1000)) for _ in range(14))
@@ -196,7 +196,7 @@ def leaders_leave_until_one_node_is_left(folder):
     expect_numbers(nodes[0], 3)
 
 
-@test
+@slow_test
 def copied_directory_votes_only_after_its_rescue(folder):
     leader, second, copied = start_members(folder, 3)
     copy = os.path.join(folder, "copy")

@@ -78,6 +78,18 @@ START_TEST(request_waits_for_a_series_and_its_leader)
 }
 END_TEST
 
+START_TEST(wait_for_a_leader_counts_towards_the_timeout)
+{
+    uint64_t id = routed_produce(1);
+    routed_pass_ms(JUST_IN_TIME_MS);
+    routed_follow(1);
+    routed_pass_ms(ROUTER_GRACE_MS - 100);
+    assert_unanswered(id);
+    routed_pass_ms(A_LITTLE_MORE_MS);
+    assert_error(id, WIRE_UNKNOWN_OUTCOME);
+}
+END_TEST
+
 START_TEST(without_a_leader_nothing_is_stored_and_the_pipeline_ends)
 {
     uint64_t first = routed_produce(1);
@@ -318,6 +330,7 @@ int main(void)
     tcase_add_test(test_case, answer_waits_until_this_node_holds_the_head);
     tcase_add_test(test_case, head_that_never_comes_is_unknown);
     tcase_add_test(test_case, request_waits_for_a_series_and_its_leader);
+    tcase_add_test(test_case, wait_for_a_leader_counts_towards_the_timeout);
     tcase_add_test(test_case, without_a_leader_nothing_is_stored_and_the_pipeline_ends);
     tcase_add_test(test_case, ended_link_makes_sent_requests_unknown_and_resends_none);
     tcase_add_loop_test(test_case, silent_leader_makes_requests_unknown_and_may_still_answer, 0, 2);
