@@ -41,6 +41,22 @@ static uint64_t newest_ordinal(void *context)
     return store_port_ordinal(cluster->service->port);
 }
 
+// Counters only grow, so their sum changes whenever one of these strands does.
+static uint64_t foreign_ordinal(void *context, uint16_t series)
+{
+    struct cluster *cluster = context;
+    const struct version_vector *vector = store_port_vector(cluster->service->port);
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        sum += vector->entries[i].actor != series ? vector->entries[i].counter : 0;
+    }
+    if (sum != cluster->foreign.counters_sum) {
+        cluster->foreign.counters_sum = sum;
+        cluster->foreign.ordinal = store_port_ordinal(cluster->service->port);
+    }
+    return cluster->foreign.ordinal;
+}
+
 static uint64_t own_clock(void *context)
 {
     const struct cluster *cluster = context;
@@ -87,6 +103,7 @@ int cluster_make_leader(struct cluster *cluster)
                 .slot_time_ms = wall_clock_ms,
                 .compress_state = allowed_compress_state,
                 .ask_for_turn = wake_first_loop,
+                .foreign_ordinal = foreign_ordinal,
             },
         .seed = cluster->node->seed,
         .cache_bytes_max = cache_share < CACHE_BYTES_MAX ? cache_share : CACHE_BYTES_MAX,

@@ -100,6 +100,10 @@ struct cluster {
     struct groups *groups;
     struct attachments *attachments;
     struct leader *leader;
+    struct {
+        uint64_t counters_sum;
+        uint64_t ordinal;
+    } foreign; // see foreign_ordinal in cluster_leader.c
     struct router *router;
     struct cluster_config config; // `secret` points to the copy below, peers to nowhere
     struct buffer secret;

@@ -63,6 +63,8 @@ struct leader_env {
     uint64_t (*slot_time_ms)(void *context);
     void *(*compress_state)(void *context); // NULL: chunks stay plain
     void (*ask_for_turn)(void *context);
+    // No chunk after this ordinal is of another actor than the series.
+    uint64_t (*foreign_ordinal)(void *context, uint16_t series);
 };
 
 struct leader_config {

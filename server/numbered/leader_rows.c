@@ -219,7 +219,7 @@ static void begin_lookups(struct leader *leader)
     leader->lookup.lookups_count = count;
     leader->lookup.ordinal_end = leader->covered.ordinal;
     leader->is_looking_up = true;
-    leader->lookup_ordinal = env->ordinal(env->context);
+    leader->lookup_ordinal = env->foreign_ordinal(env->context, leader->series.actor);
     env->read(env->context, &leader->lookup);
 }
 

@@ -56,7 +56,7 @@ struct leader {
     struct read lookup;         // answers `batch`
     struct lookup_batch *batch; // allocated with the first request
     bool is_looking_up;
-    uint64_t lookup_ordinal; // of the log, when that read began
+    uint64_t lookup_ordinal; // covers the plain produces from before that read
     struct read cover;       // waits until the index has reached `covering`
     bool is_covering;
     struct coverage covering;

@@ -226,6 +226,11 @@ static uint64_t env_ordinal(void *context)
     return ((struct leader_fixture *)context)->ordinal;
 }
 
+static uint64_t env_foreign_ordinal(void *context, uint16_t series)
+{
+    return ((struct leader_fixture *)context)->plain_ordinal;
+}
+
 static uint64_t env_clock(void *context)
 {
     return ((struct leader_fixture *)context)->clock;
@@ -263,7 +268,7 @@ struct leader_fixture *fixture_new(struct leader_config limits)
     fixture->index_ordinal = fixture->ordinal;
     struct leader_config config = {
         .env = {fixture, env_series, env_propose, env_read, env_ordinal, env_clock, env_refusal,
-                env_wall_ms, env_compress_state, env_wake},
+                env_wall_ms, env_compress_state, env_wake, env_foreign_ordinal},
         .cache_bytes_max = limits.cache_bytes_max ? limits.cache_bytes_max : 16 * MIB,
         .lag_events_max = limits.lag_events_max ? limits.lag_events_max : 1000000,
         .request_bytes_max = limits.request_bytes_max ? limits.request_bytes_max : 16 * MIB,

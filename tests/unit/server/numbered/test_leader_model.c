@@ -210,6 +210,9 @@ static void move_index(struct leader_fixture *fixture)
 {
     uint64_t behind = fixture->ordinal - fixture->index_ordinal;
     fixture->index_ordinal += random_below(&run.random, behind + 1);
+    if (one_in(4)) {
+        fixture->plain_ordinal = fixture->ordinal;
+    }
     if (one_in(20)) {
         fixture->index_ordinal = 0; // it is rebuilt
     }
