@@ -14,6 +14,9 @@
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 
+// A request and its job at the leader are much larger than a small event, so they are charged too.
+enum { REQUEST_OVERHEAD_BYTES = 1024 };
+
 static_assert(offsetof(struct numbered_request, queued) == 0,
               "the queue frees a produce by this member");
 
@@ -121,7 +124,7 @@ static void submit_produce(struct session *session, uint64_t id,
     }
     copy_produce(request, numbered, draft.name);
     request->pipeline = session->is_unpipelined ? NULL : &session->pipeline;
-    request->queued.memory_bytes = numbered->events.length;
+    request->queued.memory_bytes = numbered->events.length + REQUEST_OVERHEAD_BYTES;
     request->queued.may_wait = true;
     produce_enqueue(&request->queued, &numbered->after, &draft);
 }

@@ -267,6 +267,14 @@ static bool node_is_loaded(const struct node *node, bool is_waiting, size_t more
     return bytes > 0 && bytes + more > node->append_bytes_max;
 }
 
+// A session takes no more of the budget than it leaves free, so a deep pipeline cannot keep other
+// connections out. It is asked again when its own produces are answered.
+static bool has_its_share(const struct session *session)
+{
+    return session->append_bytes > 0 &&
+           node_is_loaded(session->service->node, true, session->append_bytes);
+}
+
 static void congestion_expired(struct timer *timer)
 {
     struct service *service = container_of(timer, struct service, congestion);
@@ -325,6 +333,9 @@ bool produce_must_wait(struct session *session, const struct request *request)
         request->kind == REQUEST_NUMBERED ? request->numbered.events : request->produce.events;
     size_t length = events.length;
     if (session->append_bytes > 0 && session->append_bytes + length > SESSION_APPEND_BYTES_MAX) {
+        return true;
+    }
+    if (request->kind == REQUEST_NUMBERED && has_its_share(session)) {
         return true;
     }
     // Parents are looked for in advance only when there is no room to wait for them.

@@ -138,6 +138,24 @@ START_TEST(produce_waits_for_its_parent_and_holds_up_the_next)
 }
 END_TEST
 
+START_TEST(deep_pipeline_of_small_events_leaves_memory_for_other_connections)
+{
+    hand.fixture.nodes[0].node->append_bytes_max = 64 * KIB;
+    routed_lead(1);
+    struct request request = routed_request(1);
+    int result = 0;
+    for (int i = 0; i < 64 && result == 0; i++) {
+        request.id = ++routed.id_last;
+        result = session_submit(routed.clients[0], &request, hand.fixture.now);
+    }
+    ck_assert_int_eq(result, SESSION_SATURATED);
+    uint64_t accepted = routed.id_last - 1;
+    routed_produce(1);
+    routed_pass_ms(1);
+    ck_assert_uint_eq(routed.submitted_count, accepted + 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/routing/numbered");
@@ -150,6 +168,7 @@ int main(void)
     tcase_add_loop_test(test_case, plain_and_numbered_produces_wait_for_each_other, 0, 2);
     tcase_add_test(test_case, plain_produce_does_not_overtake_a_failed_numbered_produce);
     tcase_add_loop_test(test_case, produce_waits_for_its_parent_and_holds_up_the_next, 0, 2);
+    tcase_add_test(test_case, deep_pipeline_of_small_events_leaves_memory_for_other_connections);
     suite_add_tcase(suite, test_case);
     return check_main(suite);
 }
