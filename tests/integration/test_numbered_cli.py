@@ -130,6 +130,16 @@ def a_plain_produce_to_a_numbered_namespace_is_warned_of(folder):
 
 
 @test
+def a_namespace_that_has_just_got_plain_events_gets_no_numbers(folder):
+    server = Server(folder)
+    produce(server, "/a", "-d", "x", "--expect", "none")
+    for name in ("/b", "/c"):
+        produce(server, name, "-d", "plain")
+        refused = produce(server, name, "-d", "x", "--expect", "any", status=1)
+        expect("use a new namespace" in refused.stderr, "no remedy", refused)
+
+
+@test
 def options_that_do_not_go_together_are_refused(_):
     for options in (
         ("--expect", "some"),
