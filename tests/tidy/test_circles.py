@@ -18,7 +18,7 @@ LINES_MAX = {
     "client-cli": (0, 2000),
     "proto": (0, 0),
     "replication": (1600, 1600),
-    "server": (4400, 4400),
+    "server": (4200, 4200),
     "storage": (1700, 1700),
 }
 SLACK = 200  # a circle this much smaller than its limit lowers the limit
