@@ -13,7 +13,7 @@ import threading
 from weir_test import CLI, Failure, Process, expect, expect_equal, main, run_weir, test
 from wire import ACCESS, CAUGHT_UP, CREDIT, D_END, D_MARK, HELLO, PING, PRODUCE, R_ERROR
 from wire import R_HELLO, R_PONG, R_PRODUCED, R_STATUS, R_SUBSCRIBED, STATUS, STOP, SUBSCRIBE
-from wire import TIMEOUT, UNKNOWN_MESSAGE, pack, unpack
+from wire import NAMESPACE_VERSION, TIMEOUT, UNKNOWN_MESSAGE, pack, unpack
 
 CLUSTER, R_CLUSTER = 12, 73
 FRONTIER, WAITING = 4, 5
@@ -64,7 +64,7 @@ class Node:
                 answers = [[R_HELLO, {}, 1, "weir test", 0, 1, "kitchen", uuid, uuid, 1 << 20]]
             elif message[0] == PING:
                 answers = [[R_PONG, {}]]
-            elif message[0] == ACCESS:  # as in 0.1.0
+            elif message[0] in (ACCESS, NAMESPACE_VERSION):  # as in 0.1.0
                 answers = [[R_ERROR, {}, UNKNOWN_MESSAGE, "unknown message"]]
             else:
                 self.taken.append(message)

@@ -9,9 +9,9 @@ from cluster import Cluster
 from released import Programs, each_version
 from weir_test import SERVER, Server, expect, expect_equal, main, run_weir, test
 from weir_test import ENVIRONMENT, wait_until
-from wire import INVALID_EVENT, Connection, event
+from wire import INVALID_EVENT, NUMBERED, Connection, event
 
-NUMBERED, R_NUMBERED = 20, 79
+R_NUMBERED = 79
 STORED, CONFLICT = 0, 2
 USAGE, NOT_STORED, WRONG_VERSION, FENCED = 2, 7, 10, 11
 

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from released import VERSIONS, Programs, each_version
 from weir_test import BUILD, expect, main
-from wire import ACCESS
+from wire import ACCESS, NAMESPACE_VERSION, UNKNOWN_MESSAGE
 
 FILES = ("cli", "cli_subscriptions", "cluster_cli", "filters", "session", "subscriptions", "wire")
 
@@ -35,18 +35,27 @@ OTHER_REQUESTS = f"""\
                 answers = [[R_ERROR, {{}}, wire.UNKNOWN_MESSAGE, "unknown message"]]
 """
 
+# The same for both versions: `weir produce` asks whether the namespace has numbers.
+VERSION_REQUEST = f"""\
+            elif message[0] == {NAMESPACE_VERSION}:
+                answers = [[R_ERROR, {{}}, {UNKNOWN_MESSAGE}, "unknown message"]]
+"""
+
 
 def adapt_scripted_node(tests):
     path = os.path.join(tests, "test_cluster_cli.py")
     with open(path, encoding="utf-8") as file:
         text = file.read()
+    place = "            else:\n                self.taken.append(message)\n"
+    expect(text.count(place) == 1, "the scripted node was not understood")
     if "R_PONG" not in text:
-        place = "            else:\n                self.taken.append(message)\n"
-        expect(text.count(place) == 1, "the scripted node was not understood")
         text = text.replace(place, OTHER_REQUESTS + place)
         text = text.replace('"waits for actor 3"', '"waiting for actor 3"')  # said to people
-        with open(path, "w", encoding="utf-8") as file:
-            file.write(text.replace("import threading\n", "import threading\nimport wire\n"))
+        text = text.replace("import threading\n", "import threading\nimport wire\n")
+    if VERSION_REQUEST not in text:
+        text = text.replace(place, VERSION_REQUEST + place)
+    with open(path, "w", encoding="utf-8") as file:
+        file.write(text)
 
 
 def failures(version, tests, name):
