@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Runs the examples of docs/consistency.md: every `$ command` of a console block, in order, on
-three nodes; what it prints must be what the page shows, where `...` stands for anything."""
+"""Runs the examples of docs/consistency.md and docs/event-sourcing.md: every `$ command` of a
+console block, in order, on three nodes. It must print what the page shows, where `...` stands for
+anything."""
 
 import os
 import re
@@ -9,6 +10,8 @@ import subprocess
 from cluster import Cluster
 from pages import examples
 from weir_test import CLI, ENVIRONMENT, SLOWNESS, expect, expect_equal, main, test
+
+PORT = re.compile(r"\b300[012]\b")
 
 
 def run_links(cluster, words):
@@ -20,35 +23,44 @@ def run_links(cluster, words):
         cluster.proxy.part(*[[int(n) for n in side.split(",")] for side in words[1:]])
 
 
-@test
-def every_example_prints_what_the_page_shows(folder):
-    found = examples("consistency.md")
-    expect(len(found) > 20, f"only {len(found)} examples")
+def run_page(folder, page, stderr):
+    """`stderr` is subprocess.STDOUT if the page shows the messages of its commands too."""
+    found = examples(page)
+    expect(len(found) > 10, f"only {len(found)} examples")
     script_environment = {**ENVIRONMENT, "PATH": os.path.dirname(CLI) + ":" + os.environ["PATH"]}
     with Cluster(folder, 3) as cluster:
-        ports = {f"-p {2999 + n}": f"-p {node.port}" for n, node in cluster.nodes.items()}
         variables = ""
         for command, expected in found:
             if command.startswith("deploy/local-cluster "):
                 run_links(cluster, command.split()[1:])
                 continue
-            for shown, real in ports.items():
-                command = command.replace(shown, real)
+            command = PORT.sub(lambda shown: str(cluster[int(shown[0]) - 2999].port), command)
             ended = subprocess.run(
                 ["bash", "-euo", "pipefail", "-c", variables + command],
                 cwd=folder,
                 env=script_environment,
                 stdin=subprocess.DEVNULL,
-                capture_output=True,
+                stdout=subprocess.PIPE,
+                stderr=stderr,
                 timeout=60 * SLOWNESS,
                 check=False,
             )
-            expect_equal(ended.returncode, 0, f"exit of {command!r}: {ended.stderr.decode()}")
+            expect(ended.returncode == 0, f"{command!r} fails", ended)
             if re.match(r"\w+=\$\(", command):
                 variables += command + "\n"
-            lines = ended.stdout.decode().splitlines()
-            if expected != ["..."]:
-                expect_equal(lines, expected, f"what {command!r} prints")
+            printed = "\n".join(ended.stdout.decode().splitlines())
+            pattern = ".*".join(map(re.escape, "\n".join(expected).split("...")))
+            expect(re.fullmatch(pattern, printed, re.DOTALL), f"{command!r}", printed, expected)
+
+
+@test
+def the_examples_of_consistency_print_what_the_page_shows(folder):
+    run_page(folder, "consistency.md", subprocess.PIPE)
+
+
+@test
+def the_examples_of_event_sourcing_print_what_the_page_shows(folder):
+    run_page(folder, "event-sourcing.md", subprocess.STDOUT)
 
 
 if __name__ == "__main__":
