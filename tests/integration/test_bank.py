@@ -6,7 +6,7 @@ import os
 from bank_faults import Bank, run_bank, succeed
 from weir_test import Server, expect, expect_equal, main, slow_test, test, test_seed
 
-SEED = test_seed(1)
+SEED = test_seed(3)  # its first faults include kills, a pause and an isolation
 SECONDS = 15  # of faults
 
 
