@@ -49,8 +49,13 @@ static void say_forked(struct replica *replica, unsigned actor)
                     actor);
         return;
     }
-    const char *remedy = actor == replica->actor ? "run weir cluster rescue here"
-                                                 : "run weir cluster rescue on its node";
+    const struct member *member = membership_of_actor(&replica->members, (uint16_t)actor);
+    const char *remedy = "run weir cluster rescue on its node";
+    if (actor == replica->actor) {
+        remedy = "run weir cluster rescue here";
+    } else if (member && member->is_series) {
+        remedy = "see \"Numbered events\" in docs/recovery.md";
+    }
     alarm_raise(&replica->alarms, ALARM_FORKED_STRAND, actor,
                 "the strand of actor %u has forked after %llu: two different histories use its "
                 "event ids. Nothing is overwritten, but later events are not replicated; %s",

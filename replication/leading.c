@@ -224,7 +224,7 @@ void leading_vote(struct replica *replica, uint16_t actor, const struct peer_vot
 
 // --- Standing ----------------------------------------------------------------------------------
 
-// A node with a full disk leaves the lead to the others, if they have a majority without it.
+// A node with a full disk or no index lets the others lead, if they have a majority without it.
 static bool should_make_way(const struct replica *replica, const struct voters *voters)
 {
     return replica->series.log.is_full &&
@@ -287,8 +287,10 @@ static void consider_standing(struct replica *replica)
 static struct instant stalled_at(const struct replica *replica)
 {
     const struct voting_state *voting = &replica->series.voting;
-    if (!voting->writing.is_open || replica->series.leading.voters.count < 3) {
-        return INSTANT_NEVER; // without this node, fewer than three voters have no majority
+    const struct voters *voters = &replica->series.leading.voters;
+    if (!voting->writing.is_open ||
+        series_voters_available(replica, voters, false) <= voters_majority(voters)) {
+        return INSTANT_NEVER; // the others would have no majority without this node
     }
     size_t bytes = voting->value.length + proposal_bytes(&voting->appended).length;
     return instant_add(voting->write_began, duration_ms(STALL_MS + transfer_ms(bytes)));
@@ -313,7 +315,7 @@ static void check_term(struct replica *replica)
                voters_majority(&state->voters)) {
         leading_end(replica, "it cannot reach a majority of the voters");
     } else if (should_make_way(replica, &state->voters)) {
-        leading_end(replica, "its disk is full");
+        leading_end(replica, "its disk is full, or its index or log is damaged");
     } else if (instant_reached(stalled_at(replica), replica->now)) {
         leading_end(replica, "its disk is too slow");
     }

@@ -180,7 +180,7 @@ struct replica_wants {
 };
 
 struct replica_log_state {
-    bool is_full;           // it refuses new events
+    bool is_full;           // it refuses new events, or has no index to judge them by
     bool is_series_damaged; // a chunk of the open series cannot be read
 };
 

@@ -9,8 +9,7 @@
 
 enum {
     BEHIND_MS = 100, // a voter that stays behind the notes for so long has missed a slot
-    PULL_MS = 1000,
-    PASSES_MAX = 8, // a sole voter needs no disk for some rounds, so one step can hold several
+    PASSES_MAX = 8,  // a sole voter needs no disk for some rounds, so one step can hold several
 };
 
 void series_init(struct replica *replica)
@@ -137,7 +136,7 @@ static void decide_pulling(struct replica *replica)
     const struct source *source = sources_of(replica, series->open);
     if (source &&
         instant_reached(instant_add(source->behind_since, duration_ms(BEHIND_MS)), replica->now)) {
-        series->voting.lags_until = instant_add(replica->now, duration_ms(PULL_MS));
+        series->voting.lags_until = instant_add(replica->now, duration_ms(VOTER_PULL_MS));
     }
     bool is_in_step = series->leader_link != 0 && series->is_able &&
                       series_is_voter(replica, &series->term.voters) &&

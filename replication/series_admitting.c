@@ -107,7 +107,7 @@ void series_ask_consent(struct replica *replica, struct link *link, const struct
     }
     const char *obstacle = find_obstacle(replica);
     if (!obstacle && (admission->round.is_open || link->is_copy)) {
-        obstacle = "another member is choosing them";
+        obstacle = "two members began the choice at the same time";
     } else if (!obstacle && question->counter != knowledge_of(replica)) {
         obstacle = "the members do not agree yet on who is a member";
     } else if (!obstacle && !voting_draw_incarnation(replica)) {
@@ -158,7 +158,7 @@ static void begin_admission(struct replica *replica)
     uint16_t actor = pick_actor(replica);
     if (obstacle || actor == 0 || !voting_draw_incarnation(replica)) {
         (void)reason_set(&admission->refusal, 0, "%s",
-                         obstacle ? obstacle : "no actor id above 60000 is free for them");
+                         obstacle ? obstacle : "all actor ids above 60000 are taken");
         give_up(replica);
         return;
     }

@@ -12,6 +12,7 @@ struct member;
 enum {
     LEADER_SILENT_MS = 1000, // two heartbeats of the link
     VOTER_SILENT_MS = 1500,
+    VOTER_PULL_MS = 1000, // a voter that was behind pulls the series for so long
     SERIES_POLL_MS = 100, // while the series waits for a condition that no event reports
 };
 

@@ -14,7 +14,6 @@ enum {
     RECORD_VERSION = 1,
     RECORD_HEAD_BYTES = 51, // version 1, series 2, incarnation 8, two ballots 32, head 8
     INCARNATION_BITS = 62,  // it travels in the place of a counter
-    PULL_MS = 1000,
 };
 
 static void request_clear(struct vote_request *request)
@@ -325,7 +324,7 @@ void voting_advance(struct replica *replica)
                                                            : decide_accept(replica, request);
     }
     if (decision == DECISION_WAIT) {
-        state->lags_until = instant_add(replica->now, duration_ms(PULL_MS));
+        state->lags_until = instant_add(replica->now, duration_ms(VOTER_PULL_MS));
         return;
     }
     if (decision == DECISION_REFUSE) {

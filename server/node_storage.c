@@ -356,6 +356,14 @@ static void say_index_place(bool has_room, const struct node_storage *storage,
     }
 }
 
+static int spoil_stamp(const struct node_storage *storage, struct reason *reason)
+{
+    if (stamp_spoil(storage->dir) != 0) {
+        return reason_set(reason, ERR_IO, "cannot write %s/stamp", data_dir_path(storage->dir));
+    }
+    return 0;
+}
+
 // What was written last is gone with the newest log of writes, and with it the memory of the ids
 // that were issued: a member asks the others for them, as one that was restored does.
 static int check_newest_log(struct node_storage *storage, const struct config *config,
@@ -377,9 +385,7 @@ static int check_newest_log(struct node_storage *storage, const struct config *c
                  "%s is missing, and the events stored last with it%s", path,
                  storage->has_peers ? ": asking the other members for them" : "");
     storage->is_restored = true;
-    return storage->is_read_only || stamp_spoil(storage->dir) == 0
-               ? 0
-               : reason_set(reason, ERR_IO, "cannot write %s/stamp", data_dir_path(storage->dir));
+    return storage->is_read_only ? 0 : spoil_stamp(storage, reason);
 }
 
 static int open_disks(struct node_storage *storage, const struct config *config,
@@ -495,6 +501,10 @@ int node_storage_open(struct node_storage *storage, const struct config *config,
     struct write_log_damage dropped;
     bool is_dropping = err == 0 && config->drop_torn_log && !storage->is_read_only &&
                        write_log_find_damage(data_dir_log_path(storage->dir), &dropped);
+    if (is_dropping) {
+        // Votes may be lost with the log. If this start fails, the next one must still know that.
+        err = spoil_stamp(storage, reason);
+    }
     if (err == 0) {
         err = open_disks(storage, config, budget, logger, reason);
     }

@@ -466,7 +466,7 @@ static int indexer_add_next(struct store *store, uint64_t next)
     return result;
 }
 
-// Shows new rows, and lets the readers go on for whom that is enough.
+// Makes new rows visible, and wakes the reads that waited only for them.
 static int indexer_serve_rows(struct store *store, bool is_wanted)
 {
     if (!is_wanted && !index_has_new_rows(store->index)) {

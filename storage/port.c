@@ -187,8 +187,14 @@ void store_allow_compression(struct store *store, bool is_allowed)
 
 bool store_is_congested(const struct store *store)
 {
-    return atomic_load(&store->index_behind) > INDEX_BEHIND_EVENTS_MAX &&
-           !atomic_load(&store->indexer.is_broken) && !atomic_load(&store->indexer.is_catching_up);
+    return atomic_load(&store->index_behind) > INDEX_BEHIND_EVENTS_MAX && !store_lacks_index(store);
+}
+
+bool store_lacks_index(const struct store *store)
+{
+    return atomic_load(&store->indexer.is_broken) ||
+           (atomic_load(&store->indexer.is_catching_up) &&
+            atomic_load(&store->index_behind) > INDEX_BEHIND_EVENTS_MAX);
 }
 
 struct block *store_recent(struct store_port *port, uint64_t ordinal)

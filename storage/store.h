@@ -187,6 +187,9 @@ void store_clock_raise(struct store *store, uint64_t counter);
 // Whether produce should wait because the indexer is too far behind. Any thread.
 bool store_is_congested(const struct store *store);
 
+// Whether the index is missing, or far behind because it is being rebuilt. Any thread.
+bool store_lacks_index(const struct store *store);
+
 // Whether new chunks may be compressed, if the configuration wants it. Any thread.
 void store_allow_compression(struct store *store, bool is_allowed);
 
@@ -197,7 +200,7 @@ struct strand_end {
     struct hash128 hash;
 };
 const struct strand_end *store_port_ends(const struct store_port *port, uint32_t *count_out);
-// The same of one actor; NULL: nothing of it is held.
+// The end of this actor's strand; NULL if the log has none of it.
 const struct strand_end *store_port_end(const struct store_port *port, uint16_t actor);
 
 // Every record (APPEND_RECORDS). Blocking; at a start. The callback's error ends it.

@@ -95,19 +95,23 @@ void cluster_send_voting(struct peer *peer, const struct peer_message *message)
 
 // --- The log -----------------------------------------------------------------------------------
 
+// Whether this actor has a damaged chunk, or with `or_higher` any higher one.
+static bool has_damage(struct store *store, uint16_t actor, bool or_higher)
+{
+    struct damaged_chunk damage;
+    return store_next_damage(store, (struct damaged_chunk){.actor = actor}, &damage) &&
+           (or_higher || damage.actor == actor);
+}
+
 static void tell_log_state(struct cluster *cluster, uint16_t actor)
 {
     struct store *store = cluster->node->store;
-    struct damaged_chunk damage;
+    // Rows may be missing while any series is damaged, also a sealed one.
+    bool may_lack_rows = store_lacks_index(store) || has_damage(store, SERIES_ACTOR_MIN, true);
     struct replica_event event = {
         .kind = REPLICA_LOG_STATE,
-        .log =
-            {
-                .is_full = store_refusal(store, NULL) != 0,
-                .is_series_damaged =
-                    store_next_damage(store, (struct damaged_chunk){.actor = actor}, &damage) &&
-                    damage.actor == actor,
-            },
+        .log = {.is_full = store_refusal(store, NULL) != 0 || may_lack_rows,
+                .is_series_damaged = has_damage(store, actor, false)},
     };
     cluster->series.check_at = instant_add(cluster->service->now, duration_ms(LOG_CHECK_MS));
     cluster_tell_surely(cluster, &event);

@@ -6,7 +6,10 @@ import shutil
 
 import wire
 from cluster import Cluster, Member, wait_for_one_cluster
-from weir_test import SERVER, expect, expect_equal, main, run_weir, slow_test, test, wait_until
+from data_files import files
+from weir_test import (
+    SERVER, Process, expect, expect_equal, main, run_weir, slow_test, test, wait_until,
+)  # fmt: skip
 
 NUMBERED, BARRIER, VERSION = 20, 21, 22
 R_NUMBERED, R_BARRIER = 79, 86
@@ -238,6 +241,23 @@ def cluster_founded_from_a_backup_continues_the_numbers(folder):
     append(restored, 3)
     expect_equal(outcome_and_number(ask(restored, b"x", key="key 2")), (REPEATED, 2), "a retry")
     expect_numbers(restored, 3)
+
+
+@test
+def dropped_log_ends_the_voter_although_that_start_fails(folder):
+    node = Member(folder)
+    node.start_with()
+    append(node, 1)
+    other_actor = str(node.status()["node"]["actor"] + 1)
+    node.kill()
+    with open(files(folder, "log", ".log")[-1], "ab") as file:
+        file.write(b"\1" * 100_000)
+    failed = Process([*node.arguments(), "--drop-torn-log", "-A", other_actor])
+    expect_equal(failed.wait(), 1, "exit status")
+    failed.stderr.wait_line("dropped the write-ahead log")
+    node.start()
+    append(node, 2)
+    node.process.stderr.wait_line("sealing series")
 
 
 if __name__ == "__main__":

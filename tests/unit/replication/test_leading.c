@@ -158,6 +158,19 @@ START_TEST(a_leader_that_cannot_serve_says_so)
 }
 END_TEST
 
+START_TEST(a_slow_leader_stays_if_the_others_have_no_majority)
+{
+    fixture_open();
+    fixture_lead();
+    fixture.is_silent[3] = true;
+    fixture_run(VOTER_SILENT_MS);
+    propose(500); // the write never ends
+    fixture_run(3000);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADING);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(a_node_with_damage_in_the_series_does_not_stand)
 {
     fixture_open();
@@ -183,6 +196,7 @@ int main(void)
     suite_add(suite, the_next_term_begins_above_the_lease);
     suite_add(suite, a_changed_incarnation_is_replaced_and_ends_the_term);
     suite_add_loop(suite, a_leader_that_cannot_serve_says_so, 0, 4);
+    suite_add(suite, a_slow_leader_stays_if_the_others_have_no_majority);
     suite_add(suite, a_node_with_damage_in_the_series_does_not_stand);
     return check_main(suite);
 }
