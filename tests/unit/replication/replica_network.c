@@ -464,7 +464,7 @@ static void act(struct network *network, int node, const struct replica_action *
         look_up(network, node, action);
         return;
     case REPLICA_VOTE:
-        ck_abort_msg("this network has no series");
+        abort(); // this network has no series
     case REPLICA_HOLLOW:
         network->nodes[node].hollowed++;
         return;
