@@ -45,7 +45,7 @@ static uint16_t find_doomed(const struct replica *replica)
     return is_fenced || has_lost_majority(replica) ? series->open : 0;
 }
 
-// How long this node lets the others go first; negative: a member has no link.
+// The time for which this node lets the others go first; negative if a member has no link.
 static int64_t wait_ms(const struct replica *replica)
 {
     int64_t ms = 0;

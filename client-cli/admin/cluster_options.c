@@ -183,7 +183,8 @@ void cluster_options_question(const struct cluster_options *options,
                  "Actor %u will never produce again, and events that only it holds are lost%s. "
                  "Retire it?",
                  request->actor,
-                 request->is_forced ? "; events that only unreachable members hold may arrive late"
+                 request->is_forced ? "; events that only unreachable members hold may arrive "
+                                      "late, and their numbers may be issued again"
                                     : "");
         break;
     case WEIR_CLUSTER_LEAVE:

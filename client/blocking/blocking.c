@@ -197,7 +197,7 @@ static void on_polled(struct weir *weir)
     (void)receive_some(weir);
 }
 
-// What dialing has to say about its timeout comes before what the client has. Returns whether the
+// Dialing reports its timeout before the client reports its own. Returns whether the
 // time limit of a produce has ended, so that there is a result.
 static bool tick(struct weir *weir)
 {
