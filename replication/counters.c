@@ -7,20 +7,38 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "proto/model/numbered.h"
 #include "replication/replica_state.h"
+
+// A series has no clock of its own, so the member that reports its counter is at fault. The others
+// go on writing the series, and this node must still take their events.
+static uint16_t actor_at_fault(const struct replica *replica, const struct link *link,
+                               uint16_t actor)
+{
+    const struct member *member = membership_of_actor(&replica->members, actor);
+    bool is_series = member ? member->is_series : actor >= SERIES_ACTOR_MIN;
+    return is_series && link->actor != 0 ? link->actor : actor;
+}
+
+static bool is_forgiven(const struct replica *replica, uint16_t actor)
+{
+    const struct strand_limit *limit = strand_limit_of(replica, actor, LIMIT_COUNTER);
+    return limit && limit->counter == UINT64_MAX;
+}
 
 static void counters_refuse(struct replica *replica, struct link *link, uint16_t actor,
                             uint64_t counter, uint64_t known)
 {
+    uint16_t at_fault = actor_at_fault(replica, link, actor);
     // Without memory the link is refused all the same.
-    (void)!strand_limit_set(replica, actor, LIMIT_COUNTER, 0);
-    const struct member *member = membership_of_actor(&replica->members, actor);
+    (void)!strand_limit_set(replica, at_fault, LIMIT_COUNTER, 0);
+    const struct member *member = membership_of_actor(&replica->members, at_fault);
     if (!member || !member->is_retired) { // else there is nothing left to do about it
-        alarm_raise(&replica->alarms, ALARM_COUNTER_FROM_NOWHERE, actor,
+        alarm_raise(&replica->alarms, ALARM_COUNTER_FROM_NOWHERE, at_fault,
                     "actor %u is said to be at counter %" PRIu64 ", %" PRIu64
                     " above the highest known counter, which is impossible. It is ignored; if it "
                     "is right after all: weir cluster forgive %u",
-                    actor, counter, counter - known, actor);
+                    at_fault, counter, counter - known, at_fault);
     }
     if (replica->actions) {
         push_drop(replica, link->id, REFUSAL_COUNTER,
@@ -48,9 +66,8 @@ bool counters_believe(struct replica *replica, struct link *link, uint16_t actor
         known = config->clock_unheard; // others that were restored go on there
     }
     uint64_t ahead = counter > known ? counter - known : 0;
-    const struct strand_limit *limit = strand_limit_of(replica, actor, LIMIT_COUNTER);
     bool is_exempt = replica->actor == 0 || IS_PLANTED(PLANTED_COUNTER_POISON) ||
-                     (limit && limit->counter == UINT64_MAX);
+                     is_forgiven(replica, actor_at_fault(replica, link, actor));
     if (counter > COUNTER_MAX || (ahead > COUNTER_JUMP_MAX && !is_exempt)) {
         counters_refuse(replica, link, actor, counter, known);
         return false;
