@@ -95,11 +95,7 @@ static void copy_produce(struct numbered_request *request, const struct request_
 static void submit_produce(struct session *session, uint64_t id,
                            const struct request_numbered *numbered)
 {
-    if (session->has_numbered_failed) {
-        session_answer_error(session, id, WIRE_NO_LEADER, TEXT_PIPELINE_BROKEN);
-        return;
-    }
-    if (!produce_is_allowed(session, id) || !has_numbered_format(session, id)) {
+    if (!produce_is_allowed_numbered(session, id) || !has_numbered_format(session, id)) {
         return;
     }
     const struct produce_input input = {
@@ -119,7 +115,7 @@ static void submit_produce(struct session *session, uint64_t id,
     struct numbered_request *request =
         request_new(session, id, numbered->events.length + numbered->conditions.producer.length);
     if (!request) {
-        produces_refuse_next(session);
+        produces_break_pipeline(session);
         return;
     }
     copy_produce(request, numbered, draft.name);
@@ -191,8 +187,7 @@ static void finish_request(struct numbered_request *request)
     session->service->numbered_count--;
     if (!request->is_barrier) {
         if (request->pipeline && numbered_error_breaks(error)) {
-            session->has_numbered_failed = true;
-            produces_refuse_next(session); // plain produces must not overtake it either
+            produces_break_pipeline(session);
         }
         produce_discharge(&request->queued);
         if (--session->numbered_launched == 0) {

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "server/session/node.h"
+#include "server/session/numbered_request.h"
 #include "server/session/produce_check.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
@@ -71,15 +72,25 @@ void produces_refuse_next(struct session *session)
     }
 }
 
+void produces_break_pipeline(struct session *session)
+{
+    session->has_numbered_failed = !session->is_unpipelined;
+    produces_refuse_next(session);
+}
+
+static bool is_refused_for_good(const struct session *session)
+{
+    return store_refusal(session->service->node->store, NULL) == ERR_DENIED;
+}
+
 bool produce_is_allowed(struct session *session, uint64_t id)
 {
     const struct cluster_view *view = &session->service->node->view;
     if (!atomic_load_explicit(&view->may_produce, memory_order_relaxed)) {
         struct reason why = {0};
         cluster_why_not(session->service->node, &why);
-        bool is_for_good = store_refusal(session->service->node->store, NULL) == ERR_DENIED;
-        session_answer_error(session, id, is_for_good ? WIRE_REFUSED : WIRE_NOT_MEMBER, "%s",
-                             why.text);
+        enum wire_error error = is_refused_for_good(session) ? WIRE_REFUSED : WIRE_NOT_MEMBER;
+        session_answer_error(session, id, error, "%s", why.text);
         produces_refuse_next(session);
         return false;
     }
@@ -92,13 +103,32 @@ bool produce_is_allowed(struct session *session, uint64_t id)
     return true;
 }
 
+bool produce_is_allowed_numbered(struct session *session, uint64_t id)
+{
+    if (session->has_numbered_failed) {
+        session_answer_error(session, id, WIRE_NO_LEADER, TEXT_PIPELINE_BROKEN);
+        return false;
+    }
+    if (produce_is_allowed(session, id)) {
+        return true;
+    }
+    if (!is_refused_for_good(session)) {
+        produces_break_pipeline(session);
+    }
+    return false;
+}
+
 // BUSY is what clients send again after.
 void produces_deny(struct session *session)
 {
     enum wire_error error = session->denied ? session->denied->code : WIRE_BUSY;
     struct list_node *link;
     while ((link = list_first(&session->produces)) != NULL) {
-        produce_refuse(container_of(link, struct queued_produce, link), error,
+        struct queued_produce *queued = container_of(link, struct queued_produce, link);
+        if (!queued->append) {
+            produces_break_pipeline(session);
+        }
+        produce_refuse(queued, error,
                        "nothing was stored: what this token may do has changed; send it again");
         produces_refuse_next(session);
     }
@@ -139,7 +169,9 @@ static void launch_produce(struct queued_produce *queued)
 // While it waited the node may have been retired, or have become another.
 static void launch_late(struct queued_produce *queued)
 {
-    if (!produce_is_allowed(queued->session, queued->id)) {
+    bool is_allowed = queued->append ? produce_is_allowed(queued->session, queued->id)
+                                     : produce_is_allowed_numbered(queued->session, queued->id);
+    if (!is_allowed) {
         produce_discard(queued);
         return;
     }

@@ -33,6 +33,9 @@ bool produce_may_wait(const struct session *session, const struct request *reque
 // not, the request is answered.
 bool produce_is_allowed(struct session *session, uint64_t id);
 
+// The same for a numbered produce, which is also refused after an earlier one has failed.
+bool produce_is_allowed_numbered(struct session *session, uint64_t id);
+
 // Takes a validated produce, charges its memory, and launches it now or later: hands it to the
 // store, or to its loop's outbox for the router. Otherwise it answers the request with an error.
 void produce_enqueue(struct queued_produce *queued, const struct request_after *after,
@@ -46,6 +49,10 @@ void produces_advance(struct session *session);
 
 // A produce was refused for a reason that may pass: refuses those pipelined after it, too.
 void produces_refuse_next(struct session *session);
+
+// A numbered produce failed for a reason that may pass: the session accepts no more of them, and
+// refuses the plain produces that were pipelined after it.
+void produces_break_pipeline(struct session *session);
 
 // The session's rights have changed: refuses the queued produces.
 void produces_deny(struct session *session);

@@ -54,7 +54,9 @@ static bool deny_request(struct session *session, const struct request *request)
     bool is_redirected = request->kind == REQUEST_ATTACH && denial->code == WIRE_BUSY;
     session_answer_error(session, request->id, is_redirected ? WIRE_REFUSED : denial->code, "%s",
                          denial->text);
-    if (is_produce(request) && denial->code == WIRE_BUSY) {
+    if (request->kind == REQUEST_NUMBERED && denial->code == WIRE_BUSY) {
+        produces_break_pipeline(session);
+    } else if (is_produce(request) && denial->code == WIRE_BUSY) {
         produces_refuse_next(session);
     }
     return true;
