@@ -99,6 +99,8 @@ simulation = executable(
 simulated_seeds = {
   'seeds 1': '1..49',
   'seeds 2': '101..149',
+  'numbered produce after a refusal': '58..58',
+  'leader with a broken clock': '315..315',
 }
 foreach name, seeds : simulated_seeds
   test(name, simulation, args: ['--seeds', seeds], suite: 'simulation', timeout: 900)
