@@ -21,7 +21,7 @@ struct series_promise {
 
 struct series_book {
     struct world *world;
-    struct term_event *terms; // also the admissions, with a counter of 0
+    struct term_event *terms; // also the admissions, usually with a counter of 0
     uint32_t terms_count;
     uint32_t terms_capacity;
     struct series_promise *promises; // the highest for each head
