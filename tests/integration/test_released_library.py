@@ -79,7 +79,7 @@ class Header:
     def functions(self):
         """Name: types of its result and its parameters, without their names."""
         found = {}
-        for text in re.findall(r"WEIR_API (.*?);", self.text, re.DOTALL):
+        for text in re.findall(r"(?<!#define )WEIR_API (.*?);", self.text, re.DOTALL):
             text = re.sub(r"\s+", " ", text.replace("WEIR_MUST_CHECK", "")).strip()
             name = re.search(r"(\w+)\(", text)[1]
             found[name] = re.sub(r"\w+(?=[,)])(?<!void)", "", text)
