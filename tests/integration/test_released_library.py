@@ -88,8 +88,9 @@ class Header:
     def may_grow(self, name):
         """Programs say how large it is, or get it by a pointer and never have two in a row."""
         says_size = self.structs[name].lstrip().startswith("size_t size;")
-        is_noticed = f"const struct {name} *" in self.structs["weir_notice"]
-        return says_size or is_noticed or f"const struct {name} **" in self.text
+        holders = self.structs["weir_notice"] + self.structs["weir_result"]
+        is_held = f"const struct {name} *" in holders
+        return says_size or is_held or f"const struct {name} **" in self.text
 
     def layout(self, folder, names):
         """Values of constants, places of members and sizes of structs, as the compiler has them."""
