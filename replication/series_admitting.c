@@ -16,7 +16,7 @@ void series_want(struct replica *replica)
     replica->series.admission.wanted_until = instant_add(replica->now, duration_ms(WANTED_MS));
 }
 
-// The newest series that has events; NULL: there is none.
+// Returns the newest series that has events, or NULL if no series has any.
 static const struct member *find_previous(const struct replica *replica)
 {
     const struct membership *members = &replica->members;

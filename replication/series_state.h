@@ -144,7 +144,7 @@ uint64_t series_head(const struct replica *replica); // of the open series, in t
 bool series_has_leftovers(const struct replica *replica);
 // Whether the open series is the only unsealed one, and the log has all earlier ones.
 bool series_is_usable(const struct replica *replica);
-// The link to a member that has told its status; NULL: there is none.
+// Returns the link to that member, or NULL if it is not linked or has sent no status.
 struct link *series_link(const struct replica *replica, uint16_t actor);
 // Whether a link's node has been heard lately, and can vote in the open series.
 bool series_link_is_able(const struct replica *replica, const struct link *link);
@@ -184,7 +184,7 @@ void leading_vote(struct replica *replica, uint16_t actor, const struct peer_vot
 void leading_propose(struct replica *replica, struct block *slot);
 bool leading_may_propose(const struct replica *replica);
 uint64_t leading_counter(const struct replica *replica); // new ids lie above it
-// The promise for the series that goes with this node's own promise. False: there is none.
+// Makes the series' promise to go with this node's own. Returns false if it cannot promise now.
 bool leading_promise(struct replica *replica, uint64_t clock, struct promise *promise_out);
 void leading_step(struct replica *replica);
 struct instant leading_deadline(const struct replica *replica);

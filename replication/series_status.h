@@ -8,7 +8,7 @@
 struct replica;
 
 enum series_phase {
-    SERIES_ABSENT,     // there is none, or it is sealed: REPLICA_WANT_SERIES admits one
+    SERIES_ABSENT,     // no series is open; REPLICA_WANT_SERIES admits a new one
     SERIES_LEADERLESS, // this node has no link to a leader
     SERIES_FOLLOWING,  // the leader is at the other end of `link`
     SERIES_OPENING,    // this node was elected, and its TERM is not in its log yet

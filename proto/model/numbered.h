@@ -58,7 +58,7 @@ enum produce_outcome {
 
 struct produce_verdict {
     enum produce_outcome outcome;
-    // STORED, REPEATED: the events. `first` is none if a repeated sequence is too old to be found.
+    // STORED, REPEATED: the events. `first` is zero if a repeated sequence is too old to find.
     struct event_id first;
     uint32_t count;
     uint64_t number; // of the first event; 0: they have no numbers

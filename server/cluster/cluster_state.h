@@ -117,7 +117,7 @@ struct cluster {
     bool is_over;     // shutting down, or failed
     struct reason failure;
     bool has_own_directory; // that was told
-    uint32_t next_format;   // of an identity that is saved and not yet published; 0: there is none
+    uint32_t next_format;   // of an identity that is saved but not yet published, otherwise 0
 
     struct list_node peers;
     uint32_t peers_count;

@@ -30,5 +30,5 @@ int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered, struct 
 
 bool jobs_have_results(const struct jobs *jobs);
 
-// The next result, whose text is valid until the next call. False: there is none.
+// Takes the next result; its text is valid until the next call. Returns false if none is ready.
 bool jobs_take_result(struct jobs *jobs, struct peer_judged *judged_out);

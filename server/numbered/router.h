@@ -61,5 +61,5 @@ int router_link_receive(struct router_link *link, const struct peer_message *mes
 
 bool router_link_has_message(const struct router_link *link);
 
-// The next message to send, whose views are valid until the next call. False: there is none.
+// Takes the next message; its views are valid until the next call. Returns false if none waits.
 bool router_link_take_message(struct router_link *link, struct peer_message *message_out);

@@ -66,7 +66,7 @@ void row_cache_clear(struct row_cache *cache);
 struct cached_row *row_cache_get(struct row_cache *cache, const struct cached_key *key);
 void row_cache_unref(struct row_cache *cache, struct cached_row *row); // NULL is fine
 
-// Returns the next row to look up, now CACHED_LOADING, with a reference. NULL: there is none.
+// Returns the next row to look up, now CACHED_LOADING and referenced, or NULL if no row waits.
 struct cached_row *row_cache_take_wanted(struct row_cache *cache);
 
 // The caller has changed a referenced row by events up to `counter`, which never decreases.
