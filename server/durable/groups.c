@@ -199,9 +199,9 @@ struct change {
     struct subscription_definition definition; // points into `definition_text`
     struct buffer definition_text;             // CREATED, RESET: the event as it will be, decoded
     struct read read; // CREATED, RESET: finds the start; its vector is what lies before it
-    uint64_t number;  // of a start at a number
+    uint64_t number;  // the number to start at
     struct number_lookup number_rows;
-    struct glob *only_name; // the namespace in which that number counts
+    struct filter *names; // holds the name of the namespace in which that number counts
     struct append append;
     struct append_run run;
     struct buffer event;
@@ -220,7 +220,7 @@ static void change_free(struct change *change)
 {
     list_remove(&change->link);
     read_deinit(&change->read);
-    glob_free(change->only_name);
+    filter_unref(change->names);
     buffer_deinit(&change->definition_text);
     buffer_deinit(&change->event);
     free(change);
@@ -348,22 +348,18 @@ void groups_change_appended(struct append *append)
 
 static void find_number(struct change *change, uint64_t number)
 {
-    const struct filter_entry *entry = &change->definition.entries[0];
+    const struct subscription_definition *definition = &change->definition;
     struct service *service = change->groups->service;
-    struct bytes name = {0};
     struct reason reason;
-    bool is_exact = false;
-    if (change->definition.entries_count == 1) {
-        int err = entry->is_exact ? glob_of_name(entry->text, &change->only_name, &reason)
-                                  : glob_compile(entry->text, &change->only_name, &reason);
-        if (err) {
-            change_end(change, err, err_text(err));
-            return;
-        }
-        name = glob_prefix(change->only_name, &is_exact);
+    int err = filter_new(definition->entries, definition->entries_count, &change->names, &reason);
+    if (err) {
+        change_end(change, err, err_text(err));
+        return;
     }
-    if (!is_exact || number == 0) {
-        change_end(change, ERR_INVALID, is_exact ? "numbers begin at 1" : TEXT_NUMBER_NEEDS_NAME);
+    struct bytes name;
+    bool has_name = filter_only_name(change->names, &name);
+    if (!has_name || number == 0) {
+        change_end(change, ERR_INVALID, has_name ? "numbers begin at 1" : TEXT_NUMBER_NEEDS_NAME);
         return;
     }
     change->number = number;
