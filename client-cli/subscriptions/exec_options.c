@@ -123,9 +123,8 @@ const struct argp exec_argp = {
     .args_doc = "-- COMMAND [ARGUMENT...]",
     .doc = "Run a command for each event of a durable subscription. The command gets the data on "
            "standard input, and the rest in WEIR_ID, WEIR_NAMESPACE, WEIR_TIMESTAMP, WEIR_PARENT, "
-           "WEIR_NUMBER, "
-           "WEIR_ATTEMPT, WEIR_SUBSCRIPTION and WEIR_ATTRIBUTE_<KEY>. If it exits with 0 the event "
-           "is done; otherwise it is tried again, and parked after --attempts.\v"
+           "WEIR_NUMBER, WEIR_ATTEMPT, WEIR_SUBSCRIPTION and WEIR_ATTRIBUTE_<KEY>. If it exits "
+           "with 0 the event is done; otherwise it is tried again, and parked after --attempts.\v"
            "Run it several times, on any node, to share the events. The first SIGINT or SIGTERM is "
            "passed on to the commands, and no more are started; the second one kills them.\n\n"
            "The connection options are passed on in WEIR_HOST and WEIR_PORT or WEIR_SOCKET, "

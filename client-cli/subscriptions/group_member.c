@@ -72,6 +72,12 @@ static void compare(void *context, const struct weir_definition *actual)
 static void on_joined(struct group_member *member)
 {
     const struct weir_definition nothing = {0};
+    if (member->asked && member->asked->start == WEIR_START_NUMBER) {
+        cli_remark(member->cli,
+                   "--from-number is ignored: subscription \"%s\" already exists and keeps its "
+                   "position; `weir subscriptions reset' moves it",
+                   member->name);
+    }
     if (member->asked && definition_difference(member->asked, &nothing)) {
         (void)definition_find(member->cli, member->weir, member->name, compare, member);
     }

@@ -110,6 +110,10 @@ def a_durable_subscription_starts_and_is_reset_at_a_number(folder):
     append(server, 5)
     created = drain(server, "-n", NAME, "--from-number", "4")
     expect_equal([event["number"] for event in created], [4, 5])
+    again = ("--subscription", "s", "-n", NAME, "--from-number", "2", "--stop-when-empty")
+    for arguments in (("consume", *again), ("exec", *again, "--", "cat")):
+        kept = server.weir(*arguments)
+        expect(not kept.stdout and "--from-number is ignored" in kept.stderr, "not told", kept)
     server.weir("subscriptions", "reset", "s", "--from-number", "2")
     command = ("sh", "-c", 'echo "$WEIR_NUMBER"')
     ran = server.weir("exec", "--subscription", "s", "--stop-when-empty", "--", *command)
