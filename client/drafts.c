@@ -46,7 +46,7 @@ static bool is_plain(const struct produces_call *call, const struct weir_draft *
            (draft->parent.counter | draft->parent.actor) == 0;
 }
 
-// The usual case: one look, one copy.
+// Adds a draft without attributes. A usual name needs only a quick check.
 static int add_plain(struct batch *batch, const struct weir_draft *draft, uint64_t data_bytes_max,
                      struct reason *reason)
 {
@@ -85,7 +85,7 @@ int drafts_add(struct batch *batch, const struct produces_call *call, struct rea
     for (size_t i = 0; i < call->count && err == 0; i++) {
         const void *at = (const char *)call->drafts + i * stride;
         const struct weir_draft *draft = at;
-        struct weir_draft other; // of a program that knows more or less
+        struct weir_draft other; // a copy, if the program was built with an older or newer header
         if (draft->size != stride) {
             err = reason_set(reason, ERR_INVALID, "drafts of different sizes");
         } else if (stride != sizeof other) {

@@ -26,7 +26,7 @@ struct conditional {
     struct produce_conditions conditions; // points to `producer`
     struct produce_verdict verdict;
     uint32_t timeout_ms;
-    bool has_started; // its time runs: the client has been told the time since the call
+    bool has_started; // the time limit runs; it starts at the first tick after the call
     bool is_unknown;  // an attempt may have been stored
     struct instant started;
     struct instant until;
@@ -70,9 +70,9 @@ struct produces_limits {
     struct duration linger;
     uint32_t pending_events_max;
     uint64_t pending_bytes_max;
-    bool repeats;    // what may or may not be stored
-    bool retries;    // what a node may store later
-    bool reconnects; // so requests with conditions are sent again
+    bool repeats;    // resend plain produces that may already be stored
+    bool retries;    // resend plain produces that a node has refused for now
+    bool reconnects; // the client reconnects, and resends requests with conditions
 };
 
 enum { PRODUCES_SPARES_MAX = 8 };
@@ -94,7 +94,7 @@ struct produces {
     struct batch spares[PRODUCES_SPARES_MAX]; // memory without events
     uint32_t spares_count;
     struct instant check_at; // produces_check_time has work then
-    uint64_t given_up;       // requests with conditions that ended without an answer, ever
+    uint64_t given_up;       // counts the requests with conditions that ended unanswered
     struct reason told;      // the text of the result that produces_take gave last
     bool has_key_seed;
     uint8_t key_seed[WEIR_KEY_SEED_SIZE];

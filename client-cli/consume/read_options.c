@@ -1,6 +1,6 @@
-// A barrier is a promise about one node. Its cursor carries the promise to whichever node serves
-// the read. Only the entries of series are kept: the first node's own plain events may be gone with
-// it, and another node would wait for them in vain.
+// A barrier only says that the node which answered it is current. If another node serves the read,
+// that node first waits for the barrier's cursor. Only the cursor's entries for series are kept:
+// the first node's plain events may be lost with it, and another node would wait for them in vain.
 
 #include "client-cli/consume/read_options.h"
 

@@ -19,7 +19,7 @@ extern const struct argp read_options_argp;
 extern const struct argp_child read_children[];
 
 // With --linearizable, waits for a round of the leader and then calls read_options_raise. Returns
-// 0, or says what is wrong and returns the exit status.
+// 0, or prints an error and returns the exit status.
 int read_options_await(struct read_options *options, const struct cli *cli, struct weir *weir);
 
 // Raises after.cursor by the numbered events that the node held when it gave this result. A read

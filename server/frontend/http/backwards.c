@@ -9,9 +9,9 @@ enum { PAGE_EVENTS_MAX = 512, PAGE_BYTES_WANTED = 256 * 1024 };
 
 struct http_backwards {
     uint64_t next; // the highest number of the next page; 0: no page follows
-    uint64_t left; // of the limit
+    uint64_t left; // events until the limit is reached
     uint32_t page_events;
-    uint32_t count; // of `events`
+    uint32_t count; // entries of `events` that are not taken yet
     struct slice events[PAGE_EVENTS_MAX];
     size_t name_length;
     uint8_t name[];
