@@ -94,6 +94,18 @@ static bool is_too_low(const struct produce_conditions *conditions,
     return conditions->expect == EXPECT_VERSION && conditions->version < verdict->version;
 }
 
+// An earlier attempt may still be on its way to the leader, and a refusal does not use up its key.
+// It is stored if other requests have raised the version or the sequence to its own by then. If the
+// epoch is stale, the leader has not looked for the attempt at all.
+bool conditions_settle_attempts(const struct produce_conditions *conditions,
+                                const struct produce_verdict *verdict)
+{
+    if (verdict->outcome == OUTCOME_CONFLICT) {
+        return is_too_low(conditions, verdict);
+    }
+    return verdict->outcome == OUTCOME_STORED || verdict->outcome == OUTCOME_REPEATED;
+}
+
 static void show_name(const struct batch *batch, char out[NAME_SHOWN_MAX + sizeof "..."])
 {
     struct bytes rest = buffer_bytes(&batch->events);

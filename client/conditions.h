@@ -20,6 +20,10 @@ static inline bool conditions_are_plain(const struct produce_conditions *conditi
 // with a reason.
 int conditions_check_batch(const struct batch *batch, struct reason *reason) MUST_CHECK;
 
+// Whether the verdict also holds for earlier attempts of the request that got no answer.
+bool conditions_settle_attempts(const struct produce_conditions *conditions,
+                                const struct produce_verdict *verdict);
+
 // Returns 0 if the events of `batch` are stored, or else the public error, with a reason.
 int conditions_explain(const struct produce_conditions *conditions,
                        const struct produce_verdict *verdict, const struct batch *batch,

@@ -20,7 +20,7 @@ enum { TICKETS_FIRST = 256, SPARE_BYTES_MAX = 1024 * 1024 };
 
 enum {
     TIMEOUT_MS_DEFAULT = 30000, // longer than a silent node is waited for
-    // The time that the client was told last may be long past when a call is made, so a time limit
+    // The client's clock is that of its last tick, which may be long before a call. So a time limit
     // starts with the next check.
     START_DELAY_MS = 10,
     RANDOM_KEY_LENGTH = WEIR_KEY_SEED_SIZE + sizeof(uint64_t), // the seed and the ticket
@@ -405,8 +405,9 @@ static void take_verdict(struct produces *produces, struct outgoing *outgoing,
 {
     struct conditional *conditional = outgoing->conditional;
     conditional->verdict = numbered->verdict;
-    // The leader finds an earlier attempt by its key or sequence, but not in an older epoch.
-    conditional->is_unknown &= numbered->verdict.outcome == OUTCOME_STALE_EPOCH;
+    if (conditions_settle_attempts(&conditional->conditions, &conditional->verdict)) {
+        conditional->is_unknown = false;
+    }
     outgoing->first = numbered->verdict.first;
     outgoing->remarks = numbered->remarks;
     settle(produces, outgoing,

@@ -33,7 +33,7 @@ enum {
     OPTION_PRODUCER,
     IN_FLIGHT_DEFAULT = 4096,
     START_TIMEOUT_MS = 60000, // of streams
-    LEADER_TIMEOUT_MS = 6000, // of a single produce: two nodes can say that they have no leader
+    LEADER_TIMEOUT_MS = 6000, // lets a single produce hear "no leader" from two nodes
 };
 
 struct options {
@@ -75,8 +75,7 @@ static const struct argp_option option_table[] = {
     {"expect", OPTION_EXPECT, "any|none|exists|N", 0,
      "Give the events the next numbers of their namespace, if its version (its last number) is as "
      "expected; none is version 0. Otherwise the exit status is 10. With --lines or --json, this "
-     "is "
-     "for the first event of each namespace; after none or N, nobody else may append in between",
+     "is for the first event of each namespace; after none or N, nobody else may append in between",
      2},
     {"key", OPTION_KEY, "KEY", 0,
      "Store the events only if the namespace has no produce with this key; otherwise print the ids "
@@ -449,6 +448,19 @@ static void say_success(const struct producer *producer, struct bytes name, bool
     buffer_deinit(&to);
 }
 
+// Lines that were under way when a line was refused may be stored all the same.
+static void say_partial_success(const struct producer *producer)
+{
+    uint64_t before = producer->acknowledged - producer->acknowledged_later;
+    char later[sizeof ", and 18446744073709551615 from later lines"] = "";
+    if (producer->acknowledged_later > 0) {
+        snprintf(later, sizeof later, ", and %" PRIu64 " from later lines",
+                 producer->acknowledged_later);
+    }
+    cli_say("%" PRIu64 " event%s produced before that%s", before, before == 1 ? " was" : "s were",
+            later);
+}
+
 // What was asked of --replicas. The exit status.
 static int say_late(const struct producer *producer)
 {
@@ -540,8 +552,7 @@ static int produce(const struct cli *cli, const struct options *options,
         int late = say_late(&producer);
         status = status != 0 ? status : late;
     } else if (producer.acknowledged > 0) {
-        cli_say("%" PRIu64 " event%s produced before that", producer.acknowledged,
-                producer.acknowledged == 1 ? " was" : "s were");
+        say_partial_success(&producer);
     }
     buffer_deinit(&name);
     return status;

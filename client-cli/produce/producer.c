@@ -54,12 +54,12 @@ static bool prints_ids(const struct producer_options *options)
            (fcntl(STDOUT_FILENO, F_GETFL) & O_ACCMODE) != O_RDONLY;
 }
 
-static uint64_t epoch_patience_ms(const struct producer_options *options)
+// Returns the time that --connect-timeout now allows for waiting. UINT64_MAX means no limit.
+static uint64_t patience_ms(const struct producer *producer)
 {
-    if (options->timeout_ms > 0) {
-        return options->timeout_ms;
-    }
-    return options->start_timeout_ms > 0 ? options->start_timeout_ms : UINT64_MAX;
+    const struct producer_options *options = producer->options;
+    return options->is_stream && producer->acknowledged == 0 ? options->start_timeout_ms
+                                                             : options->lost_timeout_ms;
 }
 
 int producer_open(struct producer *producer, const struct cli *cli,
@@ -88,9 +88,7 @@ int producer_open(struct producer *producer, const struct cli *cli,
         .options = options,
         .prints_ids = prints_ids(options),
         .reconnects = connection.reconnect != WEIR_RECONNECT_NEVER && !is_left_to_library,
-        .sequences = {.cli = cli,
-                      .name = options->producer,
-                      .patience_ms = epoch_patience_ms(options)},
+        .sequences = {.cli = cli, .name = options->producer},
         .lost_until = INSTANT_NEVER,
     };
     output_init(&producer->output, cli->signal);
@@ -138,12 +136,14 @@ int producer_add(struct producer *producer, const struct weir_draft *drafts, siz
         if (weir_name_check(drafts[0].name, &invalid) != 0) {
             return reason_set(reason, ERR_INVALID, "%s", invalid.text);
         }
-        int status =
-            sequences_find(&producer->sequences, producer->weir, drafts[0].name, &sequence, reason);
+        uint64_t wait_ms = options->timeout_ms > 0 ? options->timeout_ms : patience_ms(producer);
+        int status = sequences_find(&producer->sequences, producer->weir, drafts[0].name, wait_ms,
+                                    &sequence, reason);
         if (status != 0) {
             producer->status = producer->status ? producer->status : status;
             return ERR_IO;
         }
+        how.context = sequence;
         how.producer = sequences_name(&producer->sequences);
         how.epoch = sequence->epoch;
         how.sequence = sequence->next;
@@ -198,6 +198,7 @@ static void note_late(struct producer *producer, const struct weir_produced *pro
 static int on_stored(struct producer *producer, const struct weir_produced *produced)
 {
     producer->acknowledged += produced->count;
+    producer->acknowledged_later += producer->said.text[0] != '\0' ? produced->count : 0;
     producer->is_stalled = false;
     if (produced->is_not_after_parent && !producer->has_remarked) {
         char id[WEIR_ID_TEXT_SIZE];
@@ -214,21 +215,31 @@ static int on_stored(struct producer *producer, const struct weir_produced *prod
     return producer->prints_ids ? produced_text_append(&producer->output, produced, style) : 0;
 }
 
+// The exit status when nodes were reached in vain, and the remaining events are not stored.
+static int status_of_not_accepted(const struct producer *producer)
+{
+    return producer_has_conditions(producer->options) ? STATUS_TIMED_OUT : STATUS_FAILURE;
+}
+
 // The events of one request are refused alike, one call after the other: it is said once.
 static void on_refused(struct producer *producer, const struct weir_produced *produced)
 {
     struct reason said = producer->said;
-    bool is_out_of_turn =
-        produced->err == WEIR_ERR_CONFLICT || produced->err == WEIR_ERR_SEQUENCE_GAP;
-    if (is_out_of_turn && producer->status != 0) {
-        return; // it follows from the first refusal
+    bool is_consequence = produced->err == WEIR_ERR_CONFLICT ||
+                          produced->err == WEIR_ERR_SEQUENCE_GAP ||
+                          (produced->err == WEIR_ERR_UNKNOWN && said.text[0] != '\0');
+    if (is_consequence && producer->status != 0) {
+        return; // only the first failure is explained
     }
     reason_set(&producer->said, produced->err, "%s", produced->text);
     if (strcmp(said.text, producer->said.text) != 0) {
         progress_clear(&producer->progress);
         cli_say("%s", produced->text);
     }
-    producer->status = producer->status ? producer->status : cli_status(produced->err);
+    if (producer->status == 0) {
+        producer->status = produced->err == WEIR_ERR_BUSY ? status_of_not_accepted(producer)
+                                                          : cli_status(produced->err);
+    }
 }
 
 static int say_unread(void)
@@ -273,6 +284,22 @@ static int on_error(struct producer *producer, int err)
     return status;
 }
 
+static void on_failed(struct producer *producer, const struct weir_produced *produced)
+{
+    struct sequence *sequence = produced->context;
+    if (sequence && sequence->has_conflict) {
+        return; // this run never fills the gap, so no attempt of a later request can be stored
+    }
+    if (sequence && produced->err == WEIR_ERR_CONFLICT) {
+        sequence->has_conflict = true;
+    }
+    bool is_unknown = produced->err == WEIR_ERR_UNKNOWN;
+    producer->unknown += is_unknown ? produced->count : 0;
+    if (!is_unknown || producer_has_conditions(producer->options)) {
+        on_refused(producer, produced);
+    }
+}
+
 static int on_produced(struct producer *producer, const struct weir_produced *produced)
 {
     int err = producer->copies ? copies_stored(producer->copies, produced) : 0;
@@ -282,13 +309,8 @@ static int on_produced(struct producer *producer, const struct weir_produced *pr
             cli_say("%s", err_text(err));
             return cli_status(err);
         }
-    } else if (produced->err == WEIR_ERR_UNKNOWN) {
-        producer->unknown += produced->count;
-        if (producer_has_conditions(producer->options)) {
-            on_refused(producer, produced);
-        }
     } else {
-        on_refused(producer, produced);
+        on_failed(producer, produced);
     }
     return 0;
 }
@@ -322,16 +344,13 @@ static void on_lost(struct producer *producer, const char *text)
     const struct producer_options *options = producer->options;
     producer->is_silent = producer->is_stalled && strcmp(text, producer->lost_reason.text) == 0;
     if (!producer->is_stalled) {
-        uint64_t patience_ms = options->is_stream && producer->acknowledged == 0
-                                   ? options->start_timeout_ms
-                                   : options->lost_timeout_ms;
-        bool is_limited = patience_ms > 0 && patience_ms != UINT64_MAX;
+        uint64_t wait_ms = patience_ms(producer);
+        bool is_limited = wait_ms > 0 && wait_ms != UINT64_MAX;
         producer->is_stalled = true;
         // Single events are only sent again if the node that was there did not accept them.
         producer->is_refused = !options->is_stream && producer->acknowledged == 0;
-        producer->lost_until = is_limited
-                                   ? instant_add(clock_now(), duration_ms((int64_t)patience_ms))
-                                   : INSTANT_NEVER;
+        producer->lost_until =
+            is_limited ? instant_add(clock_now(), duration_ms((int64_t)wait_ms)) : INSTANT_NEVER;
     }
     reason_clear(&producer->unreported);
     if (!producer->is_silent) {
@@ -471,7 +490,11 @@ int producer_turn(struct producer *producer, const struct pollfd *other, bool wa
         }
         cli_say("no node %s in time (--connect-timeout)",
                 producer->is_refused ? "has accepted events" : "could be reached");
-        return give_up(producer, producer->is_refused ? STATUS_FAILURE : STATUS_CANNOT_CONNECT);
+        if (!producer->is_refused) {
+            return give_up(producer, STATUS_CANNOT_CONNECT);
+        }
+        bool may_be_stored = producer->has_repeated || producer->unknown > 0;
+        return give_up(producer, may_be_stored ? STATUS_FAILURE : status_of_not_accepted(producer));
     }
     return 0;
 }
@@ -493,6 +516,11 @@ int producer_finish(struct producer *producer)
                                        : "with --key, such a produce can be repeated safely");
         }
         status = STATUS_FAILURE;
+    }
+    // With conditions, this status promises that none of the remaining events is stored.
+    if (producer->status == STATUS_TIMED_OUT && producer_has_conditions(producer->options) &&
+        status != 0) {
+        return status;
     }
     return producer->status ? producer->status : status;
 }

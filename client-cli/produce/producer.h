@@ -67,9 +67,10 @@ struct producer {
     int status;                // of the first thing that went wrong, or 0
     struct reason said;        // of what was refused last
     struct sequences sequences;
-    uint64_t version;        // the number of the last event that was acknowledged; 0: none
-    bool is_repeat;          // the last result was that of an earlier request
-    uint64_t version_ticket; // of producer_ask_version; 0: no answer is awaited
+    uint64_t acknowledged_later; // those of `acknowledged` that came after a refused event
+    uint64_t version;            // the number of the last event that was acknowledged; 0: none
+    bool is_repeat;              // the last result was that of an earlier request
+    uint64_t version_ticket;     // identifies the request of producer_ask_version; 0: none is open
     uint64_t version_found;
 };
 

@@ -68,13 +68,12 @@ static int read_epoch(const struct sequences *sequences, struct weir *weir, cons
 // Asks again while the cluster has no leader and there is time for another attempt. Returns 0, or
 // the exit status with a reason.
 static int wait_for_epoch(const struct sequences *sequences, struct weir *weir, const char *name,
-                          uint64_t *epoch_out, struct reason *reason)
+                          uint64_t patience_ms, uint64_t *epoch_out, struct reason *reason)
 {
     const struct cli *cli = sequences->cli;
-    struct instant until =
-        sequences->patience_ms == UINT64_MAX
-            ? INSTANT_NEVER
-            : instant_add(clock_now(), duration_ms((int64_t)sequences->patience_ms));
+    struct instant until = patience_ms == 0 || patience_ms == UINT64_MAX
+                               ? INSTANT_NEVER
+                               : instant_add(clock_now(), duration_ms((int64_t)patience_ms));
     for (bool is_first = true;; is_first = false) {
         struct reason why = {0};
         struct instant began = clock_now();
@@ -87,7 +86,8 @@ static int wait_for_epoch(const struct sequences *sequences, struct weir *weir, 
             return cli_status_of_signal(cli);
         }
         struct instant now = clock_now();
-        if (outcome != WEIR_ERR_BUSY || until.ns - now.ns < (now.ns - began.ns) * 3 / 2) {
+        bool has_time = patience_ms > 0 && until.ns - now.ns >= (now.ns - began.ns) * 3 / 2;
+        if (outcome != WEIR_ERR_BUSY || !has_time) {
             reason_set(reason, 0, "not stored, because the producer got no epoch: %s", why.text);
             return outcome == WEIR_ERR_BUSY ? STATUS_TIMED_OUT : cli_status(outcome);
         }
@@ -100,7 +100,7 @@ static int wait_for_epoch(const struct sequences *sequences, struct weir *weir, 
 
 // Returns 0, or the exit status with a reason.
 static int choose_epoch(struct sequences *sequences, struct weir *weir, const char *name,
-                        uint64_t *epoch_out, struct reason *reason)
+                        uint64_t patience_ms, uint64_t *epoch_out, struct reason *reason)
 {
     uint32_t random[3];
     *epoch_out = 0;
@@ -116,13 +116,13 @@ static int choose_epoch(struct sequences *sequences, struct weir *weir, const ch
                  "run-%08" PRIx32 "%08" PRIx32 "%08" PRIx32, random[0], random[1], random[2]);
         return 0;
     }
-    int status = wait_for_epoch(sequences, weir, name, epoch_out, reason);
+    int status = wait_for_epoch(sequences, weir, name, patience_ms, epoch_out, reason);
     *epoch_out += 1 + random[0] % EPOCH_STEP_MAX;
     return status;
 }
 
 int sequences_find(struct sequences *sequences, struct weir *weir, const char *name,
-                   struct sequence **sequence_out, struct reason *reason)
+                   uint64_t patience_ms, struct sequence **sequence_out, struct reason *reason)
 {
     uint64_t key[2];
     struct hash128 hash = hash128(bytes_of_text(name));
@@ -133,7 +133,7 @@ int sequences_find(struct sequences *sequences, struct weir *weir, const char *n
         return 0;
     }
     uint64_t epoch;
-    int status = choose_epoch(sequences, weir, name, &epoch, reason);
+    int status = choose_epoch(sequences, weir, name, patience_ms, &epoch, reason);
     if (status != 0) {
         return status;
     }

@@ -3,6 +3,7 @@
 
 import json
 import os
+import signal
 import subprocess
 
 from cluster import Cluster
@@ -43,6 +44,18 @@ def start_stream(server, *options):
 
 def send(process, lines):
     process.popen.stdin.write(text_of(lines).encode())
+
+
+def json_lines_to(*names, data="x"):
+    return [json.dumps({"namespace": name, "data": data}) for name in names]
+
+
+def unread_bytes(server):
+    """Returns how many bytes wait in the server's TCP connections."""
+    with open("/proc/net/tcp", encoding="ascii") as table:
+        rows = [line.split() for line in table]
+    own = [row for row in rows if row[1].endswith(f":{server.port:04X}")]
+    return sum(int(row[4].split(":")[1], 16) for row in own)
 
 
 @test
@@ -169,6 +182,49 @@ def no_line_is_stored_after_a_conflict(folder):
 
 
 @test
+def lines_that_were_stored_after_a_conflict_are_not_said_to_come_before_it(folder):
+    server = Server(folder)
+    produce(server, "/taken", "-d", "x", "--expect", "none")
+    lines = text_of(json_lines_to("/a", "/taken", "/b", "/b"))
+    options = ("produce", "--json", "-", "--expect", "none")
+    said = server.weir(*options, stdin=lines, status=WRONG_VERSION).stderr
+    expect("1 event was produced before that, and 2 from later lines" in said, "miscounted", said)
+
+
+@test
+def a_conflict_of_a_retry_settles_the_later_lines_too(folder):
+    server = Server(folder)
+    options = ("-H", f"127.0.0.1:{server.port}", "--json", "-", "--expect", "none")
+    stream = server.weir_start("produce", *options, stdin=subprocess.PIPE)
+    send(stream, json_lines_to("/a"))
+    stream.stdout.wait_lines(1)
+    produce(server, "/a", "-d", "other", "--expect", "1")
+    server.process.signal(signal.SIGSTOP)
+    send(stream, json_lines_to("/a", "/a", "/a", data="y" * 1000))
+    wait_until(lambda: unread_bytes(server) > 3000, "the first attempts")
+    server.kill()
+    server.start()
+    expect_equal(stream.wait(30), WRONG_VERSION, stream.stderr.text())
+    expect("may or may not" not in stream.stderr.text(), "doubts in vain", stream.stderr.text())
+    expect_equal(stored(server, "/a"), numbered_from_1(["x", "other"]))
+
+
+@test
+def a_stream_with_an_unanswered_line_does_not_exit_as_not_stored(folder):
+    server = Server(folder)
+    options = ("--json", "-", "--producer", "p", "--timeout", "2s")
+    stream = server.weir_start("produce", *options, stdin=subprocess.PIPE)
+    send(stream, json_lines_to("/a"))
+    stream.stdout.wait_lines(1)
+    server.process.signal(signal.SIGSTOP)
+    send(stream, json_lines_to("/a", "/b"))  # the second line gets no epoch, and is never sent
+    status = stream.wait(30)
+    server.kill()
+    expect("may or may not" in stream.stderr.text(), "not told", stream.stderr.text())
+    expect_equal(status, 1, stream.stderr.text())
+
+
+@test
 def a_producer_stores_no_line_twice_when_its_node_is_killed(folder):
     server = Server(folder)
     stream = start_stream(server, "--producer", "web1", "--in-flight", "64")
@@ -209,8 +265,17 @@ def without_a_majority_a_produce_says_that_it_is_not_stored(folder):
             lambda: cluster[3].weir("cluster", "status").stdout.count("  down  ") == 2,
             "the end of both links",
         )
+        streams = [
+            start_stream(cluster[3], *condition, "--connect-timeout", patience)
+            for condition in (("--expect", "any"), ("--producer", "p"))
+            for patience in ("0s", "1s")
+        ]
+        for stream in streams:
+            send(stream, ["y"])
         refused = produce(cluster[3], "/a", "-d", "y", "--expect", "1", status=NOT_STORED)
         expect("nothing was stored" in refused.stderr, "not told", refused)
+        statuses = [stream.wait(20) for stream in streams]
+        expect_equal(statuses, [NOT_STORED] * 4, [stream.stderr.text() for stream in streams])
         produce(cluster[3], "/b", "-d", "plain")
 
 

@@ -247,6 +247,38 @@ START_TEST(a_refusal_after_an_unanswered_attempt_leaves_the_outcome_unknown)
 }
 END_TEST
 
+// The first attempt may still reach the leader, after other requests have raised the version or the
+// sequence. Only a version that is too low can never match again.
+START_TEST(a_retry_that_comes_too_early_does_not_settle_an_unanswered_attempt)
+{
+    static const struct {
+        struct weir_produce_options options;
+        struct produce_verdict verdict;
+        int err;
+    } cases[] = {
+        {{.expect = WEIR_EXPECT_VERSION, .version = 5},
+         {.outcome = OUTCOME_CONFLICT, .version = 3},
+         WEIR_ERR_UNKNOWN},
+        {{.expect = WEIR_EXPECT_EXISTS}, {.outcome = OUTCOME_CONFLICT}, WEIR_ERR_UNKNOWN},
+        {{.producer = "p", .sequence = 2}, {.outcome = OUTCOME_SEQUENCE_GAP}, WEIR_ERR_UNKNOWN},
+        {{.expect = WEIR_EXPECT_VERSION, .version = 2},
+         {.outcome = OUTCOME_CONFLICT, .version = 3},
+         WEIR_ERR_CONFLICT},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        begin((struct weir_options){0});
+        ck_assert_int_eq(try_produce(cases[i].options), 0);
+        take_id();
+        cluster_lose(&cluster);
+        cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED);
+        cluster_greet(&cluster, "b:2");
+        judge(take_id(), cases[i].verdict);
+        ck_assert_ptr_nonnull(strstr(expect_result(cases[i].err)->text, "/accounts/7"));
+        cluster_deinit(&cluster);
+    }
+}
+END_TEST
+
 START_TEST(a_client_that_never_reconnects_gets_the_first_outcome)
 {
     begin((struct weir_options){.reconnect = WEIR_RECONNECT_NEVER});
@@ -346,6 +378,7 @@ int main(void)
     suite_add(suite, a_node_that_does_not_answer_in_time_is_left);
     suite_add(suite, a_node_without_a_leader_is_not_asked_again_if_it_could_not_answer_in_time);
     suite_add(suite, a_refusal_after_an_unanswered_attempt_leaves_the_outcome_unknown);
+    suite_add(suite, a_retry_that_comes_too_early_does_not_settle_an_unanswered_attempt);
     suite_add(suite, a_client_that_never_reconnects_gets_the_first_outcome);
     suite_add(suite, results_that_are_only_waited_for_do_not_pile_up);
     suite_add(suite, conditions_that_no_leader_would_accept_are_refused_at_once);
