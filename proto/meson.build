@@ -35,6 +35,8 @@ model_sources = files(
   'model/numbered.c',
   'model/peer_message.c',
   'model/position.c',
+  'model/removal.c',
+  'model/thin_chunk.c',
   'model/reply.c',
   'model/request_type.c',
   'model/rights.c',

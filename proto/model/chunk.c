@@ -15,21 +15,38 @@
 enum {
     EVENT_ENCODED_LENGTH_MIN = 5, // [str of one byte, empty bin]
     CHECK_AT = 28,
+    GONE_AT = 80,
+    STUBS_AT = 88,
+    EXTENT_AT = 96,
+    ORIGINAL_HASH_AT = 104,
+    THIN_HEADER_LENGTH = CHUNK_HEADER_LENGTH + CHUNK_THIN_FIELDS_LENGTH,
     COMPRESS_BYTES_MIN = 64, // shorter bodies hold no repetition worth the attempt
     LZ4_RATIO_MAX = 255,
 };
 
 static uint32_t header_check(const uint8_t *header)
 {
-    uint8_t copy[CHUNK_HEADER_LENGTH];
-    memcpy(copy, header, sizeof copy);
+    uint8_t copy[THIN_HEADER_LENGTH];
+    size_t length = CHUNK_HEADER_LENGTH;
+    memcpy(copy, header, CHUNK_HEADER_LENGTH);
+    if (header[0] == CHUNK_THIN_FORMAT) {
+        memcpy(copy + length, header + length, CHUNK_THIN_FIELDS_LENGTH);
+        length = THIN_HEADER_LENGTH;
+    }
     memset(copy + CHECK_AT, 0, 4);
-    return (uint32_t)hash64(bytes_of(copy, sizeof copy));
+    return (uint32_t)hash64(bytes_of(copy, length));
+}
+
+// The bytes between the header and the encoded events.
+static uint32_t thin_fields_length(const struct chunk_header *header)
+{
+    return header->gone != 0 ? CHUNK_THIN_FIELDS_LENGTH : 0;
 }
 
 void chunk_header_load(const uint8_t *bytes, struct chunk_header *header_out)
 {
-    assert(bytes[0] == CHUNK_FORMAT);
+    bool is_thin = bytes[0] == CHUNK_THIN_FORMAT;
+    assert(bytes[0] == CHUNK_FORMAT || is_thin);
     header_out->encoding = bytes[1];
     header_out->flags = load_be16(bytes + 2);
     header_out->actor = load_be16(bytes + 4);
@@ -42,6 +59,9 @@ void chunk_header_load(const uint8_t *bytes, struct chunk_header *header_out)
     memcpy(header_out->prev_hash.bytes, bytes + 40, sizeof header_out->prev_hash.bytes);
     header_out->timestamp_ms = load_be64(bytes + 56);
     memcpy(header_out->body_hash.bytes, bytes + 64, sizeof header_out->body_hash.bytes);
+    header_out->gone = is_thin ? load_be64(bytes + GONE_AT) : 0;
+    header_out->stubs = is_thin ? load_be64(bytes + STUBS_AT) : 0;
+    header_out->extent = is_thin ? load_be64(bytes + EXTENT_AT) : 0;
 }
 
 static bool lengths_make_sense(const struct chunk_header *header)
@@ -49,11 +69,28 @@ static bool lengths_make_sense(const struct chunk_header *header)
     if (header->plain_length < (uint32_t)header->count * EVENT_ENCODED_LENGTH_MIN) {
         return false;
     }
-    if (header->encoding == CHUNK_PLAIN) {
-        return header->encoded_length == header->plain_length;
+    if (header->encoded_length < thin_fields_length(header)) {
+        return false;
     }
-    return header->encoded_length < header->plain_length &&
-           header->plain_length <= (uint64_t)header->encoded_length * LZ4_RATIO_MAX;
+    uint32_t length = header->encoded_length - thin_fields_length(header);
+    if (header->encoding == CHUNK_PLAIN) {
+        return length == header->plain_length;
+    }
+    return length < header->plain_length &&
+           header->plain_length <= (uint64_t)length * LZ4_RATIO_MAX;
+}
+
+static bool thin_fields_make_sense(const struct chunk_header *header)
+{
+    if (header->gone == 0 || (header->gone & ~chunk_positions(header)) != 0 ||
+        (header->stubs & ~header->gone) != 0) {
+        return false;
+    }
+    if (!chunk_is_empty(header)) {
+        return header->extent == 0;
+    }
+    return header->count == 1 && header->flags == 0 &&
+           header->extent <= COUNTER_MAX - header->first;
 }
 
 static bool ids_make_sense(const struct chunk_header *header)
@@ -74,8 +111,9 @@ int chunk_header_parse(struct bytes bytes, struct chunk_header *header_out)
     if (bytes.length < CHUNK_HEADER_LENGTH) {
         return ERR_CORRUPT;
     }
-    if (bytes.data[0] != CHUNK_FORMAT) {
-        return bytes.data[0] > CHUNK_FORMAT ? ERR_VERSION : ERR_CORRUPT;
+    bool is_thin = bytes.data[0] == CHUNK_THIN_FORMAT;
+    if (bytes.data[0] != CHUNK_FORMAT && (!is_thin || bytes.length < THIN_HEADER_LENGTH)) {
+        return bytes.data[0] > CHUNK_THIN_FORMAT ? ERR_VERSION : ERR_CORRUPT;
     }
     if (load_be32(bytes.data + CHECK_AT) != header_check(bytes.data)) {
         return ERR_CORRUPT;
@@ -89,16 +127,18 @@ int chunk_header_parse(struct bytes bytes, struct chunk_header *header_out)
     if (header.plain_length > CHUNK_BODY_BYTES_MAX || header.open > PRODUCE_EVENTS_MAX) {
         return ERR_LIMIT;
     }
-    if (!ids_make_sense(&header) || !lengths_make_sense(&header)) {
+    if (!ids_make_sense(&header) || !lengths_make_sense(&header) ||
+        (is_thin && !thin_fields_make_sense(&header))) {
         return ERR_CORRUPT;
     }
     *header_out = header;
     return 0;
 }
 
-void chunk_header_encode(const struct chunk_header *header, uint8_t out[CHUNK_HEADER_LENGTH])
+// Writes the first CHUNK_HEADER_LENGTH bytes, with a check of zero.
+static void header_store(const struct chunk_header *header, uint8_t *out)
 {
-    out[0] = CHUNK_FORMAT;
+    out[0] = header->gone != 0 ? CHUNK_THIN_FORMAT : CHUNK_FORMAT;
     out[1] = header->encoding;
     store_be16(out + 2, header->flags);
     store_be16(out + 4, header->actor);
@@ -112,12 +152,23 @@ void chunk_header_encode(const struct chunk_header *header, uint8_t out[CHUNK_HE
     memcpy(out + 40, header->prev_hash.bytes, sizeof header->prev_hash.bytes);
     store_be64(out + 56, header->timestamp_ms);
     memcpy(out + 64, header->body_hash.bytes, sizeof header->body_hash.bytes);
+}
+
+void chunk_header_encode(const struct chunk_header *header, uint8_t out[CHUNK_HEADER_LENGTH])
+{
+    assert(header->gone == 0);
+    header_store(header, out);
     store_be32(out + CHECK_AT, (uint32_t)hash64(bytes_of(out, CHUNK_HEADER_LENGTH)));
 }
 
-struct hash128 chunk_hash(const uint8_t header[CHUNK_HEADER_LENGTH])
+struct hash128 chunk_hash(const uint8_t *chunk)
 {
-    return hash128(bytes_of(header, CHUNK_HEADER_LENGTH));
+    if (chunk[0] != CHUNK_THIN_FORMAT) {
+        return hash128(bytes_of(chunk, CHUNK_HEADER_LENGTH));
+    }
+    struct hash128 hash;
+    memcpy(hash.bytes, chunk + ORIGINAL_HASH_AT, sizeof hash.bytes);
+    return hash;
 }
 
 int chunk_next(struct bytes *rest, struct chunk_header *header_out, struct bytes *chunk_out)
@@ -153,6 +204,8 @@ int chunk_body(const struct chunk_header *header, struct bytes chunk, struct buf
                struct bytes *body_out)
 {
     struct bytes encoded = encoded_body(header, chunk);
+    encoded.data += thin_fields_length(header);
+    encoded.length -= thin_fields_length(header);
     if (header->encoding == CHUNK_PLAIN) {
         *body_out = encoded;
         return 0;
@@ -179,6 +232,13 @@ static int events_validate(const struct chunk_header *header, struct bytes body,
         if (event_next(&body, &event)) {
             return reason_set(reason, ERR_CORRUPT, "event %u of chunk %llu.%u is malformed", i,
                               (unsigned long long)header->first, header->actor);
+        }
+        if ((header->gone & ~header->stubs) >> i & 1) {
+            if (bytes_equal(event.encoded, CHUNK_PLACEHOLDER)) {
+                continue;
+            }
+            return reason_set(reason, ERR_CORRUPT, "chunk %llu.%u contains its removed event %u",
+                              (unsigned long long)header->first, header->actor, i);
         }
         bool is_system = header->flags & CHUNK_HAS_SYSTEM;
         if (is_system && !namespace_is_system(event.name)) {
@@ -246,15 +306,11 @@ static void finish(struct buffer *out, struct chunk_header *header, size_t plain
     out->length += CHUNK_HEADER_LENGTH + encoded_length;
 }
 
-int chunk_append(struct buffer *out, struct chunk_header *header, struct bytes plain_body,
-                 void *compress_state)
+// Writes the events to `body`, compressed if that pays. Sets the encoding and returns the length.
+static size_t body_store(struct chunk_header *header, struct bytes plain_body, void *compress_state,
+                         uint8_t *body)
 {
     assert(plain_body.length > 0 && plain_body.length <= CHUNK_BODY_BYTES_MAX);
-    int err = buffer_reserve(out, CHUNK_HEADER_LENGTH + plain_body.length);
-    if (err) {
-        return err;
-    }
-    uint8_t *body = out->data + out->length + CHUNK_HEADER_LENGTH;
     size_t length = 0;
     if (compress_state) {
         length = chunk_compress_body(compress_state, plain_body, body);
@@ -264,7 +320,42 @@ int chunk_append(struct buffer *out, struct chunk_header *header, struct bytes p
         memcpy(body, plain_body.data, plain_body.length);
         length = plain_body.length;
     }
-    finish(out, header, plain_body.length, length);
+    return length;
+}
+
+int chunk_append(struct buffer *out, struct chunk_header *header, struct bytes plain_body,
+                 void *compress_state)
+{
+    int err = buffer_reserve(out, CHUNK_HEADER_LENGTH + plain_body.length);
+    if (err) {
+        return err;
+    }
+    uint8_t *body = out->data + out->length + CHUNK_HEADER_LENGTH;
+    finish(out, header, plain_body.length, body_store(header, plain_body, compress_state, body));
+    return 0;
+}
+
+int chunk_append_thin(struct buffer *out, struct chunk_header *header, const struct hash128 *hash,
+                      struct bytes plain_body, void *compress_state)
+{
+    assert(thin_fields_make_sense(header));
+    int err = buffer_reserve(out, THIN_HEADER_LENGTH + plain_body.length);
+    if (err) {
+        return err;
+    }
+    uint8_t *start = out->data + out->length;
+    store_be64(start + GONE_AT, header->gone);
+    store_be64(start + STUBS_AT, header->stubs);
+    store_be64(start + EXTENT_AT, header->extent);
+    memcpy(start + ORIGINAL_HASH_AT, hash->bytes, sizeof hash->bytes);
+    size_t length = CHUNK_THIN_FIELDS_LENGTH +
+                    body_store(header, plain_body, compress_state, start + THIN_HEADER_LENGTH);
+    header->plain_length = (uint32_t)plain_body.length;
+    header->encoded_length = (uint32_t)length;
+    header->body_hash = hash128(bytes_of(start + CHUNK_HEADER_LENGTH, length));
+    header_store(header, start);
+    store_be32(start + CHECK_AT, (uint32_t)hash64(bytes_of(start, THIN_HEADER_LENGTH)));
+    out->length += CHUNK_HEADER_LENGTH + length;
     return 0;
 }
 

@@ -18,6 +18,17 @@
 //   56  u64  timestamp, UTC milliseconds
 //   64  16   body hash: XXH3-128 of the body as encoded
 //   80       body
+//
+// A chunk from which events were removed is *thin*, and has format 2. Its body still has `count`
+// events: a removed one is CHUNK_PLACEHOLDER, or a stub with only its namespace, "$n" and "$by".
+// These fields come first. The encoded length, the header check and the body hash include them:
+//   80  u64  gone: the positions of removed events, stubs included
+//   88  u64  stubs
+//   96  u64  extent: 0, except in an empty range
+//  104  16   the chain hash of the original chunk
+//  120       body
+// A chunk with neither events nor stubs left is an *empty range*. It has one placeholder, covers
+// the counters first .. first + extent, and may stand for many neighbouring chunks.
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -26,6 +37,10 @@
 #include "proto/model/event_id.h"
 
 enum { CHUNK_HEADER_LENGTH = 80, CHUNK_FORMAT = 1 };
+enum { CHUNK_THIN_FIELDS_LENGTH = 40, CHUNK_THIN_FORMAT = 2 };
+
+// An event of the namespace "/$", without data.
+#define CHUNK_PLACEHOLDER bytes_of("\x92\xa2/$\xc4", 6)
 
 enum chunk_encoding {
     CHUNK_PLAIN = 0,
@@ -49,11 +64,31 @@ struct chunk_header {
     struct hash128 prev_hash;
     uint64_t timestamp_ms;
     struct hash128 body_hash;
+    uint64_t gone; // not 0 if and only if the chunk is thin
+    uint64_t stubs;
+    uint64_t extent;
 };
 
 static inline uint64_t chunk_last(const struct chunk_header *header)
 {
-    return header->first + header->count - 1;
+    return header->first + header->count - 1 + header->extent;
+}
+
+// Returns a bit for each event in the body.
+static inline uint64_t chunk_positions(const struct chunk_header *header)
+{
+    return UINT64_MAX >> (64 - header->count);
+}
+
+static inline bool chunk_is_empty(const struct chunk_header *header)
+{
+    return header->gone == chunk_positions(header) && header->stubs == 0;
+}
+
+// Returns the number of events that are not removed.
+static inline unsigned chunk_events(const struct chunk_header *header)
+{
+    return header->count - (header->gone ? (unsigned)__builtin_popcountll(header->gone) : 0);
 }
 
 // Reads the header at the front of `bytes`: length, format, check, and that its fields make sense
@@ -65,11 +100,12 @@ int chunk_header_parse(struct bytes bytes, struct chunk_header *header_out) MUST
 // asserts that the format is right and verifies no check. The hot path.
 void chunk_header_load(const uint8_t *bytes, struct chunk_header *header_out);
 
-// Writes the header with its check. body_hash must be set.
+// Writes the header of a whole chunk with its check. body_hash must be set.
 void chunk_header_encode(const struct chunk_header *header, uint8_t out[CHUNK_HEADER_LENGTH]);
 
-// The chain hash of a chunk: XXH3-128 of its encoded header.
-struct hash128 chunk_hash(const uint8_t header[CHUNK_HEADER_LENGTH]);
+// The chain hash of a chunk whose header was parsed: XXH3-128 of its encoded header. A thin chunk
+// has the hash of its original.
+struct hash128 chunk_hash(const uint8_t *chunk);
 
 // Takes the next whole chunk off the front of *rest: its header and its body as encoded.
 // ERR_CORRUPT when it is cut; errors of chunk_header_parse.
@@ -103,3 +139,8 @@ size_t chunk_compress_body(void *compress_state, struct bytes plain_body, uint8_
 // As chunk_append, for a body that chunk_compress_body made of `plain_length` bytes.
 int chunk_append_compressed(struct buffer *out, struct chunk_header *header, struct bytes body,
                             size_t plain_length) MUST_CHECK;
+
+// As chunk_append, for a thin chunk: `gone`, `stubs` and `extent` of *header must describe the
+// body. thin_chunk.h builds such bodies.
+int chunk_append_thin(struct buffer *out, struct chunk_header *header, const struct hash128 *hash,
+                      struct bytes plain_body, void *compress_state) MUST_CHECK;

@@ -1,0 +1,173 @@
+// Encodes removals and decides which events they take. Every node must come to the same decision,
+// so nothing here depends on a clock or on the node's state.
+
+#include "proto/model/removal.h"
+
+#include <assert.h>
+
+#include "proto/model/subscription_event.h"
+
+enum {
+    REMOVAL_VERSION = 1,
+    HEAD_LENGTH = 12,
+    FLAG_EXACT = 1 << 0,
+    FLAG_ERASURE = 1 << 1,
+};
+
+void removal_deinit(struct removal *removal)
+{
+    position_deinit(&removal->position);
+}
+
+int removal_names_check(const struct filter_entry *names, struct reason *reason)
+{
+    if (namespace_is_system(names->text) && !namespace_is_parked(names->text)) {
+        return reason_set(reason, ERR_INVALID,
+                          "events of the system cannot be removed, except those in %s",
+                          PARKED_NAMESPACE);
+    }
+    if (names->is_exact) {
+        return namespace_validate(names->text, reason);
+    }
+    struct glob *glob;
+    int err = glob_compile(names->text, &glob, reason);
+    if (err == 0) {
+        glob_free(glob);
+    }
+    return err;
+}
+
+int removal_encode(const struct removal *removal, struct buffer *out)
+{
+    const struct position *position = &removal->position;
+    size_t entries = (size_t)position->vector.count + position->ranges_count;
+    if (entries * DONE_RANGE_LENGTH > POSITION_BYTES_MAX / 2) {
+        return ERR_LIMIT; // position_encode might leave ranges out
+    }
+    uint8_t head[HEAD_LENGTH] = {
+        REMOVAL_VERSION,
+        (removal->names.is_exact ? FLAG_EXACT : 0) | (removal->is_erasure ? FLAG_ERASURE : 0),
+    };
+    assert(removal->names.text.length <= UINT16_MAX);
+    store_be16(head + 2, (uint16_t)removal->names.text.length);
+    store_be64(head + 4, removal->due_ms);
+    size_t before = out->length;
+    if (buffer_append(out, bytes_of(head, sizeof head)) ||
+        buffer_append(out, removal->names.text) || position_encode(position, out)) {
+        out->length = before;
+        return ERR_MEMORY;
+    }
+    return 0;
+}
+
+int removal_decode(struct bytes data, struct removal *removal_out)
+{
+    if (data.length < HEAD_LENGTH || load_be16(data.data + 2) > data.length - HEAD_LENGTH) {
+        return ERR_INVALID;
+    }
+    if (data.data[0] != REMOVAL_VERSION || (data.data[1] & ~(FLAG_EXACT | FLAG_ERASURE))) {
+        return ERR_VERSION;
+    }
+    struct removal removal = {
+        .names = {.text = bytes_of(data.data + HEAD_LENGTH, load_be16(data.data + 2)),
+                  .is_exact = data.data[1] & FLAG_EXACT},
+        .due_ms = load_be64(data.data + 4),
+        .is_erasure = data.data[1] & FLAG_ERASURE,
+    };
+    struct reason ignored;
+    int err = removal_names_check(&removal.names, &ignored);
+    if (err) {
+        return err == ERR_MEMORY ? err : ERR_INVALID;
+    }
+    size_t used = HEAD_LENGTH + removal.names.text.length;
+    struct bytes rest = bytes_of(data.data + used, data.length - used);
+    err = position_decode(&rest, &removal.position);
+    if (err) {
+        removal_deinit(&removal);
+        return err;
+    }
+    *removal_out = removal;
+    return 0;
+}
+
+uint64_t removal_positions(const struct removal *removal, struct event_id first, unsigned count)
+{
+    assert(count >= 1 && count <= CHUNK_EVENTS_MAX);
+    uint64_t positions = 0;
+    uint64_t last = first.counter + count - 1;
+    for (uint64_t at = 0; at < count;) {
+        bool is_inside;
+        uint64_t run =
+            position_run(&removal->position, first.actor, first.counter + at, last, &is_inside);
+        positions |= is_inside ? UINT64_MAX >> (64 - run) << at : 0;
+        at += run;
+    }
+    return positions;
+}
+
+bool removal_matches(const struct removal *removal, const struct glob *glob,
+                     const struct event *event, uint64_t timestamp_ms)
+{
+    assert((glob == NULL) == removal->names.is_exact);
+    if (namespace_is_system(event->name) && !namespace_is_parked(event->name)) {
+        return false;
+    }
+    if (glob ? !glob_matches(glob, event->name) : !bytes_equal(removal->names.text, event->name)) {
+        return false;
+    }
+    if (removal->due_ms == 0) {
+        return true;
+    }
+    uint64_t due_ms = event_due_ms(event, timestamp_ms);
+    return due_ms != 0 && due_ms <= removal->due_ms;
+}
+
+bool removal_covers(const struct removal *later, const struct removal *earlier)
+{
+    assert(later->names.is_exact == earlier->names.is_exact &&
+           bytes_equal(later->names.text, earlier->names.text));
+    if (later->due_ms != 0 && (earlier->due_ms == 0 || earlier->due_ms > later->due_ms)) {
+        return false;
+    }
+    if (earlier->is_erasure && !later->is_erasure) {
+        return false; // a member that was away must still learn that it has to erase
+    }
+    for (uint32_t i = 0; i < earlier->position.ranges_count; i++) {
+        const struct done_range *range = &earlier->position.ranges[i];
+        bool is_inside;
+        uint64_t run =
+            position_run(&later->position, range->actor, range->first, range->last, &is_inside);
+        if (!is_inside || run <= range->last - range->first) {
+            return false;
+        }
+    }
+    return version_vector_includes(&later->position.vector, &earlier->position.vector);
+}
+
+int removal_raise_bound(const struct removal *removal, struct version_vector *bound)
+{
+    int err = version_vector_merge(bound, &removal->position.vector);
+    for (uint32_t i = 0; i < removal->position.ranges_count && err == 0; i++) {
+        const struct done_range *range = &removal->position.ranges[i];
+        err = version_vector_raise(bound, range->actor, range->last);
+    }
+    return err;
+}
+
+uint64_t event_due_ms(const struct event *event, uint64_t timestamp_ms)
+{
+    struct bytes rest = event->attributes;
+    struct attribute attribute;
+    size_t count;
+    if (rest.length == 0 || attributes_begin(&rest, &count)) {
+        return 0;
+    }
+    for (size_t i = 0; i < count && attributes_next(&rest, &attribute) == 0; i++) {
+        if (bytes_equal(attribute.key, bytes_of_text(ATTRIBUTE_TTL)) &&
+            attribute.value.length == sizeof(uint64_t)) {
+            uint64_t ttl_ms = load_be64(attribute.value.data);
+            return ttl_ms > UINT64_MAX - timestamp_ms ? UINT64_MAX : timestamp_ms + ttl_ms;
+        }
+    }
+    return 0;
+}

@@ -1,0 +1,52 @@
+// A removal is an event of `/$weir/removals`. It has a name or a pattern, and a position. The
+// matching events inside that position are gone, on every node that holds the removal.
+//
+// Its data, big-endian: u8 version (1), u8 flags, u16 length of the name, u64 due time, the name,
+// the position (position_encode). Bytes behind the position are ignored.
+#pragma once
+
+#include "proto/model/event.h"
+#include "proto/model/filter.h"
+#include "proto/model/position.h"
+
+#define REMOVALS_NAMESPACE "/$weir/removals"
+
+// An event's time to live: a bin of 8 bytes, big-endian, in milliseconds from its timestamp.
+#define ATTRIBUTE_TTL "$ttl"
+
+struct removal {
+    struct filter_entry names; // a view
+    struct position position;  // owned
+    uint64_t due_ms;           // if not 0, only events whose time to live had ended by then
+    bool is_erasure;           // from `weir rm`: the bytes must leave the files soon
+};
+
+void removal_deinit(struct removal *removal);
+
+// Checks the name or pattern. Of the system's names, only those of parked events can be removed.
+// ERR_INVALID or ERR_LIMIT, with a reason; ERR_MEMORY.
+int removal_names_check(const struct filter_entry *names, struct reason *reason) MUST_CHECK;
+
+// Appends the data of the event. The names must be valid. ERR_LIMIT if the position has too many
+// ranges for one event; that and ERR_MEMORY leave `out` as it was.
+int removal_encode(const struct removal *removal, struct buffer *out) MUST_CHECK;
+
+// The name points into `data`. ERR_INVALID, ERR_VERSION and ERR_MEMORY leave nothing to release.
+int removal_decode(struct bytes data, struct removal *removal_out) MUST_CHECK;
+
+// Returns the bits of those of `count` events from `first` on that lie inside the position.
+uint64_t removal_positions(const struct removal *removal, struct event_id first, unsigned count);
+
+// Whether the removal takes an event that lies inside its position. `glob` is compiled from its
+// pattern, and is NULL if it has an exact name.
+bool removal_matches(const struct removal *removal, const struct glob *glob,
+                     const struct event *event, uint64_t timestamp_ms);
+
+// Whether `later` takes every event that `earlier` takes. Both must have the same name or pattern.
+bool removal_covers(const struct removal *later, const struct removal *earlier);
+
+// Raises `bound` until it includes every event of the removal's position. ERR_MEMORY.
+int removal_raise_bound(const struct removal *removal, struct version_vector *bound) MUST_CHECK;
+
+// Returns the time at which the event's time to live ends, or 0 if it has no such attribute.
+uint64_t event_due_ms(const struct event *event, uint64_t timestamp_ms);

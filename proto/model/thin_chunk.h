@@ -1,0 +1,44 @@
+// Builds chunks of format 2, from which events were removed. chunk.h has the layout.
+#pragma once
+
+#include "proto/model/chunk.h"
+
+// Zero-initialised is ready for use.
+struct thin_scratch {
+    struct buffer plain;
+    struct buffer body;
+    void *compress_state;
+};
+
+void thin_scratch_deinit(struct thin_scratch *scratch);
+
+// Returns the positions of events and stubs that have "$n" or "$by". Only these can become stubs.
+uint64_t chunk_stub_candidates(const struct chunk_header *header, struct bytes plain_body);
+
+// Appends a copy of a verified chunk without the events in `gone`. Those in `stubs` keep their
+// namespace, "$n" and "$by". Events that the chunk lacks already stay removed, and a placeholder
+// never becomes a stub again. If nothing remains, the copy is an empty range. `chunk` must not
+// point into `out`. ERR_CORRUPT; ERR_MEMORY leaves `out` as it was.
+int thin_chunk_append(struct buffer *out, const struct chunk_header *header, struct bytes chunk,
+                      uint64_t gone, uint64_t stubs, struct thin_scratch *scratch) MUST_CHECK;
+
+// Neighbouring chunks of one actor that have no events left.
+struct empty_range {
+    uint16_t actor;
+    uint64_t first;
+    uint64_t last;
+    uint64_t prev;            // of the first chunk
+    struct hash128 prev_hash; // of the first chunk
+    uint64_t timestamp_ms;    // of the first chunk
+    uint32_t open;            // of the last chunk
+    struct hash128 hash;      // the chain hash of the last chunk
+};
+
+// Returns the range that stands for this chunk once all its events are removed.
+struct empty_range empty_range_of(const struct chunk_header *header, struct bytes chunk);
+
+// Extends the range by the one that follows it in the strand.
+void empty_range_join(struct empty_range *range, const struct empty_range *next);
+
+// Appends the range as a chunk. ERR_MEMORY leaves `out` as it was.
+int empty_range_append(struct buffer *out, const struct empty_range *range) MUST_CHECK;

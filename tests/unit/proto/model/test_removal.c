@@ -1,0 +1,106 @@
+// A removal takes the matching events inside its position, and no others.
+
+#include "proto/model/removal.h"
+
+#include "tests/unit/check_main.h"
+
+// Covers the counters 1 to 10 and 20 to 22 of actor 1.
+static struct removal sample(const char *names, bool is_exact)
+{
+    struct removal removal = {.names = {.text = bytes_of_text(names), .is_exact = is_exact}};
+    ck_assert_int_eq(position_add(&removal.position, 1, 1, 10), 0);
+    ck_assert_int_eq(position_add(&removal.position, 1, 20, 22), 0);
+    return removal;
+}
+
+START_TEST(it_is_decoded_as_encoded_and_every_prefix_is_refused)
+{
+    struct removal removal = sample("/a/**", false);
+    struct removal decoded;
+    struct buffer data = {0};
+    removal.due_ms = 77;
+    removal.is_erasure = true;
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    for (size_t i = 0; i < data.length; i++) {
+        ck_assert_int_eq(removal_decode(bytes_of(data.data, i), &decoded), ERR_INVALID);
+    }
+    ck_assert_int_eq(removal_decode(buffer_bytes(&data), &decoded), 0);
+    ck_assert(bytes_equal(decoded.names.text, removal.names.text) && !decoded.names.is_exact);
+    ck_assert(decoded.due_ms == 77 && decoded.is_erasure);
+    ck_assert(position_equal(&decoded.position, &removal.position));
+    removal_deinit(&decoded);
+    removal_deinit(&removal);
+    buffer_deinit(&data);
+}
+END_TEST
+
+START_TEST(positions_follow_the_vector_and_the_ranges)
+{
+    struct removal removal = sample("/a", true);
+    ck_assert_uint_eq(removal_positions(&removal, (struct event_id){9, 1}, 64), 0x3803);
+    ck_assert_uint_eq(removal_positions(&removal, (struct event_id){9, 2}, 64), 0);
+    ck_assert_int_eq(position_add(&removal.position, 1, 1, 64), 0);
+    ck_assert_uint_eq(removal_positions(&removal, (struct event_id){1, 1}, 64), UINT64_MAX);
+    removal_deinit(&removal);
+}
+END_TEST
+
+START_TEST(of_the_system_only_parked_events_can_be_removed)
+{
+    struct reason reason;
+    struct filter_entry names = {.text = bytes_of_text("/$weir/**")};
+    ck_assert_int_eq(removal_names_check(&names, &reason), ERR_INVALID);
+    names.text = bytes_of_text("/$weir/parked/*");
+    ck_assert_int_eq(removal_names_check(&names, &reason), 0);
+}
+END_TEST
+
+START_TEST(a_due_time_takes_only_events_whose_time_to_live_has_ended)
+{
+    struct removal removal = sample("/a", true);
+    struct buffer attributes = {0};
+    uint8_t ttl[8];
+    store_be64(ttl, 100);
+    const struct attribute attribute = {bytes_of_text(ATTRIBUTE_TTL), bytes_of(ttl, sizeof ttl)};
+    ck_assert_int_eq(attributes_append(&attributes, &attribute, 1, (struct event_id){0}), 0);
+    const struct event plain = {.name = bytes_of_text("/a")};
+    const struct event brief = {.name = plain.name, .attributes = buffer_bytes(&attributes)};
+    ck_assert(removal_matches(&removal, NULL, &plain, 1000));
+    removal.due_ms = 1100;
+    ck_assert(!removal_matches(&removal, NULL, &plain, 1000));
+    ck_assert(removal_matches(&removal, NULL, &brief, 1000));
+    ck_assert(!removal_matches(&removal, NULL, &brief, 1001));
+    buffer_deinit(&attributes);
+    removal_deinit(&removal);
+}
+END_TEST
+
+START_TEST(a_removal_covers_another_only_if_it_takes_all_its_events)
+{
+    struct removal earlier = sample("/a", true);
+    struct removal later = {.names = earlier.names};
+    ck_assert_int_eq(position_add(&later.position, 1, 1, 21), 0);
+    ck_assert(!removal_covers(&later, &earlier));
+    ck_assert_int_eq(position_add(&later.position, 1, 1, 22), 0);
+    ck_assert(removal_covers(&later, &earlier));
+    later.due_ms = 5;
+    ck_assert(!removal_covers(&later, &earlier));
+    earlier.due_ms = 5;
+    ck_assert(removal_covers(&later, &earlier));
+    earlier.is_erasure = true;
+    ck_assert(!removal_covers(&later, &earlier));
+    removal_deinit(&earlier);
+    removal_deinit(&later);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("removal");
+    suite_add(suite, it_is_decoded_as_encoded_and_every_prefix_is_refused);
+    suite_add(suite, positions_follow_the_vector_and_the_ranges);
+    suite_add(suite, of_the_system_only_parked_events_can_be_removed);
+    suite_add(suite, a_due_time_takes_only_events_whose_time_to_live_has_ended);
+    suite_add(suite, a_removal_covers_another_only_if_it_takes_all_its_events);
+    return check_main(suite);
+}
