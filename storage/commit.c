@@ -198,7 +198,7 @@ static int commit_build(struct store *store, uint64_t now_ms)
     if (result == 0 && commit_has_moved(store)) {
         result = commit_put_heads(store);
     }
-    return result;
+    return result == 0 ? commit_put_gone(store) : result;
 }
 
 // --- Undo, write, publish ------------------------------------------------------------------------
@@ -212,6 +212,7 @@ static void commit_begin(struct store *store)
     undo->totals = store->commit.totals;
     undo->heads_count = 0;
     store->commit.must_write = false;
+    store->commit.has_thin_chunk = false;
     disk_batch_clear(store->commit.batch);
     assert(store->commit.blocks_count == 0);
 }
@@ -228,6 +229,7 @@ static void commit_undo(struct store *store)
     store->commit.ordinal = undo->ordinal;
     store->commit.totals = undo->totals;
     actor_set(store, undo->actor);
+    commit_undo_gone(store);
     for (size_t i = 0; i < store->commit.blocks_count; i++) {
         block_unref(store->commit.blocks[i]);
     }
@@ -269,8 +271,11 @@ static void commit_publish(struct store *store)
 {
     bool has_moved = commit_has_moved(store);
     uint64_t events = store->commit.totals.events - store->commit.undo->totals.events;
+    commit_publish_gone(store);
     for (size_t i = 0; i < store->commit.blocks_count; i++) {
-        recent_add(&store->recent, store->commit.blocks[i]);
+        if (commit_may_cache(store, store->commit.blocks[i])) {
+            recent_add(&store->recent, store->commit.blocks[i]);
+        }
         block_unref(store->commit.blocks[i]);
     }
     store->commit.blocks_count = 0;
@@ -281,6 +286,7 @@ static void commit_publish(struct store *store)
     if (has_moved) {
         commit_publish_heads(store);
     }
+    store->published.gone_serial = store->gone.state.serial;
     commit_complete(store, 0);
     store_wake_ports(store);
     pthread_mutex_unlock(&store->published.lock);
@@ -366,6 +372,7 @@ void commit_deinit(struct store *store)
     disk_batch_free(store->commit.lease_batch);
     buffer_deinit(&store->commit.body);
     version_vector_deinit(&store->commit.vector);
+    gone_state_deinit(&store->commit.gone);
     free(store->commit.compress_state);
     free(store->commit.blocks);
     if (store->commit.undo != NULL) {
@@ -376,6 +383,7 @@ void commit_deinit(struct store *store)
 
 int commit_init(struct store *store)
 {
+    list_init(&store->commit.removals);
     store->commit.batch = disk_batch_new(store->log);
     store->commit.lease_batch = disk_batch_new(store->log);
     store->commit.undo = calloc(1, sizeof *store->commit.undo);

@@ -55,6 +55,23 @@ int builder_add_promise(struct builder *builder, struct append *append) MUST_CHE
 int builder_add_actor(struct builder *builder, struct append *append) MUST_CHECK;
 int builder_add_yield(struct builder *builder, struct append *append) MUST_CHECK;
 
+// --- commit_gone.c: removals. An error is ERR_MEMORY, and fails the whole commit -----------------
+
+// Returns the state that this commit will publish, or NULL if there is no memory.
+struct gone_state *commit_change_gone(struct store *store);
+// Records the removals among the events of a system chunk.
+int commit_add_removals(struct store *store, const struct chunk_header *header,
+                        struct bytes chunk) MUST_CHECK;
+// Notes that the append brought a chunk that lacks events, and ends at `last`.
+int commit_add_hole(struct store *store, const struct append *append,
+                    struct event_id last) MUST_CHECK;
+// Writes the state, if it has changed. The commit's vector must be set.
+int commit_put_gone(struct store *store) MUST_CHECK;
+void commit_undo_gone(struct store *store);
+void commit_publish_gone(struct store *store);
+// False if the block has a chunk that is thin, or that a pending removal may touch.
+bool commit_may_cache(struct store *store, const struct block *block);
+
 // --- commit_repair.c ---------------------------------------------------------------------------
 
 int builder_add_repair(struct builder *builder, struct append *append) MUST_CHECK;

@@ -81,7 +81,6 @@ static int builder_reserve(struct builder *builder, size_t length)
 static int builder_put(struct builder *builder, const struct chunk_header *header, size_t length)
 {
     struct store *store = builder->store;
-    struct disk_batch *batch = store->commit.batch;
     const uint8_t *chunk = builder->block->data + builder->block->length - length;
     struct head *head = head_touch(store, header->actor);
     if (head == NULL) {
@@ -95,39 +94,18 @@ static int builder_put(struct builder *builder, const struct chunk_header *heade
         head->timestamp_ms_max = header->timestamp_ms;
     }
     store->commit.ordinal++;
-    uint8_t key[EVENT_ID_KEY_LENGTH];
-    uint8_t strand_key[STRAND_KEY_LENGTH];
-    uint8_t strand_value[STRAND_VALUE_LENGTH];
-    uint8_t ordinal[ARRIVAL_KEY_LENGTH];
-    uint8_t arrival_value[ARRIVAL_VALUE_LENGTH];
-    struct arrival arrival = {
-        .actor = header->actor, .first = header->first, .count = header->count};
-    struct strand_record record = {.last = head->last,
-                                   .timestamp_ms_max = head->timestamp_ms_max,
-                                   .ordinal = store->commit.ordinal};
-    event_id_encode_key((struct event_id){.counter = header->first, .actor = header->actor}, key);
-    strand_key_encode(header->actor, header->first, strand_key);
-    strand_record_encode(&record, strand_value);
-    store_be64(ordinal, store->commit.ordinal);
-    arrival_encode(&arrival, arrival_value);
-    disk_batch_put(batch, LOG_CHUNKS, bytes_of(key, sizeof key), bytes_of(chunk, length));
-    disk_batch_put(batch, LOG_STRANDS, bytes_of(strand_key, sizeof strand_key),
-                   bytes_of(strand_value, sizeof strand_value));
-    disk_batch_put(batch, LOG_ARRIVALS, bytes_of(ordinal, sizeof ordinal),
-                   bytes_of(arrival_value, sizeof arrival_value));
-    if (header->flags & CHUNK_HAS_SYSTEM) {
-        uint8_t system_key[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH];
-        memcpy(system_key, META_SYSTEM, SYSTEM_PREFIX_LENGTH);
-        memcpy(system_key + SYSTEM_PREFIX_LENGTH, key, sizeof key);
-        disk_batch_put(batch, LOG_META, bytes_of(system_key, sizeof system_key),
-                       bytes_of_text("1"));
-    }
+    strand_put_chunk(store->commit.batch, header, bytes_of(chunk, length), head->timestamp_ms_max,
+                     store->commit.ordinal);
     store->commit.must_write = true;
+    store->commit.has_thin_chunk |= header->gone != 0;
     builder->block->chunks++;
-    builder->block->events += header->count;
+    builder->block->events += chunk_events(header);
     store->commit.totals.chunks++;
-    store->commit.totals.events += header->count;
+    store->commit.totals.events += chunk_events(header);
     store->commit.totals.bytes += header->plain_length;
+    if (header->flags & CHUNK_HAS_SYSTEM) {
+        return commit_add_removals(store, header, bytes_of(chunk, length));
+    }
     return 0;
 }
 
@@ -476,6 +454,10 @@ int builder_add_chunks(struct builder *builder, struct append *append)
         assert(result == 0);
         if (i >= skip) {
             result = builder_add_chunk(builder, &header, chunk);
+        }
+        if (i >= skip && result == 0 && header.gone != 0) {
+            struct event_id last = {.counter = chunk_last(&header), .actor = header.actor};
+            result = commit_add_hole(builder->store, append, last);
         }
     }
     return result;

@@ -215,20 +215,6 @@ static void hollow_put(struct store *store, const struct append *append, const u
     store->commit.must_write = true;
 }
 
-static void place_take_out(struct store *store, const struct chunk_place *place)
-{
-    struct disk_batch *batch = store->commit.batch;
-    uint8_t key[EVENT_ID_KEY_LENGTH];
-    uint8_t strand_key[STRAND_KEY_LENGTH];
-    uint8_t ordinal[ARRIVAL_KEY_LENGTH];
-    event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor}, key);
-    strand_key_encode(place->actor, place->first, strand_key);
-    store_be64(ordinal, place->record.ordinal);
-    disk_batch_delete(batch, LOG_CHUNKS, bytes_of(key, sizeof key));
-    disk_batch_delete(batch, LOG_STRANDS, bytes_of(strand_key, sizeof strand_key));
-    disk_batch_delete(batch, LOG_ARRIVALS, bytes_of(ordinal, sizeof ordinal));
-}
-
 // Walks the records of a range that is held, to check that all of it is damaged here, and then to
 // take it out. 0, STORE_DUPLICATE (it is not), STORE_FORK (its bounds are not those of chunks),
 // ERR_*.
@@ -243,7 +229,7 @@ static int hollow_walk(struct store *store, struct disk_iterator *strands,
     found = found < 0 ? found : strand_find_from(strands, append->actor, append->first, &place);
     for (unsigned i = 0; found == 0; i++) {
         if (takes_out) {
-            place_take_out(store, &place);
+            strand_delete_chunk(store->commit.batch, &place);
         } else if (place.record.last > append->last) {
             return STORE_FORK;
         } else if (i == HOLLOW_CHUNKS_MAX) {

@@ -11,6 +11,7 @@
 enum {
     STRAND_KEY_LENGTH = 10,
     STRAND_VALUE_LENGTH = 24,
+    STRAND_THIN_LENGTH = 33, // of a thin chunk: `gone` and `is_empty` follow
     STRAND_HOLLOW_LENGTH =
         40, // of a range without chunks: the hash that the next chunk names follows
     ARRIVAL_KEY_LENGTH = 8,
@@ -23,6 +24,8 @@ struct strand_record {
     uint64_t last;             // counter of the chunk's last event
     uint64_t timestamp_ms_max; // highest timestamp of this strand so far
     uint64_t ordinal;          // arrival; 0: hollow
+    uint64_t gone;             // as in the chunk's header
+    bool is_empty;             // the chunk is an empty range
     bool is_hollow;            // lost everywhere: there is no chunk
     struct hash128 hash;       // hollow: the one that the next chunk names
 };

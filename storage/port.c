@@ -34,6 +34,7 @@ int store_port_open(struct store *store, store_wake *wake, void *context,
     }
     if (result == 0) {
         port->ordinal = store->published.ordinal;
+        port->gone_serial = store->published.gone_serial;
         port->fatal = store->published.fatal;
         port->next = store->published.ports;
         store->published.ports = port;
@@ -79,6 +80,7 @@ void store_port_refresh(struct store_port *port)
     while ((read = read_list_take(&port->reads_done)) != NULL) {
         read_list_add(&port->reads_taken, read);
     }
+    port->gone_serial = store->published.gone_serial;
     port->fatal = store->published.fatal;
     if (port->ordinal != store->published.ordinal) {
         if (strand_ends_copy(&port->ends, &store->published.ends) == 0 &&
@@ -124,6 +126,11 @@ const struct strand_end *store_port_end(const struct store_port *port, uint16_t 
 uint64_t store_port_ordinal(const struct store_port *port)
 {
     return port->ordinal;
+}
+
+uint64_t store_port_gone_serial(const struct store_port *port)
+{
+    return port->gone_serial;
 }
 
 int store_port_fatal(const struct store_port *port)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
+#include "proto/base/planted.h"
 #include "storage/store_state.h"
 
 void read_init(struct read *read, enum read_kind kind)
@@ -26,6 +27,9 @@ void read_deinit(struct read *read)
     version_vector_deinit(&read->lower);
     version_vector_deinit(&read->upper);
     version_vector_deinit(&read->vector);
+    version_vector_deinit(&read->removals);
+    version_vector_deinit(&read->gone.up_to);
+    buffer_deinit(&read->gone.names);
     buffer_deinit(&read->after_name);
     buffer_deinit(&read->names);
     buffer_deinit(&read->versions);
@@ -130,6 +134,22 @@ static int read_step(struct store *store, struct read *read)
     return ERR_INVALID;
 }
 
+// Iterators and open chunks from before a removal or a sweep would show events that are gone.
+static int read_step_locked(struct store *store, struct read *read)
+{
+    store_begin_reading(store);
+    uint64_t serial = gone_serial(&store->gone);
+    bool is_swept = read->sweep_writes != store->sweep_writes;
+    if (read->hides_by != serial || (is_swept && !IS_PLANTED(PLANTED_SWEPT_IS_DAMAGE))) {
+        read_park(read);
+    }
+    read->hides_by = serial;
+    read->sweep_writes = store->sweep_writes;
+    int result = read_step(store, read);
+    store_end_reading(store);
+    return result;
+}
+
 bool store_step_read(struct store *store)
 {
     pthread_mutex_lock(&store->reads.lock);
@@ -143,7 +163,7 @@ bool store_step_read(struct store *store)
             return true;
         }
         read->reason.text[0] = '\0';
-        read->result = read_step(store, read);
+        read->result = read_step_locked(store, read);
     } while (read->result == READ_AGAIN);
     if (read->result < 0 && read_waits_for_index(store, read)) {
         return true; // it was damaged, and is built again

@@ -80,6 +80,15 @@ void recent_add(struct recent *recent, struct block *block)
     pthread_mutex_unlock(&recent->lock);
 }
 
+void recent_drop_up_to(struct recent *recent, uint64_t ordinal)
+{
+    pthread_mutex_lock(&recent->lock);
+    while (recent->count > 0 && recent_at(recent, 0)->ordinal_first <= ordinal) {
+        recent_drop_oldest(recent);
+    }
+    pthread_mutex_unlock(&recent->lock);
+}
+
 struct block *recent_find(struct recent *recent, uint64_t ordinal)
 {
     struct block *found = NULL;

@@ -25,6 +25,9 @@ void recent_deinit(struct recent *recent);
 // a larger ring the oldest leaves.
 void recent_add(struct recent *recent, struct block *block);
 
+// Drops every block that begins at or before this ordinal.
+void recent_drop_up_to(struct recent *recent, uint64_t ordinal);
+
 // The block that holds the chunk of this ordinal, with a reference for the caller, or NULL.
 struct block *recent_find(struct recent *recent, uint64_t ordinal);
 

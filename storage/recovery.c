@@ -11,6 +11,7 @@
 #include "proto/model/chunk.h"
 #include "proto/model/cut_record.h"
 #include "storage/commit.h"
+#include "storage/gone_records.h"
 
 void totals_encode(const struct totals *totals, uint8_t out[TOTALS_LENGTH])
 {
@@ -665,6 +666,7 @@ static int recover_to_read(struct store *store, struct store_recovery *recovery,
     int result = recover_meta(store, recovery);
     result = result ? result : recover_clock(store);
     result = result ? result : scrub_load(store);
+    result = result ? result : gone_load(store);
     return result ? recover_explain(store, result, reason) : 0;
 }
 
@@ -747,6 +749,9 @@ int store_recover(struct store *store, struct store_recovery *recovery, bool *lo
     }
     if (result == 0) {
         result = recover_given_up(store, lost_out);
+    }
+    if (result == 0) {
+        result = gone_load(store);
     }
     recovery->counter_next = store->commit.clock + 1;
     if (result == ERR_CORRUPT && *lost_out && reason->text[0] == '\0') {

@@ -31,6 +31,13 @@ static struct store *store_new(const struct store_config *config, struct disk *l
         free(store);
         return NULL;
     }
+    if (gone_init(&store->gone, config->seed) != 0) {
+        gone_deinit(&store->gone);
+        recent_deinit(&store->recent);
+        free(store);
+        return NULL;
+    }
+    rwlock_init_writer_first(&store->chunks_lock);
     damage_init(&store->damage);
     store->config = *config;
     store->log = log;
@@ -60,6 +67,8 @@ void store_abandon(struct store *store)
     buffer_deinit(&store->indexer.scratch);
     commit_deinit(store);
     damage_deinit(&store->damage);
+    gone_deinit(&store->gone);
+    pthread_rwlock_destroy(&store->chunks_lock);
     scrub_deinit(store);
     version_vector_deinit(&store->published.vector);
     strand_ends_deinit(&store->published.ends);

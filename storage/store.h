@@ -89,6 +89,10 @@ void store_port_refresh(struct store_port *port);
 const struct version_vector *store_port_vector(const struct store_port *port);
 uint64_t store_port_ordinal(const struct store_port *port);
 
+// The serial number of the newest removal or loss, as of the last refresh; 0 if there was none.
+// When it changes, blocks that were taken from the store earlier may contain removed events.
+uint64_t store_port_gone_serial(const struct store_port *port);
+
 // 0, or the error (ERR_IO, ERR_CORRUPT) after which this store commits nothing any more: the
 // outcome of what was in flight is unknown, the process must end.
 int store_port_fatal(const struct store_port *port);
@@ -148,6 +152,9 @@ struct append {
     bool needs_space;                    // VOTE: refused below the disk reserve
     const struct append_record *records; // RECORDS, VOTE
     uint32_t records_count;
+    // CHUNKS, REPAIR: includes the removals that explain the holes in thin chunks; may be NULL
+    const struct version_vector *removals;
+    bool has_ttl;   // PRODUCE, CHUNKS, VOTE: some events have a time to live
     uint32_t owner; // the submitter's: whose it is
     // results
     int result;     // 0, STORE_DUPLICATE, STORE_GAP, STORE_FORK, STORE_ISSUED; ERR_FULL,
@@ -267,6 +274,8 @@ struct read {
     struct read *next;       // the store's
     struct store_port *port; // the store's
     void *state;             // the store's: open iterators; see read_park
+    uint64_t hides_by;       // the store's: the step hides by removals up to this serial
+    uint64_t sweep_writes;   // the store's: the number of them when the last step ran
     enum read_kind kind;
     uint32_t owner; // the submitter's: whose it is
 
@@ -296,6 +305,8 @@ struct read {
     bool tells_versions;        // NAMESPACES: fill `versions`
     struct row_lookup *lookups; // ROWS: the submitter's array, which also takes the answers
     uint32_t lookups_count;     // ROWS: may be 0
+    bool tells_gone;            // CANONICAL, ARRIVAL: report events above `lower` that may be gone
+    uint64_t gone_serial; // with tells_gone: those up to it need no report (advanced by reads)
 
     // results
     int result;           // 0, STORE_NOT_FOUND (EVENT, NEIGHBOR); ERR_*; ERR_CORRUPT names the
@@ -313,6 +324,12 @@ struct read {
         uint64_t last;       // 0: none was met; else it goes from behind `position` up to here
         struct hash128 hash; // that the next chunk names
     } hollow;                // STRAND
+    struct version_vector removals; // STRAND, CHUNK: see struct append; empty without thin chunks
+    struct {
+        struct buffer names; // a name or pattern; if it is not empty, the step brings nothing else
+        struct version_vector up_to;
+        uint32_t flags; // enum gone_flag
+    } gone;             // with tells_gone
 };
 // A step of LAST or NEIGHBOR, too, ends after a bounded amount of work: then it has found nothing
 // yet, and is not done.

@@ -11,6 +11,7 @@
 
 #include "storage/damage.h"
 #include "storage/disk/disk.h"
+#include "storage/gone.h"
 #include "storage/heads.h"
 #include "storage/index/index.h"
 #include "storage/recent.h"
@@ -123,6 +124,7 @@ struct store_port {
     struct version_vector vector;
     struct strand_ends ends;
     uint64_t ordinal;
+    uint64_t gone_serial;
     int fatal;
 
     // under published.lock
@@ -137,6 +139,11 @@ struct store {
     struct index *index;
     struct recent recent;
     struct damage damage;
+    struct gone gone;
+
+    // Steps that read old chunks share it. The sweep holds it alone while it changes them.
+    pthread_rwlock_t chunks_lock;
+    uint64_t sweep_writes; // since the start; under chunks_lock
 
     struct {
         struct heads heads;
@@ -160,6 +167,10 @@ struct store {
         struct block **blocks; // of the commit being built
         size_t blocks_count;
         size_t blocks_capacity;
+        bool has_thin_chunk;
+        bool has_changed_gone;
+        struct gone_state gone;    // valid if has_changed_gone
+        struct list_node removals; // struct pending_removal, of the commit being built
     } commit;
 
     struct {
@@ -181,6 +192,7 @@ struct store {
         uint64_t ordinal;
         struct totals totals;
         uint64_t commits;
+        uint64_t gone_serial;
         int fatal;
     } published;
 
@@ -240,6 +252,18 @@ struct store {
     atomic_bool may_not_compress;        // somebody in the cluster could not read it
 };
 
+// Between these two calls the sweep changes no chunk, so iterators and gets agree with each other.
+// A thread must not nest them.
+static inline void store_begin_reading(struct store *store)
+{
+    pthread_rwlock_rdlock(&store->chunks_lock);
+}
+
+static inline void store_end_reading(struct store *store)
+{
+    pthread_rwlock_unlock(&store->chunks_lock);
+}
+
 // --- recovery.c: what a log says of itself ------------------------------------------------------
 
 int store_recover(struct store *store, struct store_recovery *recovery, bool *lost_out,
@@ -257,6 +281,12 @@ struct chunk_place {
 };
 
 enum { STRAND_NONE = 1 };
+
+// Puts the chunk, its strand record and its arrival into the batch, and lists a system chunk.
+void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *header,
+                      struct bytes chunk, uint64_t timestamp_ms_max, uint64_t ordinal);
+// Deletes the chunk, its strand record and its arrival.
+void strand_delete_chunk(struct disk_batch *batch, const struct chunk_place *place);
 
 // The chunk at the iterator, if it is of `actor`. 0, STRAND_NONE, ERR_*.
 int strand_at(const struct disk_iterator *strands, uint16_t actor,

@@ -14,10 +14,16 @@ int strand_at(const struct disk_iterator *strands, uint16_t actor, struct chunk_
     struct bytes key = disk_iterator_key(strands);
     struct bytes value = disk_iterator_value(strands);
     bool is_hollow = value.length == STRAND_HOLLOW_LENGTH;
-    if (key.length != STRAND_KEY_LENGTH || (value.length != STRAND_VALUE_LENGTH && !is_hollow)) {
+    bool is_thin = value.length == STRAND_THIN_LENGTH;
+    if (key.length != STRAND_KEY_LENGTH ||
+        (value.length != STRAND_VALUE_LENGTH && !is_hollow && !is_thin)) {
         return ERR_CORRUPT;
     }
     struct chunk_place place = {.record = strand_record_decode(value.data)};
+    if (is_thin) {
+        place.record.gone = load_be64(value.data + STRAND_VALUE_LENGTH);
+        place.record.is_empty = value.data[STRAND_THIN_LENGTH - 1] != 0;
+    }
     if (is_hollow) {
         place.record.is_hollow = true;
         memcpy(place.record.hash.bytes, value.data + STRAND_VALUE_LENGTH,
@@ -29,6 +35,50 @@ int strand_at(const struct disk_iterator *strands, uint16_t actor, struct chunk_
     }
     *place_out = place;
     return 0;
+}
+
+void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *header,
+                      struct bytes chunk, uint64_t timestamp_ms_max, uint64_t ordinal)
+{
+    uint8_t key[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH] = META_SYSTEM;
+    uint8_t *chunk_key = key + SYSTEM_PREFIX_LENGTH;
+    uint8_t strand_key[STRAND_KEY_LENGTH];
+    uint8_t strand_value[STRAND_THIN_LENGTH];
+    uint8_t arrival_key[ARRIVAL_KEY_LENGTH];
+    uint8_t arrival_value[ARRIVAL_VALUE_LENGTH];
+    const struct arrival arrival = {
+        .actor = header->actor, .first = header->first, .count = header->count};
+    const struct strand_record record = {
+        .last = chunk_last(header), .timestamp_ms_max = timestamp_ms_max, .ordinal = ordinal};
+    event_id_encode_key((struct event_id){.counter = header->first, .actor = header->actor},
+                        chunk_key);
+    strand_key_encode(header->actor, header->first, strand_key);
+    strand_record_encode(&record, strand_value);
+    store_be64(strand_value + STRAND_VALUE_LENGTH, header->gone);
+    strand_value[STRAND_THIN_LENGTH - 1] = chunk_is_empty(header);
+    store_be64(arrival_key, ordinal);
+    arrival_encode(&arrival, arrival_value);
+    disk_batch_put(batch, LOG_CHUNKS, bytes_of(chunk_key, EVENT_ID_KEY_LENGTH), chunk);
+    disk_batch_put(batch, LOG_STRANDS, bytes_of(strand_key, sizeof strand_key),
+                   bytes_of(strand_value, header->gone ? STRAND_THIN_LENGTH : STRAND_VALUE_LENGTH));
+    disk_batch_put(batch, LOG_ARRIVALS, bytes_of(arrival_key, sizeof arrival_key),
+                   bytes_of(arrival_value, sizeof arrival_value));
+    if (header->flags & CHUNK_HAS_SYSTEM) {
+        disk_batch_put(batch, LOG_META, bytes_of(key, sizeof key), bytes_of_text("1"));
+    }
+}
+
+void strand_delete_chunk(struct disk_batch *batch, const struct chunk_place *place)
+{
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    uint8_t strand_key[STRAND_KEY_LENGTH];
+    uint8_t ordinal[ARRIVAL_KEY_LENGTH];
+    event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor}, key);
+    strand_key_encode(place->actor, place->first, strand_key);
+    store_be64(ordinal, place->record.ordinal);
+    disk_batch_delete(batch, LOG_CHUNKS, bytes_of(key, sizeof key));
+    disk_batch_delete(batch, LOG_STRANDS, bytes_of(strand_key, sizeof strand_key));
+    disk_batch_delete(batch, LOG_ARRIVALS, bytes_of(ordinal, sizeof ordinal));
 }
 
 int strand_find(struct disk_iterator *strands, uint16_t actor, uint64_t counter,

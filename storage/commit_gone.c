@@ -1,0 +1,153 @@
+// The commit's part in removals. It records each removal in the batch that stores its event, and
+// starts to hide by it before the event is published. It also keeps removed events out of the cache
+// of recent blocks, so that the code that follows that cache never has to hide anything.
+
+#include "proto/base/planted.h"
+#include "storage/commit.h"
+#include "storage/gone_records.h"
+
+struct gone_state *commit_change_gone(struct store *store)
+{
+    // Only the commit changes the state, so it may read it without the lock.
+    if (!store->commit.has_changed_gone &&
+        gone_state_copy(&store->commit.gone, &store->gone.state)) {
+        return NULL;
+    }
+    store->commit.has_changed_gone = true;
+    store->commit.must_write = true;
+    return &store->commit.gone;
+}
+
+static int add_removal(struct store *store, struct event_id id, struct bytes data)
+{
+    struct pending_removal *pending;
+    struct gone_state *state = commit_change_gone(store);
+    if (!state) {
+        return ERR_MEMORY;
+    }
+    int err = pending_removal_new(state->serial + 1, id, data, &pending);
+    if (err) {
+        return err == ERR_MEMORY ? err : 0; // every node ignores a malformed removal
+    }
+    state->serial++;
+    list_append(&store->commit.removals, &pending->link);
+    if (version_vector_raise(&state->ids, id.actor, id.counter) ||
+        removal_raise_bound(&pending->removal, &state->bound)) {
+        return ERR_MEMORY;
+    }
+    return gone_put_pending(store->commit.batch, pending);
+}
+
+int commit_add_removals(struct store *store, const struct chunk_header *header, struct bytes chunk)
+{
+    struct buffer scratch = {0};
+    struct bytes body;
+    int err = chunk_body(header, chunk, &scratch, &body);
+    for (unsigned i = 0; err == 0 && i < header->count; i++) {
+        struct event event;
+        event_next_trusted(&body, &event);
+        if (bytes_equal(event.name, bytes_of_text(REMOVALS_NAMESPACE))) {
+            struct event_id id = {.counter = header->first + i, .actor = header->actor};
+            err = add_removal(store, id, event.data);
+        }
+    }
+    buffer_deinit(&scratch);
+    return err;
+}
+
+int commit_add_hole(struct store *store, const struct append *append, struct event_id last)
+{
+    if (!append->removals || IS_PLANTED(PLANTED_HOLE_UNMARKED) ||
+        version_vector_includes(&store->published.vector, append->removals)) {
+        return 0;
+    }
+    struct gone_state *state = commit_change_gone(store);
+    if (!state || version_vector_merge(&state->needed, append->removals) ||
+        version_vector_raise(&state->unexplained, last.actor, last.counter) ||
+        version_vector_raise(&state->bound, last.actor, last.counter)) {
+        return ERR_MEMORY;
+    }
+    state->unexplained_serial = ++state->serial;
+    return 0;
+}
+
+int commit_put_gone(struct store *store)
+{
+    const struct gone_state *state =
+        store->commit.has_changed_gone ? &store->commit.gone : &store->gone.state;
+    if (state->needed.count > 0 && commit_has_moved(store) &&
+        version_vector_includes(&store->commit.vector, &state->needed)) {
+        struct gone_state *explained = commit_change_gone(store);
+        if (!explained) {
+            return ERR_MEMORY;
+        }
+        version_vector_clear(&explained->needed);
+        version_vector_clear(&explained->unexplained);
+    }
+    return store->commit.has_changed_gone ? gone_put_state(store->commit.batch, &store->commit.gone)
+                                          : 0;
+}
+
+void commit_undo_gone(struct store *store)
+{
+    pending_removals_free(&store->commit.removals);
+    store->commit.has_changed_gone = false;
+}
+
+// Returns the highest ordinal of a chunk that the new removals may touch, or UINT64_MAX if it
+// cannot be found.
+static uint64_t newest_touched(struct store *store)
+{
+    struct version_vector bound = {0};
+    struct disk_iterator *strands = NULL;
+    uint64_t ordinal = 0;
+    int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
+    LIST_FOR_EACH(&store->commit.removals, link)
+    {
+        const struct pending_removal *pending = container_of(link, struct pending_removal, link);
+        if (result == 0) {
+            result = removal_raise_bound(&pending->removal, &bound);
+        }
+    }
+    for (uint32_t i = 0; result >= 0 && i < bound.count; i++) {
+        struct chunk_place place;
+        result = strand_find(strands, bound.entries[i].actor, bound.entries[i].counter, &place);
+        if (result == 0) {
+            uint64_t touched = place.record.is_hollow ? UINT64_MAX : place.record.ordinal;
+            ordinal = touched > ordinal ? touched : ordinal;
+        }
+    }
+    if (strands) {
+        disk_iterator_close(strands);
+    }
+    version_vector_deinit(&bound);
+    return result < 0 ? UINT64_MAX : ordinal;
+}
+
+void commit_publish_gone(struct store *store)
+{
+    if (!store->commit.has_changed_gone) {
+        return;
+    }
+    if (!list_is_empty(&store->commit.removals) && !IS_PLANTED(PLANTED_CACHE_KEEPS_GONE)) {
+        recent_drop_up_to(&store->recent, newest_touched(store));
+    }
+    gone_add(&store->gone, &store->commit.removals, &store->commit.gone);
+    store->commit.has_changed_gone = false;
+}
+
+bool commit_may_cache(struct store *store, const struct block *block)
+{
+    if (!store->commit.has_thin_chunk && atomic_load(&store->gone.pending_count) == 0) {
+        return true;
+    }
+    for (size_t at = 0; at < block->length;) {
+        struct chunk_header header;
+        chunk_header_load(block->data + at, &header);
+        if (header.gone != 0 || gone_may_hide(&store->gone, &header)) {
+            return false;
+        }
+        at += CHUNK_HEADER_LENGTH + (size_t)header.encoded_length;
+    }
+    return true;
+}

@@ -1,0 +1,83 @@
+// The removals that a log holds. A removal is pending until the sweep has taken all its events, and
+// settled afterwards. Only pending removals are in memory, because only they must hide events.
+//
+// Every removal gets the next serial number of this log. A read hides by the removals up to one
+// serial, so that it never hides an event of which it has not told its consumer.
+#pragma once
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "proto/base/list.h"
+#include "proto/model/chunk.h"
+#include "proto/model/removal.h"
+
+struct pending_removal {
+    struct list_node link;        // in gone.pending
+    struct pending_removal *next; // in its bucket, or among the patterns
+    uint64_t serial;
+    struct event_id id; // of the removal's event
+    struct removal removal;
+    struct glob *glob;           // NULL for an exact name
+    struct version_vector swept; // the sweep has taken its events up to here; under gone.lock
+    uint8_t name[];
+};
+
+// Copies a removal from the data of its event. ERR_INVALID, ERR_VERSION, ERR_MEMORY.
+int pending_removal_new(uint64_t serial, struct event_id id, struct bytes data,
+                        struct pending_removal **pending_out) MUST_CHECK;
+void pending_removal_free(struct pending_removal *pending);
+void pending_removals_free(struct list_node *list);
+
+// The summary of all removals, pending or settled. The commit writes it to `meta`.
+struct gone_state {
+    uint64_t serial;             // the newest one; 0 if this log has never lost an event
+    struct version_vector ids;   // includes the event of every removal
+    struct version_vector bound; // includes every event that is gone
+    // Holes have arrived up to `unexplained`, and their removals lie inside `needed`. Both vectors
+    // are empty once the log holds `needed`.
+    struct version_vector unexplained;
+    struct version_vector needed;
+    uint64_t unexplained_serial;
+};
+
+int gone_state_copy(struct gone_state *to, const struct gone_state *from) MUST_CHECK;
+void gone_state_deinit(struct gone_state *state);
+
+// Any thread may read the fields under `lock`. The commit adds removals, and the sweep alone drops
+// them, so the sweep may keep pointers to them without the lock.
+struct gone {
+    pthread_rwlock_t lock;
+    struct gone_state state;
+    struct list_node pending; // by serial
+    atomic_size_t pending_count;
+    struct version_vector reach; // includes the events of all pending removals
+    bool is_reach_unknown;       // there was no memory to raise it
+    struct pending_removal *patterns;
+    struct pending_removal **buckets; // exact names
+    size_t buckets_count;             // a power of two
+    uint64_t seed;
+};
+
+// Initialises a lock that is not recursive, and lets no new reader pass a waiting writer.
+void rwlock_init_writer_first(pthread_rwlock_t *lock);
+
+int gone_init(struct gone *gone, uint64_t seed) MUST_CHECK; // ERR_MEMORY
+void gone_deinit(struct gone *gone);                        // also after a failed gone_init
+
+// Takes over a list of removals, and swaps the state with `state`. Cannot fail.
+void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *state);
+
+// Frees removals that are settled.
+void gone_drop(struct gone *gone, struct pending_removal *const *settled, size_t count);
+
+uint64_t gone_serial(struct gone *gone);
+
+// False if no pending removal can take an event of this chunk. Does not look at the body.
+bool gone_may_hide(struct gone *gone, const struct chunk_header *header);
+
+// Sets the positions that no reader may see: those that the chunk lacks, and those that a pending
+// removal up to `serial` takes. The chunk must be verified. It is decoded into `scratch` only if a
+// removal may reach it. ERR_CORRUPT, ERR_MEMORY.
+int gone_mask(struct gone *gone, uint64_t serial, const struct chunk_header *header,
+              struct bytes chunk, struct buffer *scratch, uint64_t *mask_out) MUST_CHECK;

@@ -1,0 +1,261 @@
+// Pending records are sorted by serial, so that a start reads them in order. Settled records are
+// sorted by name, so that a consumer of one namespace finds its removals with one seek.
+
+#include "storage/gone_records.h"
+
+#include "storage/store_state.h"
+
+#define META_GONE "gone"
+#define META_PENDING "pending/"
+#define META_SETTLED "removal/"
+
+enum {
+    PREFIX_LENGTH = 8,
+    SERIAL_LENGTH = 8,
+    KEY_BYTES_MAX = PREFIX_LENGTH + 1 + NAMESPACE_BYTES_MAX + 1 + SERIAL_LENGTH,
+    BATCH_BYTES = 256 * KIB,
+};
+static_assert(PATTERN_BYTES_MAX <= NAMESPACE_BYTES_MAX, "a key holds any pattern");
+
+struct key {
+    uint8_t bytes[KEY_BYTES_MAX];
+    size_t length;
+};
+
+static void key_add(struct key *key, struct bytes bytes)
+{
+    assert(bytes.length <= sizeof key->bytes - key->length);
+    if (bytes.length > 0) {
+        memcpy(key->bytes + key->length, bytes.data, bytes.length);
+    }
+    key->length += bytes.length;
+}
+
+static struct bytes key_end(struct key *key, uint64_t serial)
+{
+    uint8_t bytes[SERIAL_LENGTH];
+    store_be64(bytes, serial);
+    key_add(key, bytes_of(bytes, sizeof bytes));
+    return bytes_of(key->bytes, key->length);
+}
+
+static struct bytes pending_key(struct key *key, uint64_t serial)
+{
+    key->length = 0;
+    key_add(key, bytes_of_text(META_PENDING));
+    return key_end(key, serial);
+}
+
+static struct bytes settled_prefix(struct key *key, const struct filter_entry *names,
+                                   bool is_whole_name)
+{
+    key->length = 0;
+    key_add(key, bytes_of_text(names->is_exact ? META_SETTLED "n" : META_SETTLED "p"));
+    key_add(key, names->text);
+    key_add(key, bytes_of("", is_whole_name ? 1 : 0));
+    return bytes_of(key->bytes, key->length);
+}
+
+static struct bytes settled_key(struct key *key, const struct pending_removal *settled)
+{
+    (void)settled_prefix(key, &settled->removal.names, true);
+    return key_end(key, settled->serial);
+}
+
+// --- Writing -------------------------------------------------------------------------------------
+
+int gone_put_state(struct disk_batch *batch, const struct gone_state *state)
+{
+    struct buffer value = {0};
+    uint8_t serials[2 * SERIAL_LENGTH];
+    store_be64(serials, state->serial);
+    store_be64(serials + SERIAL_LENGTH, state->unexplained_serial);
+    bool has_failed = buffer_append(&value, bytes_of(serials, sizeof serials)) ||
+                      version_vector_encode(&state->ids, &value) ||
+                      version_vector_encode(&state->bound, &value) ||
+                      version_vector_encode(&state->unexplained, &value) ||
+                      version_vector_encode(&state->needed, &value);
+    if (!has_failed) {
+        disk_batch_put(batch, LOG_META, bytes_of_text(META_GONE), buffer_bytes(&value));
+    }
+    buffer_deinit(&value);
+    return has_failed ? ERR_MEMORY : 0;
+}
+
+static int put_removal(struct disk_batch *batch, struct bytes key,
+                       const struct pending_removal *pending)
+{
+    struct buffer value = {0};
+    uint8_t id[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key(pending->id, id);
+    int err = buffer_append(&value, bytes_of(id, sizeof id));
+    if (err == 0) {
+        err = removal_encode(&pending->removal, &value);
+    }
+    if (err == 0) {
+        disk_batch_put(batch, LOG_META, key, buffer_bytes(&value));
+    }
+    buffer_deinit(&value);
+    return err;
+}
+
+int gone_put_pending(struct disk_batch *batch, const struct pending_removal *pending)
+{
+    struct key key;
+    return put_removal(batch, pending_key(&key, pending->serial), pending);
+}
+
+int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pending)
+{
+    struct key key;
+    int err = put_removal(batch, settled_key(&key, pending), pending);
+    if (err == 0) {
+        disk_batch_delete(batch, LOG_META, pending_key(&key, pending->serial));
+    }
+    return err;
+}
+
+void gone_delete_settled(struct disk_batch *batch, const struct pending_removal *settled)
+{
+    struct key key;
+    disk_batch_delete(batch, LOG_META, settled_key(&key, settled));
+}
+
+// --- Reading -------------------------------------------------------------------------------------
+
+// Takes over the removal.
+typedef int record_found(void *context, struct pending_removal *removal);
+
+static int record_visit(struct bytes key, struct bytes value, record_found *found, void *context)
+{
+    struct pending_removal *removal;
+    if (key.length < PREFIX_LENGTH + SERIAL_LENGTH || value.length < EVENT_ID_KEY_LENGTH) {
+        return ERR_CORRUPT;
+    }
+    struct bytes data =
+        bytes_of(value.data + EVENT_ID_KEY_LENGTH, value.length - EVENT_ID_KEY_LENGTH);
+    int err = pending_removal_new(load_be64(key.data + key.length - SERIAL_LENGTH),
+                                  event_id_decode_key(value.data), data, &removal);
+    if (err) {
+        return err == ERR_INVALID ? ERR_CORRUPT : err;
+    }
+    return found(context, removal);
+}
+
+static int each_record(struct store *store, struct bytes prefix, record_found *found, void *context)
+{
+    struct disk_iterator *iterator;
+    int result = disk_iterator_open(store->log, LOG_META, DISK_READ_POINT, &iterator);
+    if (result != 0) {
+        return result;
+    }
+    for (disk_iterator_seek(iterator, prefix); result == 0 && disk_iterator_is_valid(iterator);
+         disk_iterator_next(iterator)) {
+        struct bytes key = disk_iterator_key(iterator);
+        if (key.length < prefix.length || memcmp(key.data, prefix.data, prefix.length) != 0) {
+            break;
+        }
+        result = record_visit(key, disk_iterator_value(iterator), found, context);
+    }
+    if (result == 0) {
+        result = disk_iterator_status(iterator);
+    }
+    disk_iterator_close(iterator);
+    return result;
+}
+
+struct visitor {
+    settled_removal_found *found;
+    void *context;
+};
+
+static int lend(void *context, struct pending_removal *removal)
+{
+    const struct visitor *visitor = context;
+    int result = visitor->found(visitor->context, removal);
+    pending_removal_free(removal);
+    return result;
+}
+
+int gone_each_settled(struct store *store, const struct filter_entry *names, bool is_whole_name,
+                      settled_removal_found *found, void *context)
+{
+    struct key key;
+    struct visitor visitor = {.found = found, .context = context};
+    return each_record(store, settled_prefix(&key, names, is_whole_name), lend, &visitor);
+}
+
+static int unsettle(void *context, struct pending_removal *removal)
+{
+    struct store *store = context;
+    struct disk_batch *batch = store->commit.batch;
+    int err = gone_put_pending(batch, removal);
+    if (err == 0) {
+        gone_delete_settled(batch, removal);
+    }
+    pending_removal_free(removal);
+    if (err == 0 && disk_batch_bytes(batch) >= BATCH_BYTES) {
+        err = disk_write(store->log, batch);
+        disk_batch_clear(batch);
+    }
+    return err;
+}
+
+int gone_unsettle_all(struct store *store)
+{
+    int err = each_record(store, bytes_of_text(META_SETTLED), unsettle, store);
+    if (err == 0) {
+        err = disk_write(store->log, store->commit.batch);
+    }
+    disk_batch_clear(store->commit.batch);
+    return err;
+}
+
+static int state_decode(struct bytes value, struct gone_state *state)
+{
+    const size_t serials = 2 * (size_t)SERIAL_LENGTH;
+    if (value.length < serials) {
+        return ERR_CORRUPT;
+    }
+    state->serial = load_be64(value.data);
+    state->unexplained_serial = load_be64(value.data + SERIAL_LENGTH);
+    struct bytes rest = bytes_of(value.data + serials, value.length - serials);
+    struct version_vector *vectors[] = {&state->ids, &state->bound, &state->unexplained,
+                                        &state->needed};
+    for (size_t i = 0; i < sizeof vectors / sizeof vectors[0]; i++) {
+        int err = version_vector_decode(&rest, vectors[i]);
+        if (err) {
+            return err == ERR_INVALID ? ERR_CORRUPT : err;
+        }
+    }
+    return 0;
+}
+
+static int collect(void *context, struct pending_removal *removal)
+{
+    list_append(context, &removal->link);
+    return 0;
+}
+
+int gone_load(struct store *store)
+{
+    struct buffer value = {0};
+    struct gone_state state = {0};
+    struct list_node removals;
+    list_init(&removals);
+    int result = disk_get(store->log, LOG_META, bytes_of_text(META_GONE), &value);
+    if (result == 0) {
+        result = state_decode(buffer_bytes(&value), &state);
+    }
+    if (result == 0) {
+        result = each_record(store, bytes_of_text(META_PENDING), collect, &removals);
+    }
+    if (result == 0) {
+        store->published.gone_serial = state.serial;
+        gone_add(&store->gone, &removals, &state);
+    }
+    pending_removals_free(&removals);
+    gone_state_deinit(&state);
+    buffer_deinit(&value);
+    return result == DISK_NOT_FOUND ? 0 : result;
+}

@@ -1,0 +1,34 @@
+// Removals in the family `meta`:
+//   "gone"                                     -> struct gone_state
+//   "pending/", serial                         -> the id of the removal's event, and its data
+//   "removal/", kind, name, a zero byte, serial -> the same, for a settled removal
+// The kind is 'n' for an exact name and 'p' for a pattern.
+#pragma once
+
+#include "storage/disk/disk.h"
+#include "storage/gone.h"
+
+struct store;
+
+// Put records into a batch. ERR_MEMORY.
+int gone_put_state(struct disk_batch *batch, const struct gone_state *state) MUST_CHECK;
+int gone_put_pending(struct disk_batch *batch, const struct pending_removal *pending) MUST_CHECK;
+// Replaces the record of a pending removal with that of a settled one.
+int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pending) MUST_CHECK;
+
+void gone_delete_settled(struct disk_batch *batch, const struct pending_removal *settled);
+
+// A result other than 0 ends the walk, which returns it. The removal lives during the call.
+typedef int settled_removal_found(void *context, const struct pending_removal *settled);
+
+// Visits the settled removals of one kind whose name begins with `names->text`, or equals it if
+// `is_whole_name`. Those of one name come in order of their serials. ERR_*.
+int gone_each_settled(struct store *store, const struct filter_entry *names, bool is_whole_name,
+                      settled_removal_found *found, void *context) MUST_CHECK;
+
+// Makes every settled removal pending again, because the chunks that a loss has cut off may come
+// back whole. Call it before gone_load. The writes are not synced. ERR_*.
+int gone_unsettle_all(struct store *store) MUST_CHECK;
+
+// Reads the state and the pending removals, at a start. ERR_*.
+int gone_load(struct store *store) MUST_CHECK;
