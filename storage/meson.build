@@ -38,6 +38,7 @@ storage_sources = files(
   'store_threads.c',
   'strand.c',
   'strand_ends.c',
+  'sweep.c',
   'unused_node.c',
   'uuid.c',
   'disk/disk.c',

@@ -6,6 +6,7 @@
 #include "proto/base/limits.h"
 #include "storage/commit.h"
 #include "storage/identity.h"
+#include "storage/sweep.h"
 
 const char *const LOG_FAMILY_NAMES[LOG_FAMILIES] = {"chunks", "strands", "arrivals", "meta"};
 const char *const INDEX_FAMILY_NAMES[INDEX_FAMILIES] = {"meta", "namespaces", "postings", "sheets",
@@ -61,6 +62,7 @@ void store_abandon(struct store *store)
     if (store == NULL) {
         return;
     }
+    sweep_close(store);
     index_close(store->index);
     version_vector_deinit(&store->indexer.vector);
     buffer_deinit(&store->indexer.chunk);
@@ -124,6 +126,13 @@ int store_open(const struct store_config *config, struct disk *log, struct disk 
         result = store_open_index(store, lost);
         if (result != 0) {
             reason_set(reason, result, "out of memory: cannot open the index");
+        }
+    }
+    if (result == 0) {
+        result = sweep_open(store);
+        if (result != 0) {
+            reason_set(reason, result, "cannot read the log's records of removals: %s",
+                       err_text(result));
         }
     }
     if (result != 0) {
@@ -214,6 +223,7 @@ void store_status(struct store *store, struct store_status *status_out)
     status.last_corruption = store->damage.last;
     pthread_mutex_unlock(&store->damage.lock);
     scrub_status(store, &status);
+    sweep_status(store, &status);
     status.namespaces = index_namespaces_count(store->index);
     status.disk_used_bytes = disk_used_bytes(store->log) + disk_used_bytes(store->index_disk);
     status.disk_free_bytes = disk_free_bytes(store->log);

@@ -358,17 +358,41 @@ struct read *store_port_take_read(struct store_port *port);
 // Gives back iterators between steps of a read that waits (no credit). The next step reopens.
 void read_park(struct read *read);
 
+// --- Forgetting --------------------------------------------------------------------------------
+// Any thread may call these functions.
+
+// Asks the sweep to erase now: the bytes of the events that this log holds, and that the removals
+// up to `serial` (store_port_gone_serial) take, are to leave every file. Without a request, this
+// happens within an hour of a removal with `is_erasure`. A request clears the last failure.
+void store_request_erasure(struct store *store, uint64_t serial);
+
+// Returns 0 if the erasure up to `serial` is complete, STORE_ERASING if it is not, or the error of
+// the last attempt, with a reason. The sweep keeps trying. Ports are woken when the result changes.
+enum { STORE_ERASING = 5 };
+int store_erasure_result(struct store *store, uint64_t serial, struct reason *reason) MUST_CHECK;
+
+// Sets the time, in ms since 1970, by which the sweep judges the age of stubs. 0 means that the
+// time is not known, as after a start. The sweep then drops no stub.
+void store_set_keeper_time(struct store *store, uint64_t now_ms);
+
+// The sweep keeps a stub of every numbered or keyed event while there are more holds than releases.
+void store_hold_stubs(struct store *store);
+void store_release_stubs(struct store *store);
+
 // --- State -------------------------------------------------------------------------------------
 
 struct store_status {
-    uint64_t events;
-    uint64_t bytes; // plain bytes of events' bodies
+    uint64_t events; // without those that are swept; the same holds for `bytes` and `chunks`
+    uint64_t bytes;  // plain bytes of events' bodies
     uint64_t chunks;
     uint64_t namespaces;
     uint64_t disk_used_bytes;
     uint64_t disk_free_bytes;
-    uint64_t memory_bytes; // caches, buffers, in flight
-    uint64_t index_behind; // events
+    uint64_t log_disk_bytes;    // the part of disk_used_bytes that is not the index
+    uint64_t removals_waiting;  // for the sweep; not those that wait for chunks from a peer
+    uint64_t uncompacted_bytes; // swept, but still in the files
+    uint64_t memory_bytes;      // caches, buffers, in flight
+    uint64_t index_behind;      // events
     uint64_t commits;
     uint64_t counter_next;
     uint32_t corrupt_chunks; // found by reads since the start
@@ -402,6 +426,9 @@ bool store_step_scrub(struct store *store);
 // Writes anew what a damaged file of chunks holds, once all of it can be read, and drops the file.
 // One thread at a time.
 bool store_step_mend(struct store *store);
+// Sweeps removed events, returns their space, or erases their bytes. `now_ms` may come from any
+// clock that does not go back. It must not run at the same time as store_step_mend.
+bool store_step_sweep(struct store *store, uint64_t now_ms);
 
 // Looks whether the index still has every namespace, some at a time; if not, it is built again. One
 // thread at a time.
@@ -418,4 +445,5 @@ uint64_t store_commit_ms(struct store *store);
 void store_wait_commit(struct store *store);
 void store_wait_read(struct store *store);
 void store_wait_index(struct store *store);
+void store_wait_sweep(struct store *store, uint64_t timeout_ms);
 void store_interrupt(struct store *store);

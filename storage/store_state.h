@@ -140,6 +140,7 @@ struct store {
     struct recent recent;
     struct damage damage;
     struct gone gone;
+    struct sweep *sweep;
 
     // Steps that read old chunks share it. The sweep holds it alone while it changes them.
     pthread_rwlock_t chunks_lock;

@@ -1,0 +1,14 @@
+// The sweep takes removed events out of the log and returns their space. store.h has its step.
+#pragma once
+
+#include "storage/store.h"
+
+// Reads the sweep's records, at a start and after the recovery. ERR_*.
+int sweep_open(struct store *store) MUST_CHECK;
+void sweep_close(struct store *store); // also if sweep_open was not called, or failed
+
+// Fills the sweep's fields of the status, and subtracts the swept events from its totals.
+void sweep_status(struct store *store, struct store_status *status);
+
+// Ends store_wait_sweep, because there may be new work. Any thread.
+void sweep_wake(struct store *store);
