@@ -71,7 +71,8 @@ static int canonical_open(struct store *store, struct read *read)
         result = canonical->cache == NULL ? ERR_MEMORY : 0;
     }
     if (result == 0) {
-        result = source_open(store, read->filter, &read->lower, &read->upper, &canonical->source);
+        result = source_open(store, read->filter, &read->lower, &read->upper, read->hides_by,
+                             &canonical->source);
     }
     if (result != 0) {
         canonical_free(&canonical->base);
@@ -212,7 +213,7 @@ static int canonical_open_chunk(struct store *store, struct read *read,
 {
     struct canonical *canonical = read->state;
     bool is_system = (chunk->header.flags & CHUNK_HAS_SYSTEM) != 0;
-    if ((is_system && !canonical->wants_system) ||
+    if (chunk->positions == 0 || (is_system && !canonical->wants_system) ||
         filter_excludes_time(read->filter, chunk->header.timestamp_ms)) {
         return read_pass(read, &chunk->header);
     }

@@ -403,7 +403,8 @@ static int backward_open_ways(struct backward *backward)
         return backward_open_scan(backward);
     }
     if (result == 0) {
-        result = source_open(store, NULL, &backward->watermark, &read->upper, &backward->tail);
+        result = source_open(store, NULL, &backward->watermark, &read->upper, read->hides_by,
+                             &backward->tail);
     }
     if (result != 0) {
         return result;

@@ -17,6 +17,8 @@ enum { SKIPS_BEFORE_SEEK = 64, PASSES_BEFORE_PAUSE = 4096 };
 
 struct chunk_source {
     struct store *store;
+    uint64_t hides_by;
+    struct buffer scratch;
     struct version_vector lower;      // what the log is scanned above
     struct version_vector hits_lower; // what hits of the index are wanted above
     struct version_vector upper;
@@ -32,14 +34,16 @@ struct chunk_source {
     bool scan_ended;
     struct chunk_header scan_header;
     uint64_t scan_positions; // of it, inside the bounds
-    bool is_loaded;          // the wanted chunk is in scan_chunk: the iterator met damage before it
-    bool must_seek;          // behind it
+    uint64_t scan_hidden;
+    bool is_loaded; // the wanted chunk is in scan_chunk: the iterator met damage before it
+    bool must_seek; // behind it
     struct buffer scan_chunk;
     bool hit_ready;
     bool hits_ended;
     struct index_hit hit;
     struct buffer hit_chunk; // loaded for `hit`
     struct chunk_header hit_header;
+    uint64_t hit_hidden;
     bool at_hit;       // the current chunk is the hit's
     bool cursor_ready; // a hit of the index that is not `hit` yet
     struct index_hit cursor_hit;
@@ -49,11 +53,16 @@ struct chunk_source {
     struct event_id next; // the lowest key behind the chunks that were taken
 };
 
+static bool is_between(const struct chunk_header *header, uint64_t lower, uint64_t upper)
+{
+    return chunk_last(header) > lower && header->first <= upper;
+}
+
 // The bits of those events of the chunk that are above `lower` and not above `upper`.
 static uint64_t positions_between(const struct chunk_header *header, uint64_t lower, uint64_t upper)
 {
     uint64_t last = chunk_last(header);
-    if (last <= lower || header->first > upper) {
+    if (!is_between(header, lower, upper) || chunk_is_empty(header)) {
         return 0;
     }
     unsigned from = lower >= header->first ? (unsigned)(lower + 1 - header->first) : 0;
@@ -255,13 +264,14 @@ static int source_start(struct chunk_source *source)
 
 int source_open(struct store *store, const struct filter *filter,
                 const struct version_vector *lower, const struct version_vector *upper,
-                struct chunk_source **source_out)
+                uint64_t hides_by, struct chunk_source **source_out)
 {
     struct chunk_source *source = calloc(1, sizeof *source);
     if (source == NULL) {
         return ERR_MEMORY;
     }
     source->store = store;
+    source->hides_by = hides_by;
     int result = version_vector_copy(&source->lower, lower);
     if (result == 0) {
         result = version_vector_copy(&source->hits_lower, lower);
@@ -304,6 +314,7 @@ void source_close(struct chunk_source *source)
     buffer_deinit(&source->hit_chunk);
     buffer_deinit(&source->scan_chunk);
     buffer_deinit(&source->passed);
+    buffer_deinit(&source->scratch);
     free(source);
 }
 
@@ -321,12 +332,16 @@ static struct event_id scan_next_key(const struct chunk_source *source)
 }
 
 // The scan stands at a chunk inside the bounds, which is whole. 0, ERR_*.
-static int scan_meet(struct chunk_source *source, struct passed_strand *strand,
+static int scan_meet(struct chunk_source *source, struct passed_strand *strand, struct bytes chunk,
                      struct reason *reason)
 {
     source->skipped = 0;
     source->scan_positions = positions_between(&source->scan_header, strand->lower, strand->upper);
     int result = passage_meet(source->store, source->strands, strand, &source->scan_header, reason);
+    if (result == 0) {
+        result = chunk_hidden(source->store, source->hides_by, &source->scan_header, chunk,
+                              &source->scratch, &source->scan_hidden, reason);
+    }
     if (result == 0) {
         source->scan_ready = true;
         source->met = (struct event_id){.counter = source->scan_header.first, strand->actor};
@@ -362,7 +377,8 @@ static int scan_failed(struct chunk_source *source, int error, struct reason *re
     source->is_loaded = result == 0;
     struct passed_strand *strand = passage_strand(&source->passage, lowest.actor);
     assert(strand != NULL);
-    return result == 0 ? scan_meet(source, strand, reason) : result;
+    return result == 0 ? scan_meet(source, strand, buffer_bytes(&source->scan_chunk), reason)
+                       : result;
 }
 
 // Moves the scan to a wanted chunk. 0 (ready or ended), SOURCE_PAUSE, ERR_*.
@@ -395,11 +411,10 @@ static int scan_settle(struct chunk_source *source, struct reason *reason)
             return store_corrupt(source->store, id.actor, id.counter, reason);
         }
         struct passed_strand *strand = passage_strand(&source->passage, id.actor);
-        if (strand != NULL &&
-            positions_between(&source->scan_header, strand->lower, strand->upper) != 0) {
+        if (strand != NULL && is_between(&source->scan_header, strand->lower, strand->upper)) {
             int result = chunk_check(source->store, id.actor, id.counter, value,
                                      &source->scan_header, reason);
-            return result == 0 ? scan_meet(source, strand, reason) : result;
+            return result == 0 ? scan_meet(source, strand, value, reason) : result;
         }
         if (passed == PASSES_BEFORE_PAUSE) {
             return SOURCE_PAUSE;
@@ -456,6 +471,23 @@ static int cursor_settle(struct chunk_source *source)
     return 0;
 }
 
+static int hit_load(struct chunk_source *source, struct reason *reason)
+{
+    const struct chunk_header *header = &source->hit_header;
+    buffer_clear(&source->hit_chunk);
+    int result = chunk_load_hit(source->store, source->hit.actor, source->hit.first,
+                                &source->hit_chunk, &source->hit_header, reason);
+    if (result == 0 && chunk_is_empty(header)) {
+        // The other hits inside the range need not be loaded.
+        result = version_vector_raise(&source->hits_lower, header->actor, chunk_last(header));
+    }
+    if (result != 0) {
+        return result;
+    }
+    return chunk_hidden(source->store, source->hides_by, header, buffer_bytes(&source->hit_chunk),
+                        &source->scratch, &source->hit_hidden, reason);
+}
+
 // Takes the next hit, of the cursor or of what the index passed over, and loads its chunk. 0 (ready
 // or ended), SOURCE_PAUSE, ERR_*.
 static int hits_settle(struct chunk_source *source, struct reason *reason)
@@ -481,9 +513,7 @@ static int hits_settle(struct chunk_source *source, struct reason *reason)
     if (!source->is_passed && !source->cursor_ready) {
         return 0;
     }
-    buffer_clear(&source->hit_chunk);
-    result = chunk_load(source->store, source->hit.actor, source->hit.first, &source->hit_chunk,
-                        &source->hit_header, reason);
+    result = hit_load(source, reason);
     if (result != 0) {
         return result;
     }
@@ -524,15 +554,18 @@ int source_current(struct chunk_source *source, struct source_chunk *chunk_out,
         uint64_t positions = hit_positions(source, &source->hit_header);
         *chunk_out = (struct source_chunk){.header = source->hit_header,
                                            .chunk = buffer_bytes(&source->hit_chunk),
-                                           .positions = positions & source->hit.positions,
+                                           .inside = positions & source->hit.positions,
+                                           .hidden = source->hit_hidden,
                                            .is_exact_match = !source->is_passed};
     } else {
         *chunk_out =
             (struct source_chunk){.header = source->scan_header,
                                   .chunk = source->is_loaded ? buffer_bytes(&source->scan_chunk)
                                                              : disk_iterator_value(source->chunks),
-                                  .positions = source->scan_positions};
+                                  .inside = source->scan_positions,
+                                  .hidden = source->scan_hidden};
     }
+    chunk_out->positions = chunk_out->inside & ~chunk_out->hidden;
     return 0;
 }
 

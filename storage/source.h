@@ -13,7 +13,9 @@ struct store;
 struct source_chunk {
     struct chunk_header header;
     struct bytes chunk;  // whole, verified; a view until source_next
-    uint64_t positions;  // events inside the bounds; exact_match: and that match
+    uint64_t inside;     // the positions inside the bounds; exact_match: and that match
+    uint64_t hidden;     // the positions of removed events, in the whole chunk
+    uint64_t positions;  // inside & ~hidden; may be 0
     bool is_exact_match; // the index has answered for the names of this chunk
 };
 
@@ -23,10 +25,14 @@ enum {
     SOURCE_PAUSE = 2, // many chunks were passed without one that is wanted: call again
 };
 
-// `lower` is exclusive, `upper` inclusive; both are copied. `filter` may be NULL.
+// `lower` is exclusive, `upper` inclusive; both are copied. `filter` may be NULL. The source hides
+// the events of pending removals up to the serial `hides_by`; with 0 it hides only the events that
+// a chunk lacks. It also gives the empty ranges that overlap the bounds, with `inside` 0. With a
+// filter, such a range may come twice, and later than its key says.
+// After the sweep has written, an open source may only be closed.
 int source_open(struct store *store, const struct filter *filter,
                 const struct version_vector *lower, const struct version_vector *upper,
-                struct chunk_source **source_out) MUST_CHECK;
+                uint64_t hides_by, struct chunk_source **source_out) MUST_CHECK;
 void source_close(struct chunk_source *source);
 
 // The chunk at the source's place. 0, SOURCE_END, SOURCE_PAUSE, ERR_* with a reason.

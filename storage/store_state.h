@@ -308,6 +308,10 @@ int strand_chunk_hash(struct store *store, uint16_t actor, uint64_t first,
 // damaged, is ERR_CORRUPT, with a reason that names it, and counted.
 int chunk_load(struct store *store, uint16_t actor, uint64_t first, struct buffer *out,
                struct chunk_header *header_out, struct reason *reason) MUST_CHECK;
+// As chunk_load, for a chunk that the index names. If the sweep has made that chunk part of an
+// empty range, the range is loaded instead.
+int chunk_load_hit(struct store *store, uint16_t actor, uint64_t first, struct buffer *out,
+                   struct chunk_header *header_out, struct reason *reason) MUST_CHECK;
 // Header and body check of bytes found under that key, the same way.
 int chunk_check(struct store *store, uint16_t actor, uint64_t first, struct bytes bytes,
                 struct chunk_header *header_out, struct reason *reason) MUST_CHECK;
@@ -317,6 +321,21 @@ bool chunk_is_sound(uint16_t actor, uint64_t first, struct bytes bytes,
 int store_corrupt(struct store *store, uint16_t actor, uint64_t first, struct reason *reason);
 // Lists a damaged chunk without which others cannot be repaired.
 void store_repair_first(struct store *store, uint16_t actor, uint64_t first);
+
+// As gone_mask, but a body that cannot be decoded is listed as damage. The serial 0 hides only the
+// events that the chunk lacks.
+static inline MUST_CHECK int chunk_hidden(struct store *store, uint64_t serial,
+                                          const struct chunk_header *header, struct bytes chunk,
+                                          struct buffer *scratch, uint64_t *hidden_out,
+                                          struct reason *reason)
+{
+    if (serial == 0) {
+        *hidden_out = header->gone;
+        return 0;
+    }
+    int err = gone_mask(&store->gone, serial, header, chunk, scratch, hidden_out);
+    return err == ERR_CORRUPT ? store_corrupt(store, header->actor, header->first, reason) : err;
+}
 
 // --- commit_cluster.c ----------------------------------------------------------------------------
 

@@ -213,14 +213,15 @@ int chunk_check(struct store *store, uint16_t actor, uint64_t first, struct byte
                : store_corrupt(store, actor, first, reason);
 }
 
-int chunk_load(struct store *store, uint16_t actor, uint64_t first, struct buffer *out,
-               struct chunk_header *header_out, struct reason *reason)
+// Returns DISK_NOT_FOUND for a missing chunk, and does not list it as damage.
+static int chunk_get(struct store *store, uint16_t actor, uint64_t first, struct buffer *out,
+                     struct chunk_header *header_out, struct reason *reason)
 {
     uint8_t key[EVENT_ID_KEY_LENGTH];
     size_t before = out->length;
     event_id_encode_key((struct event_id){.counter = first, .actor = actor}, key);
     int result = disk_get(store->log, LOG_CHUNKS, bytes_of(key, sizeof key), out);
-    if (result == DISK_NOT_FOUND || result == ERR_CORRUPT) {
+    if (result == ERR_CORRUPT) {
         return store_corrupt(store, actor, first, reason);
     }
     if (result != 0) {
@@ -228,6 +229,34 @@ int chunk_load(struct store *store, uint16_t actor, uint64_t first, struct buffe
     }
     return chunk_check(store, actor, first, bytes_of(out->data + before, out->length - before),
                        header_out, reason);
+}
+
+int chunk_load(struct store *store, uint16_t actor, uint64_t first, struct buffer *out,
+               struct chunk_header *header_out, struct reason *reason)
+{
+    int result = chunk_get(store, actor, first, out, header_out, reason);
+    return result == DISK_NOT_FOUND ? store_corrupt(store, actor, first, reason) : result;
+}
+
+int chunk_load_hit(struct store *store, uint16_t actor, uint64_t first, struct buffer *out,
+                   struct chunk_header *header_out, struct reason *reason)
+{
+    struct disk_iterator *strands;
+    struct chunk_place place;
+    int result = chunk_get(store, actor, first, out, header_out, reason);
+    if (result != DISK_NOT_FOUND) {
+        return result;
+    }
+    result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
+    if (result != 0) {
+        return result;
+    }
+    result = strand_find(strands, actor, first, &place);
+    disk_iterator_close(strands);
+    if (result == 0 && place.record.is_empty && place.record.last >= first) {
+        return chunk_load(store, actor, place.first, out, header_out, reason);
+    }
+    return result < 0 ? result : store_corrupt(store, actor, first, reason);
 }
 
 int block_of_event(const struct chunk_header *header, struct bytes chunk, uint64_t positions,

@@ -8,6 +8,12 @@
 #include "proto/model/slice.h"
 #include "tests/unit/check_main.h"
 
+struct model_removal {
+    struct model_removal *next;
+    struct filter *names;
+    struct position position;
+};
+
 static void ignore_wake(void *context)
 {
 }
@@ -37,6 +43,13 @@ void fixture_deinit(struct log_fixture *fixture)
     disk_medium_free(fixture->log_medium);
     disk_medium_free(fixture->index_medium);
     free(fixture->events);
+    while (fixture->removals) {
+        struct model_removal *removal = fixture->removals;
+        fixture->removals = removal->next;
+        filter_unref(removal->names);
+        position_deinit(&removal->position);
+        free(removal);
+    }
 }
 
 static void fixture_close_disks(struct log_fixture *fixture)
@@ -89,8 +102,24 @@ void fixture_abandon(struct log_fixture *fixture)
 
 // --- Writing -------------------------------------------------------------------------------------
 
+bool fixture_is_removed(const struct log_fixture *fixture, const struct model_event *event)
+{
+    for (const struct model_removal *removal = fixture->removals; removal;
+         removal = removal->next) {
+        if (position_is_done(&removal->position, event->id) &&
+            filter_matches(removal->names, bytes_of_text(event->name))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void model_add(struct log_fixture *fixture, const struct model_event *event)
 {
+    if (fixture_is_removed(fixture, event)) {
+        fixture->removed_count++;
+        return;
+    }
     if (fixture->events_count == fixture->events_capacity) {
         fixture->events_capacity = fixture->events_capacity * 2 + 64;
         fixture->events =
@@ -216,6 +245,59 @@ uint64_t fixture_produce_system(struct log_fixture *fixture, unsigned count)
     struct produce *produce = produce_new(fixture, count, true);
     produce->append.kind = APPEND_SYSTEM;
     return produce_commit(fixture, produce, count);
+}
+
+static void model_remove(struct log_fixture *fixture, const struct removal *removal)
+{
+    struct reason reason = {0};
+    struct model_removal *copy = calloc(1, sizeof *copy);
+    ck_assert_ptr_nonnull(copy);
+    ck_assert_int_eq(filter_new(&removal->names, 1, &copy->names, &reason), 0);
+    ck_assert_int_eq(position_merge(&copy->position, &removal->position), 0);
+    copy->next = fixture->removals;
+    fixture->removals = copy;
+    size_t count = fixture->events_count;
+    fixture->events_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct model_event event = fixture->events[i];
+        model_add(fixture, &event);
+    }
+}
+
+uint64_t fixture_remove(struct log_fixture *fixture, const struct removal *removal)
+{
+    struct buffer data = {0};
+    struct buffer bytes = {0};
+    ck_assert_uint_eq(removal->due_ms, 0);
+    ck_assert_int_eq(removal_encode(removal, &data), 0);
+    ck_assert_int_eq(event_append(&bytes, bytes_of_text(REMOVALS_NAMESPACE), buffer_bytes(&data),
+                                  (struct bytes){0}),
+                     0);
+    const struct append_run run = {.length = (uint32_t)bytes.length, .count = 1};
+    struct append append = {.kind = APPEND_SYSTEM,
+                            .bytes = buffer_bytes(&bytes),
+                            .runs = &run,
+                            .runs_count = 1,
+                            .events = 1};
+    ck_assert_int_eq(fixture_submit(fixture, &append), 0);
+    buffer_deinit(&data);
+    buffer_deinit(&bytes);
+    model_remove(fixture, removal);
+    const struct model_event event = {.id = {.counter = append.first, .actor = append.actor},
+                                      .timestamp_ms = fixture->now_ms,
+                                      .name = REMOVALS_NAMESPACE};
+    model_add(fixture, &event);
+    return append.first;
+}
+
+uint64_t fixture_remove_held(struct log_fixture *fixture, const char *names)
+{
+    struct removal removal = {
+        .names = {.text = bytes_of_text(names), .is_exact = !strchr(names, '*')}};
+    ck_assert_int_eq(position_cover(&removal.position, store_port_vector(fixture->port)), 0);
+    uint64_t counter = fixture_remove(fixture, &removal);
+    removal_deinit(&removal);
+    return counter;
 }
 
 int fixture_submit(struct log_fixture *fixture, struct append *append)

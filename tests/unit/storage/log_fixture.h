@@ -4,6 +4,7 @@
 
 #include "proto/base/random.h"
 #include "proto/model/chunk.h"
+#include "proto/model/removal.h"
 #include "storage/store.h"
 #include "tests/disk/disk_memory.h"
 
@@ -44,6 +45,8 @@ struct log_fixture {
     char wanted_type;    // what the checks expect: events with this type alone; 0: all
     uint64_t wanted_timestamp_min_ms; // and none before
     struct fixture_peer peers[FIXTURE_PEERS];
+    struct model_removal *removals; // a list, the newest first
+    size_t removed_count;           // events that they took out of the model
 };
 
 void fixture_init(struct log_fixture *fixture, uint64_t seed);
@@ -61,6 +64,16 @@ uint64_t fixture_produce(struct log_fixture *fixture, unsigned count);
 
 // The same with events of the system.
 uint64_t fixture_produce_system(struct log_fixture *fixture, unsigned count);
+
+// Commits a removal without a due time. The model gains its event, whose number is 0, and loses the
+// events that it takes, also those that arrive later. Returns the counter of its event.
+uint64_t fixture_remove(struct log_fixture *fixture, const struct removal *removal);
+
+// The same for all events that the log holds of a name, or of a pattern if the text has a `*`.
+uint64_t fixture_remove_held(struct log_fixture *fixture, const char *names);
+
+// Whether a removal takes this event.
+bool fixture_is_removed(const struct log_fixture *fixture, const struct model_event *event);
 
 // Commits one append of any kind alone; returns its result.
 int fixture_submit(struct log_fixture *fixture, struct append *append);
