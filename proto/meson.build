@@ -34,6 +34,7 @@ model_sources = files(
   'model/namespace_row.c',
   'model/numbered.c',
   'model/peer_message.c',
+  'model/policy.c',
   'model/position.c',
   'model/removal.c',
   'model/thin_chunk.c',

@@ -213,6 +213,7 @@ int refusal_err(uint32_t wire_error)
     switch ((enum wire_error)wire_error) {
     case WIRE_NOT_FOUND:
     case WIRE_NOT_IN_FLIGHT:
+    case WIRE_GONE:
         return ERR_NOT_FOUND;
     case WIRE_TIMEOUT:
         return ERR_TIMEOUT;

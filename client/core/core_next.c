@@ -125,6 +125,8 @@ static bool fits(const struct client_subscription *subscription, uint32_t kind)
     case REPLY_SUBSCRIPTIONS:
     case REPLY_ACCESS:
     case REPLY_STRAND:
+    case REPLY_REMOVED:
+    case REPLY_RETENTION:
         break;
     }
     return false;

@@ -61,3 +61,13 @@ uint64_t namespace_version_next(struct bytes *rest)
     *rest = bytes_of(rest->data + 8, rest->length - 8);
     return version;
 }
+
+uint8_t namespace_flags_next(struct bytes *rest)
+{
+    if (rest->length == 0) {
+        return 0;
+    }
+    uint8_t flags = rest->data[0];
+    *rest = bytes_of(rest->data + 1, rest->length - 1);
+    return flags;
+}

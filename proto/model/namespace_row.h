@@ -22,3 +22,12 @@ int namespace_row_next(struct bytes *rest, struct namespace_row *row_out) MUST_C
 // The versions of a page travel beside its rows, whose layout is frozen: 8 bytes for each row,
 // big-endian. Takes the next version off *rest; 0 if none is left.
 uint64_t namespace_version_next(struct bytes *rest);
+
+// Frozen numbers of the protocol; bits.
+enum namespace_flag {
+    NAMESPACE_AT_MOST = 1 << 0, // the row's counts and ids may include removed events
+};
+
+// The flags of a page travel beside its rows too, 1 byte for each row. Takes the next flags off
+// *rest. Returns 0 if none are left.
+uint8_t namespace_flags_next(struct bytes *rest);

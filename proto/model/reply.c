@@ -65,6 +65,8 @@ const char *wire_error_name(enum wire_error error)
         return "no_leader";
     case WIRE_NEEDS_UPGRADE:
         return "needs_upgrade";
+    case WIRE_GONE:
+        return "gone";
     }
     return "unknown_error";
 }

@@ -4,6 +4,7 @@
 
 #include "proto/base/bytes.h"
 #include "proto/model/event_id.h"
+#include "proto/model/gone_notice.h"
 #include "proto/model/numbered.h"
 #include "proto/model/series_event.h"
 #include "proto/model/version_vector.h"
@@ -32,6 +33,8 @@ enum reply_kind {
     DELIVERY_ASSIGNED_CHUNKS = 85, // the same: whole chunks back to back
     REPLY_BARRIER = 86,            // has only the cursor
     REPLY_VERSION = 87,
+    REPLY_REMOVED = 88,
+    REPLY_RETENTION = 89,
 };
 
 // Errors on the wire: frozen numbers, never reused (docs/protocol.md).
@@ -66,6 +69,7 @@ enum wire_error {
     WIRE_DENIED = 45,        // the client has no right to it: the text says what to do
     WIRE_NO_LEADER = 46,     // nothing was stored: the client may try again, here or elsewhere
     WIRE_NEEDS_UPGRADE = 47, // the cluster's format is too old: `weir cluster upgrade`
+    WIRE_GONE = 48, // events that were asked for are removed; a cursor, if any, is past them
 };
 const char *wire_error_name(enum wire_error error); // "invalid_glob"; never NULL
 
@@ -112,6 +116,7 @@ enum mark_kind {
     MARK_FRONTIER = 4, // everything up to the mark's id is delivered, nothing can come in between
     MARK_WAITING = 5,  // stable order waits; the mark's id names the member by its actor
     MARK_MOVED = 6,    // another node coordinates: what is in flight may come again
+    MARK_GONE = 7,     // events that the subscription has not delivered may be removed or lost
 };
 
 enum end_reason {
@@ -137,8 +142,11 @@ struct reply_status {
     uint64_t disk_used_bytes;
     uint64_t disk_free_bytes;
     uint64_t index_behind;
-    struct bytes alarms; // "code: text" lines (alarm.h)
-    uint32_t format;     // of the cluster (format.h); 0: the node is too old to say
+    struct bytes alarms;       // "code: text" lines (alarm.h)
+    uint32_t format;           // of the cluster (format.h); 0: the node is too old to say
+    uint64_t log_bytes;        // the log's files; 0: the node is too old to say this and the rest
+    uint64_t removals_pending; // removals that wait to be swept
+    uint64_t compaction_bytes; // swept, and waiting to leave the files
 };
 
 struct reply_cluster {
@@ -181,6 +189,25 @@ struct reply_access {
                        // an event that grants the token (access_event.h), without the hash
 };
 
+// The events that a removal or a policy takes, counted before it takes them.
+struct removal_count {
+    uint64_t events;
+    uint64_t bytes;   // uncompressed
+    bool is_at_least; // the count was cut short
+};
+
+struct reply_removed {
+    struct removal_count count;
+    struct bytes text;      // for people; may be empty
+    struct bytes unreached; // actors of members that may lack the removal, 2 bytes each, big-endian
+};
+
+struct reply_retention {
+    struct removal_count count; // SET
+    struct bytes text;          // for people; may be empty
+    struct bytes rows;          // LIST: policies back to back (policy_next)
+};
+
 struct reply {
     uint32_t kind;       // enum reply_kind
     uint64_t id;         // of the request or subscription
@@ -195,12 +222,15 @@ struct reply {
         struct {
             struct bytes rows;     // namespace rows (namespace_row.h)
             struct bytes versions; // of these rows (namespace_version_next); empty: all are 0
+            struct bytes flags;    // of these rows (namespace_flags_next); empty: all are 0
             bool more;
         } namespaces;
         struct reply_status status;
         struct reply_cluster cluster_status;
         struct reply_attached attached;
         struct reply_access access;
+        struct reply_removed removed;
+        struct reply_retention retention;
         struct {
             struct bytes entries; // the request named none: what its token may read, one a line;
                                   // empty: everything
@@ -211,8 +241,9 @@ struct reply {
         struct {
             struct bytes text; // for people: what was done
             bool more;
-            struct bytes rows;      // subscription rows (subscription_row.h)
-            struct bytes consumers; // SHOW: of the one that is shown; empty: none, or not known
+            struct bytes rows;       // subscription rows (subscription_row.h)
+            struct bytes consumers;  // SHOW: of the one that is shown; empty: none, or not known
+            struct gone_notice gone; // SHOW: its last notice; the names are empty if it had none
         } subscriptions;
         struct {
             uint32_t attempt;    // 1: they come for the first time
@@ -223,9 +254,10 @@ struct reply {
             struct bytes text;
         } error;
         struct {
-            uint32_t kind;      // enum mark_kind
-            uint64_t passed;    // events looked at so far, for progress
-            struct event_id at; // FRONTIER, WAITING
+            uint32_t kind;           // enum mark_kind
+            uint64_t passed;         // events looked at so far, for progress
+            struct event_id at;      // FRONTIER, WAITING
+            struct gone_notice gone; // GONE
         } mark;
         struct {
             uint32_t reason;    // enum end_reason

@@ -8,6 +8,7 @@
 #include "proto/model/event_id.h"
 #include "proto/model/filter.h"
 #include "proto/model/numbered.h"
+#include "proto/model/policy.h"
 #include "proto/model/subscription_definition.h"
 #include "proto/model/version_vector.h"
 
@@ -32,9 +33,11 @@ enum request_kind {
     REQUEST_ACCESS = 18,        // who may do what
     REQUEST_STRAND = 19,        // chunks of one actor, as they are stored
     REQUEST_NUMBERED = 20,      // a produce that the leader judges
-    REQUEST_BARRIER = 21, // wait until this node holds all numbered events acknowledged so far
-    REQUEST_VERSION = 22, // a namespace's last number, and the state of a producer in it
-    REQUEST_PAGE = 23,    // numbered events of a namespace, up to a number
+    REQUEST_BARRIER = 21,   // wait until this node holds all numbered events acknowledged so far
+    REQUEST_VERSION = 22,   // a namespace's last number, and the state of a producer in it
+    REQUEST_PAGE = 23,      // numbered events of a namespace, up to a number
+    REQUEST_REMOVE = 24,    // an event, or events of a namespace
+    REQUEST_RETENTION = 25, // list, set, delete policies
 };
 
 // Features that a client announces in hello; bits.
@@ -43,6 +46,7 @@ enum feature {
     FEATURE_CHUNKS = 1 << 1,  // reads whole chunks; without it everything comes as slices
     FEATURE_EXTEND = 1 << 2,  // says by EXTEND what it works on, and has read when it leaves
     FEATURE_NUMBERS = 1 << 3, // understands "$n" and "$by"; without it events come without them
+    FEATURE_GONE = 1 << 4,    // reads MARK_GONE; without it WIRE_GONE ends the subscription
 };
 
 enum { TOKEN_LENGTH = 32 };
@@ -276,6 +280,29 @@ struct request_strand {
     uint64_t after; // last counter of a chunk; 0: from the first
 };
 
+// Names either an event or a namespace; to be checked.
+struct request_remove {
+    struct request_after after;
+    struct event_id event;     // none: remove by name
+    struct bytes name;         // one exact namespace
+    struct event_id before_id; // only its events with a lower id; none: no bound
+    uint64_t before_time_ms;   // only its events with an earlier timestamp; 0: no bound
+    bool is_now;               // answer when the bytes have left this node's files
+    bool is_dry_run;           // count the events, and remove nothing
+};
+
+enum retention_request_kind {
+    RETENTION_LIST = 0,
+    RETENTION_SET = 1,    // policy, which needs a limit
+    RETENTION_DELETE = 2, // policy.glob
+};
+
+struct request_retention {
+    enum retention_request_kind which;
+    struct policy policy; // to be checked: policy_check
+    bool is_dry_run;      // SET: count the events that would go, and change nothing
+};
+
 // `id` is the client's: unique among its open requests; a subscription keeps its id until its end.
 struct request {
     enum request_kind kind;
@@ -300,5 +327,7 @@ struct request {
         struct request_numbered numbered;
         struct request_version version;
         struct request_page page;
+        struct request_remove remove;
+        struct request_retention retention;
     };
 };

@@ -122,6 +122,15 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
         .permission = PERMISSION_CLIENT, .handler = HANDLER_QUERY,
         .after_offset = AFTER(page),
     },
+    [REQUEST_REMOVE] = {
+        .name = "remove", .elements = 7, .reply = REPLY_REMOVED,
+        .permission = PERMISSION_ADMINISTRATOR, .handler = HANDLER_FIRST_LOOP,
+        .after_offset = AFTER(remove),
+    },
+    [REQUEST_RETENTION] = {
+        .name = "retention", .elements = 7, .reply = REPLY_RETENTION,
+        .permission = PERMISSION_ADMINISTRATOR, .handler = HANDLER_FIRST_LOOP,
+    },
 };
 // clang-format on
 

@@ -68,6 +68,7 @@ static void unpack_subscriptions(struct unpack *unpack, struct reply *reply)
     reply->subscriptions.more = unpack_bool(unpack, "more");
     reply->subscriptions.rows = unpack_bin(unpack, "rows");
     reply->subscriptions.consumers = (struct bytes){0};
+    reply->subscriptions.gone = (struct gone_notice){0};
 }
 
 static void unpack_status(struct unpack *unpack, struct reply_status *status)
@@ -89,6 +90,18 @@ static void unpack_status(struct unpack *unpack, struct reply_status *status)
     status->index_behind = unpack_u64(unpack, "index behind");
     status->alarms = unpack_text(unpack, "alarms");
     status->format = 0;
+    status->log_bytes = 0;
+    status->removals_pending = 0;
+    status->compaction_bytes = 0;
+}
+
+static void unpack_status_tail(struct unpack *unpack, struct reply_status *status)
+{
+    uint32_t more = unpack_array_of(unpack, 3, "the log's state");
+    status->log_bytes = unpack_u64(unpack, "bytes of the log");
+    status->removals_pending = unpack_u64(unpack, "pending removals");
+    status->compaction_bytes = unpack_u64(unpack, "bytes to compact");
+    unpack_skip(unpack, more, "the log's state");
 }
 
 static void unpack_cluster(struct unpack *unpack, struct reply_cluster *cluster)
@@ -149,6 +162,54 @@ static void unpack_access(struct unpack *unpack, struct reply_access *access)
     access->rows = unpack_bin(unpack, "rows");
 }
 
+static void unpack_count(struct unpack *unpack, struct removal_count *count)
+{
+    count->events = unpack_u64(unpack, "events");
+    count->bytes = unpack_u64(unpack, "bytes");
+    count->is_at_least = unpack_bool(unpack, "at least");
+}
+
+static void unpack_removed(struct unpack *unpack, struct reply_removed *removed)
+{
+    unpack_count(unpack, &removed->count);
+    removed->text = unpack_text(unpack, "text");
+    removed->unreached = unpack_bin(unpack, "unreached members");
+}
+
+static void unpack_retention(struct unpack *unpack, struct reply_retention *retention)
+{
+    unpack_count(unpack, &retention->count);
+    retention->text = unpack_text(unpack, "text");
+    retention->rows = unpack_bin(unpack, "rows");
+}
+
+static void unpack_gone(struct unpack *unpack, struct gone_notice *gone)
+{
+    uint32_t more = unpack_array_of(unpack, 3, "gone");
+    gone->names = unpack_text(unpack, "names that are gone");
+    if (!unpack_take_nil(unpack)) {
+        gone->up_to = unpack_map_encoded(unpack, "cursor of the removal");
+    }
+    gone->flags = unpack_u32(unpack, "flags of the removal");
+    unpack_skip(unpack, more, "gone");
+}
+
+static void unpack_namespaces(struct unpack *unpack, struct reply *reply)
+{
+    reply->namespaces.more = unpack_bool(unpack, "more");
+    reply->namespaces.rows = unpack_bin(unpack, "rows");
+    reply->namespaces.versions = (struct bytes){0};
+    reply->namespaces.flags = (struct bytes){0};
+}
+
+static void unpack_mark(struct unpack *unpack, struct reply *reply)
+{
+    reply->mark.kind = unpack_u32(unpack, "kind of mark");
+    reply->mark.passed = unpack_u64(unpack, "passed");
+    reply->mark.at = (struct event_id){0};
+    reply->mark.gone = (struct gone_notice){0};
+}
+
 // The kind's name and how many elements it has behind kind and id; NULL: unknown.
 static const char *describe(uint64_t kind, uint32_t *elements_out)
 {
@@ -167,13 +228,23 @@ static const char *describe(uint64_t kind, uint32_t *elements_out)
         [DELIVERY_ASSIGNED] = {"assigned", 3}, [DELIVERY_ASSIGNED_CHUNKS] = {"assigned chunks", 3},
         [REPLY_ACCESS] = {"access", 5},        [REPLY_STRAND] = {"strand", 2},
         [REPLY_NUMBERED] = {"numbered", 9},    [REPLY_BARRIER] = {"barrier", 1},
-        [REPLY_VERSION] = {"version", 5},
+        [REPLY_VERSION] = {"version", 5},      [REPLY_REMOVED] = {"removed", 6},
+        [REPLY_RETENTION] = {"retention", 6},
     };
     if (kind >= sizeof KINDS / sizeof KINDS[0]) {
         return NULL;
     }
     *elements_out = KINDS[kind].elements;
     return KINDS[kind].name;
+}
+
+static void unpack_removing(struct unpack *unpack, struct reply *reply)
+{
+    if (reply->kind == REPLY_REMOVED) {
+        unpack_removed(unpack, &reply->removed);
+    } else {
+        unpack_retention(unpack, &reply->retention);
+    }
 }
 
 static void unpack_elements(struct unpack *unpack, struct reply *reply)
@@ -204,9 +275,7 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
         reply->events = unpack_bin(unpack, "events");
         return;
     case REPLY_NAMESPACES:
-        reply->namespaces.more = unpack_bool(unpack, "more");
-        reply->namespaces.rows = unpack_bin(unpack, "rows");
-        reply->namespaces.versions = (struct bytes){0};
+        unpack_namespaces(unpack, reply);
         return;
     case REPLY_STATUS:
         unpack_status(unpack, &reply->status);
@@ -219,6 +288,10 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
         return;
     case REPLY_ACCESS:
         unpack_access(unpack, &reply->access);
+        return;
+    case REPLY_REMOVED:
+    case REPLY_RETENTION:
+        unpack_removing(unpack, reply);
         return;
     case REPLY_ACKED:
         reply->acked.count = unpack_u64(unpack, "count");
@@ -236,9 +309,7 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
         reply->error.text = unpack_text(unpack, "text");
         return;
     case DELIVERY_MARK:
-        reply->mark.kind = unpack_u32(unpack, "kind of mark");
-        reply->mark.passed = unpack_u64(unpack, "passed");
-        reply->mark.at = (struct event_id){0};
+        unpack_mark(unpack, reply);
         return;
     case DELIVERY_END:
         reply->end.reason = unpack_u32(unpack, "reason");
@@ -262,6 +333,23 @@ static uint32_t unpack_tail(struct unpack *unpack, struct reply *reply)
         unpack_cluster_tail(unpack, &reply->cluster_status);
     } else if (reply->kind == REPLY_SUBSCRIBED) {
         reply->subscribed.entries = unpack_text(unpack, "what the token may read");
+    } else {
+        return 0;
+    }
+    return 1;
+}
+
+// Takes the optional element that follows that of unpack_tail. Returns 0 if the kind has none.
+static uint32_t unpack_second_tail(struct unpack *unpack, struct reply *reply)
+{
+    if (reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_GONE) {
+        unpack_gone(unpack, &reply->mark.gone);
+    } else if (reply->kind == REPLY_SUBSCRIPTIONS) {
+        unpack_gone(unpack, &reply->subscriptions.gone);
+    } else if (reply->kind == REPLY_NAMESPACES) {
+        reply->namespaces.flags = unpack_bin(unpack, "flags");
+    } else if (reply->kind == REPLY_STATUS) {
+        unpack_status_tail(unpack, &reply->status);
     } else {
         return 0;
     }
@@ -293,6 +381,9 @@ int reply_decode(struct bytes message, struct reply *reply_out, struct reason *r
     unpack_elements(&envelope.unpack, reply_out);
     if (!envelope.unpack.err && envelope.elements > elements) {
         elements += unpack_tail(&envelope.unpack, reply_out);
+    }
+    if (!envelope.unpack.err && envelope.elements > elements) {
+        elements += unpack_second_tail(&envelope.unpack, reply_out);
     }
     return envelope_close(&envelope, elements, name, reason);
 }

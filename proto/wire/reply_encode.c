@@ -55,8 +55,12 @@ static void pack_version(struct pack *pack, const struct reply_version *version)
     pack_uint(pack, version->sequence);
 }
 
-static void pack_status(struct pack *pack, const struct reply_status *status)
+static void pack_status(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
+    const struct reply_status *status = &reply->status;
+    bool has_log = (status->log_bytes | status->removals_pending | status->compaction_bytes) != 0;
+    bool has_format = has_log || status->format != 0;
+    pack_front(pack, reply, 16 + has_format + has_log, out);
     pack_text(pack, status->version);
     pack_uint(pack, status->uptime_ms);
     pack_text(pack, status->cluster_name);
@@ -73,8 +77,14 @@ static void pack_status(struct pack *pack, const struct reply_status *status)
     pack_uint(pack, status->disk_free_bytes);
     pack_uint(pack, status->index_behind);
     pack_text(pack, status->alarms);
-    if (status->format != 0) {
+    if (has_format) {
         pack_uint(pack, status->format);
+    }
+    if (has_log) {
+        pack_array(pack, 3);
+        pack_uint(pack, status->log_bytes);
+        pack_uint(pack, status->removals_pending);
+        pack_uint(pack, status->compaction_bytes);
     }
 }
 
@@ -111,14 +121,30 @@ static void pack_cluster(struct pack *pack, const struct reply_cluster *cluster)
     }
 }
 
+static void pack_gone(struct pack *pack, const struct gone_notice *gone)
+{
+    pack_array(pack, 3);
+    pack_text(pack, gone->names);
+    if (gone->up_to.length == 0) {
+        pack_nil(pack);
+    } else {
+        pack_raw(pack, gone->up_to);
+    }
+    pack_uint(pack, gone->flags);
+}
+
 static void pack_mark(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
-    bool has_id = !event_id_is_none(reply->mark.at);
-    pack_front(pack, reply, has_id ? 3 : 2, out);
+    bool has_gone = reply->mark.kind == MARK_GONE;
+    bool has_id = has_gone || !event_id_is_none(reply->mark.at);
+    pack_front(pack, reply, 2 + has_id + has_gone, out);
     pack_uint(pack, reply->mark.kind);
     pack_uint(pack, reply->mark.passed);
     if (has_id) {
         envelope_pack_event_id(pack, reply->mark.at);
+    }
+    if (has_gone) {
+        pack_gone(pack, &reply->mark.gone);
     }
 }
 
@@ -198,6 +224,8 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
     case REPLY_SUBSCRIPTIONS:
     case REPLY_ACCESS:
     case REPLY_STRAND:
+    case REPLY_REMOVED:
+    case REPLY_RETENTION:
     case DELIVERY_CHUNKS:
     case DELIVERY_SLICES:
     case DELIVERY_ASSIGNED:
@@ -209,13 +237,43 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
 
 static void pack_namespaces(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
-    bool has_versions = reply->namespaces.versions.length > 0;
-    pack_front(pack, reply, has_versions ? 3 : 2, out);
+    bool has_flags = reply->namespaces.flags.length > 0;
+    bool has_versions = has_flags || reply->namespaces.versions.length > 0;
+    pack_front(pack, reply, 2 + has_versions + has_flags, out);
     pack_bool(pack, reply->namespaces.more);
     pack_bin(pack, reply->namespaces.rows);
     if (has_versions) {
         pack_bin(pack, reply->namespaces.versions);
     }
+    if (has_flags) {
+        pack_bin(pack, reply->namespaces.flags);
+    }
+}
+
+static void pack_subscriptions(struct pack *pack, const struct reply *reply, struct buffer *out)
+{
+    bool has_gone = reply->subscriptions.gone.names.length > 0;
+    bool has_consumers = has_gone || reply->subscriptions.consumers.length > 0;
+    pack_front(pack, reply, 3 + has_consumers + has_gone, out);
+    pack_text(pack, reply->subscriptions.text);
+    pack_bool(pack, reply->subscriptions.more);
+    pack_bin(pack, reply->subscriptions.rows);
+    if (has_consumers) {
+        pack_bin(pack, reply->subscriptions.consumers);
+    }
+    if (has_gone) {
+        pack_gone(pack, &reply->subscriptions.gone);
+    }
+}
+
+static void pack_counted(struct pack *pack, const struct removal_count *count, struct bytes text,
+                         struct bytes rows)
+{
+    pack_uint(pack, count->events);
+    pack_uint(pack, count->bytes);
+    pack_bool(pack, count->is_at_least);
+    pack_text(pack, text);
+    pack_bin(pack, rows);
 }
 
 int reply_encode(const struct reply *reply, struct buffer *out)
@@ -241,8 +299,7 @@ int reply_encode(const struct reply *reply, struct buffer *out)
         pack_namespaces(&pack, reply, out);
         break;
     case REPLY_STATUS:
-        pack_front(&pack, reply, reply->status.format != 0 ? 17 : 16, out);
-        pack_status(&pack, &reply->status);
+        pack_status(&pack, reply, out);
         break;
     case REPLY_CLUSTER:
         pack_front(&pack, reply, reply->cluster_status.format != 0 ? 19 : 18, out);
@@ -257,13 +314,15 @@ int reply_encode(const struct reply *reply, struct buffer *out)
         pack_access(&pack, &reply->access);
         break;
     case REPLY_SUBSCRIPTIONS:
-        pack_front(&pack, reply, reply->subscriptions.consumers.length > 0 ? 4 : 3, out);
-        pack_text(&pack, reply->subscriptions.text);
-        pack_bool(&pack, reply->subscriptions.more);
-        pack_bin(&pack, reply->subscriptions.rows);
-        if (reply->subscriptions.consumers.length > 0) {
-            pack_bin(&pack, reply->subscriptions.consumers);
-        }
+        pack_subscriptions(&pack, reply, out);
+        break;
+    case REPLY_REMOVED:
+        pack_front(&pack, reply, 5, out);
+        pack_counted(&pack, &reply->removed.count, reply->removed.text, reply->removed.unreached);
+        break;
+    case REPLY_RETENTION:
+        pack_front(&pack, reply, 5, out);
+        pack_counted(&pack, &reply->retention.count, reply->retention.text, reply->retention.rows);
         break;
     case DELIVERY_ASSIGNED:
     case DELIVERY_ASSIGNED_CHUNKS:

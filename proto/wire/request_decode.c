@@ -506,14 +506,16 @@ static struct bytes unpack_ranges(struct unpack *unpack)
     return ranges;
 }
 
+static struct event_id unpack_id_or_nil(struct unpack *unpack, const char *field)
+{
+    return unpack_take_nil(unpack) ? (struct event_id){0} : envelope_unpack_event_id(unpack, field);
+}
+
 static void unpack_ack(struct unpack *unpack, struct request_ack *ack)
 {
     unpack_nil(unpack, "after");
     ack->attachment = unpack_uint(unpack, UINT64_MAX, "the attachment's id");
-    ack->up_to = (struct event_id){0};
-    if (!unpack_take_nil(unpack)) {
-        ack->up_to = envelope_unpack_event_id(unpack, "the event's id");
-    }
+    ack->up_to = unpack_id_or_nil(unpack, "the event's id");
     ack->ranges = unpack_ranges(unpack);
 }
 
@@ -562,7 +564,62 @@ static void unpack_access(struct unpack *unpack, struct request_access *access)
     access->expires_ms = unpack_uint(unpack, UINT64_MAX, "expiry");
 }
 
+static void unpack_remove(struct unpack *unpack, struct request_remove *remove)
+{
+    unpack_after(unpack, &remove->after);
+    remove->event = unpack_id_or_nil(unpack, "the event's id");
+    remove->name = unpack_text(unpack, "namespace");
+    bool has_bound = !unpack_take_nil(unpack);
+    remove->before_id = (struct event_id){0};
+    if (has_bound) {
+        remove->before_id = envelope_unpack_event_id(unpack, "the id to stop before");
+    }
+    if (has_bound && event_id_is_none(remove->before_id)) { // would remove the whole namespace
+        unpack_fail(unpack, ERR_INVALID, "the id to stop before", "is 0");
+    }
+    remove->before_time_ms = unpack_uint(unpack, UINT64_MAX, "the time to stop before");
+    remove->is_now = unpack_bool(unpack, "now");
+    remove->is_dry_run = unpack_bool(unpack, "dry run");
+}
+
+static void unpack_retention(struct unpack *unpack, struct request_retention *retention)
+{
+    uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
+    if (which > RETENTION_DELETE) {
+        unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
+        return;
+    }
+    retention->which = (enum retention_request_kind)which;
+    retention->policy.glob = unpack_text(unpack, "glob");
+    retention->policy.age_ms = unpack_uint(unpack, UINT64_MAX, "age");
+    retention->policy.events = unpack_uint(unpack, UINT64_MAX, "events");
+    retention->policy.bytes = unpack_uint(unpack, UINT64_MAX, "bytes");
+    retention->policy.last = unpack_uint(unpack, UINT64_MAX, "last");
+    retention->is_dry_run = unpack_bool(unpack, "dry run");
+}
+
+static void unpack_get(struct unpack *unpack, struct request_get *get)
+{
+    unpack_after(unpack, &get->after);
+    get->event = envelope_unpack_event_id(unpack, "the event's id");
+}
+
+static void unpack_strand(struct unpack *unpack, struct request_strand *strand)
+{
+    strand->actor = (uint16_t)unpack_uint(unpack, UINT16_MAX, "actor");
+    strand->after = unpack_uint(unpack, UINT64_MAX, "the counter to start behind");
+}
+
 // --- All of them -------------------------------------------------------------------------------
+
+static void unpack_removing(struct unpack *unpack, struct request *request)
+{
+    if (request->kind == REQUEST_REMOVE) {
+        unpack_remove(unpack, &request->remove);
+    } else {
+        unpack_retention(unpack, &request->retention);
+    }
+}
 
 static void unpack_elements(struct unpack *unpack, struct request *request)
 {
@@ -594,8 +651,7 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
         request->credit.bytes = unpack_uint(unpack, UINT64_MAX, "bytes");
         return;
     case REQUEST_GET:
-        unpack_after(unpack, &request->get.after);
-        request->get.event = envelope_unpack_event_id(unpack, "the event's id");
+        unpack_get(unpack, &request->get);
         return;
     case REQUEST_LAST:
         unpack_last(unpack, &request->last);
@@ -628,8 +684,11 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
         unpack_access(unpack, &request->access);
         return;
     case REQUEST_STRAND:
-        request->strand.actor = (uint16_t)unpack_uint(unpack, UINT16_MAX, "actor");
-        request->strand.after = unpack_uint(unpack, UINT64_MAX, "the counter to start behind");
+        unpack_strand(unpack, &request->strand);
+        return;
+    case REQUEST_REMOVE:
+    case REQUEST_RETENTION:
+        unpack_removing(unpack, request);
         return;
     }
 }

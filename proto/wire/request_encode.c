@@ -442,17 +442,22 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
     }
 }
 
+static void pack_id_or_nil(struct pack *pack, struct event_id id)
+{
+    if (event_id_is_none(id)) {
+        pack_nil(pack);
+    } else {
+        envelope_pack_event_id(pack, id);
+    }
+}
+
 static void pack_ack(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_ack *ack = &request->ack;
     pack_envelope(pack, request, out, 0);
     pack_nil(pack);
     pack_uint(pack, ack->attachment);
-    if (event_id_is_none(ack->up_to)) {
-        pack_nil(pack);
-    } else {
-        envelope_pack_event_id(pack, ack->up_to);
-    }
+    pack_id_or_nil(pack, ack->up_to);
     pack_bin(pack, ack->ranges);
 }
 
@@ -494,77 +499,121 @@ static void pack_strand(struct pack *pack, const struct request *request, struct
     pack_uint(pack, request->strand.after);
 }
 
+static void pack_remove(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    const struct request_remove *remove = &request->remove;
+    pack_envelope(pack, request, out, 0);
+    pack_after(pack, &remove->after);
+    pack_id_or_nil(pack, remove->event);
+    pack_text(pack, remove->name);
+    pack_id_or_nil(pack, remove->before_id);
+    pack_uint(pack, remove->before_time_ms);
+    pack_bool(pack, remove->is_now);
+    pack_bool(pack, remove->is_dry_run);
+}
+
+static void pack_retention(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    const struct request_retention *retention = &request->retention;
+    pack_envelope(pack, request, out, 0);
+    pack_uint(pack, retention->which);
+    pack_text(pack, retention->policy.glob);
+    pack_uint(pack, retention->policy.age_ms);
+    pack_uint(pack, retention->policy.events);
+    pack_uint(pack, retention->policy.bytes);
+    pack_uint(pack, retention->policy.last);
+    pack_bool(pack, retention->is_dry_run);
+}
+
 // --- All of them -------------------------------------------------------------------------------
 
-int request_encode(const struct request *request, struct buffer *out)
+static void pack_removing(struct pack *pack, const struct request *request, struct buffer *out)
 {
-    assert(request->id != 0);
-    struct pack pack;
+    if (request->kind == REQUEST_REMOVE) {
+        pack_remove(pack, request, out);
+    } else {
+        pack_retention(pack, request, out);
+    }
+}
+
+static void pack_request(struct pack *pack, const struct request *request, struct buffer *out)
+{
     switch (request->kind) {
     case REQUEST_HELLO:
-        pack_hello(&pack, request, out);
+        pack_hello(pack, request, out);
         break;
     case REQUEST_PING:
     case REQUEST_STOP:
     case REQUEST_STATUS:
     case REQUEST_BARRIER:
-        pack_envelope(&pack, request, out, 0);
+        pack_envelope(pack, request, out, 0);
         break;
     case REQUEST_PRODUCE:
-        pack_produce(&pack, request, out);
+        pack_produce(pack, request, out);
         break;
     case REQUEST_NUMBERED:
-        pack_numbered(&pack, request, out);
+        pack_numbered(pack, request, out);
         break;
     case REQUEST_VERSION:
-        pack_version(&pack, request, out);
+        pack_version(pack, request, out);
         break;
     case REQUEST_PAGE:
-        pack_page(&pack, request, out);
+        pack_page(pack, request, out);
         break;
     case REQUEST_SUBSCRIBE:
-        pack_subscribe(&pack, request, out);
+        pack_subscribe(pack, request, out);
         break;
     case REQUEST_CREDIT:
-        pack_credit(&pack, request, out);
+        pack_credit(pack, request, out);
         break;
     case REQUEST_GET:
-        pack_get(&pack, request, out);
+        pack_get(pack, request, out);
         break;
     case REQUEST_LAST:
-        pack_last(&pack, request, out);
+        pack_last(pack, request, out);
         break;
     case REQUEST_NEIGHBOR:
-        pack_neighbor(&pack, request, out);
+        pack_neighbor(pack, request, out);
         break;
     case REQUEST_NAMESPACES:
-        pack_namespaces(&pack, request, out);
+        pack_namespaces(pack, request, out);
         break;
     case REQUEST_CLUSTER:
-        pack_cluster(&pack, request, out);
+        pack_cluster(pack, request, out);
         break;
     case REQUEST_ATTACH:
-        pack_attach(&pack, request, out);
+        pack_attach(pack, request, out);
         break;
     case REQUEST_ACK:
-        pack_ack(&pack, request, out);
+        pack_ack(pack, request, out);
         break;
     case REQUEST_NACK:
-        pack_nack(&pack, request, out);
+        pack_nack(pack, request, out);
         break;
     case REQUEST_SUBSCRIPTIONS:
-        pack_subscriptions(&pack, request, out);
+        pack_subscriptions(pack, request, out);
         break;
     case REQUEST_EXTEND:
-        pack_extend(&pack, request, out);
+        pack_extend(pack, request, out);
         break;
     case REQUEST_ACCESS:
-        pack_access(&pack, request, out);
+        pack_access(pack, request, out);
         break;
     case REQUEST_STRAND:
-        pack_strand(&pack, request, out);
+        pack_strand(pack, request, out);
+        break;
+    case REQUEST_REMOVE:
+    case REQUEST_RETENTION:
+        pack_removing(pack, request, out);
         break;
     }
+}
+
+int request_encode(const struct request *request, struct buffer *out)
+{
+    assert(request->id != 0);
+    struct pack pack;
+    pack_request(&pack, request, out);
     return envelope_finish(&pack, 0);
 }
 

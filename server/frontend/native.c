@@ -113,7 +113,8 @@ static size_t views_length(const struct reply *reply)
     case REPLY_HELLO:
         return reply->hello.server_version.length + reply->hello.cluster_name.length;
     case REPLY_NAMESPACES:
-        return reply->namespaces.rows.length + reply->namespaces.versions.length;
+        return reply->namespaces.rows.length + reply->namespaces.versions.length +
+               reply->namespaces.flags.length;
     case REPLY_STATUS:
         return reply->status.version.length + reply->status.cluster_name.length +
                reply->status.alarms.length;
@@ -127,7 +128,16 @@ static size_t views_length(const struct reply *reply)
         return reply->attached.remark.length;
     case REPLY_SUBSCRIPTIONS:
         return reply->subscriptions.text.length + reply->subscriptions.rows.length +
-               reply->subscriptions.consumers.length;
+               reply->subscriptions.consumers.length + reply->subscriptions.gone.names.length +
+               reply->subscriptions.gone.up_to.length;
+    case REPLY_REMOVED:
+        return reply->removed.text.length + reply->removed.unreached.length;
+    case REPLY_RETENTION:
+        return reply->retention.text.length + reply->retention.rows.length;
+    case DELIVERY_MARK:
+        return reply->mark.kind == MARK_GONE
+                   ? reply->mark.gone.names.length + reply->mark.gone.up_to.length
+                   : 0;
     case REPLY_ACCESS:
         return reply->access.text.length + reply->access.token.length + reply->access.rows.length;
     case REPLY_SUBSCRIBED:
@@ -142,7 +152,6 @@ static size_t views_length(const struct reply *reply)
     case REPLY_STRAND:
     case DELIVERY_CHUNKS:
     case DELIVERY_SLICES:
-    case DELIVERY_MARK:
     case DELIVERY_END:
     case DELIVERY_ASSIGNED:
     case DELIVERY_ASSIGNED_CHUNKS:

@@ -102,6 +102,12 @@ static size_t views_length(const struct request *request)
     if (request->kind == REQUEST_ACCESS) {
         return request->access.name.length + request->access.rights.length;
     }
+    if (request->kind == REQUEST_REMOVE) {
+        return request->remove.name.length;
+    }
+    if (request->kind == REQUEST_RETENTION) {
+        return request->retention.policy.glob.length;
+    }
     if (request->kind == REQUEST_ACK) {
         return request->ack.ranges.length;
     }
@@ -136,6 +142,10 @@ static int copy_request(struct letter *letter, const struct request *request)
     } else if (copy->kind == REQUEST_ACCESS) {
         keep(text, &copy->access.name);
         keep(text, &copy->access.rights);
+    } else if (copy->kind == REQUEST_REMOVE) {
+        keep(text, &copy->remove.name);
+    } else if (copy->kind == REQUEST_RETENTION) {
+        keep(text, &copy->retention.policy.glob);
     } else if (copy->kind == REQUEST_ACK) {
         keep(text, &copy->ack.ranges);
     } else if (copy->kind == REQUEST_EXTEND) {
@@ -190,6 +200,12 @@ static void fill_answer(const struct letter *letter, struct reply *head)
     } else if (letter->request.kind == REQUEST_ACCESS) {
         head->kind = REPLY_ACCESS;
         head->access = letter->access;
+    } else if (letter->request.kind == REQUEST_REMOVE) {
+        head->kind = REPLY_REMOVED;
+        head->removed = letter->removed;
+    } else if (letter->request.kind == REQUEST_RETENTION) {
+        head->kind = REPLY_RETENTION;
+        head->retention = letter->retention;
     } else {
         head->kind = REPLY_SUBSCRIPTIONS;
         head->subscriptions.text = bytes_of_text(letter->reason.text);

@@ -67,10 +67,12 @@ struct letter {
     // A copy; its views point into `text`. Letters that are made without one (DETACH, and those to
     // the consumer) end behind its id: there is one for each delivery.
     struct request request;
-    uint8_t alone[18];                // ACK: a range of one event (attachment_ack_alone)
-    union {                           // letters of kinds other than ASK end here
-        struct reply_cluster cluster; // ANSWERED, to CLUSTER
-        struct reply_access access;   // the same to ACCESS
+    uint8_t alone[18];                    // ACK: a range of one event (attachment_ack_alone)
+    union {                               // letters of kinds other than ASK end here
+        struct reply_cluster cluster;     // ANSWERED, to CLUSTER
+        struct reply_access access;       // the same to ACCESS
+        struct reply_removed removed;     // its views point into this letter
+        struct reply_retention retention; // its views point into this letter
     };
 };
 

@@ -79,6 +79,8 @@ static void answer_release(struct answer *answer)
     case REPLY_ACKED:
     case REPLY_SUBSCRIPTIONS:
     case REPLY_ACCESS:
+    case REPLY_REMOVED:
+    case REPLY_RETENTION:
         letter_free(answer->letter);
         break;
     case REPLY_HELLO:
@@ -463,6 +465,8 @@ static void fill_head(struct session *session, struct session_item *item)
     case REPLY_ACKED:
     case REPLY_SUBSCRIPTIONS:
     case REPLY_ACCESS:
+    case REPLY_REMOVED:
+    case REPLY_RETENTION:
         letter_fill(answer->letter, 0, head);
         return;
     case REPLY_ERROR:

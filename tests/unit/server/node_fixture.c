@@ -247,6 +247,8 @@ static void record_mark(struct stream *stream, const struct reply *head)
     case MARK_WAITING:
         stream->waiting_for = head->mark.at.actor;
         break;
+    case MARK_GONE:
+        ck_abort_msg("the client did not announce FEATURE_GONE");
     case MARK_MOVED:
         ck_abort_msg("a subscription does not move");
     }
@@ -319,6 +321,8 @@ static void record_stream(struct stream *stream, const struct session_item *item
     case REPLY_SUBSCRIPTIONS:
     case REPLY_ACCESS:
     case REPLY_STRAND:
+    case REPLY_REMOVED:
+    case REPLY_RETENTION:
     case DELIVERY_ASSIGNED:
     case DELIVERY_ASSIGNED_CHUNKS:
         break;

@@ -248,10 +248,40 @@ static void assert_same_last_request(const struct request *a, const struct reque
                        b->last.entries_count);
 }
 
-void assert_same_request(const struct request *a, const struct request *b)
+static void assert_same_remove(const struct request_remove *a, const struct request_remove *b)
 {
-    ck_assert_int_eq(a->kind, b->kind);
-    ck_assert_uint_eq(a->id, b->id);
+    assert_same_after(&a->after, &b->after);
+    assert_same_id(a->event, b->event);
+    assert_same_bytes(a->name, b->name);
+    assert_same_id(a->before_id, b->before_id);
+    ck_assert_uint_eq(a->before_time_ms, b->before_time_ms);
+    ck_assert_int_eq(a->is_now, b->is_now);
+    ck_assert_int_eq(a->is_dry_run, b->is_dry_run);
+}
+
+static void assert_same_retention(const struct request_retention *a,
+                                  const struct request_retention *b)
+{
+    ck_assert_int_eq(a->which, b->which);
+    assert_same_bytes(a->policy.glob, b->policy.glob);
+    ck_assert_uint_eq(a->policy.age_ms, b->policy.age_ms);
+    ck_assert_uint_eq(a->policy.events, b->policy.events);
+    ck_assert_uint_eq(a->policy.bytes, b->policy.bytes);
+    ck_assert_uint_eq(a->policy.last, b->policy.last);
+    ck_assert_int_eq(a->is_dry_run, b->is_dry_run);
+}
+
+static void assert_same_removing(const struct request *a, const struct request *b)
+{
+    if (a->kind == REQUEST_REMOVE) {
+        assert_same_remove(&a->remove, &b->remove);
+    } else {
+        assert_same_retention(&a->retention, &b->retention);
+    }
+}
+
+static void assert_same_fields(const struct request *a, const struct request *b)
+{
     switch (a->kind) {
     case REQUEST_PING:
     case REQUEST_BARRIER:
@@ -316,7 +346,18 @@ void assert_same_request(const struct request *a, const struct request *b)
     case REQUEST_STRAND:
         assert_same_strand(&a->strand, &b->strand);
         return;
+    case REQUEST_REMOVE:
+    case REQUEST_RETENTION:
+        assert_same_removing(a, b);
+        return;
     }
+}
+
+void assert_same_request(const struct request *a, const struct request *b)
+{
+    ck_assert_int_eq(a->kind, b->kind);
+    ck_assert_uint_eq(a->id, b->id);
+    assert_same_fields(a, b);
 }
 
 static void assert_same_hello(const struct reply_hello *a, const struct reply_hello *b)
@@ -348,6 +389,9 @@ static void assert_same_status(const struct reply_status *a, const struct reply_
     ck_assert_uint_eq(a->disk_used_bytes, b->disk_used_bytes);
     ck_assert_uint_eq(a->disk_free_bytes, b->disk_free_bytes);
     ck_assert_uint_eq(a->index_behind, b->index_behind);
+    ck_assert_uint_eq(a->log_bytes, b->log_bytes);
+    ck_assert_uint_eq(a->removals_pending, b->removals_pending);
+    ck_assert_uint_eq(a->compaction_bytes, b->compaction_bytes);
     ck_assert_uint_eq(a->format, b->format);
     assert_same_bytes(a->alarms, b->alarms);
 }
@@ -425,12 +469,41 @@ static void assert_same_attached_reply(const struct reply *a, const struct reply
     assert_same_bytes(a->attached.coordinator, b->attached.coordinator);
 }
 
+static void assert_same_gone(const struct gone_notice *a, const struct gone_notice *b)
+{
+    assert_same_bytes(a->names, b->names);
+    assert_same_bytes(a->up_to, b->up_to);
+    ck_assert_uint_eq(a->flags, b->flags);
+}
+
+static void assert_same_count(const struct removal_count *a, const struct removal_count *b)
+{
+    ck_assert_uint_eq(a->events, b->events);
+    ck_assert_uint_eq(a->bytes, b->bytes);
+    ck_assert_int_eq(a->is_at_least, b->is_at_least);
+}
+
+static void assert_same_removed_reply(const struct reply *a, const struct reply *b)
+{
+    assert_same_count(&a->removed.count, &b->removed.count);
+    assert_same_bytes(a->removed.text, b->removed.text);
+    assert_same_bytes(a->removed.unreached, b->removed.unreached);
+}
+
+static void assert_same_retention_reply(const struct reply *a, const struct reply *b)
+{
+    assert_same_count(&a->retention.count, &b->retention.count);
+    assert_same_bytes(a->retention.text, b->retention.text);
+    assert_same_bytes(a->retention.rows, b->retention.rows);
+}
+
 static void assert_same_subscriptions_reply(const struct reply *a, const struct reply *b)
 {
     assert_same_bytes(a->subscriptions.text, b->subscriptions.text);
     ck_assert_int_eq(a->subscriptions.more, b->subscriptions.more);
     assert_same_bytes(a->subscriptions.rows, b->subscriptions.rows);
     assert_same_bytes(a->subscriptions.consumers, b->subscriptions.consumers);
+    assert_same_gone(&a->subscriptions.gone, &b->subscriptions.gone);
 }
 
 static void assert_same_mark_reply(const struct reply *a, const struct reply *b)
@@ -438,20 +511,28 @@ static void assert_same_mark_reply(const struct reply *a, const struct reply *b)
     ck_assert_uint_eq(a->mark.kind, b->mark.kind);
     ck_assert_uint_eq(a->mark.passed, b->mark.passed);
     assert_same_id(a->mark.at, b->mark.at);
+    assert_same_gone(&a->mark.gone, &b->mark.gone);
 }
 
 static void assert_same_namespaces_reply(const struct reply *a, const struct reply *b)
 {
     assert_same_bytes(a->namespaces.rows, b->namespaces.rows);
     assert_same_bytes(a->namespaces.versions, b->namespaces.versions);
+    assert_same_bytes(a->namespaces.flags, b->namespaces.flags);
     ck_assert_int_eq(a->namespaces.more, b->namespaces.more);
 }
 
-void assert_same_reply(const struct reply *a, const struct reply *b)
+static void assert_same_removing_reply(const struct reply *a, const struct reply *b)
 {
-    ck_assert_uint_eq(a->kind, b->kind);
-    ck_assert_uint_eq(a->id, b->id);
-    assert_same_bytes(a->cursor, b->cursor);
+    if (a->kind == REPLY_REMOVED) {
+        assert_same_removed_reply(a, b);
+    } else {
+        assert_same_retention_reply(a, b);
+    }
+}
+
+static void assert_same_reply_fields(const struct reply *a, const struct reply *b)
+{
     switch ((enum reply_kind)a->kind) {
     case REPLY_PONG:
     case REPLY_BARRIER:
@@ -490,6 +571,10 @@ void assert_same_reply(const struct reply *a, const struct reply *b)
     case REPLY_ATTACHED:
         assert_same_attached_reply(a, b);
         return;
+    case REPLY_REMOVED:
+    case REPLY_RETENTION:
+        assert_same_removing_reply(a, b);
+        return;
     case REPLY_ACKED:
         ck_assert_uint_eq(a->acked.count, b->acked.count);
         return;
@@ -516,4 +601,12 @@ void assert_same_reply(const struct reply *a, const struct reply *b)
         ck_assert_uint_eq(a->end.delivered, b->end.delivered);
         return;
     }
+}
+
+void assert_same_reply(const struct reply *a, const struct reply *b)
+{
+    ck_assert_uint_eq(a->kind, b->kind);
+    ck_assert_uint_eq(a->id, b->id);
+    assert_same_bytes(a->cursor, b->cursor);
+    assert_same_reply_fields(a, b);
 }

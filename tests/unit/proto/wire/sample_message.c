@@ -16,7 +16,7 @@ const enum request_kind REQUEST_KINDS[] = {
     REQUEST_STOP,          REQUEST_GET,     REQUEST_LAST,    REQUEST_NEIGHBOR,  REQUEST_NAMESPACES,
     REQUEST_STATUS,        REQUEST_CLUSTER, REQUEST_ATTACH,  REQUEST_ACK,       REQUEST_NACK,
     REQUEST_SUBSCRIPTIONS, REQUEST_EXTEND,  REQUEST_ACCESS,  REQUEST_STRAND,    REQUEST_NUMBERED,
-    REQUEST_BARRIER,       REQUEST_VERSION, REQUEST_PAGE,
+    REQUEST_BARRIER,       REQUEST_VERSION, REQUEST_PAGE,    REQUEST_REMOVE,    REQUEST_RETENTION,
 };
 const size_t REQUEST_KINDS_COUNT = sizeof REQUEST_KINDS / sizeof REQUEST_KINDS[0];
 
@@ -28,7 +28,8 @@ const enum reply_kind REPLY_KINDS[] = {
     REPLY_CLUSTER,       REPLY_ATTACHED,    REPLY_ACKED,
     REPLY_SUBSCRIPTIONS, DELIVERY_ASSIGNED, DELIVERY_ASSIGNED_CHUNKS,
     REPLY_ACCESS,        REPLY_STRAND,      REPLY_NUMBERED,
-    REPLY_BARRIER,       REPLY_VERSION,
+    REPLY_BARRIER,       REPLY_VERSION,     REPLY_REMOVED,
+    REPLY_RETENTION,
 };
 const size_t REPLY_KINDS_COUNT = sizeof REPLY_KINDS / sizeof REPLY_KINDS[0];
 
@@ -349,13 +350,41 @@ static void sample_strand(struct sample *sample, struct request *request_out)
     request_out->strand.after = number(sample, 64);
 }
 
-void sample_request(struct sample *sample, enum request_kind kind, struct request *request_out)
+static void sample_remove(struct sample *sample, struct request_remove *remove)
 {
-    sample->used = 0;
-    memset(request_out, 0, sizeof *request_out);
-    request_out->kind = kind;
-    request_out->id = number(sample, 64) | 1;
-    switch (kind) {
+    remove->after = after(sample);
+    remove->event = toss(sample) ? event_id(sample) : (struct event_id){0};
+    remove->name = bytes_up_to(sample, 300);
+    remove->before_id = toss(sample) ? event_id(sample) : (struct event_id){0};
+    remove->before_time_ms = number(sample, 64);
+    remove->is_now = toss(sample);
+    remove->is_dry_run = toss(sample);
+}
+
+static void sample_retention(struct sample *sample, struct request_retention *retention)
+{
+    retention->which =
+        (enum retention_request_kind)random_below(&sample->random, RETENTION_DELETE + 1);
+    retention->policy.glob = bytes_up_to(sample, 300);
+    retention->policy.age_ms = number(sample, 64);
+    retention->policy.events = number(sample, 64);
+    retention->policy.bytes = number(sample, 64);
+    retention->policy.last = number(sample, 64);
+    retention->is_dry_run = toss(sample);
+}
+
+static void sample_removing(struct sample *sample, struct request *request_out)
+{
+    if (request_out->kind == REQUEST_REMOVE) {
+        sample_remove(sample, &request_out->remove);
+    } else {
+        sample_retention(sample, &request_out->retention);
+    }
+}
+
+static void sample_fields(struct sample *sample, struct request *request_out)
+{
+    switch (request_out->kind) {
     case REQUEST_PING:
     case REQUEST_BARRIER:
     case REQUEST_STOP:
@@ -418,7 +447,20 @@ void sample_request(struct sample *sample, enum request_kind kind, struct reques
     case REQUEST_STRAND:
         sample_strand(sample, request_out);
         return;
+    case REQUEST_REMOVE:
+    case REQUEST_RETENTION:
+        sample_removing(sample, request_out);
+        return;
     }
+}
+
+void sample_request(struct sample *sample, enum request_kind kind, struct request *request_out)
+{
+    sample->used = 0;
+    memset(request_out, 0, sizeof *request_out);
+    request_out->kind = kind;
+    request_out->id = number(sample, 64) | 1;
+    sample_fields(sample, request_out);
 }
 
 static struct reply_hello reply_hello(struct sample *sample)
@@ -455,6 +497,9 @@ static struct reply_status reply_status(struct sample *sample)
         .index_behind = number(sample, 64),
         .alarms = bytes_up_to(sample, 65536),
         .format = number32(sample) | 1,
+        .log_bytes = toss(sample) ? number(sample, 64) : 0,
+        .removals_pending = toss(sample) ? number(sample, 64) : 0,
+        .compaction_bytes = toss(sample) ? number(sample, 64) : 0,
     };
 }
 
@@ -542,26 +587,71 @@ static void sample_attached(struct sample *sample, struct reply_attached *attach
     attached->coordinator = keep(sample, 16);
 }
 
+static struct gone_notice gone(struct sample *sample)
+{
+    return (struct gone_notice){
+        .names = keep(sample, 1 + random_below(&sample->random, 300)),
+        .up_to = toss(sample) ? cursor(sample) : (struct bytes){0},
+        .flags = number32(sample),
+    };
+}
+
+static struct removal_count removal_count(struct sample *sample)
+{
+    return (struct removal_count){number(sample, 64), number(sample, 64), toss(sample)};
+}
+
+static struct reply_removed reply_removed(struct sample *sample)
+{
+    return (struct reply_removed){removal_count(sample), bytes_up_to(sample, 300),
+                                  bytes_up_to(sample, 300)};
+}
+
+static struct reply_retention reply_retention(struct sample *sample)
+{
+    return (struct reply_retention){removal_count(sample), bytes_up_to(sample, 300),
+                                    bytes_up_to(sample, 65536)};
+}
+
+static void sample_namespaces_reply(struct sample *sample, struct reply *reply)
+{
+    reply->namespaces.rows = bytes_up_to(sample, 65536);
+    reply->namespaces.more = toss(sample);
+    reply->namespaces.versions = bytes_up_to(sample, 8000);
+    reply->namespaces.flags = bytes_up_to(sample, 1000);
+}
+
 static void sample_subscriptions_reply(struct sample *sample, struct reply *reply)
 {
     reply->subscriptions.text = bytes_up_to(sample, 300);
     reply->subscriptions.more = toss(sample);
     reply->subscriptions.rows = bytes_up_to(sample, 65536);
     reply->subscriptions.consumers = bytes_up_to(sample, 1000);
+    reply->subscriptions.gone = toss(sample) ? gone(sample) : (struct gone_notice){0};
 }
 
 static void sample_mark(struct sample *sample, struct reply *reply_out)
 {
-    reply_out->mark.kind = number32(sample);
+    reply_out->mark.kind = toss(sample) ? MARK_GONE : number32(sample);
     reply_out->mark.passed = number(sample, 64);
     reply_out->mark.at = toss(sample) ? event_id(sample) : (struct event_id){0};
+    if (reply_out->mark.kind == MARK_GONE) {
+        reply_out->mark.gone = gone(sample);
+    }
 }
 
-void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *reply_out)
+static void sample_removing_reply(struct sample *sample, struct reply *reply_out)
 {
-    sample->used = 0;
-    *reply_out = (struct reply){.kind = kind, .id = number(sample, 64)};
-    reply_out->cursor = toss(sample) ? cursor(sample) : (struct bytes){0};
+    if (reply_out->kind == REPLY_REMOVED) {
+        reply_out->removed = reply_removed(sample);
+    } else {
+        reply_out->retention = reply_retention(sample);
+    }
+}
+
+static void sample_reply_fields(struct sample *sample, enum reply_kind kind,
+                                struct reply *reply_out)
+{
     switch (kind) {
     case REPLY_PONG:
     case REPLY_BARRIER:
@@ -588,9 +678,11 @@ void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *rep
         reply_out->events = bytes_up_to(sample, 65536);
         return;
     case REPLY_NAMESPACES:
-        reply_out->namespaces.rows = bytes_up_to(sample, 65536);
-        reply_out->namespaces.more = toss(sample);
-        reply_out->namespaces.versions = bytes_up_to(sample, 8000);
+        sample_namespaces_reply(sample, reply_out);
+        return;
+    case REPLY_REMOVED:
+    case REPLY_RETENTION:
+        sample_removing_reply(sample, reply_out);
         return;
     case REPLY_STATUS:
         reply_out->status = reply_status(sample);
@@ -627,4 +719,12 @@ void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *rep
         reply_out->end.delivered = number(sample, 64);
         return;
     }
+}
+
+void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *reply_out)
+{
+    sample->used = 0;
+    *reply_out = (struct reply){.kind = kind, .id = number(sample, 64)};
+    reply_out->cursor = toss(sample) ? cursor(sample) : (struct bytes){0};
+    sample_reply_fields(sample, kind, reply_out);
 }
