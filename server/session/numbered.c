@@ -23,7 +23,7 @@ static_assert(offsetof(struct numbered_request, queued) == 0,
 // --- Submitting --------------------------------------------------------------------------------
 
 // Whether this node can take the request to a leader. If not, the request is answered.
-static bool has_numbered_format(struct session *session, uint64_t id)
+static bool has_numbered_format(struct session *session, uint64_t id, bool is_barrier)
 {
     const struct cluster_view *view = &session->service->node->view;
     if (!atomic_load_explicit(&view->has_cluster, memory_order_relaxed)) {
@@ -33,9 +33,13 @@ static bool has_numbered_format(struct session *session, uint64_t id)
         return false;
     }
     if (atomic_load_explicit(&view->format, memory_order_relaxed) < FORMAT_NUMBERED) {
-        session_answer_error(session, id, WIRE_NEEDS_UPGRADE,
-                             "nothing was stored: expected versions, keys, producers and "
-                             "linearizable reads need format 2; run `weir cluster upgrade`");
+        session_answer_error(
+            session, id, WIRE_NEEDS_UPGRADE, "%s need format 2; run `weir cluster upgrade`",
+            is_barrier ? "linearizable reads"
+                       : "nothing was stored: expected versions, keys and producers");
+        if (!is_barrier) {
+            produces_break_pipeline(session); // the upgrade may come before the next produce
+        }
         return false;
     }
     return true;
@@ -63,7 +67,7 @@ static void submit_barrier(struct session *session, uint64_t id)
                              "this token has no right to consume or produce: ask an administrator");
         return;
     }
-    if (!has_numbered_format(session, id)) {
+    if (!has_numbered_format(session, id, true)) {
         return;
     }
     struct numbered_request *request = request_new(session, id, 0);
@@ -92,10 +96,23 @@ static void copy_produce(struct numbered_request *request, const struct request_
     request->conditions.producer = bytes_of(producer_copy, producer.length);
 }
 
+// Answers the request if it returns false. A member with format 1 asks for the upgrade also after
+// an earlier failure, because a new connection would not help. The format of a node that is still
+// joining means nothing.
+static bool accepts_produce(struct session *session, uint64_t id)
+{
+    const struct cluster_view *view = &session->service->node->view;
+    if (session->has_numbered_failed && atomic_load(&view->may_produce) &&
+        !has_numbered_format(session, id, false)) {
+        return false;
+    }
+    return produce_is_allowed_numbered(session, id) && has_numbered_format(session, id, false);
+}
+
 static void submit_produce(struct session *session, uint64_t id,
                            const struct request_numbered *numbered)
 {
-    if (!produce_is_allowed_numbered(session, id) || !has_numbered_format(session, id)) {
+    if (!accepts_produce(session, id)) {
         return;
     }
     const struct produce_input input = {

@@ -55,8 +55,12 @@ static void produce_discard(struct queued_produce *queued)
     free(queued);
 }
 
+// A numbered produce stops the later ones, unless the request itself is invalid.
 static void produce_refuse(struct queued_produce *queued, enum wire_error code, const char *text)
 {
+    if (!queued->append && code != WIRE_INVALID_CURSOR) {
+        produces_break_pipeline(queued->session);
+    }
     session_answer_error(queued->session, queued->id, code, "%s", text);
     produce_discard(queued);
 }
@@ -125,9 +129,6 @@ void produces_deny(struct session *session)
     struct list_node *link;
     while ((link = list_first(&session->produces)) != NULL) {
         struct queued_produce *queued = container_of(link, struct queued_produce, link);
-        if (!queued->append) {
-            produces_break_pipeline(session);
-        }
         produce_refuse(queued, error,
                        "nothing was stored: what this token may do has changed; send it again");
         produces_refuse_next(session);
@@ -219,7 +220,8 @@ void produces_advance(struct session *session)
     struct list_node *link;
     while ((link = list_first(&session->produces)) != NULL) {
         struct queued_produce *queued = container_of(link, struct queued_produce, link);
-        if (queued->wait) {
+        bool is_stopped = !queued->append && session->has_numbered_failed;
+        if (queued->wait && !is_stopped) {
             struct waiter *waiter = &queued->wait->waiter;
             bool is_covered = waiter_is_covered(waiter);
             bool is_late = instant_reached(waiter->deadline, service->now);

@@ -133,7 +133,6 @@ static void check_pipeline(struct world *world, const struct finding *findings, 
             return; // its own predecessors were checked
         }
         bool is_skipped = is_unconditional(earlier) && earlier->error != WIRE_REFUSED &&
-                          earlier->error != WIRE_NEEDS_UPGRADE &&
                           !series_book_has_loss(&world->series);
         if (operation_was_turned_away(earlier) || is_skipped) {
             complain(world, index, "was judged after an earlier produce of its connection failed");

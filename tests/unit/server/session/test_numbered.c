@@ -63,6 +63,7 @@ START_TEST(first_format_and_read_only_nodes_refuse)
     atomic_store(&view->format, FORMAT_FIRST);
     assert_refused(routed_request(1), WIRE_NEEDS_UPGRADE, "weir cluster upgrade");
     assert_refused(barrier, WIRE_NEEDS_UPGRADE, "weir cluster upgrade");
+    ck_assert_ptr_null(strstr(routed.answers[routed.id_last].text, "stored"));
     atomic_store(&view->has_cluster, false);
     assert_refused(barrier, WIRE_REFUSED, "--read-only");
 }
@@ -156,6 +157,45 @@ START_TEST(deep_pipeline_of_small_events_leaves_memory_for_other_connections)
 }
 END_TEST
 
+START_TEST(produce_that_times_out_on_after_stops_the_later_ones)
+{
+    static const uint8_t FAR_CURSOR[] = {0x81, 0x09, 0x64}; // @100.9
+    unsigned client = (unsigned)_i;
+    routed_lead(1);
+    struct request request = routed_request(1);
+    request.numbered.after.cursor = bytes_of(FAR_CURSOR, sizeof FAR_CURSOR);
+    uint64_t first = routed_submit(client, request);
+    uint64_t queued = routed_produce(client);
+    request.numbered.after.timeout_ms = 60000;
+    uint64_t patient = routed_submit(client, request);
+    routed_pass_ms(hand.fixture.nodes[0].node->after_timeout_ms);
+    assert_error(first, WIRE_TIMEOUT);
+    if (client == 2) { // its requests are independent
+        ck_assert_uint_eq(routed.submitted_count, 1);
+        return;
+    }
+    assert_error(queued, WIRE_NO_LEADER);
+    assert_error(patient, WIRE_NO_LEADER);
+    routed_pass_ms(2000);
+    assert_error(routed_produce(client), WIRE_NO_LEADER);
+    ck_assert_uint_eq(routed.submitted_count, 0);
+}
+END_TEST
+
+START_TEST(upgrade_does_not_let_a_produce_overtake_a_refused_one)
+{
+    struct cluster_view *view = &hand.fixture.nodes[0].node->view;
+    routed_lead(1);
+    atomic_store(&view->format, FORMAT_FIRST);
+    assert_error(routed_produce(1), WIRE_NEEDS_UPGRADE);
+    assert_error(routed_produce(1), WIRE_NEEDS_UPGRADE);
+    atomic_store(&view->format, FORMAT_NUMBERED);
+    assert_error(routed_produce(1), WIRE_NO_LEADER);
+    routed_produce(0);
+    ck_assert_uint_eq(routed.submitted_count, 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/routing/numbered");
@@ -169,6 +209,8 @@ int main(void)
     tcase_add_test(test_case, plain_produce_does_not_overtake_a_failed_numbered_produce);
     tcase_add_loop_test(test_case, produce_waits_for_its_parent_and_holds_up_the_next, 0, 2);
     tcase_add_test(test_case, deep_pipeline_of_small_events_leaves_memory_for_other_connections);
+    tcase_add_loop_test(test_case, produce_that_times_out_on_after_stops_the_later_ones, 0, 3);
+    tcase_add_test(test_case, upgrade_does_not_let_a_produce_overtake_a_refused_one);
     suite_add_tcase(suite, test_case);
     return check_main(suite);
 }
