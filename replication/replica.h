@@ -180,7 +180,8 @@ struct replica_wants {
 };
 
 struct replica_log_state {
-    bool is_full;           // it refuses new events, or has no index to judge them by
+    bool is_full;    // it refuses new events
+    bool lacks_rows; // its index is unusable or a series is damaged, so it cannot judge requests
     bool is_series_damaged; // a chunk of the open series cannot be read
 };
 
@@ -235,8 +236,6 @@ enum replica_action_kind {
     REPLICA_LOOK_UP,      // `look_up`: the last chunk of this strand here that ends at or below
     REPLICA_VOTE,         // `vote`: write this in one commit; reported by REPLICA_VOTED
 };
-
-#define VOTE_RECORD_KEY "vote"
 
 // The bytes stay valid until REPLICA_VOTED.
 struct replica_vote {

@@ -46,3 +46,7 @@ void replica_series(const struct replica *replica, struct series_status *status_
 
 // Why there is no leader now, and the remedy; for ABSENT and LEADERLESS.
 void replica_series_why_not(const struct replica *replica, struct reason *why_out);
+
+// Whether this node has given up its incarnation or drawn a new one, and the disk lacks that
+// change.
+bool replica_is_drawing_incarnation(const struct replica *replica);

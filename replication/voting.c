@@ -99,8 +99,6 @@ static bool log_fits_record(const struct replica *replica)
     return saved->series != replica->series.open || series_head(replica) >= saved->head;
 }
 
-// The new incarnation is the first action of this run, so it is durable before the node renews the
-// stamp that shows that its directory was restored.
 void voting_start(struct replica *replica)
 {
     struct vote_record *saved = &replica->series.voting.saved;
@@ -110,6 +108,7 @@ void voting_start(struct replica *replica)
     if (saved->incarnation != 0 && may_have_forgotten && !IS_PLANTED(PLANTED_INCARNATION_KEPT)) {
         proposal_clear(&saved->slot);
         *saved = (struct vote_record){0};
+        replica->series.voting.is_drawing = true; // also if there is no memory to draw now
         replica->is_unfinished |= !voting_draw_incarnation(replica);
     }
 }
@@ -119,6 +118,11 @@ void voting_saved(struct replica *replica, struct bytes key)
     if (bytes_equal(key, bytes_of_text(VOTE_RECORD_KEY))) {
         replica->series.voting.is_drawing = false;
     }
+}
+
+bool replica_is_drawing_incarnation(const struct replica *replica)
+{
+    return replica->series.voting.is_drawing;
 }
 
 bool voting_is_ready(const struct replica *replica)

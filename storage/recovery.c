@@ -10,6 +10,7 @@
 #include "proto/base/planted.h"
 #include "proto/model/chunk.h"
 #include "proto/model/cut_record.h"
+#include "proto/model/series_event.h"
 #include "storage/commit.h"
 #include "storage/gone_records.h"
 
@@ -398,6 +399,9 @@ static int recover_hole(struct walk *walk, struct head *head, struct store_recov
                           "continue without them",
                           recovery->loss.text);
     }
+    // The node may have voted for the lost events, so it must become another voter. The record goes
+    // in the same write as the cut, because a later start finds no hole.
+    disk_batch_delete(store->commit.batch, LOG_META, bytes_of_text(META_RECORD VOTE_RECORD_KEY));
     return strand_end(store, walk->strands, head, &walk->sound);
 }
 

@@ -64,3 +64,6 @@ static inline uint32_t voters_majority(const struct voters *voters)
 int term_event_encode(const struct term_event *event, struct buffer *out) MUST_CHECK;
 // Ignores bytes after the event. ERR_INVALID, ERR_VERSION.
 int term_event_decode(struct bytes data, struct term_event *event_out) MUST_CHECK;
+
+// The key of a voter's record in the log. A node without this record draws a new incarnation.
+#define VOTE_RECORD_KEY "vote"

@@ -60,7 +60,9 @@ static void publish_why_not(struct cluster *cluster)
         reason_set(&why, 0, "this node does not accept new events now");
     }
     cluster_why_not(cluster->node, &known);
-    if (why.text[0] == '\0' && !cluster->has_own_directory) {
+    // Until a new incarnation is durable, only the foreign stamp tells the next start to draw it.
+    if (why.text[0] == '\0' && !cluster->has_own_directory &&
+        !replica_is_drawing_incarnation(cluster->replica)) {
         cluster->has_own_directory = true;
         if (cluster->config.own_directory) {
             cluster->config.own_directory(cluster->config.save_context);

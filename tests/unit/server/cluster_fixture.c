@@ -114,6 +114,12 @@ static int save_identity(void *context, const struct identity *identity)
     return 0;
 }
 
+static void own_directory(void *context)
+{
+    struct cluster_node *node = context;
+    node->is_restored = false;
+}
+
 // --- Bytes -------------------------------------------------------------------------------------
 
 static void pipe_close(struct cluster_pipe *pipe)
@@ -427,7 +433,9 @@ void cluster_node_open(struct cluster_fixture *fixture, unsigned index, uint16_t
         .peers_count = count,
         .secret = secret ? bytes_of_text(secret) : bytes_of(NULL, 0),
         .must_encrypt = node->must_encrypt,
+        .is_restored = node->is_restored,
         .save_identity = save_identity,
+        .own_directory = own_directory,
         .save_context = node,
     };
     struct reason reason = {0};

@@ -42,6 +42,7 @@ struct cluster_node {
     bool only_reads;      // it has no cluster; likewise
     bool may_fail;        // to get its cluster; `has_failed`: it did
     bool has_failed;
+    bool is_restored;    // its stamp is foreign, until the node renews it
     char log_text[1024]; // of warnings: the last
 };
 

@@ -237,6 +237,11 @@ enum replica_verdict replica_may_apply(struct replica *replica, link_id link, ui
     return scripted.drops_chunks ? VERDICT_DROP : VERDICT_APPLY;
 }
 
+bool replica_is_drawing_incarnation(const struct replica *replica)
+{
+    return false;
+}
+
 bool replica_may_begin_series(const struct replica *replica, const struct term_event *first)
 {
     return true;

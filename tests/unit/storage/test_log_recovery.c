@@ -2,6 +2,7 @@
 // and what is missing is said.
 #include "proto/base/limits.h"
 #include "proto/model/cut_record.h"
+#include "proto/model/series_event.h"
 #include "storage/keys.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
@@ -720,6 +721,45 @@ START_TEST(a_branch_that_was_given_up_makes_room_for_the_other)
 }
 END_TEST
 
+static int count_record(void *context, struct bytes key, struct bytes value)
+{
+    (void)value;
+    *(unsigned *)context += bytes_equal(key, bytes_of_text(VOTE_RECORD_KEY));
+    return 0;
+}
+
+// The start after the cut finds no loss any more, so the voter must end with the cut itself.
+START_TEST(a_cut_after_a_hole_removes_the_record_of_the_voter)
+{
+    bool has_hole = _i == 0;
+    struct log_fixture fixture;
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    fixture_init(&fixture, 13);
+    fixture_open(&fixture);
+    struct append_record record = {bytes_of_text(VOTE_RECORD_KEY), bytes_of_text("x")};
+    struct append append = {.kind = APPEND_RECORDS, .records = &record, .records_count = 1};
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    for (unsigned i = 0; i < 3; i++) {
+        fixture_produce(&fixture, 1);
+    }
+    fixture_abandon(&fixture);
+    if (has_hole) {
+        struct bytes chunk = chunk_key(&fixture.events[1], key);
+        ck_assert_int_eq(disk_medium_remove(fixture.log_medium, LOG_CHUNKS, chunk), 0);
+    }
+    fixture.config.accept_loss = true;
+    fixture_open(&fixture);
+    fixture_abandon(&fixture);
+    fixture.config.accept_loss = false;
+    fixture_open(&fixture);
+    unsigned count = 0;
+    ck_assert_int_eq(store_records(fixture.store, count_record, &count), 0);
+    ck_assert_uint_eq(count, has_hole ? 0 : 1);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("log_recovery");
@@ -741,5 +781,6 @@ int main(void)
     suite_add(suite, damage_whose_record_is_gone_too_begins_where_it_does);
     suite_add(suite, a_strand_ends_before_a_produce_whose_rest_was_given_up);
     suite_add(suite, a_branch_that_was_given_up_makes_room_for_the_other);
+    suite_add_loop(suite, a_cut_after_a_hole_removes_the_record_of_the_voter, 0, 2);
     return check_main(suite);
 }

@@ -370,6 +370,30 @@ START_TEST(a_newcomer_passes_over_what_was_given_up)
 }
 END_TEST
 
+START_TEST(a_restored_voter_renews_its_stamp_only_after_its_new_incarnation_is_durable)
+{
+    static struct cluster_fixture fixture;
+    struct cluster_node *node = &fixture.nodes[0];
+    open_all(&fixture, 1);
+    await_members(&fixture);
+    const struct request barrier = {.kind = REQUEST_BARRIER, .id = 1};
+    ck_assert_int_eq(session_submit(node->session, &barrier, fixture.now), 0);
+    cluster_pass_ms(&fixture, 1000); // the node becomes the sole voter
+    cluster_node_close(&fixture, 0);
+    fixture.wall_ms = 1; // otherwise the node waits for the disk anyway, to raise its counter
+    node->is_restored = true;
+    node->is_store_frozen = true;
+    cluster_node_open(&fixture, 0, 0, SECRET);
+    cluster_pass_ms(&fixture, 1000);
+    ck_assert(may_produce(&fixture, 0));
+    ck_assert(node->is_restored);
+    node->is_store_frozen = false;
+    cluster_pass_ms(&fixture, 1000);
+    ck_assert(!node->is_restored);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("cluster");
@@ -383,5 +407,6 @@ int main(void)
     suite_add(suite, a_turn_answers_a_bounded_number_of_requests);
     suite_add(suite, a_damaged_chunk_is_repaired_from_another_node);
     suite_add(suite, a_newcomer_passes_over_what_was_given_up);
+    suite_add(suite, a_restored_voter_renews_its_stamp_only_after_its_new_incarnation_is_durable);
     return check_main(suite);
 }
