@@ -561,8 +561,8 @@ static void tick_retirement(struct replica *replica)
     if (retirement->command != 0) {
         push_answer(replica, retirement->command, ERR_TIMEOUT,
                     "not retired: cannot reach %s. Start it and try again, or leave it out "
-                    "with --force",
-                    missing.text);
+                    "with --force. Until then actor %u stays fenced: its new events are refused",
+                    missing.text, (unsigned)retirement->actor);
     }
     give_up(replica, "a member cannot be reached");
 }

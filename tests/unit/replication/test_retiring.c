@@ -240,6 +240,7 @@ START_TEST(absent_other_is_waited_for_unless_forced)
     ck_assert_int_eq(network->nodes[0].answer, ERR_TIMEOUT);
     ck_assert_ptr_nonnull(strstr(network->nodes[0].answer_text.text, "actor 4"));
     ck_assert_ptr_nonnull(strstr(network->nodes[0].answer_text.text, "--force"));
+    ck_assert_ptr_nonnull(strstr(network->nodes[0].answer_text.text, "actor 3 stays fenced"));
     command(network, 0, COMMAND_RETIRE, 3, true);
     ck_assert(network_run_until(network, first_has_answer, 20000));
     ck_assert_int_eq(network->nodes[0].answer, 0);
