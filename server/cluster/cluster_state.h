@@ -347,6 +347,19 @@ static inline struct peer *cluster_peer(const struct cluster *cluster, link_id i
     return NULL;
 }
 
+// Whether the replica takes this link for the link of a member.
+static inline bool peer_is_member_link(const struct peer *peer)
+{
+    struct replica_link links[LINKS_MAX];
+    uint32_t count = replica_links(peer->cluster->replica, links);
+    for (uint32_t i = 0; i < count; i++) {
+        if (links[i].id == peer->id) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // It has something to send.
 static inline void peer_mark_ready(struct peer *peer)
 {

@@ -69,18 +69,6 @@ bool format_gate_accepts(const struct peer *peer, struct reason *why_not)
     return false;
 }
 
-static bool is_member_link(const struct peer *peer)
-{
-    struct replica_link links[LINKS_MAX];
-    uint32_t count = replica_links(peer->cluster->replica, links);
-    for (uint32_t i = 0; i < count; i++) {
-        if (links[i].id == peer->id) {
-            return true;
-        }
-    }
-    return false;
-}
-
 // A copy of a member, or a cluster that this node only might join, must not end the way back to an
 // older version. So their format counts only when their chunks arrive.
 enum format_outcome format_gate_follow(const struct peer *peer, bool brings_chunks,
@@ -92,7 +80,7 @@ enum format_outcome format_gate_follow(const struct peer *peer, bool brings_chun
         is_of_other_cluster(cluster, hello)) {
         return FORMAT_FITS;
     }
-    if (!brings_chunks && (node_actor(cluster->node) == 0 || !is_member_link(peer))) {
+    if (!brings_chunks && (node_actor(cluster->node) == 0 || !peer_is_member_link(peer))) {
         return FORMAT_FITS;
     }
     if (hello->format > FORMAT_NEWEST) {

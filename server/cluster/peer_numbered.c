@@ -7,14 +7,7 @@
 // A link ends when its member is retired, so the answer "yes" is kept.
 static bool is_member(struct peer *peer)
 {
-    if (peer->is_member) {
-        return true;
-    }
-    struct replica_link links[LINKS_MAX];
-    uint32_t count = replica_links(peer->cluster->replica, links);
-    for (uint32_t i = 0; i < count; i++) {
-        peer->is_member |= links[i].id == peer->id;
-    }
+    peer->is_member = peer->is_member || peer_is_member_link(peer);
     return peer->is_member;
 }
 

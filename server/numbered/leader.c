@@ -28,10 +28,16 @@ int leader_new(const struct leader_config *config, struct leader **leader_out)
 
 // --- Terms -------------------------------------------------------------------------------------
 
+// Completes "the leader ...".
+static const char *why_term_ended(const struct leader *leader)
+{
+    return leader->is_shut_down ? "is stopping" : "has changed or lost its majority";
+}
+
 static void fail_unled(struct leader *leader, struct leader_request *request)
 {
     request_fail(leader, request, WIRE_NO_LEADER, "nothing was stored: the leader %s; try again",
-                 leader->is_shut_down ? "is stopping" : "has changed or lost its majority");
+                 why_term_ended(leader));
 }
 
 // A request that stores nothing may be followed by one of its chain that does, so its outcome is
@@ -47,7 +53,7 @@ static void end_term(struct leader *leader)
         request_fail(leader, request, WIRE_UNKNOWN_OUTCOME,
                      "the events may or may not have been stored: the leader %s; repeat the "
                      "request with the same key or sequence",
-                     leader->is_shut_down ? "is stopping" : "has changed or lost its majority");
+                     why_term_ended(leader));
     }
     while ((request = request_first(&leader->prepared)) != NULL) {
         fail_unled(leader, request);

@@ -22,8 +22,12 @@ bool service_may_hold_numbers(const struct service *service);
 void number_lookup_prepare(struct number_lookup *lookup, struct read *read,
                            const struct service *service, struct bytes name, uint64_t number);
 
-// The answers, after the read has succeeded. The id is none if the number is above the version; if
-// its event was given up as lost, the id is that of the next numbered event.
+// Call the following functions only after the read has succeeded.
 uint64_t number_lookup_version(const struct number_lookup *lookup);
+
+// Returns the id of the event with the requested number, or a zero id if the number is above the
+// version. If that event was given up as lost, returns the id of the next numbered event.
 struct event_id number_lookup_id(const struct number_lookup *lookup);
-struct event_id number_lookup_last_id(const struct number_lookup *lookup); // none at version 0
+
+// Returns the id of the last numbered event, or a zero id if the namespace has no numbered events.
+struct event_id number_lookup_last_id(const struct number_lookup *lookup);
