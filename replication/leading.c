@@ -63,7 +63,7 @@ static void stand_again(struct replica *replica, const char *why)
 void leading_note_ballot(struct replica *replica, struct ballot ballot)
 {
     struct leading_state *state = &replica->series.leading;
-    if (ballot.round > state->round_seen && ballot.round < COUNTER_MAX) {
+    if (ballot.round > state->round_seen && ballot.round <= BALLOT_ROUND_MAX) {
         state->round_seen = ballot.round;
     }
 }
@@ -224,11 +224,17 @@ void leading_vote(struct replica *replica, uint16_t actor, const struct peer_vot
 
 // --- Standing ----------------------------------------------------------------------------------
 
-// A node with a full disk or no index lets the others lead, if they have a majority without it.
+// A node that cannot serve lets another voter lead, if that voter can. Without rows the node still
+// votes for new events; with a full disk it does not, so the others need a majority without it.
 static bool should_make_way(const struct replica *replica, const struct voters *voters)
 {
-    return replica->series.log.is_full &&
-           series_voters_available(replica, voters, true) >= voters_majority(voters);
+    const struct replica_log_state *log = &replica->series.log;
+    bool is_better_elsewhere =
+        log->lacks_rows ||
+        (log->is_full &&
+         series_voters_available(replica, voters, VOTING_DISK_FULL) >= voters_majority(voters));
+    return is_better_elsewhere &&
+           series_voters_available(replica, voters, VOTING_DISK_FULL | VOTING_LACKS_ROWS) > 0;
 }
 
 static bool may_stand(const struct replica *replica)
@@ -239,7 +245,7 @@ static bool may_stand(const struct replica *replica)
     bool knows_terms = series->has_all_news && !series->log.is_series_damaged &&
                        (series_head(replica) == 0 || series->term.id.counter != 0);
     return knows_terms && !series->voting.writing.is_open && !series_has_leftovers(replica) &&
-           series_voters_available(replica, voters, false) >= voters_majority(voters) &&
+           series_voters_available(replica, voters, 0) >= voters_majority(voters) &&
            !should_make_way(replica, voters);
 }
 
@@ -289,7 +295,7 @@ static struct instant stalled_at(const struct replica *replica)
     const struct voting_state *voting = &replica->series.voting;
     const struct voters *voters = &replica->series.leading.voters;
     if (!voting->writing.is_open ||
-        series_voters_available(replica, voters, false) <= voters_majority(voters)) {
+        series_voters_available(replica, voters, 0) <= voters_majority(voters)) {
         return INSTANT_NEVER; // the others would have no majority without this node
     }
     size_t bytes = voting->value.length + proposal_bytes(&voting->appended).length;
@@ -311,7 +317,7 @@ static void check_term(struct replica *replica)
             return;
         }
         stand_again(replica, "the voters have changed");
-    } else if (series_voters_available(replica, &state->voters, false) <
+    } else if (series_voters_available(replica, &state->voters, 0) <
                voters_majority(&state->voters)) {
         leading_end(replica, "it cannot reach a majority of the voters");
     } else if (should_make_way(replica, &state->voters)) {

@@ -16,6 +16,7 @@ void series_init(struct replica *replica)
 {
     replica->series.due = INSTANT_NEVER;
     replica->series.doomed_since = INSTANT_NEVER;
+    replica->series.leaderless_since = INSTANT_NEVER;
     replica->series.leading.stand_at = INSTANT_NEVER;
 }
 
@@ -156,8 +157,7 @@ static void tell_status(struct replica *replica)
     struct voter_status *told = &series->status;
     const struct voter_status status = {
         .series = series->open,
-        .flags =
-            (series->is_able ? VOTING_ABLE : 0U) | (series->log.is_full ? VOTING_DISK_FULL : 0U),
+        .flags = series_own_flags(replica),
         .incarnation = series->voting.is_drawing ? 0 : series->voting.saved.incarnation,
         .ballot =
             series->leading.phase >= LEADING_OPENING ? series->leading.ballot : (struct ballot){0},
@@ -230,6 +230,11 @@ static void take_request(struct replica *replica, struct link *link,
 
 void series_message(struct replica *replica, struct link *link, const struct peer_voting *message)
 {
+    // After a promise to such a ballot, no candidate could ever bid higher.
+    if (message->ballot.round > BALLOT_ROUND_MAX || message->other.round > BALLOT_ROUND_MAX) {
+        push_drop(replica, link->id, REFUSAL_MALFORMED, "a ballot has an impossibly high round");
+        return;
+    }
     if (message->step == VOTING_STATUS) {
         link->voter = (struct voter_status){
             .series = message->series,
@@ -272,6 +277,36 @@ static void vote_and_lead(struct replica *replica)
     replica->is_unfinished = true;
 }
 
+// In a large cluster only voters are sure of a link to the leader. A node that accepts no produces
+// has other alarms.
+static bool misses_leader(const struct replica *replica)
+{
+    const struct series_state *series = &replica->series;
+    return series->open != 0 && series->leader_link == 0 &&
+           series->leading.phase != LEADING_SERVING && replica_may_produce(replica, NULL) &&
+           (!is_large(replica) || voters_find(&series->term.voters, replica->actor));
+}
+
+static void watch_for_leader(struct replica *replica)
+{
+    struct series_state *series = &replica->series;
+    if (!misses_leader(replica)) {
+        series->leaderless_since = INSTANT_NEVER;
+        alarm_clear(&replica->alarms, ALARM_NO_LEADER, 0);
+        return;
+    }
+    series->leaderless_since = instant_earlier(series->leaderless_since, replica->now);
+    struct instant alarm_at =
+        instant_add(series->leaderless_since, duration_ms(NO_LEADER_ALARM_MS));
+    if (!instant_reached(alarm_at, replica->now)) {
+        series->due = instant_earlier(series->due, alarm_at);
+        return;
+    }
+    struct reason why;
+    replica_series_why_not(replica, &why);
+    alarm_raise(&replica->alarms, ALARM_NO_LEADER, 0, "no leader for over a minute: %s", why.text);
+}
+
 void series_step(struct replica *replica)
 {
     struct series_state *series = &replica->series;
@@ -298,6 +333,7 @@ void series_step(struct replica *replica)
     if (has_room(replica)) {
         series_sealing_step(replica);
     }
+    watch_for_leader(replica);
     if (has_room(replica)) {
         tell_status(replica);
     } else {

@@ -9,11 +9,15 @@
 
 struct member;
 
+// Each election adds one round, so only a faulty node sends a higher round than this.
+#define BALLOT_ROUND_MAX ((uint64_t)1 << 48)
+
 enum {
     LEADER_SILENT_MS = 1000, // two heartbeats of the link
     VOTER_SILENT_MS = 1500,
     VOTER_PULL_MS = 1000, // a voter that was behind pulls the series for so long
     SERIES_POLL_MS = 100, // while the series waits for a condition that no event reports
+    NO_LEADER_ALARM_MS = 60000,
 };
 
 // The last STATUS of a node.
@@ -113,12 +117,13 @@ struct series_state {
     uint64_t wall_ms;
     struct replica_log_state log;
 
-    bool is_able;                // this node may vote, as of this step
-    struct voter_status status;  // this node's
-    uint64_t status_version;     // 0: there was never anything to tell
-    link_id leader_link;         // 0: no other node is known to lead
-    bool is_pushed;              // slots arrive by ACCEPT, so the series is not pulled
-    struct instant doomed_since; // a series needs a seal; INSTANT_NEVER: none does
+    bool is_able;                    // this node may vote, as of this step
+    struct voter_status status;      // this node's
+    uint64_t status_version;         // 0: there was never anything to tell
+    link_id leader_link;             // 0: no other node is known to lead
+    bool is_pushed;                  // slots arrive by ACCEPT, so the series is not pulled
+    struct instant doomed_since;     // a series needs a seal; INSTANT_NEVER: none does
+    struct instant leaderless_since; // INSTANT_NEVER: no leader is missed
     struct instant due;
     struct proposal sent; // the slot that the actions of the last step point into
 
@@ -148,10 +153,11 @@ bool series_is_usable(const struct replica *replica);
 struct link *series_link(const struct replica *replica, uint16_t actor);
 // Whether a link's node has been heard lately, and can vote in the open series.
 bool series_link_is_able(const struct replica *replica, const struct link *link);
-// How many of these voters can vote now, including this node. Leaves out those with a full disk
-// if `needs_space`.
+uint32_t series_own_flags(const struct replica *replica); // for this node's STATUS
+// Counts the voters that can vote now, including this node. Leaves out those whose STATUS has any
+// of `unwanted_flags`.
 uint32_t series_voters_available(const struct replica *replica, const struct voters *voters,
-                                 bool needs_space);
+                                 uint32_t unwanted_flags);
 bool series_is_voter(const struct replica *replica, const struct voters *voters); // this node
 // Whether both this node and that actor vote, so that they must keep a link.
 bool series_shares_votes(const struct replica *replica, uint16_t actor);

@@ -64,7 +64,7 @@ void replica_series_why_not(const struct replica *replica, struct reason *why_ou
     if (!replica_may_produce(replica, why_out)) {
         return;
     }
-    uint32_t available = series_voters_available(replica, voters, false);
+    uint32_t available = series_voters_available(replica, voters, 0);
     if (series_has_leftovers(replica)) {
         (void)reason_set(why_out, 0,
                          "this node has numbered events that the cluster gave up: restart it when "

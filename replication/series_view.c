@@ -53,18 +53,25 @@ bool series_is_voter(const struct replica *replica, const struct voters *voters)
     return self && self->incarnation == replica->series.voting.saved.incarnation;
 }
 
+uint32_t series_own_flags(const struct replica *replica)
+{
+    const struct series_state *series = &replica->series;
+    return (series->is_able ? VOTING_ABLE : 0U) | (series->log.is_full ? VOTING_DISK_FULL : 0U) |
+           (series->log.lacks_rows ? VOTING_LACKS_ROWS : 0U);
+}
+
 uint32_t series_voters_available(const struct replica *replica, const struct voters *voters,
-                                 bool needs_space)
+                                 uint32_t unwanted_flags)
 {
     const struct series_state *series = &replica->series;
     uint32_t count = series->is_able && series_is_voter(replica, voters) &&
-                     !(needs_space && series->log.is_full);
+                     !(series_own_flags(replica) & unwanted_flags);
     for (uint32_t i = 0; i < voters->count; i++) {
         const struct voter *voter = &voters->items[i];
         const struct link *link = series_link(replica, voter->actor);
         count += voter->actor != replica->actor && series_link_is_able(replica, link) &&
                  link->voter.incarnation == voter->incarnation &&
-                 !(needs_space && (link->voter.flags & VOTING_DISK_FULL));
+                 !(link->voter.flags & unwanted_flags);
     }
     return count;
 }

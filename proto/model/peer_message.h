@@ -175,9 +175,10 @@ enum voting_step {
 };
 
 enum voting_flag {
-    VOTING_GRANTED = 1 << 0,   // VOTE
-    VOTING_ABLE = 1 << 1,      // STATUS: the sender can vote in this series now
-    VOTING_DISK_FULL = 1 << 2, // STATUS
+    VOTING_GRANTED = 1 << 0,    // VOTE
+    VOTING_ABLE = 1 << 1,       // STATUS: the sender can vote in this series now
+    VOTING_DISK_FULL = 1 << 2,  // STATUS
+    VOTING_LACKS_ROWS = 1 << 3, // STATUS: the sender cannot judge requests
 };
 
 struct peer_voting {

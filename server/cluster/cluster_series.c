@@ -110,7 +110,8 @@ static void tell_log_state(struct cluster *cluster, uint16_t actor)
     bool may_lack_rows = store_lacks_index(store) || has_damage(store, SERIES_ACTOR_MIN, true);
     struct replica_event event = {
         .kind = REPLICA_LOG_STATE,
-        .log = {.is_full = store_refusal(store, NULL) != 0 || may_lack_rows,
+        .log = {.is_full = store_refusal(store, NULL) != 0,
+                .lacks_rows = may_lack_rows,
                 .is_series_damaged = has_damage(store, actor, false)},
     };
     cluster->series.check_at = instant_add(cluster->service->now, duration_ms(LOG_CHECK_MS));

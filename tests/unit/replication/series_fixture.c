@@ -48,6 +48,8 @@ static bool carry_out(const struct replica_action *action, struct replica_event 
         fixture.write = action->vote;
     } else if (action->kind == REPLICA_SYSTEM_EVENT) {
         fixture.written = action->member;
+    } else if (action->kind == REPLICA_DROP) {
+        fixture.dropped = action->drop.link;
     } else if (action->kind == REPLICA_ANSWER) {
         fixture.answered = action->answer.result;
     } else if (action->kind == REPLICA_RECORD && bytes_equal(action->record.key, key)) {

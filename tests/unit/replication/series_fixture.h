@@ -26,6 +26,7 @@ struct series_fixture {
     struct peer_ask ask[4];
     struct peer_answer answer[4];
     struct member_event written; // the last event of members that it wrote
+    link_id dropped;             // the last link that it ended
     int answered;                // the result of the last command
 };
 

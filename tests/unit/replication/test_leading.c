@@ -185,6 +185,26 @@ START_TEST(a_node_with_damage_in_the_series_does_not_stand)
 }
 END_TEST
 
+START_TEST(a_leader_without_rows_makes_way_for_a_single_voter_that_has_them)
+{
+    const uint32_t flags[] = {0, VOTING_LACKS_ROWS, VOTING_DISK_FULL};
+    fixture_open();
+    fixture_lead();
+    fixture.is_silent[3] = true; // the majority needs this node, as with two voters
+    fixture_run(VOTER_SILENT_MS);
+    fixture_send_voting(2, (struct peer_voting){.step = VOTING_STATUS,
+                                                .flags = VOTING_ABLE | flags[_i],
+                                                .incarnation = INCARNATION_2});
+    fixture.voting[2][VOTING_PREPARE].ballot.round = 0;
+    fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE, .log = {.lacks_rows = true}});
+    fixture_run(2000);
+    ck_assert_int_eq(fixture_status().phase, _i == 0 ? SERIES_LEADERLESS : SERIES_LEADING);
+    ck_assert_uint_eq(fixture.voting[2][VOTING_PREPARE].ballot.round, 0);
+    ck_assert_uint_eq(fixture.voting[2][VOTING_STATUS].flags, VOTING_ABLE | VOTING_LACKS_ROWS);
+    fixture_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leading");
@@ -198,5 +218,6 @@ int main(void)
     suite_add_loop(suite, a_leader_that_cannot_serve_says_so, 0, 4);
     suite_add(suite, a_slow_leader_stays_if_the_others_have_no_majority);
     suite_add(suite, a_node_with_damage_in_the_series_does_not_stand);
+    suite_add_loop(suite, a_leader_without_rows_makes_way_for_a_single_voter_that_has_them, 0, 3);
     return check_main(suite);
 }

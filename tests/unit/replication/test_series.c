@@ -133,6 +133,40 @@ START_TEST(commands_that_could_lose_numbered_events_are_refused)
 }
 END_TEST
 
+// Returns the text of the alarm no_leader, or NULL if it is not raised.
+static const char *no_leader_alarm(void)
+{
+    const struct alarm_set *set = replica_alarms(fixture.replica);
+    for (uint32_t i = 0; i < set->count; i++) {
+        if (set->alarms[i].kind == ALARM_NO_LEADER) {
+            return set->alarms[i].text.text;
+        }
+    }
+    return NULL;
+}
+
+START_TEST(a_minute_without_a_leader_raises_an_alarm)
+{
+    fixture_open();
+    fixture_run(59000); // the other voters have sent no status
+    ck_assert_ptr_null(no_leader_alarm());
+    fixture_run(2000);
+    ck_assert_ptr_nonnull(no_leader_alarm());
+    ck_assert_ptr_nonnull(strstr(no_leader_alarm(), "reaches 1 of 3 voters"));
+    if (_i == 0) {
+        fixture_lead();
+    } else if (_i == 1) {
+        fixture_send_status(2, INCARNATION_2, (struct ballot){.round = 1});
+    } else {
+        fixture_tell_member((struct member_event){.kind = MEMBER_RETIRED, .actor = SERIES});
+    }
+    ck_assert_ptr_null(no_leader_alarm());
+    fixture_run(61000);
+    ck_assert_ptr_null(no_leader_alarm());
+    fixture_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("series");
@@ -143,5 +177,6 @@ int main(void)
     suite_add(suite, no_seal_begins_while_a_member_is_away);
     suite_add(suite, a_voter_hands_its_numbered_events_over_before_it_is_retired);
     suite_add_loop(suite, commands_that_could_lose_numbered_events_are_refused, 0, 2);
+    suite_add_loop(suite, a_minute_without_a_leader_raises_an_alarm, 0, 3);
     return check_main(suite);
 }

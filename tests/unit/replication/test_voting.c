@@ -178,6 +178,25 @@ START_TEST(a_fenced_member_neither_votes_nor_appends)
 }
 END_TEST
 
+START_TEST(an_impossibly_high_ballot_is_refused)
+{
+    const struct ballot absurd = {.round = COUNTER_MAX - 1};
+    const struct peer_voting messages[] = {
+        {.step = VOTING_PREPARE, .ballot = absurd},
+        {.step = VOTING_ACCEPT, .ballot = absurd},
+        {.step = VOTING_STATUS, .ballot = absurd, .incarnation = INCARNATION_3},
+        {.step = VOTING_VOTE, .other = absurd},
+    };
+    fixture_open();
+    fixture_send_voting(3, messages[_i]);
+    ck_assert(!fixture.is_writing);
+    ck_assert_uint_eq(fixture.dropped, 3);
+    fixture_stand();
+    ck_assert_uint_eq(fixture.voting[2][VOTING_PREPARE].ballot.round, 1);
+    fixture_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("voting");
@@ -190,5 +209,6 @@ int main(void)
     suite_add(suite, candidates_are_ignored_until_the_leader_is_silent);
     suite_add_loop(suite, a_node_that_may_have_forgotten_becomes_another_voter, 0, 2);
     suite_add(suite, a_fenced_member_neither_votes_nor_appends);
+    suite_add_loop(suite, an_impossibly_high_ballot_is_refused, 0, 4);
     return check_main(suite);
 }
