@@ -16,6 +16,7 @@
 #include "server/cluster/cluster.h"
 #include "server/cluster/peer.h"
 #include "server/durable/groups.h"
+#include "server/retention/retention.h"
 #include "server/session/access.h"
 #include "server/session/consumer.h"
 #include "server/session/letter.h"
@@ -128,6 +129,9 @@ static void give_back_read(struct service *service, struct read *read)
     case READ_OF_REISSUE:
         cluster_reissue_read(service->cluster, read);
         break;
+    case READ_OF_RETENTION:
+        retention_read_done(read);
+        break;
     case READ_OF_ROWS:
         cluster_rows_read(service->cluster, read);
         break;
@@ -170,6 +174,9 @@ static void give_back_append(struct service *service, struct append *append)
         break;
     case APPEND_OF_VOTE:
         cluster_vote_appended(service->cluster);
+        break;
+    case APPEND_OF_RETENTION:
+        retention_append_done(append);
         break;
     case APPEND_OF_ACCESS:
         cluster_access_appended(append);

@@ -32,7 +32,8 @@ static int add_removal(struct store *store, struct event_id id, struct bytes dat
     state->serial++;
     list_append(&store->commit.removals, &pending->link);
     if (version_vector_raise(&state->ids, id.actor, id.counter) ||
-        removal_raise_bound(&pending->removal, &state->bound)) {
+        (!pending->removal.is_behind_seals &&
+         removal_raise_bound(&pending->removal, &state->bound))) {
         return ERR_MEMORY;
     }
     return gone_put_pending(store->commit.batch, pending);

@@ -198,6 +198,20 @@ uint64_t gone_serial(struct gone *gone)
     return serial;
 }
 
+int gone_each_pending(struct gone *gone, struct bytes name,
+                      int (*found)(void *context, const struct pending_removal *pending),
+                      void *context)
+{
+    int result = 0;
+    pthread_rwlock_rdlock(&gone->lock);
+    for (const struct pending_removal *pending = *bucket_of(gone, name); pending && result == 0;
+         pending = pending->next) {
+        result = bytes_equal(pending->removal.names.text, name) ? found(context, pending) : 0;
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    return result;
+}
+
 // The positions of the chunk that lie inside the removal's position and are not swept yet.
 static uint64_t positions_reached(const struct pending_removal *pending,
                                   const struct chunk_header *header)

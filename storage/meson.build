@@ -22,6 +22,7 @@ storage_sources = files(
   'port.c',
   'read_arrival.c',
   'read_canonical.c',
+  'read_erased_copies.c',
   'read_last.c',
   'read_rows.c',
   'read_stable.c',

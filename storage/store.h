@@ -257,7 +257,9 @@ enum read_kind {
                      // block ends before a hollow range, and the next begins behind it: whoever
                      // pulls finds a gap there until it has made the range hollow too
     READ_CHUNK,      // the one chunk of position.actor that begins at position.counter
-    READ_ROWS,       // answers `lookups` (row_lookup.h); see below
+    READ_ERASED_COPIES, // CANONICAL over parked events; `names` gets the ids (done_range_next) of
+                        // those whose original was erased
+    READ_ROWS,          // answers `lookups` (row_lookup.h); see below
 };
 
 enum read_start {

@@ -12,6 +12,8 @@ enum {
     HEAD_LENGTH = 12,
     FLAG_EXACT = 1 << 0,
     FLAG_ERASURE = 1 << 1,
+    FLAG_BEHIND_SEALS = 1 << 2,
+    FLAGS_KNOWN = FLAG_EXACT | FLAG_ERASURE | FLAG_BEHIND_SEALS,
 };
 
 void removal_deinit(struct removal *removal)
@@ -46,7 +48,8 @@ int removal_encode(const struct removal *removal, struct buffer *out)
     }
     uint8_t head[HEAD_LENGTH] = {
         REMOVAL_VERSION,
-        (removal->names.is_exact ? FLAG_EXACT : 0) | (removal->is_erasure ? FLAG_ERASURE : 0),
+        (removal->names.is_exact ? FLAG_EXACT : 0) | (removal->is_erasure ? FLAG_ERASURE : 0) |
+            (removal->is_behind_seals ? FLAG_BEHIND_SEALS : 0),
     };
     assert(removal->names.text.length <= UINT16_MAX);
     store_be16(head + 2, (uint16_t)removal->names.text.length);
@@ -65,13 +68,14 @@ int removal_decode(struct bytes data, struct removal *removal_out)
     if (data.length < HEAD_LENGTH || load_be16(data.data + 2) > data.length - HEAD_LENGTH) {
         return ERR_INVALID;
     }
-    if (data.data[0] != REMOVAL_VERSION || (data.data[1] & ~(FLAG_EXACT | FLAG_ERASURE))) {
+    if (data.data[0] != REMOVAL_VERSION || (data.data[1] & ~FLAGS_KNOWN)) {
         return ERR_VERSION;
     }
     struct removal removal = {
         .names = {.text = bytes_of(data.data + HEAD_LENGTH, load_be16(data.data + 2)),
                   .is_exact = data.data[1] & FLAG_EXACT},
         .due_ms = load_be64(data.data + 4),
+        .is_behind_seals = data.data[1] & FLAG_BEHIND_SEALS,
         .is_erasure = data.data[1] & FLAG_ERASURE,
     };
     struct reason ignored;
@@ -88,6 +92,11 @@ int removal_decode(struct bytes data, struct removal *removal_out)
     }
     *removal_out = removal;
     return 0;
+}
+
+bool removal_is_erasure(struct bytes data)
+{
+    return data.length >= HEAD_LENGTH && (data.data[1] & FLAG_ERASURE);
 }
 
 uint64_t removal_positions(const struct removal *removal, struct event_id first, unsigned count)
@@ -127,6 +136,9 @@ bool removal_covers(const struct removal *later, const struct removal *earlier)
     assert(later->names.is_exact == earlier->names.is_exact &&
            bytes_equal(later->names.text, earlier->names.text));
     if (later->due_ms != 0 && (earlier->due_ms == 0 || earlier->due_ms > later->due_ms)) {
+        return false;
+    }
+    if (later->is_behind_seals != earlier->is_behind_seals) {
         return false;
     }
     if (earlier->is_erasure && !later->is_erasure) {

@@ -18,7 +18,10 @@ struct removal {
     struct filter_entry names; // a view
     struct position position;  // owned
     uint64_t due_ms;           // if not 0, only events whose time to live had ended by then
-    bool is_erasure;           // from `weir rm`: the bytes must leave the files soon
+    // The position lies behind the seals of retired actors. Only a node that kept such events must
+    // remove them; the others never get them, so they neither wait for them nor tell consumers.
+    bool is_behind_seals;
+    bool is_erasure; // from `weir rm`: the bytes must leave the files soon
 };
 
 void removal_deinit(struct removal *removal);
@@ -33,6 +36,9 @@ int removal_encode(const struct removal *removal, struct buffer *out) MUST_CHECK
 
 // The name points into `data`. ERR_INVALID, ERR_VERSION and ERR_MEMORY leave nothing to release.
 int removal_decode(struct bytes data, struct removal *removal_out) MUST_CHECK;
+
+// Reads `is_erasure` from the data, without decoding or checking the rest.
+bool removal_is_erasure(struct bytes data);
 
 // Returns the bits of those of `count` events from `first` on that lie inside the position.
 uint64_t removal_positions(const struct removal *removal, struct event_id first, unsigned count);

@@ -10,6 +10,7 @@
 #define SUBSCRIPTIONS_NAMESPACE "/$weir/subscriptions/"
 #define PARKED_NAMESPACE "/$weir/parked/"
 #define PARKED_FROM "from" // attribute of a parked event: its namespace before
+#define PARKED_WAS "was"   // likewise: its id before
 
 enum { SUBSCRIPTION_NAME_BYTES_MAX = 200 };
 

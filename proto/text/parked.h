@@ -4,7 +4,6 @@
 #include "proto/model/event.h"
 #include "proto/model/subscription_event.h"
 
-#define PARKED_WAS "was"           // the id
 #define PARKED_LEFT_OUT "left_out" // how many attributes had no room; the last of them
 enum { PARKED_ATTRIBUTES = 4 };    // was, from, attempts and reason are before its own
 

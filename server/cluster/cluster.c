@@ -15,6 +15,7 @@
 #include "server/durable/groups.h"
 #include "server/numbered/leader.h"
 #include "server/numbered/router.h"
+#include "server/retention/retention.h"
 #include "server/session/service.h"
 
 // Ports change from connection to connection.
@@ -343,6 +344,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_access_store_seed(cluster);
     cluster_dispatch(cluster); // behind the news, which `after` may name
     cluster_answer_upgrades(cluster);
+    retention_turn(cluster->retention);
     tell_wants(cluster);
     cluster_repair(cluster);
     cluster_reissue_retry(cluster);
@@ -497,6 +499,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
     if (err == 0 && config->admin_token_hash) {
         err = cluster_access_seed(&cluster->access, config->admin_token_hash);
     }
+    err = err ? err : retention_new(service, cluster->replica, &cluster->retention);
     err = err ? err : groups_new(service, &cluster->groups);
     err = err ? err : attachments_new(service, cluster->groups, &cluster->attachments);
     err = err ? err : mailbox_new(service->node); // the last: cluster_free closes it
@@ -546,6 +549,7 @@ void cluster_shut_down(struct cluster *cluster)
     leader_shut_down(cluster->leader);
     cluster_refuse_letters(cluster);
     cluster_access_answer_due(cluster);
+    retention_shut_down(cluster->retention);
     groups_shut_down(cluster->groups);
     attachments_stop(cluster->attachments);
     mailbox_close(cluster->node);
@@ -571,6 +575,7 @@ void cluster_free(struct service *service)
     router_free(cluster->router);
     leader_free(cluster->leader);
     attachments_free(cluster->attachments);
+    retention_free(cluster->retention);
     groups_free(cluster->groups);
     mailbox_free(service->node);
     timer_clear(&service->timers, &cluster->timer);

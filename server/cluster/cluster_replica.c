@@ -15,9 +15,11 @@
 #include "proto/base/planted.h"
 #include "proto/model/chunk.h"
 #include "proto/model/event.h"
+#include "proto/model/removal.h"
 #include "proto/model/slice.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups.h"
+#include "server/retention/retention.h"
 
 enum { SCAN_READ_BYTES = 256 * 1024 };
 
@@ -47,7 +49,8 @@ static int tell_event(void *context, struct bytes space, struct event_id id, str
         return tell_term(cluster, id, data);
     }
     if (!bytes_equal(space, bytes_of_text(MEMBERS_NAMESPACE))) {
-        return groups_take_event(cluster->groups, space, id, data);
+        int err = retention_take_event(cluster->retention, space, id, data);
+        return err ? err : groups_take_event(cluster->groups, space, id, data);
     }
     int err = member_event_decode(data, &event.member);
     if (err == ERR_INVALID || err == ERR_VERSION) {
@@ -135,7 +138,9 @@ static void scan_begin(struct cluster *cluster, uint64_t ordinal)
         {.text = bytes_of_text(MEMBERS_NAMESPACE), .is_exact = true},
         {.text = bytes_of_text(ACCESS_NAMESPACE), .is_exact = true},
         {.text = bytes_of_text(TERMS_NAMESPACE), .is_exact = true},
+        {.text = bytes_of_text(REMOVALS_NAMESPACE), .is_exact = true},
         {.text = bytes_of_text(SUBSCRIPTIONS_NAMESPACE "*")},
+        {.text = bytes_of_text(PARKED_NAMESPACE "*")},
     };
     struct reason reason;
     read_init(&scan->read, READ_ARRIVAL);

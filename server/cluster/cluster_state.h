@@ -105,6 +105,7 @@ struct cluster {
         uint64_t ordinal;
     } foreign; // see foreign_ordinal in cluster_leader.c
     struct router *router;
+    struct retention *retention;
     struct cluster_config config; // `secret` points to the copy below, peers to nowhere
     struct buffer secret;
     struct replica *replica;

@@ -4,6 +4,7 @@
 
 #include "server/cluster/cluster_state.h"
 #include "server/durable/attachments.h"
+#include "server/retention/retention.h"
 
 enum {
     LETTERS_PER_TURN_MAX = 4096,
@@ -18,14 +19,6 @@ static void refuse_request(struct cluster *cluster, struct letter *letter)
     letter_reply(cluster->node, letter);
 }
 
-static inline void refuse_unsupported(struct cluster *cluster, struct letter *letter)
-{
-    letter->error = WIRE_UNSUPPORTED;
-    reason_set(&letter->reason, 0, "this node cannot remove events");
-    letter->kind = LETTER_ANSWERED;
-    letter_reply(cluster->node, letter);
-}
-
 // Takes over the letter. Returns its cost, in letters.
 static int route(struct cluster *cluster, struct letter *letter)
 {
@@ -35,10 +28,9 @@ static int route(struct cluster *cluster, struct letter *letter)
         refuse_request(cluster, letter);
     } else if (letter->request.kind == REQUEST_ACCESS) {
         cluster_access_take_request(cluster, letter);
-    } else if (letter->request.kind == REQUEST_REMOVE) {
-        refuse_unsupported(cluster, letter);
-    } else if (letter->request.kind == REQUEST_RETENTION) {
-        refuse_unsupported(cluster, letter);
+    } else if (letter->request.kind == REQUEST_REMOVE ||
+               letter->request.kind == REQUEST_RETENTION) {
+        retention_take_request(cluster->retention, letter);
     } else if (letter->request.kind == REQUEST_CLUSTER) {
         cluster_take_request(cluster, letter);
         return 1 + STATUS_COST;

@@ -105,6 +105,7 @@ enum read_owner {
     READ_OF_NEWS,
     READ_OF_REISSUE,
     READ_OF_ROWS,
+    READ_OF_RETENTION,
 };
 enum append_owner {
     APPEND_OF_PRODUCE,
@@ -119,6 +120,7 @@ enum append_owner {
     APPEND_OF_REISSUE,
     APPEND_OF_ACCESS,
     APPEND_OF_VOTE,
+    APPEND_OF_RETENTION,
 };
 void service_read(struct service *service, struct read *read, enum read_owner owner);
 void service_append(struct service *service, struct append *append, enum append_owner owner);

@@ -34,6 +34,7 @@ TABLE = {
     "server/numbered": MODEL
     + ["storage/store.h", "storage/row_lookup.h"]
     + ["replication/series_status.h", "server/session/"],
+    "server/retention": MODEL + ["storage/store.h", "replication/replica.h", "server/session/"],
     "server/cluster": MODEL
     + [
         "storage/store.h",
@@ -43,6 +44,7 @@ TABLE = {
         "server/durable/core/group.h",
         "server/durable/",
         "server/numbered/",
+        "server/retention/retention.h",
         "server/session/",
     ],
     "server/frontend": PROTO

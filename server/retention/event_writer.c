@@ -1,0 +1,82 @@
+// Cuts the events into runs as they are added, because the commit does not look at single events.
+
+#include "server/retention/event_writer.h"
+
+#include "server/retention/retention.h"
+#include "server/session/service_state.h"
+
+// A larger append would hold up the commit, which decodes every removal.
+enum { WRITER_EVENTS_MAX = 1024, WRITER_BYTES_MAX = 256 * KIB };
+
+void event_writer_deinit(struct event_writer *writer)
+{
+    assert(!writer->is_writing);
+    buffer_deinit(&writer->events);
+    buffer_deinit(&writer->runs);
+    buffer_deinit(&writer->data);
+}
+
+int event_writer_add(struct event_writer *writer, const char *name, struct bytes data)
+{
+    struct append_run run = {0};
+    size_t before = writer->events.length;
+    assert(!writer->is_writing && !event_writer_is_full(writer));
+    if (buffer_reserve(&writer->runs, sizeof run) ||
+        event_append_plain(&writer->events, bytes_of_text(name), data)) {
+        return ERR_MEMORY;
+    }
+    uint32_t length = (uint32_t)(writer->events.length - before);
+    if (writer->count > 0) {
+        memcpy(&run, writer->runs.data + writer->runs.length - sizeof run, sizeof run);
+    }
+    if (run.count == 0 || run.count == CHUNK_EVENTS_MAX ||
+        run.length + length > CHUNK_BODY_BYTES_CLOSE) {
+        run = (struct append_run){0};
+        writer->runs.length += sizeof run;
+    }
+    run.count++;
+    run.length += length;
+    memcpy(writer->runs.data + writer->runs.length - sizeof run, &run, sizeof run);
+    writer->count++;
+    return 0;
+}
+
+int event_writer_add_removal(struct event_writer *writer, const struct removal *removal)
+{
+    buffer_clear(&writer->data);
+    int err = removal_encode(removal, &writer->data);
+    return err ? err : event_writer_add(writer, REMOVALS_NAMESPACE, buffer_bytes(&writer->data));
+}
+
+bool event_writer_is_full(const struct event_writer *writer)
+{
+    return writer->count >= WRITER_EVENTS_MAX || writer->events.length >= WRITER_BYTES_MAX;
+}
+
+void event_writer_submit(struct event_writer *writer, struct service *service)
+{
+    assert(!writer->is_writing && writer->count > 0);
+    writer->is_writing = true;
+    writer->append = (struct append){
+        .kind = APPEND_SYSTEM,
+        .bytes = buffer_bytes(&writer->events),
+        .runs = (const void *)writer->runs.data,
+        .runs_count = (uint32_t)(writer->runs.length / sizeof(struct append_run)),
+        .events = writer->count,
+    };
+    service_append(service, &writer->append, APPEND_OF_RETENTION);
+}
+
+void retention_append_done(struct append *append)
+{
+    struct event_writer *writer = container_of(append, struct event_writer, append);
+    if (append->result == 0) {
+        writer->last =
+            (struct event_id){.counter = append->first + writer->count - 1, .actor = append->actor};
+    }
+    writer->is_writing = false;
+    writer->count = 0;
+    buffer_clear(&writer->events);
+    buffer_clear(&writer->runs);
+    writer->done(writer, append->result);
+}

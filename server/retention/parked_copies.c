@@ -1,0 +1,179 @@
+// Erases the parked copies of erased events. Every node searches its own log: all parked events
+// after an erasure and after a start, and otherwise only the new ones. So a copy is found even if
+// a member parked it before the erasure reached that member.
+
+#include "proto/base/planted.h"
+#include "proto/model/subscription_event.h"
+#include "server/retention/retention_state.h"
+
+enum {
+    PARKING_PAUSE_MS = 1000, // events that are parked meanwhile share one search
+    RETRY_MS = 5000,
+};
+
+static const char PARKED_PATTERN[] = PARKED_NAMESPACE "*";
+
+static void schedule(struct retention *retention, uint32_t delay_ms)
+{
+    struct parked_copies *parked = &retention->parked;
+    parked->due =
+        instant_earlier(parked->due, instant_add(retention->service->now, duration_ms(delay_ms)));
+    service_wake(retention->service);
+}
+
+static void finish(struct retention *retention, int err)
+{
+    struct parked_copies *parked = &retention->parked;
+    if (err && err != parked->error) {
+        const char *why = parked->reading.read.reason.text;
+        service_log(retention->service, LOG_WARNING,
+                    "cannot erase the parked copies of erased events (%s): trying again",
+                    why[0] != '\0' ? why : err_text(err));
+    }
+    if (err) {
+        schedule(retention, RETRY_MS);
+    } else if (parked->reading.read.done) {
+        parked->searched_serial = parked->searching_serial;
+    }
+    read_deinit(&parked->reading.read);
+    parked->is_running = false;
+    parked->error = err;
+}
+
+// The events up to the read's vector are checked, and their copies are removed.
+static void go_on(struct retention *retention)
+{
+    struct parked_copies *parked = &retention->parked;
+    int err = version_vector_merge(&parked->checked, &parked->reading.read.vector);
+    if (err == 0 && parked->reading.read.done) {
+        err = version_vector_merge(&parked->checked, &parked->reading.read.upper);
+    }
+    if (err || parked->reading.read.done || retention->is_over) {
+        finish(retention, err);
+    } else {
+        retention_read_step(retention, &parked->reading);
+    }
+}
+
+static void written(struct event_writer *writer, int err)
+{
+    struct retention *retention = container_of(writer, struct retention, parked.writer);
+    if (err) {
+        finish(retention, err);
+    } else {
+        go_on(retention);
+    }
+}
+
+static int add_removal(struct event_writer *writer, struct bytes ranges)
+{
+    struct removal removal = {.names.text = bytes_of_text(PARKED_PATTERN), .is_erasure = true};
+    struct done_range range;
+    int err = 0;
+    while (err == 0 && done_range_next(&ranges, &range) == 0) {
+        err = position_add(&removal.position, range.actor, range.first, range.last);
+    }
+    if (err == 0) {
+        err = event_writer_add_removal(writer, &removal);
+    }
+    removal_deinit(&removal);
+    return err;
+}
+
+static void step_done(struct retention_read *reading)
+{
+    struct retention *retention = container_of(reading, struct retention, parked.reading);
+    struct bytes ranges = buffer_bytes(&reading->read.names);
+    int err = reading->read.result;
+    if (err == 0 && (ranges.length == 0 || IS_PLANTED(PLANTED_PARKED_COPY_STAYS))) {
+        go_on(retention);
+        return;
+    }
+    struct reason ignored;
+    if (err == 0) {
+        err = retention_check_node(retention, &ignored)
+                  ? ERR_CLOSED
+                  : add_removal(&retention->parked.writer, ranges);
+    }
+    if (err) {
+        finish(retention, err);
+    } else {
+        event_writer_submit(&retention->parked.writer, retention->service);
+    }
+}
+
+static void begin(struct retention *retention)
+{
+    struct parked_copies *parked = &retention->parked;
+    struct read *read = &parked->reading.read;
+    const struct filter_entry entry = {.text = bytes_of_text(PARKED_PATTERN)};
+    if (parked->has_new_erasure) {
+        version_vector_clear(&parked->checked);
+        parked->searching_serial = store_port_gone_serial(retention->service->port);
+    }
+    parked->has_new_erasure = false;
+    parked->due = INSTANT_NEVER;
+    parked->is_running = true;
+    read_init(read, READ_ERASED_COPIES);
+    read->slices_only = true;
+    if (filter_new(&entry, 1, &read->filter, &read->reason) ||
+        version_vector_copy(&read->lower, &parked->checked) ||
+        version_vector_copy(&read->upper, store_port_vector(retention->service->port))) {
+        finish(retention, ERR_MEMORY);
+    } else {
+        retention_read_step(retention, &parked->reading);
+    }
+}
+
+static void timer_expired(struct timer *timer)
+{
+    service_wake(container_of(timer, struct retention, parked.timer)->service);
+}
+
+void parked_copies_init(struct retention *retention)
+{
+    bool has_removals = store_port_gone_serial(retention->service->port) > 0;
+    retention->parked = (struct parked_copies){
+        .reading.done = step_done,
+        .writer.done = written,
+        .timer.expired = timer_expired,
+        .due = has_removals ? retention->service->now : INSTANT_NEVER,
+    };
+}
+
+void parked_copies_deinit(struct retention *retention)
+{
+    assert(!retention->parked.is_running);
+    timer_clear(&retention->service->timers, &retention->parked.timer);
+    event_writer_deinit(&retention->parked.writer);
+    version_vector_deinit(&retention->parked.checked);
+}
+
+void parked_copies_note_erasure(struct retention *retention)
+{
+    retention->parked.has_new_erasure = true;
+    schedule(retention, 0);
+}
+
+void parked_copies_note_parking(struct retention *retention)
+{
+    if (store_port_gone_serial(retention->service->port) > 0) {
+        schedule(retention, PARKING_PAUSE_MS);
+    }
+}
+
+void parked_copies_turn(struct retention *retention)
+{
+    struct parked_copies *parked = &retention->parked;
+    struct service *service = retention->service;
+    struct reason ignored;
+    if (parked->due.ns == INSTANT_NEVER.ns || parked->is_running ||
+        retention_check_node(retention, &ignored)) {
+        return;
+    }
+    if (instant_reached(parked->due, service->now)) {
+        begin(retention);
+    } else if (timer_set(&service->timers, &parked->timer, parked->due)) {
+        service_wake(service);
+    }
+}

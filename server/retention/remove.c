@@ -1,0 +1,496 @@
+// REMOVE: finds the position of the events, counts them, and writes the removal. The answer waits
+// until the parked copies are removed too, and until the linked members have the removal or a few
+// seconds have passed. With `is_now` it also waits until the bytes have left this node's files.
+
+#include <stdlib.h>
+
+#include "proto/model/slice.h"
+#include "proto/model/subscription_event.h"
+#include "server/retention/retention_state.h"
+
+enum {
+    REMOVES_MAX = 256,
+    MEMBERS_WAIT_MS = 2000,
+    COUNTED_EVENTS_MAX = 1000000,
+};
+
+enum remove_stage {
+    REMOVE_IN_STORE, // a read or the append is under way
+    REMOVE_SPREADING,
+    REMOVE_ERASING,
+};
+
+struct removing {
+    struct list_node link;
+    struct retention *retention;
+    struct letter *letter;
+    enum remove_stage stage;
+    struct retention_read reading;
+    struct event_writer writer;
+    struct buffer name;
+    struct removal removal;
+    struct removal behind_seals;
+    uint64_t serial;    // of the store, once the removal is durable
+    struct timer timer; // is set while the answer waits for the members
+};
+
+static void removing_free(struct removing *removing)
+{
+    list_remove(&removing->link);
+    removing->retention->removes_count--;
+    timer_clear(&removing->retention->service->timers, &removing->timer);
+    read_deinit(&removing->reading.read);
+    event_writer_deinit(&removing->writer);
+    buffer_deinit(&removing->name);
+    removal_deinit(&removing->removal);
+    removal_deinit(&removing->behind_seals);
+    free(removing);
+}
+
+static void refuse(struct removing *removing, enum wire_error error, const char *text)
+{
+    retention_refuse(removing->retention, removing->letter, error, text);
+    removing_free(removing);
+}
+
+static void refuse_without_memory(struct removing *removing)
+{
+    refuse(removing, WIRE_BUSY, TEXT_NO_MEMORY);
+}
+
+static void answer(struct removing *removing)
+{
+    struct letter *letter = removing->letter;
+    letter->kind = LETTER_ANSWERED;
+    letter->removed.unreached = buffer_bytes(&letter->rows);
+    letter_reply(removing->retention->service->node, letter);
+    removing_free(removing);
+}
+
+// --- After the removal is durable ----------------------------------------------------------------
+
+static void fail_late(struct removing *removing, const char *what, const char *why)
+{
+    struct reason text;
+    reason_set(&text, 0, "the events are removed, but %s: %s", what, why);
+    refuse(removing, WIRE_INTERNAL, text.text);
+}
+
+static int list_unreached(struct removing *removing)
+{
+    const struct replica *replica = removing->retention->replica;
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < replica_members_count(replica); i++) {
+        struct replica_member member;
+        uint8_t actor[2];
+        replica_member_at(replica, i, &member);
+        if (member.is_self || member.is_series || member.state == MEMBER_GONE ||
+            (member.holds && version_vector_covers(member.holds, removing->writer.last))) {
+            continue;
+        }
+        store_be16(actor, member.actor);
+        err = buffer_append(&removing->letter->rows, bytes_of(actor, sizeof actor));
+    }
+    return err;
+}
+
+static void answer_written(struct removing *removing)
+{
+    if (list_unreached(removing)) {
+        fail_late(removing, "the members that lack the removal cannot be listed", "out of memory");
+    } else {
+        answer(removing);
+    }
+}
+
+static void check_erasure(struct removing *removing)
+{
+    struct reason why;
+    int result =
+        store_erasure_result(removing->retention->service->node->store, removing->serial, &why);
+    if (result == 0) {
+        answer_written(removing);
+    } else if (result != STORE_ERASING) {
+        fail_late(removing, "their bytes are still in this node's files", why.text);
+    }
+}
+
+static void check_spreading(struct removing *removing)
+{
+    struct retention *retention = removing->retention;
+    struct service *service = retention->service;
+    if (retention->parked.searched_serial < removing->serial) {
+        if (retention->parked.error) {
+            fail_late(removing, "parked copies of them may remain", "see the server's log");
+        }
+        return;
+    }
+    if (timer_is_set(&removing->timer) && !retention_is_spread(retention, removing->writer.last)) {
+        return;
+    }
+    if (!removing->letter->request.remove.is_now) {
+        answer_written(removing);
+        return;
+    }
+    removing->stage = REMOVE_ERASING;
+    removing->serial = store_port_gone_serial(service->port); // includes the parked copies
+    store_request_erasure(service->node->store, removing->serial);
+    check_erasure(removing);
+}
+
+void removes_turn(struct retention *retention)
+{
+    LIST_FOR_EACH(&retention->removes, link)
+    {
+        struct removing *removing = container_of(link, struct removing, link);
+        if (removing->stage == REMOVE_IN_STORE) {
+            continue;
+        }
+        if (retention->is_over) {
+            fail_late(removing, "this node is stopping", "it erases them after its next start");
+        } else if (removing->stage == REMOVE_SPREADING) {
+            check_spreading(removing);
+        } else {
+            check_erasure(removing);
+        }
+    }
+}
+
+static void waited_enough(struct timer *timer)
+{
+    service_wake(container_of(timer, struct removing, timer)->retention->service);
+}
+
+static void written(struct event_writer *writer, int err)
+{
+    struct removing *removing = container_of(writer, struct removing, writer);
+    struct retention *retention = removing->retention;
+    struct service *service = retention->service;
+    if (err) {
+        struct reason text;
+        reason_set(&text, 0, "the removal may not be stored (%s): run the command again",
+                   err_text(err));
+        refuse(removing, WIRE_UNKNOWN_OUTCOME, text.text);
+        return;
+    }
+    removing->stage = REMOVE_SPREADING;
+    removing->serial = store_port_gone_serial(service->port);
+    if (retention->is_over) {
+        removes_turn(retention);
+        return;
+    }
+    parked_copies_note_erasure(retention);
+    // Without memory for the timer, the answer does not wait for the members, and names them.
+    (void)!timer_set(&service->timers, &removing->timer,
+                     instant_add(service->now, duration_ms(MEMBERS_WAIT_MS)));
+}
+
+static bool is_empty(const struct removal *removal)
+{
+    return removal->position.vector.count == 0 && removal->position.ranges_count == 0;
+}
+
+static void write_removal(struct removing *removing)
+{
+    struct reason why_not;
+    enum wire_error error = retention_check_node(removing->retention, &why_not);
+    if (error) {
+        refuse(removing, error, why_not.text);
+    } else if (removing->letter->request.remove.is_dry_run || is_empty(&removing->removal)) {
+        answer(removing);
+    } else if (event_writer_add_removal(&removing->writer, &removing->removal) ||
+               (!is_empty(&removing->behind_seals) &&
+                event_writer_add_removal(&removing->writer, &removing->behind_seals))) {
+        refuse_without_memory(removing);
+    } else {
+        event_writer_submit(&removing->writer, removing->retention->service);
+    }
+}
+
+// --- Finding the events --------------------------------------------------------------------------
+
+// Returns false after it has answered the request, because the read failed or the node stops.
+static bool may_go_on(struct removing *removing)
+{
+    const struct read *read = &removing->reading.read;
+    if (removing->retention->is_over) {
+        refuse(removing, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+        return false;
+    }
+    if (read->result == STORE_NOT_FOUND) {
+        refuse(removing, WIRE_NOT_FOUND,
+               "this node has no event with that id: check the id; the event may be removed "
+               "already");
+        return false;
+    }
+    if (read->result != 0) {
+        refuse(removing, read->result == ERR_CORRUPT ? WIRE_CORRUPT : WIRE_BUSY, read->reason.text);
+        return false;
+    }
+    return true;
+}
+
+static int set_name(struct removing *removing, struct bytes name)
+{
+    int err = buffer_append(&removing->name, name);
+    removing->removal.names =
+        (struct filter_entry){.text = buffer_bytes(&removing->name), .is_exact = true};
+    removing->behind_seals.names = removing->removal.names;
+    return err;
+}
+
+// A retired member may return with events that lie behind its seal, and would store them again.
+// Adds those from `first` to `last`, of one actor, or of all if `actor` is 0.
+static int add_behind_seals(struct removing *removing, uint16_t actor, uint64_t first,
+                            uint64_t last)
+{
+    const struct replica *replica = removing->retention->replica;
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < replica_members_count(replica); i++) {
+        struct replica_member member;
+        replica_member_at(replica, i, &member);
+        if (member.state == MEMBER_GONE && member.seal < last &&
+            (actor == 0 || actor == member.actor)) {
+            err = position_add(&removing->behind_seals.position, member.actor,
+                               first > member.seal ? first : member.seal + 1, last);
+        }
+    }
+    return err;
+}
+
+// An event that was stored again names its earlier ids in attributes.
+static int add_earlier_ids(struct removing *removing, const struct event *event)
+{
+    struct bytes rest = event->attributes;
+    struct attribute attribute;
+    size_t left = 0;
+    int err = rest.length > 0 ? attributes_begin(&rest, &left) : 0;
+    for (; err == 0 && left > 0 && attributes_next(&rest, &attribute) == 0; left--) {
+        if (bytes_equal(attribute.key, bytes_of_text(PARKED_WAS)) &&
+            attribute.value.length == EVENT_ID_KEY_LENGTH) {
+            struct event_id was = event_id_decode_key(attribute.value.data);
+            bool is_id = was.actor != 0 && was.counter != 0 && was.counter <= COUNTER_MAX;
+            err = is_id ? add_behind_seals(removing, was.actor, was.counter, was.counter) : 0;
+        }
+    }
+    return err;
+}
+
+static void event_found(struct retention_read *reading)
+{
+    struct removing *removing = container_of(reading, struct removing, reading);
+    if (!may_go_on(removing)) {
+        return;
+    }
+    struct event_id id = reading->read.found;
+    struct bytes rest = block_bytes(reading->read.block);
+    struct slice slice;
+    struct event event;
+    struct reason why_not;
+    int err = slice_next(&rest, &slice);
+    assert(err == 0);
+    event_next_trusted(&slice.events, &event);
+    removing->letter->removed.count =
+        (struct removal_count){.events = 1, .bytes = event.encoded.length};
+    if (set_name(removing, event.name) ||
+        position_add(&removing->removal.position, id.actor, id.counter, id.counter) ||
+        add_earlier_ids(removing, &event)) {
+        refuse_without_memory(removing);
+    } else if (removal_names_check(&removing->removal.names, &why_not)) {
+        refuse(removing, WIRE_INVALID_ARGUMENT, why_not.text);
+    } else {
+        write_removal(removing);
+    }
+}
+
+// A damaged chunk ends the count, but must not prevent the removal.
+static void counted(struct retention_read *reading)
+{
+    struct removing *removing = container_of(reading, struct removing, reading);
+    struct removal_count *count = &removing->letter->removed.count;
+    struct read *read = &reading->read;
+    struct bytes rest = read->block ? block_bytes(read->block) : bytes_of(NULL, 0);
+    struct slice slice;
+    while (rest.length > 0 && slice_next(&rest, &slice) == 0) {
+        count->events += slice.count;
+        count->bytes += slice.events.length;
+    }
+    bool is_done = read->result == 0 && read->done;
+    if (!is_done && read->result == 0 && count->events < COUNTED_EVENTS_MAX &&
+        !removing->retention->is_over) {
+        retention_read_step(removing->retention, reading);
+        return;
+    }
+    count->is_at_least |= !is_done;
+    read_park(read); // its iterators would keep the erased bytes in the files
+    write_removal(removing);
+}
+
+static void count_events(struct removing *removing)
+{
+    const struct version_vector *held = store_port_vector(removing->retention->service->port);
+    const struct version_vector *position = &removing->removal.position.vector;
+    struct read *read = &removing->reading.read;
+    read_deinit(read);
+    read_init(read, READ_CANONICAL);
+    read->slices_only = true;
+    removing->reading.done = counted;
+    int err = filter_new(&removing->removal.names, 1, &read->filter, &read->reason);
+    for (uint32_t i = 0; err == 0 && i < position->count; i++) {
+        const struct version_entry *entry = &position->entries[i];
+        uint64_t last = version_vector_get(held, entry->actor);
+        err = version_vector_set(&read->upper, entry->actor,
+                                 entry->counter < last ? entry->counter : last);
+    }
+    if (err) {
+        refuse_without_memory(removing);
+    } else {
+        retention_read_step(removing->retention, &removing->reading);
+    }
+}
+
+static void time_found(struct retention_read *reading)
+{
+    struct removing *removing = container_of(reading, struct removing, reading);
+    const struct version_vector *before = &reading->read.vector;
+    if (!may_go_on(removing)) {
+        return;
+    }
+    uint64_t last = 0;
+    for (uint32_t i = 0; i < before->count; i++) {
+        last = before->entries[i].counter > last ? before->entries[i].counter : last;
+    }
+    if (position_cover(&removing->removal.position, before) ||
+        add_behind_seals(removing, 0, 1, last)) {
+        refuse_without_memory(removing);
+    } else {
+        count_events(removing);
+    }
+}
+
+// Sets `vector` to the events that this node or a linked member holds, up to the seals.
+static int find_held(const struct retention *retention, struct version_vector *vector)
+{
+    uint32_t count = replica_members_count(retention->replica);
+    struct replica_member member;
+    int err = version_vector_copy(vector, store_port_vector(retention->service->port));
+    for (uint32_t i = 0; err == 0 && i < count; i++) {
+        replica_member_at(retention->replica, i, &member);
+        err = member.holds ? version_vector_merge(vector, member.holds) : 0;
+    }
+    for (uint32_t i = 0; err == 0 && i < count; i++) {
+        replica_member_at(retention->replica, i, &member);
+        if (member.state == MEMBER_GONE && version_vector_get(vector, member.actor) > member.seal) {
+            err = version_vector_set(vector, member.actor, member.seal);
+        }
+    }
+    return err;
+}
+
+// Takes the events that are held anywhere and have an id below `before`, if that is set.
+static int set_position(struct removing *removing, struct event_id before)
+{
+    struct version_vector held = {0};
+    uint64_t below = event_id_is_none(before) ? COUNTER_MAX : before.counter - 1;
+    int err = find_held(removing->retention, &held);
+    for (uint32_t i = 0; err == 0 && i < held.count; i++) {
+        const struct version_entry *entry = &held.entries[i];
+        uint64_t last = below + (entry->actor < before.actor);
+        err = version_vector_set(&removing->removal.position.vector, entry->actor,
+                                 entry->counter < last ? entry->counter : last);
+    }
+    version_vector_deinit(&held);
+    return err ? err : add_behind_seals(removing, 0, 1, below);
+}
+
+static void look_up(struct removing *removing, void (*done)(struct retention_read *read))
+{
+    struct retention *retention = removing->retention;
+    removing->reading.done = done;
+    if (version_vector_copy(&removing->reading.read.upper,
+                            store_port_vector(retention->service->port))) {
+        refuse_without_memory(removing);
+    } else {
+        retention_read_step(retention, &removing->reading);
+    }
+}
+
+static void begin(struct removing *removing)
+{
+    const struct request_remove *request = &removing->letter->request.remove;
+    struct read *read = &removing->reading.read;
+    if (!event_id_is_none(request->event)) {
+        read_init(read, READ_EVENT);
+        read->position = request->event;
+        look_up(removing, event_found);
+    } else if (set_name(removing, request->name) ||
+               (request->before_time_ms == 0 && set_position(removing, request->before_id))) {
+        refuse_without_memory(removing);
+    } else if (request->before_time_ms != 0) {
+        read_init(read, READ_START);
+        read->start = START_TIME;
+        read->time_ms = request->before_time_ms;
+        look_up(removing, time_found);
+    } else {
+        count_events(removing);
+    }
+}
+
+// --- Requests ------------------------------------------------------------------------------------
+
+static bool is_id_or_none(struct event_id id)
+{
+    return (id.counter == 0) == (id.actor == 0) && id.counter <= COUNTER_MAX;
+}
+
+static enum wire_error check_request(const struct request_remove *request, struct reason *why_not)
+{
+    const struct filter_entry names = {.text = request->name, .is_exact = true};
+    unsigned bounds = !event_id_is_none(request->before_id) + (request->before_time_ms != 0);
+    bool is_by_id = !event_id_is_none(request->event);
+    if (!is_id_or_none(request->event) || !is_id_or_none(request->before_id)) {
+        reason_set(why_not, 0, "an id needs a counter and an actor, both above 0");
+        return WIRE_INVALID_ID;
+    }
+    if (is_by_id ? request->name.length > 0 || bounds > 0 : bounds > 1) {
+        reason_set(why_not, 0,
+                   "name either an event, or a namespace with at most one bound: an id or a time");
+        return WIRE_INVALID_ARGUMENT;
+    }
+    return !is_by_id && removal_names_check(&names, why_not) ? WIRE_INVALID_NAMESPACE : 0;
+}
+
+void removes_take_request(struct retention *retention, struct letter *letter)
+{
+    struct reason why_not;
+    enum wire_error error = check_request(&letter->request.remove, &why_not);
+    if (!error) {
+        error = retention_check_node(retention, &why_not);
+    }
+    if (error) {
+        retention_refuse(retention, letter, error, why_not.text);
+        return;
+    }
+    if (retention->removes_count == REMOVES_MAX) {
+        retention_refuse(retention, letter, WIRE_BUSY,
+                         "too many removals are under way at this node: try again");
+        return;
+    }
+    struct removing *removing = malloc(sizeof *removing);
+    if (!removing) {
+        retention_refuse(retention, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        return;
+    }
+    *removing = (struct removing){
+        .retention = retention,
+        .letter = letter,
+        .writer.done = written,
+        .removal.is_erasure = true,
+        .behind_seals = {.is_erasure = true, .is_behind_seals = true},
+        .timer.expired = waited_enough,
+    };
+    list_init(&removing->link);
+    list_append(&retention->removes, &removing->link);
+    retention->removes_count++;
+    begin(removing);
+}

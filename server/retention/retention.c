@@ -1,0 +1,118 @@
+// Routes events, requests and turns to the parts of this folder, and has the checks that they
+// share.
+
+#include <stdlib.h>
+
+#include "proto/model/subscription_event.h"
+#include "server/retention/retention_state.h"
+
+int retention_new(struct service *service, const struct replica *replica,
+                  struct retention **retention_out)
+{
+    struct retention *retention = calloc(1, sizeof *retention);
+    if (!retention) {
+        return ERR_MEMORY;
+    }
+    retention->service = service;
+    retention->replica = replica;
+    list_init(&retention->removes);
+    parked_copies_init(retention);
+    *retention_out = retention;
+    return 0;
+}
+
+void retention_free(struct retention *retention)
+{
+    if (!retention) {
+        return;
+    }
+    assert(list_is_empty(&retention->removes));
+    parked_copies_deinit(retention);
+    free(retention);
+}
+
+int retention_take_event(struct retention *retention, struct bytes name, struct event_id id,
+                         struct bytes data)
+{
+    if (namespace_is_parked(name)) {
+        parked_copies_note_parking(retention);
+    } else if (bytes_equal(name, bytes_of_text(REMOVALS_NAMESPACE)) && removal_is_erasure(data)) {
+        parked_copies_note_erasure(retention);
+    }
+    return 0;
+}
+
+void retention_take_request(struct retention *retention, struct letter *letter)
+{
+    if (letter->request.kind == REQUEST_REMOVE) {
+        removes_take_request(retention, letter);
+    } else {
+        retention_refuse(retention, letter, WIRE_UNSUPPORTED, "this node has no policies");
+    }
+}
+
+void retention_turn(struct retention *retention)
+{
+    parked_copies_turn(retention);
+    removes_turn(retention);
+}
+
+void retention_shut_down(struct retention *retention)
+{
+    retention->is_over = true;
+    retention_turn(retention);
+}
+
+void retention_read_step(struct retention *retention, struct retention_read *read)
+{
+    block_unref(read->read.block);
+    read->read.block = NULL;
+    service_read(retention->service, &read->read, READ_OF_RETENTION);
+}
+
+void retention_read_done(struct read *read)
+{
+    struct retention_read *reading = container_of(read, struct retention_read, read);
+    reading->done(reading);
+}
+
+enum wire_error retention_check_node(const struct retention *retention, struct reason *why_not)
+{
+    struct node *node = retention->service->node;
+    if (retention->is_over) {
+        reason_set(why_not, 0, TEXT_NODE_STOPPING);
+        return WIRE_SHUTTING_DOWN;
+    }
+    if (!atomic_load(&node->view.may_produce)) {
+        cluster_why_not(node, why_not);
+        return WIRE_NOT_MEMBER;
+    }
+    if (atomic_load(&node->view.format) < FORMAT_NUMBERED) {
+        reason_set(why_not, 0,
+                   "nothing was removed: retention and removal need format 2; run `weir cluster "
+                   "upgrade`");
+        return WIRE_NEEDS_UPGRADE;
+    }
+    return 0;
+}
+
+void retention_refuse(struct retention *retention, struct letter *letter, enum wire_error error,
+                      const char *text)
+{
+    letter->kind = LETTER_ANSWERED;
+    letter->error = error;
+    reason_set(&letter->reason, 0, "%s", text);
+    letter_reply(retention->service->node, letter);
+}
+
+bool retention_is_spread(const struct retention *retention, struct event_id id)
+{
+    for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
+        struct replica_member member;
+        replica_member_at(retention->replica, i, &member);
+        if (member.is_connected && !(member.holds && version_vector_covers(member.holds, id))) {
+            return false;
+        }
+    }
+    return true;
+}
