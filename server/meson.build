@@ -179,6 +179,7 @@ frontend_sources = files(
   'frontend/http/parser.c',
   'frontend/http/produce.c',
   'frontend/http/read.c',
+  'frontend/http/remove.c',
   'frontend/http/routes.c',
   'frontend/http/stream.c',
   'frontend/http/target.c',

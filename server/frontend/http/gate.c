@@ -294,15 +294,17 @@ static int refuse_conditions(struct http *http, const struct http_request *reque
     if (http_route_find(head->verb, request->target.raw_path, &rest) == NULL) {
         return 0; // 404 and 405 take precedence
     }
-    bool is_post = head->verb == HTTP_VERB_POST;
+    const char *change = head->verb == HTTP_VERB_POST     ? "stored"
+                         : head->verb == HTTP_VERB_DELETE ? "removed"
+                                                          : NULL;
     for (unsigned i = 0; i < head->headers_count; i++) {
         const struct http_header *header = &head->headers[i];
-        if (is_condition(header->name) && (is_post || !allows_full_answer(header))) {
+        if (is_condition(header->name) && (change != NULL || !allows_full_answer(header))) {
             return http_answer_problem(
                 http, &HTTP_NOT_IMPLEMENTED,
                 "nothing was %s: this version of weir cannot check the condition in %.*s; send the "
                 "request without that header",
-                is_post ? "stored" : "read", shown_length(header->name),
+                change != NULL ? change : "read", shown_length(header->name),
                 (const char *)header->name.data);
         }
     }

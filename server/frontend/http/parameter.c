@@ -127,3 +127,24 @@ int http_after_read(struct http *http, struct http_target *target, struct buffer
     }
     return err;
 }
+
+int http_namespace_read(struct http *http, struct http_request *request, struct buffer *name)
+{
+    struct reason reason;
+    const struct http_parameter *parameter = http_parameter_find(&request->target, "namespace");
+    struct bytes path = request->rest;
+    if (path.length == 0) {
+        return parameter != NULL ? buffer_append(name, parameter->value) : 0;
+    }
+    if (parameter != NULL) {
+        return http_answer_problem(http, &HTTP_BAD_REQUEST,
+                                   "the namespace is in the path and in a parameter: give it once");
+    }
+    if (memchr(path.data, '*', path.length) != NULL) {
+        return http_answer_problem(http, &HTTP_BAD_REQUEST,
+                                   "a * is not expanded here: write %%2A if the namespace has one");
+    }
+    int err = http_path_name(path, name, &reason);
+    return err == ERR_INVALID ? http_answer_problem(http, &HTTP_BAD_REQUEST, "%s", reason.text)
+                              : err;
+}

@@ -30,3 +30,7 @@ int http_moment_read(struct http *http, struct http_target *target, const char *
 // `wait-for` and `timeout`. The cursor is encoded into `encoded`, which must stay. ERR_MEMORY.
 int http_after_read(struct http *http, struct http_target *target, struct buffer *encoded,
                     struct request_after *out) MUST_CHECK;
+
+// Appends the one namespace that the path or the parameter `namespace` names, if any. ERR_MEMORY.
+int http_namespace_read(struct http *http, struct http_request *request,
+                        struct buffer *name) MUST_CHECK;

@@ -16,6 +16,7 @@ enum http_verb {
     HTTP_VERB_HEAD,
     HTTP_VERB_POST,
     HTTP_VERB_OPTIONS,
+    HTTP_VERB_DELETE,
 };
 
 struct http_header {

@@ -132,27 +132,6 @@ static int read_headers(struct http *http, struct order *order, const struct htt
 
 // --- The request -------------------------------------------------------------------------------
 
-static int read_name(struct http *http, struct order *order, struct http_request *request)
-{
-    struct reason reason;
-    const struct http_parameter *parameter = http_parameter_find(&request->target, "namespace");
-    struct bytes path = request->rest;
-    if (path.length == 0) {
-        return parameter != NULL ? buffer_append(&order->name, parameter->value) : 0;
-    }
-    if (parameter != NULL) {
-        return http_answer_problem(http, &HTTP_BAD_REQUEST,
-                                   "the namespace is in the path and in a parameter: give it once");
-    }
-    if (memchr(path.data, '*', path.length) != NULL) {
-        return http_answer_problem(http, &HTTP_BAD_REQUEST,
-                                   "a * is not expanded here: write %%2A if the namespace has one");
-    }
-    int err = http_path_name(path, &order->name, &reason);
-    return err == ERR_INVALID ? http_answer_problem(http, &HTTP_BAD_REQUEST, "%s", reason.text)
-                              : err;
-}
-
 static int read_parameters(struct http *http, struct order *order, struct http_target *target)
 {
     struct reason reason;
@@ -179,7 +158,7 @@ static int read_order(struct http *http, struct order *order, struct http_reques
     }
     order->has_lines = http_type_is(type, TYPE_LINES);
     int err = read_parameters(http, order, &request->target);
-    err = err != 0 ? err : read_name(http, order, request);
+    err = err != 0 ? err : http_namespace_read(http, request, &order->name);
     err = err != 0 ? err : http_parameters_end(http, &request->target);
     err = err != 0 ? err : read_headers(http, order, &request->head);
     if (err == 0 && order->name.length == 0 && !order->has_lines) {

@@ -12,6 +12,9 @@ static const struct http_route routes[] = {
      true},
     {"/event/", HTTP_VERB_GET, http_event, http_event_take, http_event_make_more, http_event_end,
      true},
+    {"/events", HTTP_VERB_DELETE, http_remove_events, http_remove_take},
+    {"/events/", HTTP_VERB_DELETE, http_remove_events, http_remove_take},
+    {"/event/", HTTP_VERB_DELETE, http_remove_event, http_remove_take},
     {"/namespaces", HTTP_VERB_GET, http_namespaces, http_namespaces_take, NULL, http_namespaces_end,
      true},
     {"/status", HTTP_VERB_GET, http_status, http_status_take},
@@ -42,5 +45,10 @@ const char *http_route_verbs(struct bytes path)
     struct bytes rest;
     bool has_get = http_route_find(HTTP_VERB_GET, path, &rest) != NULL;
     bool has_post = http_route_find(HTTP_VERB_POST, path, &rest) != NULL;
-    return has_get ? (has_post ? "GET, HEAD, POST" : "GET, HEAD") : has_post ? "POST" : NULL;
+    bool has_delete = http_route_find(HTTP_VERB_DELETE, path, &rest) != NULL;
+    if (!has_get) {
+        return NULL;
+    }
+    // Every path that takes POST takes DELETE too, and every path takes GET.
+    return has_post ? "GET, HEAD, POST, DELETE" : has_delete ? "GET, HEAD, DELETE" : "GET, HEAD";
 }

@@ -20,6 +20,11 @@ void http_event_take(struct http *http, struct session_item *item);
 bool http_event_make_more(struct http *http);
 void http_event_end(struct http *http);
 
+// remove.c: DELETE /event/ID, /events and /events/PATH
+int http_remove_event(struct http *http, struct http_request *request);
+int http_remove_events(struct http *http, struct http_request *request);
+void http_remove_take(struct http *http, struct session_item *item);
+
 // info.c: GET /livez, /readyz, /status, /cluster, /namespaces
 int http_alive(struct http *http, struct http_request *request);
 int http_ready(struct http *http, struct http_request *request);
