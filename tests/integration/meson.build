@@ -38,6 +38,7 @@ integration_tests = {
   'http_page': 120,
   'http_produce': 120,
   'http_read': 120,
+  'http_remove': 120,
   'identity': 240,
   'import_once': 180,
   'index_damage': 180,

@@ -21,6 +21,15 @@ CORRECTED["6bf7308"] = {
     ("weir subscriptions list --output json", ".lag_events"): LAG,
 }
 
+# DELETE was a wrong method. Now it is refused because the script is no administrator.
+DELETE = "curl -s -w '\\n%{http_code} %{content_type}\\n' -X DELETE "
+DELETE += '"127.0.0.1:$WEIR_PORT/events/web/a"'
+REFUSED_DELETE = [
+    '{"type":"urn:weir:no_token","title":"Unauthorized","status":401}',
+    "",
+    "401 application/problem+json",
+]
+
 
 def read_lines(path):
     with open(path, encoding="utf-8") as file:
@@ -98,6 +107,9 @@ def answers(folder, weir, server_program, steps):
 def check_session(folder, version, weir, server):
     recorded = session.load(os.path.join(DATA, version, "session.json"))
     now = answers(folder, weir, server, recorded)
+    for step in recorded:
+        if step["run"] == DELETE:
+            step["stdout"] = REFUSED_DELETE
     session.expect_same(recorded, now, CORRECTED[version])
 
 

@@ -309,7 +309,7 @@ START_TEST(headers_that_make_no_sense_are_refused)
     ck_assert_int_eq(parse_changed(body_too_long), ERR_LIMIT);
     ck_assert_int_eq(parse_changed(body_longest), 0);
     ck_assert_int_eq(parse_changed(too_many_open), ERR_LIMIT);
-    uint8_t newer[CHUNK_HEADER_LENGTH] = {CHUNK_FORMAT + 1};
+    uint8_t newer[CHUNK_HEADER_LENGTH] = {CHUNK_THIN_FORMAT + 1};
     struct chunk_header header;
     ck_assert_int_eq(chunk_header_parse(bytes_of(newer, sizeof newer), &header), ERR_VERSION);
 }
