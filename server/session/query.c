@@ -329,27 +329,18 @@ static int last_gather(struct query *query)
 // Positive: the reply is complete.
 static int last_advance(struct query *query)
 {
-    switch (query->read.kind) {
-    case READ_LAST:
+    if (query->read.kind == READ_LAST) {
         return query->read.done ? last_begin_reading(query, query->read.found) : 0;
-    case READ_ROWS:
+    }
+    if (query->read.kind == READ_ROWS) {
         return page_begin_reading(query);
-    case READ_START:
+    }
+    if (query->read.kind == READ_START) {
         return last_begin_gathering(query);
-    case READ_CANONICAL: {
-        int err = last_gather(query);
-        return err == 0 && query->read.done ? 1 : err;
     }
-    case READ_ARRIVAL:
-    case READ_EVENT:
-    case READ_NEIGHBOR:
-    case READ_NAMESPACES:
-    case READ_STRAND:
-    case READ_CHUNK:
-        break;
-    }
-    assert(false);
-    return ERR_INVALID;
+    assert(query->read.kind == READ_CANONICAL);
+    int err = last_gather(query);
+    return err == 0 && query->read.done ? 1 : err;
 }
 
 static void last_completed(struct query *query)
