@@ -22,7 +22,6 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_SERIES_CONTINUED] = "a new series continues a sealed one",
     [RARE_TAIL_CUT] = "a seal cuts off slots that no majority held",
     [RARE_LOSS_EXCUSED] = "excused: a majority of the voters lost their disks, and events",
-    [RARE_FORK_EXCUSED] = "excused: a voter went back unnoticed, and the series forked",
 };
 
 void rare_counts_add(struct rare_counts *counts, uint32_t seen)
@@ -39,9 +38,9 @@ bool rare_counts_report(const struct rare_counts *counts)
     for (unsigned i = 0; i < RARE_COUNT; i++) {
         double percent = 100.0 * (double)counts->seeds_with[i] / (double)counts->seeds;
         const char *fault = "";
-        if (i < RARE_LOSS_EXCUSED && percent < PERCENT_MIN) {
+        if (i != RARE_LOSS_EXCUSED && percent < PERCENT_MIN) {
             fault = ": TOO RARE";
-        } else if (i >= RARE_LOSS_EXCUSED && percent > EXCUSED_PERCENT_MAX) {
+        } else if (i == RARE_LOSS_EXCUSED && percent > EXCUSED_PERCENT_MAX) {
             fault = ": TOO FREQUENT";
         }
         printf("%5.1f %% of the seeds: %s%s\n", percent, NAMES[i], fault);

@@ -21,9 +21,8 @@ enum rare {
     RARE_SERIES_SEALED,
     RARE_SERIES_CONTINUED,
     RARE_TAIL_CUT,
-    // The checks are weaker in runs with one of these, so they must not be frequent.
+    // The checks are weaker in runs with this situation, so it must not be frequent.
     RARE_LOSS_EXCUSED,
-    RARE_FORK_EXCUSED,
     RARE_COUNT,
 };
 

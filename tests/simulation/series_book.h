@@ -30,7 +30,6 @@ struct series_book {
     struct series_loss *losses;
     uint32_t losses_count;
     uint32_t losses_capacity;
-    bool may_fork; // a voter's disk went back, and nobody told its node
 };
 
 void series_book_deinit(struct series_book *book);
