@@ -155,9 +155,10 @@ static int run_seeds(const struct command *command)
     double virtual_s = 0;
     uint64_t violations = 0;
     struct rare_counts rare = {0};
+    bool is_single = command->first == command->last && command->hours <= 0;
     uint64_t seed = command->first;
     for (; command->hours > 0 ? seconds(CLOCK_MONOTONIC) < until : seed <= command->last; seed++) {
-        if (command->first == command->last || command->is_traced) {
+        if (is_single || command->is_traced) {
             printf("seed %" PRIu64 "\n", seed);
         }
         struct run_result result = run_one(command, seed);
@@ -176,7 +177,7 @@ static int run_seeds(const struct command *command)
                 return 1;
             }
         }
-        if (command->first == command->last) {
+        if (is_single) {
             printf("passed: %.1f virtual seconds, %" PRIu64 " events, %" PRIu64
                    " produces acknowledged, %" PRIu64 " happenings\n"
                    "converged %.2f s after healing, %.1f bytes between machines per event\n"
