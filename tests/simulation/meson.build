@@ -114,3 +114,34 @@ test(
   suite: ['simulation', 'planted'],
   timeout: 900,
 )
+
+# The search begins anew in each run, so a change to the product cannot spoil a pinned seed. Each of
+# these bugs is found by at least one seed in 50, and a numbered seed takes about 30 ms.
+numbered_bugs = [
+  'VOTE_BEFORE_SYNC',
+  'ACCEPTED_IGNORED',
+  'LOWEST_BALLOT_TAKEN',
+  'LONGER_LOG_PROMISES',
+  'SHORTER_LOG_ACCEPTS',
+  'ACCEPT_KEEPS_PROMISE',
+  'HASH_NOT_COMPARED',
+  'OLD_SERIAL_COUNTS',
+  'CONFLICT_AT_ONCE',
+  'ANSWER_WHEN_CHOSEN',
+  'VOTERS_WITHOUT_PREPARE',
+  'TERM_SURVIVES_SLOT',
+  'INCARNATION_KEPT',
+  'IDS_BELOW_LEASE',
+  'PROMISE_PASSES_SLOT',
+  'PROMISE_PASSES_LEASE',
+  'JUDGE_BEFORE_INDEX',
+  'RETRY_IN_BATCH_MISSED',
+  'FENCED_VOTES',
+]
+test(
+  'planted in numbered events',
+  files('find_planted'),
+  args: [simulation, numbered_bugs],
+  suite: ['simulation', 'planted'],
+  timeout: 900,
+)
