@@ -28,6 +28,7 @@ storage_sources = files(
   'read_stable.c',
   'read_start.c',
   'read_strand.c',
+  'read_tally.c',
   'reader.c',
   'recent.c',
   'records.c',

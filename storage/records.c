@@ -106,6 +106,16 @@ int store_system_events(struct store *store, const char *name, store_event_found
 }
 
 // Every record names the highest timestamp of its strand so far: the first one names its own.
+uint64_t store_last_timestamp(const struct store *store, uint16_t actor)
+{
+    for (size_t i = 0; i < store->commit.heads.count; i++) {
+        if (store->commit.heads.entries[i].actor == actor) {
+            return store->commit.heads.entries[i].timestamp_ms_max;
+        }
+    }
+    return 0;
+}
+
 uint64_t store_first_timestamp(struct store *store)
 {
     struct disk_iterator *strands;

@@ -223,6 +223,8 @@ int store_system_events(struct store *store, const char *name, store_event_found
 // When this log was made, or the oldest event in it was accepted if that is earlier, in ms since
 // 1970; 0: neither is known; 1, long ago, where it cannot be read. At a start, too.
 uint64_t store_first_timestamp(struct store *store);
+// Returns the highest timestamp in the actor's strand, or 0 if it has no events. At a start, too.
+uint64_t store_last_timestamp(const struct store *store, uint16_t actor);
 
 // The highest counter issued or stored; after an unclean stop, what was leased. Any thread.
 uint64_t store_clock(const struct store *store);
@@ -259,7 +261,20 @@ enum read_kind {
     READ_CHUNK,      // the one chunk of position.actor that begins at position.counter
     READ_ERASED_COPIES, // CANONICAL over parked events; `names` gets the ids (done_range_next) of
                         // those whose original was erased
+    READ_TALLY,         // `names` gets a struct tally for each chunk with matching events above
+                        // `lower` and inside `upper`; `vector` is the `lower` of the next step
     READ_ROWS,          // answers `lookups` (row_lookup.h); see below
+};
+
+// The matching events of one chunk. Tallies come in the order of their chunks' first ids, and are
+// not aligned. With `tells_events` each event has its own tally, and its name follows it.
+struct tally {
+    uint64_t first;     // the counter of position 0
+    uint64_t positions; // never 0
+    uint64_t timestamp_ms;
+    uint32_t bytes; // plain; 0 for a chunk that begins at or below `lower`, so none counts twice
+    uint16_t actor;
+    uint16_t name_length;
 };
 
 enum read_start {
@@ -302,6 +317,8 @@ struct read {
     bool slices_only;    // CANONICAL, ARRIVAL: the reader of these takes no encoded chunks
     bool takes_halves;   // STRAND: also of a produce whose rest is hollow, and what follows
     bool tells_hollow;   // STRAND: a step that meets a hollow range first brings `hollow` alone
+    bool tells_events;   // TALLY: see struct tally
+    uint32_t chunks_max; // TALLY: in this step; `bytes_max` limits the tallies
     struct buffer after_name;   // NAMESPACES: names behind this one
     uint32_t page_max;          // NAMESPACES
     bool tells_versions;        // NAMESPACES: fill `versions`
