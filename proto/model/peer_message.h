@@ -300,6 +300,10 @@ struct peer_refuse {
     struct bytes text;
 };
 
+struct peer_heartbeat {
+    uint64_t wall_ms; // the sender's clock, since 1970; 0 if it is not told
+};
+
 struct peer_message {
     enum peer_message_kind kind;
     union {
@@ -312,6 +316,7 @@ struct peer_message {
         struct peer_unpull unpull;
         struct peer_credit credit;
         struct peer_chunks chunks;
+        struct peer_heartbeat heartbeat;
         struct peer_ask ask;
         struct peer_answer answer;
         struct peer_refuse refuse;

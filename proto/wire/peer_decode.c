@@ -347,6 +347,7 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
         message->chunks.chunks = unpack_bin(unpack, "chunks");
         return;
     case PEER_HEARTBEAT:
+        message->heartbeat.wall_ms = 0;
         return;
     case PEER_ASK:
         unpack_ask(unpack, id, &message->ask);
@@ -461,6 +462,9 @@ int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_
     unpack_elements(&envelope.unpack, envelope.id, scratch, out);
     if (out->kind == PEER_HELLO && !envelope.unpack.err) {
         elements = unpack_hello_tail(&envelope.unpack, envelope.elements, &out->hello);
+    } else if (out->kind == PEER_HEARTBEAT && envelope.elements > elements) {
+        out->heartbeat.wall_ms = unpack_uint(&envelope.unpack, UINT64_MAX, "clock");
+        elements++;
     } else if (out->kind == PEER_FORWARD_END && !envelope.unpack.err) {
         elements = unpack_forward_end(&envelope.unpack, envelope.elements, &out->forward_end);
     }

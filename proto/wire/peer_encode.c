@@ -214,6 +214,9 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         pack_bin(pack, message->chunks.chunks);
         return;
     case PEER_HEARTBEAT:
+        if (message->heartbeat.wall_ms != 0) {
+            pack_uint(pack, message->heartbeat.wall_ms);
+        }
         return;
     case PEER_ASK:
         pack_ask(pack, &message->ask);
@@ -328,6 +331,7 @@ int peer_encode(const struct peer_message *message, struct buffer *out)
     struct pack pack;
     uint32_t elements = elements_of(message->kind);
     elements += message->kind == PEER_HELLO ? hello_tail_elements(&message->hello) : 0;
+    elements += message->kind == PEER_HEARTBEAT && message->heartbeat.wall_ms != 0;
     envelope_pack(&pack, out, 2 + elements, message->kind, id_of(message));
     pack_elements(&pack, message);
     return envelope_finish(&pack, 0);

@@ -142,6 +142,7 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
     ck_assert_int_eq(a->kind, b->kind);
     switch (a->kind) {
     case PEER_HEARTBEAT:
+        ck_assert_uint_eq(a->heartbeat.wall_ms, b->heartbeat.wall_ms);
         return;
     case PEER_HELLO:
         assert_same_hello(&a->hello, &b->hello);

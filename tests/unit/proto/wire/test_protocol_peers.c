@@ -101,6 +101,7 @@ static const struct {
      {PEER_JUDGED, .judged = {5, .head = {.counter = 1062, .actor = 60001},
                               .verdict = {OUTCOME_CONFLICT, .version = 3}}}},
     {"peer-heartbeat", {PEER_HEARTBEAT}},
+    {"peer-heartbeat-clock", {PEER_HEARTBEAT, .heartbeat = {1700000000000}}},
     {"peer-ask",
      {PEER_ASK,
       .ask = {7, ASK_CONSENT, .actor = 3, .node = NODE_2, .address = TEXT("b.example:3000")}}},
