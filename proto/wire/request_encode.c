@@ -605,7 +605,6 @@ static void pack_request(struct pack *pack, const struct request *request, struc
     case REQUEST_REMOVE:
     case REQUEST_RETENTION:
         pack_removing(pack, request, out);
-        break;
     }
 }
 

@@ -181,6 +181,11 @@ const struct expected_request EXPECTED_REQUESTS[] = {
                    .conditions = {EXPECT_NO_NUMBER, 0, PRODUCER_NAMED, BYTES("web1"), 7, 2}}}},
     {"barrier", {REQUEST_BARRIER, 37}},
     {"version", {REQUEST_VERSION, 38, .version = {.name = BYTES("/a"), .producer = BYTES("web1")}}},
+    {"remove",
+     {REQUEST_REMOVE, 39, .remove = {.name = BYTES("/a"), .before_id = {900, 1}, .is_now = true}}},
+    {"retention-set",
+     {REQUEST_RETENTION, 40,
+      .retention = {RETENTION_SET, {BYTES("/a/**"), .age_ms = 60000, .last = 1}, true}}},
 };
 const size_t EXPECTED_REQUESTS_COUNT = COUNT(EXPECTED_REQUESTS);
 
@@ -281,6 +286,12 @@ const struct expected_reply EXPECTED_REPLIES[] = {
     {"access-reply",
      {REPLY_ACCESS, 33, CURSOR_1042_1, .access = {.text = BYTES("removed"), .is_on = true}}},
     {"strand-reply", {REPLY_STRAND, 34, CURSOR_1042_1}},
+    {"removed",
+     {REPLY_REMOVED, 39, CURSOR_1042_1, .removed = {{3, 21}, .unreached = BYTES("\0\2")}}},
+    {"retention-reply", {REPLY_RETENTION, 40, CURSOR_1042_1, .retention = {{3, 21}}}},
+    {"mark-gone",
+     {DELIVERY_MARK, 6, CURSOR_5_1,
+      .mark = {MARK_GONE, 5, .gone = {BYTES("/a/**"), CURSOR_900_1}}}},
     {"numbered-stored",
      {REPLY_NUMBERED, 35, CURSOR_1042_60001,
       .numbered.verdict = {OUTCOME_STORED, {1042, 60001}, 1, 4, 1700000000000}}},

@@ -248,6 +248,12 @@ static void assert_same_last_request(const struct request *a, const struct reque
                        b->last.entries_count);
 }
 
+static void assert_same_get(const struct request_get *a, const struct request_get *b)
+{
+    assert_same_after(&a->after, &b->after);
+    assert_same_id(a->event, b->event);
+}
+
 static void assert_same_remove(const struct request_remove *a, const struct request_remove *b)
 {
     assert_same_after(&a->after, &b->after);
@@ -304,8 +310,7 @@ static void assert_same_fields(const struct request *a, const struct request *b)
         ck_assert_uint_eq(a->credit.bytes, b->credit.bytes);
         return;
     case REQUEST_GET:
-        assert_same_after(&a->get.after, &b->get.after);
-        assert_same_id(a->get.event, b->get.event);
+        assert_same_get(&a->get, &b->get);
         return;
     case REQUEST_LAST:
         assert_same_last_request(a, b);

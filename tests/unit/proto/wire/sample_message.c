@@ -587,7 +587,7 @@ static void sample_attached(struct sample *sample, struct reply_attached *attach
     attached->coordinator = keep(sample, 16);
 }
 
-static struct gone_notice gone(struct sample *sample)
+static struct gone_notice sample_gone(struct sample *sample)
 {
     return (struct gone_notice){
         .names = keep(sample, 1 + random_below(&sample->random, 300)),
@@ -627,7 +627,7 @@ static void sample_subscriptions_reply(struct sample *sample, struct reply *repl
     reply->subscriptions.more = toss(sample);
     reply->subscriptions.rows = bytes_up_to(sample, 65536);
     reply->subscriptions.consumers = bytes_up_to(sample, 1000);
-    reply->subscriptions.gone = toss(sample) ? gone(sample) : (struct gone_notice){0};
+    reply->subscriptions.gone = toss(sample) ? sample_gone(sample) : (struct gone_notice){0};
 }
 
 static void sample_mark(struct sample *sample, struct reply *reply_out)
@@ -636,7 +636,7 @@ static void sample_mark(struct sample *sample, struct reply *reply_out)
     reply_out->mark.passed = number(sample, 64);
     reply_out->mark.at = toss(sample) ? event_id(sample) : (struct event_id){0};
     if (reply_out->mark.kind == MARK_GONE) {
-        reply_out->mark.gone = gone(sample);
+        reply_out->mark.gone = sample_gone(sample);
     }
 }
 

@@ -114,23 +114,31 @@ START_TEST(wrong_types_are_refused)
 }
 END_TEST
 
-// How many elements a kind has whose last one may be left out; 0: none may.
-static size_t elements_with_optional(struct bytes message)
+// The fewest and the most elements of a kind that has optional elements; zeros for other kinds.
+struct element_counts {
+    size_t min;
+    size_t max;
+};
+
+static struct element_counts element_counts(struct bytes message)
 {
-    uint8_t kind = message.data[0] < 0xa0 ? message.data[1] : message.data[3];
-    return kind == DELIVERY_MARK         ? 6
-           : kind == REPLY_SUBSCRIPTIONS ? 7
-           : kind == REPLY_SUBSCRIBED    ? 4
-           : kind == REPLY_STATUS        ? 20
-           : kind == REPLY_CLUSTER       ? 22
-           : kind == REPLY_NAMESPACES    ? 6
-                                         : 0;
+    static const struct element_counts BY_KIND[UINT8_MAX + 1] = {
+        [DELIVERY_MARK] = {5, 6},  [REPLY_SUBSCRIPTIONS] = {6, 8}, [REPLY_SUBSCRIBED] = {3, 4},
+        [REPLY_STATUS] = {19, 21}, [REPLY_CLUSTER] = {21, 22},     [REPLY_NAMESPACES] = {5, 7},
+    };
+    struct element_counts counts =
+        BY_KIND[message.data[0] < 0xa0 ? message.data[1] : message.data[3]];
+    if (counts.max != 0 && message_elements(message) > counts.max) {
+        counts.max++; // MARK_GONE has its notice too
+    }
+    return counts;
 }
 
 static void missing_elements(decode_function *decoder, struct bytes message)
 {
-    bool has_optional = message_elements(message) == elements_with_optional(message);
-    assert_missing_elements_refused(decoder, message, has_optional ? 1 : 0);
+    size_t min = element_counts(message).min;
+    assert_missing_elements_refused(decoder, message,
+                                    min == 0 ? 0 : message_elements(message) - min);
 }
 
 START_TEST(missing_elements_are_refused)
@@ -142,7 +150,7 @@ END_TEST
 // Where an optional element is left out, what stands in its place is no further element.
 static bool takes_further_elements(struct bytes message)
 {
-    size_t elements = elements_with_optional(message);
+    size_t elements = element_counts(message).max;
     return elements == 0 || message_elements(message) == elements;
 }
 
@@ -248,7 +256,7 @@ START_TEST(every_error_has_a_name_of_its_own)
             ck_assert_str_ne(name, wire_error_name((enum wire_error)other));
         }
     }
-    ck_assert_uint_eq(named, 30);
+    ck_assert_uint_eq(named, 31);
     ck_assert_str_eq(wire_error_name(WIRE_INVALID_GLOB), "invalid_glob");
 }
 END_TEST
