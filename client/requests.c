@@ -56,6 +56,8 @@ static enum weir_result_kind result_kind(enum request_kind kind)
         [REPLY_STRAND] = WEIR_RESULT_STRAND,
         [REPLY_BARRIER] = WEIR_RESULT_BARRIER,
         [REPLY_VERSION] = WEIR_RESULT_VERSION,
+        [REPLY_REMOVED] = WEIR_RESULT_REMOVED,
+        [REPLY_RETENTION] = WEIR_RESULT_RETENTION,
     };
     enum reply_kind reply = request_type_of(kind)->reply;
     assert(reply < sizeof BY_REPLY && BY_REPLY[reply] != 0);
@@ -175,6 +177,7 @@ void asked_free(struct asked *asked)
     buffer_deinit(&asked->cursor_text);
     buffer_deinit(&asked->wanted_memory);
     buffer_deinit(&asked->position_text);
+    buffer_deinit(&asked->gone_text);
     definition_deinit(&asked->definition);
     free(asked);
 }
@@ -235,7 +238,7 @@ static void fail(struct requests *requests, struct asked *asked, int err, struct
     list_append(&requests->answered, &asked->node);
     reason_set(&asked->reason, err, "%.*s", (int)text.length, (const char *)text.data);
     asked->result.err = err;
-    asked->result.text = asked->reason.text[0] ? asked->reason.text : err_text(err);
+    asked->result.text = asked->reason.text[0] ? asked->reason.text : weir_err_text(err);
 }
 
 void requests_send_again(struct requests *requests, struct asked *asked)

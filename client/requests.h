@@ -41,6 +41,7 @@ struct asked {
     struct buffer scratch;
     struct bytes rest; // rows
     struct bytes versions;
+    struct bytes flags; // NAMESPACES
     struct bytes alarms;
     struct bytes consumers;
     struct weir_event event;
@@ -58,6 +59,10 @@ struct asked {
     struct weir_definition wanted;
     struct buffer wanted_memory;
     struct buffer position_text;
+    struct weir_gone gone;
+    struct buffer gone_text; // of `gone`: its cursor
+    struct weir_removed removed;
+    struct weir_policy policy;
 };
 
 struct requests {

@@ -67,6 +67,9 @@ static void fill_status(struct asked *asked)
         .disk_free_bytes = status->disk_free_bytes,
         .index_behind = status->index_behind,
         .format = status->format != 0 ? status->format : FORMAT_FIRST,
+        .log_bytes = status->log_bytes,
+        .removals_pending = status->removals_pending,
+        .compaction_bytes = status->compaction_bytes,
     };
     asked->result.status = &asked->status;
 }
@@ -129,6 +132,19 @@ static void fill_access(struct asked *asked)
     asked->result.access = &asked->access;
 }
 
+static void fill_removed(struct asked *asked, const struct removal_count *count, struct bytes text,
+                         struct bytes rows)
+{
+    asked->rest = rows;
+    asked->removed = (struct weir_removed){
+        .events = count->events,
+        .bytes = count->bytes,
+        .is_at_least = count->is_at_least,
+        .text = view(text),
+    };
+    asked->result.removed = &asked->removed;
+}
+
 void result_fill(struct asked *asked)
 {
     switch (asked->result.kind) {
@@ -147,12 +163,21 @@ void result_fill(struct asked *asked)
     case WEIR_RESULT_ACCESS:
         fill_access(asked);
         break;
+    case WEIR_RESULT_REMOVED:
+        fill_removed(asked, &asked->reply.removed.count, asked->reply.removed.text,
+                     asked->reply.removed.unreached);
+        break;
+    case WEIR_RESULT_RETENTION:
+        fill_removed(asked, &asked->reply.retention.count, asked->reply.retention.text,
+                     asked->reply.retention.rows);
+        break;
     case WEIR_RESULT_EVENTS:
         events_init(&asked->walk, asked->reply.events, false, &asked->scratch, NULL);
         break;
     case WEIR_RESULT_NAMESPACES:
         asked->rest = asked->reply.namespaces.rows;
         asked->versions = asked->reply.namespaces.versions;
+        asked->flags = asked->reply.namespaces.flags;
         asked->result.has_more = asked->reply.namespaces.more && asked->rest.length > 0;
         break;
     case WEIR_RESULT_STATUS:
@@ -208,6 +233,7 @@ int weir_result_namespace(const struct weir_result *result, const struct weir_na
         .first_timestamp_ms = row.first_timestamp_ms,
         .last_timestamp_ms = row.last_timestamp_ms,
         .version = namespace_version_next(&asked->versions),
+        .is_at_most = namespace_flags_next(&asked->flags) & NAMESPACE_AT_MOST,
     };
     *row_out = &asked->row;
     return 0;
@@ -248,8 +274,7 @@ int weir_result_member(const struct weir_result *result, const struct weir_membe
     return 0;
 }
 
-// As text with a NUL; empty on failure.
-static int write_cursor(struct bytes encoded, struct buffer *out)
+int result_write_cursor(struct bytes encoded, struct buffer *out)
 {
     struct version_vector vector = {0};
     int err = version_vector_decode(&encoded, &vector);
@@ -262,6 +287,24 @@ static int write_cursor(struct bytes encoded, struct buffer *out)
         buffer_clear(out);
     }
     return err;
+}
+
+int result_view_gone(const struct gone_notice *notice, struct buffer *text,
+                     struct weir_gone *gone_out)
+{
+    bool has_cursor = notice->up_to.length > 0;
+    int err = has_cursor ? result_write_cursor(notice->up_to, text) : 0;
+    if (err != 0) {
+        return err;
+    }
+    *gone_out = (struct weir_gone){
+        .names = view(notice->names),
+        .up_to = has_cursor ? (const char *)text->data : "@",
+        .is_partial = notice->flags & GONE_PARTLY,
+        .is_lost = notice->flags & GONE_LOST,
+        .has_others = notice->flags & GONE_SEVERAL,
+    };
+    return 0;
 }
 
 int weir_result_subscription(const struct weir_result *result,
@@ -277,7 +320,11 @@ int weir_result_subscription(const struct weir_result *result,
         return WEIR_ERR_CORRUPT;
     }
     int err = definition_write(&row.definition, &asked->wanted_memory, &asked->wanted);
-    err = err ? err : write_cursor(row.cursor, &asked->position_text);
+    err = err ? err : result_write_cursor(row.cursor, &asked->position_text);
+    const struct gone_notice *gone = &asked->reply.subscriptions.gone;
+    if (err == 0 && gone->names.length > 0) {
+        err = result_view_gone(gone, &asked->gone_text, &asked->gone);
+    }
     if (err != 0) {
         return err;
     }
@@ -300,6 +347,7 @@ int weir_result_subscription(const struct weir_result *result,
         .redelivered = row.redelivered,
         .acked = row.acked,
         .parked = row.parked,
+        .gone = gone->names.length > 0 ? &asked->gone : NULL,
     };
     *row_out = &asked->subscription;
     return 0;
@@ -367,6 +415,39 @@ int weir_result_token(const struct weir_result *result, const struct weir_token 
     return 0;
 }
 
+int weir_result_unreached(const struct weir_result *result, uint16_t *actor_out)
+{
+    struct bytes *rest = &asked_of(result)->rest;
+    if (result->kind != WEIR_RESULT_REMOVED || rest->length < sizeof *actor_out) {
+        return WEIR_NOTHING;
+    }
+    *actor_out = load_be16(rest->data);
+    *rest = bytes_of(rest->data + sizeof *actor_out, rest->length - sizeof *actor_out);
+    return 0;
+}
+
+int weir_result_policy(const struct weir_result *result, const struct weir_policy **policy_out)
+{
+    struct asked *asked = asked_of(result);
+    struct policy policy;
+    if (result->kind != WEIR_RESULT_RETENTION || asked->rest.length == 0) {
+        return WEIR_NOTHING;
+    }
+    int err = policy_next(&asked->rest, &policy);
+    if (err != 0) {
+        return err == ERR_MEMORY ? err : WEIR_ERR_CORRUPT;
+    }
+    asked->policy = (struct weir_policy){
+        .pattern = view(policy.glob),
+        .age_ms = policy.age_ms,
+        .events = policy.events,
+        .bytes = policy.bytes,
+        .last = policy.last,
+    };
+    *policy_out = &asked->policy;
+    return 0;
+}
+
 int weir_result_alarm(const struct weir_result *result, const struct weir_alarm **alarm_out)
 {
     struct asked *asked = asked_of(result);
@@ -390,7 +471,8 @@ int weir_result_cursor(const struct weir_result *result, const char **cursor_out
     if (result->err != 0 || encoded.length == 0) {
         return WEIR_NOTHING;
     }
-    int err = asked->cursor_text.length == 0 ? write_cursor(encoded, &asked->cursor_text) : 0;
+    int err =
+        asked->cursor_text.length == 0 ? result_write_cursor(encoded, &asked->cursor_text) : 0;
     if (err != 0) {
         return err;
     }

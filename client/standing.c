@@ -343,6 +343,6 @@ void standing_end(struct standing *standing, enum weir_end_reason reason, int er
     standing->end.delivered = standing->delivered;
     if (err != 0) {
         reason_set(&standing->reason, err, "%.*s", (int)text.length, (const char *)text.data);
-        standing->end.text = standing->reason.text[0] ? standing->reason.text : err_text(err);
+        standing->end.text = standing->reason.text[0] ? standing->reason.text : weir_err_text(err);
     }
 }

@@ -34,6 +34,8 @@ const char *weir_err_name(int err)
         return "stale epoch";
     case WEIR_ERR_SEQUENCE_GAP:
         return "sequence gap";
+    case WEIR_ERR_GONE:
+        return "gone";
     default:
         return err_name(err);
     }
@@ -48,6 +50,8 @@ const char *weir_err_text(int err)
         return "the producer has used a higher epoch";
     case WEIR_ERR_SEQUENCE_GAP:
         return "the sequence is not the producer's next";
+    case WEIR_ERR_GONE:
+        return "events that were asked for are gone";
     default:
         return err_text(err);
     }

@@ -78,6 +78,10 @@ static int take_options(struct weir *weir, const struct weir_options *options,
         return reason_set(reason, ERR_UNSUPPORTED, "libweir %s does not know this way to reconnect",
                           WEIR_VERSION);
     }
+    if (options->on_gone > WEIR_ON_GONE_CONTINUE) {
+        return reason_set(reason, ERR_UNSUPPORTED, "libweir %s does not know this value of on_gone",
+                          WEIR_VERSION);
+    }
     if (options->tls || options->tls_ca_file) {
         return reason_set(reason, ERR_UNSUPPORTED,
                           "a client of weir_new has no TLS: use weir_open, or bring your own");
@@ -93,6 +97,7 @@ static int take_options(struct weir *weir, const struct weir_options *options,
     weir->silence_ms = options->silence_ms;
     weir->wake_fd = options->wake_fd > 0 ? options->wake_fd : -1;
     weir->reconnect = options->reconnect;
+    weir->continues_on_gone = options->on_gone == WEIR_ON_GONE_CONTINUE;
     weir->has_token = options->token != NULL;
     uint64_t seed = options->seed ? options->seed : (uint64_t)weir->now.ns;
     int err = options->token ? token_parse(options->token, weir->token, reason) : 0;
@@ -165,6 +170,7 @@ void weir_free(struct weir *weir)
     buffer_deinit(&weir->cursor_text);
     buffer_deinit(&weir->after);
     buffer_deinit(&weir->reads);
+    buffer_deinit(&weir->gone_text);
     free(weir);
 }
 
@@ -271,6 +277,7 @@ int weir_connected(struct weir *weir, int64_t now_ns)
         .token = bytes_of(weir->token, weir->has_token ? TOKEN_LENGTH : 0),
         .hello_timeout_ms = weir->connect_timeout_ms,
         .silence_ms = weir->silence_ms,
+        .continues_on_gone = weir->continues_on_gone,
     };
     int err = core_new(&config, weir->now, &connection->core);
     if (err != 0) {

@@ -15,6 +15,7 @@
 //   weir/attach.h      weir_attach, weir_ack: durable subscriptions, and requests about them
 //   weir/request.h     weir_get, weir_last, weir_status, weir_cluster, and other questions
 //   weir/access.h      weir_access: tokens and their rights
+//   weir/retention.h   weir_remove, weir_retention: removing events
 //   weir/notice.h      weir_next: what has happened
 //   weir/blocking.h    weir_open, weir_wait_next: for simple programs
 //   weir/connection.h  weir_want, weir_tick: for event loops
@@ -47,5 +48,6 @@
 #include "weir/outcomes.h"
 #include "weir/produce.h"
 #include "weir/request.h"
+#include "weir/retention.h"
 #include "weir/subscribe.h"
 #include "weir/values.h"

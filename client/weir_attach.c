@@ -87,11 +87,6 @@ int weir_finish(struct weir *weir, uint64_t number)
     return 0;
 }
 
-static bool is_event_id(struct weir_id id)
-{
-    return id.actor != 0 && id.counter != 0 && id.counter <= COUNTER_MAX;
-}
-
 // The attachment, and the id; 0, or the outcome of the call.
 static int take_call(struct weir *weir, uint64_t number, struct weir_id id,
                      struct standing **standing_out, struct event_id *event_out)
@@ -100,7 +95,7 @@ static int take_call(struct weir *weir, uint64_t number, struct weir_id id,
     if (!*standing_out) {
         return WEIR_NOTHING;
     }
-    if (!is_event_id(id)) {
+    if (!weir_is_event_id(id)) {
         return reason_set(&weir->reason, ERR_INVALID,
                           "not an event id: the counter or the actor is out of range");
     }

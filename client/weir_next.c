@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "client/event_view.h"
+#include "client/result.h"
 #include "client/weir_state.h"
 #include "proto/model/request_type.h"
 
@@ -221,6 +222,14 @@ static int on_mark(struct weir *weir, const struct standing *standing, const str
         .passed = reply->mark.passed,
         .at = {.counter = reply->mark.at.counter, .actor = reply->mark.at.actor},
     };
+    if (reply->mark.kind == MARK_GONE) {
+        int err = result_view_gone(&reply->mark.gone, &weir->gone_text, &weir->gone);
+        if (err != 0) {
+            return reason_set(&weir->reason, err, "cannot read a notice about removed events: %s",
+                              err_text(err));
+        }
+        weir->mark.gone = &weir->gone;
+    }
     hand_out(weir, WEIR_NOTICE_MARK, standing);
     weir->notice.mark = &weir->mark;
     return 0;
@@ -248,6 +257,16 @@ static bool outlasts_busy(struct weir *weir, struct standing *standing, struct b
         (weir->reconnect == WEIR_RECONNECT_LATER && standing->request.end != END_NEVER);
     return standing->has_begun || !is_bounded ||
            weir_try_next_node(weir, &standing->refusals, true, text);
+}
+
+// The subscription's own cursor stays before the removed events, so a program that saves it does
+// not pass them by accident. Without memory for the text, the program only gets the error.
+static void offer_resume_cursor(struct standing *standing, const struct reply *reply)
+{
+    if (reply->error.code == WIRE_GONE && reply->cursor.length > 0 &&
+        result_write_cursor(reply->cursor, &standing->encoded) == 0) {
+        standing->end.resume_cursor = (const char *)standing->encoded.data;
+    }
 }
 
 // A subscription that its connection has ended: it goes on elsewhere, or is over.
@@ -281,6 +300,7 @@ static int on_end(struct weir *weir, struct standing *standing, const struct not
     }
     if (is_error) {
         standing_end(standing, WEIR_END_ERROR, err, reply->error.text);
+        offer_resume_cursor(standing, reply);
     } else {
         enum weir_end_reason reason =
             reply->end.reason == END_STOPPED ? WEIR_END_STOPPED : WEIR_END_REACHED;

@@ -4,9 +4,8 @@
 #include "client/weir_state.h"
 #include "proto/base/limits.h"
 
-// Adds the question, unless `err` says that it is none.
-static int ask(struct weir *weir, int err, struct asked *asked, uint64_t *ticket_out,
-               struct reason *reason)
+int weir_ask(struct weir *weir, int err, struct asked *asked, uint64_t *ticket_out,
+             struct reason *reason)
 {
     uint64_t ticket;
     if (err != 0) {
@@ -20,7 +19,7 @@ static int ask(struct weir *weir, int err, struct asked *asked, uint64_t *ticket
     return weir_refused(weir, err, reason);
 }
 
-static bool is_id(struct weir_id id)
+bool weir_is_event_id(struct weir_id id)
 {
     return id.actor != 0 && id.counter != 0 && id.counter <= COUNTER_MAX;
 }
@@ -34,7 +33,7 @@ static int ask_plain(struct weir *weir, enum request_kind kind,
         return weir->err;
     }
     int err = asked_new(kind, options, &asked, &reason);
-    return ask(weir, err, asked, ticket_out, &reason);
+    return weir_ask(weir, err, asked, ticket_out, &reason);
 }
 
 int weir_ping(struct weir *weir, const struct weir_request_options *options, uint64_t *ticket_out)
@@ -83,7 +82,7 @@ int weir_namespace_version(struct weir *weir, const char *name, const char *prod
     if (err == 0) {
         err = keep_version(asked, name, producer, &reason);
     }
-    return ask(weir, err, asked, ticket_out, &reason);
+    return weir_ask(weir, err, asked, ticket_out, &reason);
 }
 
 int weir_get(struct weir *weir, struct weir_id id, const struct weir_request_options *options,
@@ -94,12 +93,12 @@ int weir_get(struct weir *weir, struct weir_id id, const struct weir_request_opt
     if (weir->err != 0) {
         return weir->err;
     }
-    int err = is_id(id) ? asked_new(REQUEST_GET, options, &asked, &reason)
-                        : reason_set(&reason, ERR_INVALID, "the id is not valid");
+    int err = weir_is_event_id(id) ? asked_new(REQUEST_GET, options, &asked, &reason)
+                                   : reason_set(&reason, ERR_INVALID, "the id is not valid");
     if (err == 0) {
         asked->request.get.event = (struct event_id){.counter = id.counter, .actor = id.actor};
     }
-    return ask(weir, err, asked, ticket_out, &reason);
+    return weir_ask(weir, err, asked, ticket_out, &reason);
 }
 
 static int check_events_max(uint32_t events_max, struct reason *reason)
@@ -126,7 +125,7 @@ int weir_last(struct weir *weir, uint32_t events_max, const struct weir_request_
     if (err == 0) {
         asked->request.last.events_max = events_max;
     }
-    return ask(weir, err, asked, ticket_out, &reason);
+    return weir_ask(weir, err, asked, ticket_out, &reason);
 }
 
 int weir_page(struct weir *weir, const char *name, uint64_t last, uint32_t events_max,
@@ -150,7 +149,7 @@ int weir_page(struct weir *weir, const char *name, uint64_t last, uint32_t event
         asked->request.page.events_max = events_max;
         err = asked_keep(asked, text, &asked->request.page.name);
     }
-    return ask(weir, err, asked, ticket_out, &reason);
+    return weir_ask(weir, err, asked, ticket_out, &reason);
 }
 
 int weir_neighbor(struct weir *weir, enum weir_neighbor which, struct weir_id id,
@@ -165,7 +164,7 @@ int weir_neighbor(struct weir *weir, enum weir_neighbor which, struct weir_id id
     if (which > WEIR_NEIGHBOR_PREVIOUS) {
         err = reason_set(&reason, ERR_UNSUPPORTED, "libweir %s does not know this neighbour",
                          WEIR_VERSION);
-    } else if (which != WEIR_NEIGHBOR_FIRST && !is_id(id)) {
+    } else if (which != WEIR_NEIGHBOR_FIRST && !weir_is_event_id(id)) {
         err = reason_set(&reason, ERR_INVALID, "the id is not valid");
     }
     err = err ? err : asked_new(REQUEST_NEIGHBOR, options, &asked, &reason);
@@ -173,7 +172,7 @@ int weir_neighbor(struct weir *weir, enum weir_neighbor which, struct weir_id id
         asked->request.neighbor.which = (enum neighbor_kind)which;
         asked->request.neighbor.event = (struct event_id){.counter = id.counter, .actor = id.actor};
     }
-    return ask(weir, err, asked, ticket_out, &reason);
+    return weir_ask(weir, err, asked, ticket_out, &reason);
 }
 
 int weir_namespaces(struct weir *weir, const char *pattern, struct weir_bytes after_name,
@@ -196,7 +195,7 @@ int weir_namespaces(struct weir *weir, const char *pattern, struct weir_bytes af
                   : asked_keep(asked, bytes_of(after_name.data, after_name.length),
                                &namespaces->after_name);
     }
-    return ask(weir, err, asked, ticket_out, &reason);
+    return weir_ask(weir, err, asked, ticket_out, &reason);
 }
 
 int weir_strand(struct weir *weir, uint16_t actor, uint64_t after,
@@ -213,7 +212,7 @@ int weir_strand(struct weir *weir, uint16_t actor, uint64_t after,
     if (err == 0) {
         asked->request.strand = (struct request_strand){.actor = actor, .after = after};
     }
-    return ask(weir, err, asked, ticket_out, &reason);
+    return weir_ask(weir, err, asked, ticket_out, &reason);
 }
 
 static int check_action(const struct weir *weir, const struct weir_cluster_action *action,
@@ -262,5 +261,5 @@ int weir_cluster(struct weir *weir, const struct weir_cluster_action *action,
             .is_forced = read.is_forced,
         };
     }
-    return ask(weir, err, asked, ticket_out, &reason);
+    return weir_ask(weir, err, asked, ticket_out, &reason);
 }

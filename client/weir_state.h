@@ -40,6 +40,7 @@ struct weir {
     uint32_t silence_ms;
     int wake_fd;
     enum weir_reconnect reconnect;
+    bool continues_on_gone;
 
     enum weir_want want;
     struct instant now;   // as it was told last
@@ -86,6 +87,8 @@ struct weir {
     struct weir_event event;
     struct weir_produced produced;
     struct weir_mark mark;
+    struct weir_gone gone;
+    struct buffer gone_text; // of `gone`: its cursor
     struct weir_attached attached;
     struct weir_acked acked;
 
@@ -117,6 +120,12 @@ void weir_pump(struct weir *weir);
 
 // The outcome of a call, with its reason kept.
 int weir_refused(struct weir *weir, int err, const struct reason *reason);
+
+// Adds the request, or frees it if `err` is not 0. Returns the outcome of the program's call.
+int weir_ask(struct weir *weir, int err, struct asked *asked, uint64_t *ticket_out,
+             struct reason *reason);
+
+bool weir_is_event_id(struct weir_id id);
 
 // Whether a node is connected, and takes requests.
 static inline bool weir_is_serving(const struct weir *weir)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "client/core/core_state.h"
+#include "client/weir/outcomes.h"
 #include "proto/base/limits.h"
 #include "proto/wire/message.h"
 
@@ -60,7 +61,8 @@ int core_new(const struct core_config *config, struct instant now, struct core *
         .hello = {.version_min = PROTOCOL_VERSION_MIN,
                   .version_max = PROTOCOL_VERSION_MAX,
                   .client_name = bytes_of_text(config->name ? config->name : "libweir"),
-                  .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS,
+                  .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
+                              (config->continues_on_gone ? FEATURE_GONE : 0),
                   .token = config->token},
     };
     int err =
@@ -213,8 +215,9 @@ int refusal_err(uint32_t wire_error)
     switch ((enum wire_error)wire_error) {
     case WIRE_NOT_FOUND:
     case WIRE_NOT_IN_FLIGHT:
-    case WIRE_GONE:
         return ERR_NOT_FOUND;
+    case WIRE_GONE:
+        return WEIR_ERR_GONE;
     case WIRE_TIMEOUT:
         return ERR_TIMEOUT;
     case WIRE_DISK_FULL:

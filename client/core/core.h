@@ -19,6 +19,7 @@ struct core_config {
     uint32_t hello_timeout_ms; // 10 s
     uint32_t silence_ms;       // fails when nothing was heard for so long while something is
                                // awaited, a ping included: 20 s
+    bool continues_on_gone;    // announces FEATURE_GONE
 };
 
 enum notice_kind {

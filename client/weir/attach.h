@@ -130,7 +130,7 @@ struct weir_acked {
 
 // Attaches. No connection is needed yet. *attachment_out is a number like that of a subscription,
 // never 0, but weir_cursor does not accept it. The notices of an attachment are ATTACHED, EVENT,
-// MARK (CAUGHT_UP, HEARTBEAT, MOVED), ACKED and END.
+// MARK (CAUGHT_UP, HEARTBEAT, MOVED, GONE), ACKED and END.
 //
 // The attachment ends with WEIR_ERR_NOT_FOUND (the subscription does not exist, and no definition
 // was given), WEIR_ERR_BUSY (it has its maximum number of programs), WEIR_ERR_DENIED (the node
@@ -251,6 +251,7 @@ struct weir_subscription_row {
     uint64_t redelivered;     // how many of these were not delivered for the first time
     uint64_t acked;
     uint64_t parked;
+    const struct weir_gone *gone; // from weir_subscriptions_show: its last notice; or NULL
 };
 
 // SUBSCRIPTIONS: takes the next row of a result, like weir_result_event.

@@ -24,6 +24,12 @@ enum weir_reconnect {
     WEIR_RECONNECT_NEVER = 2, // also not when the connection is lost
 };
 
+// What a subscription or attachment does if events that it has not handed out are removed or lost.
+enum weir_on_gone {
+    WEIR_ON_GONE_FAIL = 0,     // it ends with WEIR_ERR_GONE
+    WEIR_ON_GONE_CONTINUE = 1, // it hands out WEIR_MARK_GONE, and then the events that are left
+};
+
 struct weir_options {
     size_t size;
 
@@ -74,6 +80,8 @@ struct weir_options {
     const char *token; // who the client is, "weir_..."; NULL: nobody. Without TLS, a client of
                        // weir_open only gives it to nodes on its own machine
     bool insecure;     // for weir_open: also to others, where everyone on the way can read it
+
+    uint64_t on_gone; // an enum weir_on_gone; this wide, so that it lies past 0.2.0's padding
 };
 
 // Makes a client that does no I/O. Nothing happens before the first weir_tick. `now_ns`: see

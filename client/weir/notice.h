@@ -6,6 +6,7 @@
 #include "outcomes.h"
 #include "produce.h"
 #include "request.h"
+#include "subscribe.h"
 #include "values.h"
 
 #include <stdbool.h>
@@ -41,12 +42,14 @@ enum weir_mark_kind {
     WEIR_MARK_WAITING = 5,  // stable order waits for the member at.actor, known up to at.counter
     WEIR_MARK_MOVED = 6,    // another node coordinates the durable subscription now: events in
                             // flight may be delivered again
+    WEIR_MARK_GONE = 7,     // events may be missing: see `gone`; only with WEIR_ON_GONE_CONTINUE
 };
 
 struct weir_mark {
     enum weir_mark_kind kind;
-    uint64_t passed;   // events that this node has looked at for the subscription
-    struct weir_id at; // FRONTIER, WAITING
+    uint64_t passed;              // events that this node has looked at for the subscription
+    struct weir_id at;            // FRONTIER, WAITING
+    const struct weir_gone *gone; // GONE; otherwise NULL
 };
 
 enum weir_end_reason {
@@ -61,6 +64,9 @@ struct weir_end {
     int err;            // ERROR: INVALID, TIMEOUT, CORRUPT, UNSUPPORTED, BUSY, ...
     const char *text;   // ERROR: why, for people; otherwise NULL
     uint64_t delivered; // events handed out, from all nodes that served it
+    // WEIR_ERR_GONE: the cursor from which a new subscription continues after the removed events.
+    // NULL if that would skip other events: then use WEIR_ON_GONE_CONTINUE.
+    const char *resume_cursor;
 };
 
 struct weir_connection {

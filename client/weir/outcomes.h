@@ -36,6 +36,8 @@ enum weir_err {
     WEIR_ERR_CONFLICT = -32,     // the namespace is not at the expected version
     WEIR_ERR_STALE_EPOCH = -33,  // the producer has used a higher epoch
     WEIR_ERR_SEQUENCE_GAP = -34, // the sequence is not the producer's next
+
+    WEIR_ERR_GONE = -35, // events that were asked for are removed or lost: see enum weir_on_gone
 };
 
 // Positive outcomes.

@@ -142,6 +142,8 @@ enum weir_result_kind {
     WEIR_RESULT_STRAND = 8,
     WEIR_RESULT_BARRIER = 9,
     WEIR_RESULT_VERSION = 10,
+    WEIR_RESULT_REMOVED = 11,   // weir_result_unreached
+    WEIR_RESULT_RETENTION = 12, // weir_result_policy
 };
 
 struct weir_node_status {
@@ -159,8 +161,11 @@ struct weir_node_status {
     uint64_t memory_bytes;
     uint64_t disk_used_bytes;
     uint64_t disk_free_bytes;
-    uint64_t index_behind; // events that are not in the index of namespaces yet
-    uint32_t format;       // of its cluster: 1, or 2 with numbered events
+    uint64_t index_behind;     // events that are not in the index of namespaces yet
+    uint32_t format;           // of its cluster: 1, or 2 with numbered events
+    uint64_t log_bytes;        // size of the log's files; 0 from nodes up to 0.2.0
+    uint64_t removals_pending; // removals that wait to be swept
+    uint64_t compaction_bytes; // swept, and waiting to leave the files
 };
 
 struct weir_cluster_status {
@@ -187,6 +192,7 @@ struct weir_cluster_status {
 };
 
 struct weir_access_answer; // see weir/access.h
+struct weir_removed;       // see weir/retention.h
 
 // Valid as long as its notice, or until the next call of weir_wait_result.
 struct weir_result {
@@ -206,6 +212,7 @@ struct weir_result {
     bool has_sequence;        // VERSION: the producer has stored events in the namespace
     uint64_t epoch;           // its last epoch,
     uint64_t sequence;        // and the last sequence stored in that epoch
+    const struct weir_removed *removed; // REMOVED, RETENTION
 };
 
 // These functions take the contents of a result, one item at a time. What an item points to is
@@ -224,6 +231,7 @@ struct weir_namespace {
     uint64_t first_timestamp_ms;
     uint64_t last_timestamp_ms;
     uint64_t version; // the number of its last numbered event; 0: it has none
+    bool is_at_most;  // the counts and ids may still include removed events
 };
 WEIR_API int weir_result_namespace(const struct weir_result *result,
                                    const struct weir_namespace **row_out) WEIR_MUST_CHECK;

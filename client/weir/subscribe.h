@@ -73,6 +73,16 @@ struct weir_subscribe_options {
     uint64_t number_min;
 };
 
+// Events of these names, up to this cursor, were removed or lost. The notice may be needless: the
+// node does not know whether the subscription would have matched any of them.
+struct weir_gone {
+    struct weir_bytes names; // a namespace or a pattern
+    const char *up_to;       // a cursor
+    bool is_partial;         // only some of these events: single ids, or those with a time to live
+    bool is_lost;            // they were given up with `weir cluster lost`
+    bool has_others;         // other names or patterns lost events too
+};
+
 // Begins a subscription. `options` may be NULL: all events from the beginning, without end. No
 // connection is needed yet. *subscription_out is never 0. WEIR_ERR_INVALID (a pattern, name,
 // attribute or cursor is not valid: see weir_reason_text), WEIR_ERR_LIMIT (more than 1,024

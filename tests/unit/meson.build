@@ -432,6 +432,7 @@ unit_tests += {
       'weir_numbered',
       'weir_produce',
       'weir_requests',
+      'weir_retention',
       'weir_subscribe',
       'weir_subscriptions',
     ],

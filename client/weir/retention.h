@@ -1,0 +1,91 @@
+// Removing events, and policies that remove them.
+//
+// These requests need an administrator, as weir_access does, and a cluster of format 2: otherwise
+// the result is WEIR_ERR_DENIED or WEIR_ERR_UNSUPPORTED. Lists and dry runs only read. The other
+// requests are never repeated: their result is WEIR_ERR_CLOSED if the connection was lost before
+// they were sent, and WEIR_ERR_UNKNOWN if it was lost before the answer.
+#pragma once
+
+#include "client.h"
+#include "outcomes.h"
+#include "request.h"
+#include "values.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+// Set either `id` or `name`.
+struct weir_removal {
+    size_t size;
+    struct weir_id id;        // one event
+    const char *name;         // the events of exactly this namespace
+    struct weir_id before_id; // with `name`: only events with a lower id; zeros: no bound
+    uint64_t before_time_ms;  // with `name`: only events before this time; UTC; 0: no bound
+    bool is_now;              // the result waits until the bytes have left the node's files
+    bool is_dry_run;          // count the events, and remove nothing
+};
+
+// Removes events from all nodes, for good. The result has `removed`; it is WEIR_ERR_NOT_FOUND if no
+// event has the id. Outcomes as for all requests (weir/request.h).
+WEIR_API int weir_remove(struct weir *weir, const struct weir_removal *removal,
+                         const struct weir_request_options *options,
+                         uint64_t *ticket_out) WEIR_MUST_CHECK;
+
+enum weir_retention_kind {
+    WEIR_RETENTION_LIST = 0,   // all policies: weir_result_policy
+    WEIR_RETENTION_SET = 1,    // replaces the policy that has the same pattern
+    WEIR_RETENTION_DELETE = 2, // the events that the policy has removed stay removed
+};
+
+// SET needs at least one limit. A limit of 0 is not set. An event goes if any limit says so.
+struct weir_retention_action {
+    size_t size;
+    enum weir_retention_kind kind;
+    const char *pattern; // SET, DELETE
+    uint64_t age_ms;
+    uint64_t events; // of all matching namespaces together
+    uint64_t bytes;  // of all matching namespaces together, uncompressed
+    uint64_t last;   // events of each matching namespace; at most 65,536
+    bool is_dry_run; // SET: count the events that would go, and change nothing
+};
+
+// Lists, sets or deletes retention policies, which hold on all nodes. The result has `removed`.
+// Outcomes as for all requests.
+WEIR_API int weir_retention(struct weir *weir, const struct weir_retention_action *action,
+                            const struct weir_request_options *options,
+                            uint64_t *ticket_out) WEIR_MUST_CHECK;
+
+// The events that a removal or a new policy takes, counted on the connected node.
+struct weir_removed {
+    uint64_t events;
+    uint64_t bytes;         // uncompressed
+    bool is_at_least;       // the node stopped counting early
+    struct weir_bytes text; // a remark for people; may be empty
+};
+
+// REMOVED: takes the actor of the next member that the node did not reach. That member serves the
+// events until it is back, and events that only it holds are not removed. WEIR_NOTHING: no more.
+WEIR_API int weir_result_unreached(const struct weir_result *result,
+                                   uint16_t *actor_out) WEIR_MUST_CHECK;
+
+// The limits are those of struct weir_retention_action.
+struct weir_policy {
+    struct weir_bytes pattern;
+    uint64_t age_ms;
+    uint64_t events;
+    uint64_t bytes;
+    uint64_t last;
+};
+
+// RETENTION, from LIST: takes the next policy, like weir_result_event.
+WEIR_API int weir_result_policy(const struct weir_result *result,
+                                const struct weir_policy **policy_out) WEIR_MUST_CHECK;
+
+#ifdef __cplusplus
+}
+#endif
