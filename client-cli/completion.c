@@ -124,6 +124,7 @@ static const char *values_of(const struct command *command, const struct argp_op
                ? (command == &command_bench ? "any" : "any none exists")
            : strcmp(option->name, "order") == 0     ? "arrival stable"
            : strcmp(option->name, "ack") == 0       ? "auto manual"
+           : strcmp(option->name, "on-gone") == 0   ? "continue fail"
            : strcmp(option->name, "group-key") == 0 ? "none namespace attribute:"
                                                     : NULL;
 }
@@ -206,6 +207,7 @@ static void write_bash_values(FILE *out, const struct cli *cli)
           "        *' --from') words='beginning end' ;;\n"
           "        *' --order') words='arrival stable' ;;\n"
           "        *' --ack') words='auto manual' ;;\n"
+          "        *' --on-gone') words='continue fail' ;;\n"
           "        *' --group-key') words='none namespace attribute:' ;;\n"
           "        get' --output'|consume' --output'|last' --output') words='human json raw data' "
           ";;\n"

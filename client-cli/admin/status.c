@@ -42,6 +42,9 @@ static int print_json(struct output *output, const struct weir_result *result, c
         .disk_used_bytes = status->disk_used_bytes,
         .disk_free_bytes = status->disk_free_bytes,
         .index_behind = status->index_behind,
+        .log_bytes = status->log_bytes,
+        .removals_pending = status->removals_pending,
+        .compaction_bytes = status->compaction_bytes,
     };
     struct json_writer to = {.out = &output->buffer};
     status_json_open_node(&to, &reply);
@@ -106,6 +109,20 @@ static int print_identity(struct output *output, const struct weir_node_status *
                        status->cluster, status->actor, status->node, cursor);
 }
 
+static int print_log(struct output *output, const struct weir_node_status *status)
+{
+    char log[BYTES_TEXT_SIZE];
+    char compaction[BYTES_TEXT_SIZE];
+    if ((status->log_bytes | status->removals_pending | status->compaction_bytes) == 0) {
+        return 0; // the node is too old to say
+    }
+    bytes_format(status->log_bytes, log);
+    bytes_format(status->compaction_bytes, compaction);
+    return output_text(
+        output, "Log on disk:   %s\nTo be swept:   %" PRIu64 " removal%s, %s to compact\n", log,
+        status->removals_pending, status->removals_pending == 1 ? "" : "s", compaction);
+}
+
 static int print_human(struct output *output, const struct weir_result *result, const char *cursor,
                        const char *access)
 {
@@ -135,6 +152,9 @@ static int print_human(struct output *output, const struct weir_result *result, 
         "Memory:        %s\nDisk:          %s used, %s free\nIndex behind:  %" PRIu64 " event%s\n",
         status->events, bytes, status->namespaces, status->connections, status->subscriptions,
         memory, disk_used, disk_free, status->index_behind, status->index_behind == 1 ? "" : "s");
+    if (err == 0) {
+        err = print_log(output, status);
+    }
     return err != 0 ? err : print_alarms(output, result);
 }
 

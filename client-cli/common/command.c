@@ -137,6 +137,9 @@ int cli_status(int err)
     if (err == WEIR_ERR_STALE_EPOCH || err == WEIR_ERR_SEQUENCE_GAP) {
         return STATUS_FENCED;
     }
+    if (err == WEIR_ERR_GONE) {
+        return STATUS_GONE;
+    }
     switch ((enum err)err) {
     case ERR_NONE:
         return STATUS_OK;
@@ -199,6 +202,7 @@ int cli_open_known(const struct cli *cli, struct weir_options *options, int64_t 
     options->name = "weir " WEIR_VERSION;
     options->connect_timeout_ms = CONNECT_TIMEOUT_MS;
     options->wake_fd = cli->wake_fd;
+    options->on_gone = cli->connection.fails_on_gone ? WEIR_ON_GONE_FAIL : WEIR_ON_GONE_CONTINUE;
     int err = connection_options_secure(&cli->connection, options, token, &why);
     if (err != 0) {
         cli_say("%s", why.text);

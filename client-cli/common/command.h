@@ -20,9 +20,10 @@ enum {
     STATUS_NOT_EQUAL = 6, // the members of the cluster do not hold the same
     STATUS_TIMED_OUT = 7,
     STATUS_SKIPPED = 8,     // produced, but for lines that were passed over as asked
-    STATUS_NOT_CURRENT = 9, // saved, but other members may have newer events
+    STATUS_NOT_CURRENT = 9, // saved or removed, but other members may have newer events
     STATUS_CONFLICT = 10,   // the namespace is not at the expected version
     STATUS_FENCED = 11,     // the producer's epoch is stale, or its sequence has a gap
+    STATUS_GONE = 12,       // --on-gone fail: events were removed or lost
     STATUS_SIGNAL = 128,    // plus the signal's number
 };
 
@@ -79,6 +80,8 @@ extern const struct command command_namespaces;
 extern const struct command command_ping;
 extern const struct command command_produce;
 extern const struct command command_restore;
+extern const struct command command_retention;
+extern const struct command command_rm;
 extern const struct command command_status;
 extern const struct command command_subscriptions;
 

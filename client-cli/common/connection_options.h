@@ -27,6 +27,7 @@ struct connection_options {
     bool is_insecure;
     bool is_verbose;
     bool is_quiet;
+    bool fails_on_gone; // set by gone_options_argp
 };
 
 // A parser for use as a child; its input is a struct connection_options.

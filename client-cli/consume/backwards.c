@@ -4,6 +4,7 @@
 
 #include "client-cli/consume/backwards.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 enum { PAGE_EVENTS_FIRST = 64, PAGE_EVENTS_MAX = 8192 };
@@ -15,8 +16,10 @@ struct backwards {
     struct output output;
     struct weir_event *events; // room for PAGE_EVENTS_MAX; views of the current page
     uint64_t next;             // the highest number that is not printed yet; 0: the end
+    uint64_t expected;         // one below the last printed number; above `next` after empty pages
     uint64_t left;             // events until the limit
     uint32_t page_events;
+    bool has_failed; // at a gap, with --on-gone fail
 };
 
 static int find_first(struct backwards *backwards)
@@ -32,6 +35,7 @@ static int find_first(struct backwards *backwards)
     }
     uint64_t version = result->version;
     backwards->next = options->from > 0 && options->from < version ? options->from : version;
+    backwards->expected = backwards->next;
     return read_options_raise(options->read, result);
 }
 
@@ -52,24 +56,41 @@ static int take_events(struct backwards *backwards, const struct weir_result *pa
     return outcome == WEIR_NOTHING ? 0 : outcome;
 }
 
+// Numbers have no gaps, so the events between `number` and the last printed number were removed or
+// lost. Returns whether to go on.
+static bool pass_gap(struct backwards *backwards, uint64_t number)
+{
+    if (number >= backwards->expected) {
+        return true;
+    }
+    cli_say("events of %s with the numbers %" PRIu64 " to %" PRIu64 " are gone",
+            backwards->options->name, number + 1, backwards->expected);
+    backwards->has_failed = backwards->cli->connection.fails_on_gone;
+    return !backwards->has_failed;
+}
+
 static int print_page(struct backwards *backwards, const struct weir_result *page, uint32_t asked)
 {
     uint32_t count = 0;
     int err = take_events(backwards, page, asked, &count);
     for (uint32_t i = count; err == 0 && i > 0; i--) {
-        err =
-            print_event(&backwards->output, backwards->options->format, &backwards->events[i - 1]);
+        const struct weir_event *event = &backwards->events[i - 1];
+        if (!pass_gap(backwards, event->number)) {
+            return 0;
+        }
+        backwards->expected = event->number - 1;
+        err = print_event(&backwards->output, backwards->options->format, event);
     }
     if (err != 0) {
         return err;
     }
-    if (count == 0) { // these events were given up as lost
-        backwards->next -= asked;
-        return 0;
-    }
-    backwards->next = backwards->events[0].number - 1;
+    backwards->next = count > 0 ? backwards->expected : backwards->next - asked;
     backwards->left -= count;
-    backwards->page_events = 2 * count < PAGE_EVENTS_MAX ? 2 * count : PAGE_EVENTS_MAX;
+    uint32_t more = 2 * (count > 0 ? count : asked);
+    backwards->page_events = more < PAGE_EVENTS_MAX ? more : PAGE_EVENTS_MAX;
+    if (backwards->next == 0) {
+        (void)pass_gap(backwards, 0);
+    }
     return 0;
 }
 
@@ -79,7 +100,7 @@ static int print_pages(struct backwards *backwards)
     int status = STATUS_OK;
     // Output stays in the buffer only if its reader has gone.
     while (status == STATUS_OK && backwards->output.buffer.length == 0 && backwards->next > 0 &&
-           backwards->left > 0) {
+           backwards->left > 0 && !backwards->has_failed) {
         uint64_t most = backwards->next < backwards->left ? backwards->next : backwards->left;
         uint32_t asked = most < backwards->page_events ? (uint32_t)most : backwards->page_events;
         const struct weir_result *page;
@@ -91,7 +112,7 @@ static int print_pages(struct backwards *backwards)
             status = output_end(&backwards->output, print_page(backwards, page, asked));
         }
     }
-    return status;
+    return status == STATUS_OK && backwards->has_failed ? STATUS_GONE : status;
 }
 
 static int read_backwards(struct backwards *backwards)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client-cli/common/command.h"
+#include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/consume/backwards.h"
 #include "client-cli/consume/consumer.h"
@@ -316,6 +317,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         state->child_inputs[1] = &options->read;
         state->child_inputs[2] = &options->durable;
         state->child_inputs[3] = &options->durable.definition;
+        state->child_inputs[4] = options->connection;
         return 0;
     case 'n':
         patterns_add(&options->patterns, argument, state);
@@ -371,11 +373,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-static const struct argp_child children[] = {{&connection_options_argp, 0, NULL, 0},
-                                             {&read_options_argp, 0, NULL, 0},
-                                             {&subscription_options_argp, 0, NULL, 0},
-                                             {&sharing_options_argp, 0, NULL, 0},
-                                             {0}};
+static const struct argp_child children[] = {
+    {&connection_options_argp, 0, NULL, 0},   {&read_options_argp, 0, NULL, 0},
+    {&subscription_options_argp, 0, NULL, 0}, {&sharing_options_argp, 0, NULL, 0},
+    {&gone_options_argp, 0, NULL, 0},         {0}};
 
 static const struct argp consume_argp = {
     .options = option_table,

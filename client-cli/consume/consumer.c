@@ -16,6 +16,7 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/export_marks.h"
+#include "client-cli/common/gone_notices.h"
 #include "client-cli/common/losses.h"
 #include "client-cli/common/progress.h"
 #include "client-cli/common/wakes.h"
@@ -64,6 +65,7 @@ struct consumer {
     struct instant rest_due; // when to ask whether anybody has what is missing; INSTANT_NEVER: not
     uint64_t rest_ticket;    // asks that; 0: it does not
     uint16_t waits_for;      // what -v said of stable order last; 0: nothing
+    uint64_t gone_said;      // see gone_say
     int status;              // the exit status, once a step returns DONE
 };
 
@@ -318,6 +320,9 @@ static enum step on_mark(struct consumer *consumer, const struct weir_mark *mark
         return print_frontier(consumer, mark->at);
     } else if (mark->kind == WEIR_MARK_WAITING) {
         say_waiting(consumer, mark->at.actor);
+    } else if (mark->kind == WEIR_MARK_GONE) {
+        progress_clear(&consumer->progress);
+        gone_say(mark->gone, &consumer->gone_said);
     }
     return STEP_ON;
 }
@@ -490,8 +495,7 @@ static enum step on_end(struct consumer *consumer, const struct weir_end *end)
     }
     if (step == STEP_ON && end->reason == WEIR_END_ERROR) {
         progress_clear(&consumer->progress);
-        cli_say("%s", end->text);
-        return done(consumer, cli_status(end->err));
+        return done(consumer, gone_say_end(end));
     }
     if (step == STEP_ON && consumer->printed == 0) {
         say_nothing_printed(consumer);

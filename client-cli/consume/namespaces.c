@@ -56,7 +56,8 @@ static const struct argp namespaces_argp = {
     .parser = parse,
     .args_doc = "[PATTERN]",
     .doc = "List namespaces, with their size and latest event.\v"
-           "A namespace with numbered events also shows its version: its last number.\n\n"
+           "A namespace with numbered events also shows its version: its last number. "
+           "Counts that may still include removed events are marked \"at most\".\n\n"
            "Examples:\n"
            "  weir namespaces\n"
            "  weir namespaces '/food/**'\n"
@@ -79,6 +80,9 @@ static int print_row_human(struct output *output, const struct weir_namespace *r
     if (err == 0 && row->version > 0) { // after the name, so that scripts keep their columns
         err = output_text(output, "  (version %" PRIu64 ")", row->version);
     }
+    if (err == 0 && row->is_at_most) {
+        err = output_text(output, "  (at most)");
+    }
     return err != 0 ? err : output_text(output, "\n");
 }
 
@@ -96,6 +100,9 @@ static int print_row_json(struct output *output, const struct weir_namespace *ro
     err = err != 0 ? err : json_append_string(&output->buffer, bytes_from(row->name));
     if (err == 0 && row->version > 0) {
         err = output_text(output, ",\"version\":%" PRIu64, row->version);
+    }
+    if (err == 0 && row->is_at_most) {
+        err = output_text(output, ",\"at_most\":true");
     }
     return err != 0 ? err
                     : output_text(output,

@@ -142,6 +142,7 @@ static const struct argp_option selection_table[] = {
     {"not-before", OPTION_NOT_BEFORE, "TIME", 0, "Only events from this time on", 11},
     {"order", OPTION_ORDER, "ORDER", 0,
      "arrival, or stable: the same sequence on every node (default: arrival)", 11},
+    {"o", OPTION_ORDER, "ORDER", OPTION_HIDDEN, NULL, 11}, // short for it in 0.2.0
     {0},
 };
 

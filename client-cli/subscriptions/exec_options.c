@@ -2,6 +2,7 @@
 
 #include "client-cli/subscriptions/exec_options.h"
 
+#include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
 #include "proto/text/parse.h"
 
@@ -74,6 +75,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         for (int i = 1; i <= 3; i++) {
             state->child_inputs[i] = &options->definition;
         }
+        state->child_inputs[4] = options->connection;
         return 0;
     case OPTION_SUBSCRIPTION:
         options->subscription = argument;
@@ -111,11 +113,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-static const struct argp_child children[] = {{&connection_options_argp, 0, NULL, 0},
-                                             {&start_options_argp, 0, NULL, 0},
-                                             {&selection_options_argp, 0, NULL, 0},
-                                             {&sharing_options_argp, 0, NULL, 0},
-                                             {0}};
+static const struct argp_child children[] = {
+    {&connection_options_argp, 0, NULL, 0}, {&start_options_argp, 0, NULL, 0},
+    {&selection_options_argp, 0, NULL, 0},  {&sharing_options_argp, 0, NULL, 0},
+    {&gone_options_argp, 0, NULL, 0},       {0}};
 
 const struct argp exec_argp = {
     .options = option_table,

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "client-cli/common/gone_notices.h"
 #include "client-cli/subscriptions/definition_found.h"
 
 enum {
@@ -132,10 +133,7 @@ static int end_status(const struct group_member *member, const struct weir_end *
         }
         return STATUS_NOT_FOUND;
     case WEIR_END_ERROR:
-        if (!member->has_said_end) {
-            cli_say("%s", end->text ? end->text : weir_err_text(end->err));
-        }
-        return cli_status(end->err);
+        return member->has_said_end ? cli_status(end->err) : gone_say_end(end);
     case WEIR_END_REACHED:
     case WEIR_END_STOPPED:
         break;
@@ -206,6 +204,8 @@ bool group_member_notice(struct group_member *member, const struct weir_notice *
                             member->name);
         } else if (notice->mark->kind == WEIR_MARK_CAUGHT_UP) {
             cli_say_verbose(member->cli, "caught up");
+        } else if (notice->mark->kind == WEIR_MARK_GONE) {
+            gone_say(notice->mark->gone, &member->gone_said);
         }
         return false;
     case WEIR_NOTICE_END:

@@ -27,8 +27,9 @@ struct group_member {
     bool has_created; // the subscription
     bool is_full;     // fewer places than it asked for, and that was said
     bool has_said_end;
-    bool has_ended;   // no place is left
-    uint64_t refused; // acknowledgements that were not counted
+    bool has_ended;     // no place is left
+    uint64_t refused;   // acknowledgements that were not counted
+    uint64_t gone_said; // see gone_say
 };
 
 // The tag of the signals' descriptor in member->wakes; other tags are the caller's.

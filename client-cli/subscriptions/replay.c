@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/gone_notices.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
 #include "client-cli/subscriptions/backlog.h"
@@ -346,6 +347,8 @@ static int only_say(struct replay *replay, struct output *output)
         outcome = weir_wait_next(weir, -1, &notice);
         if (outcome == 0 && notice->kind == WEIR_NOTICE_EVENT) {
             outcome = print_one(replay, output, notice->event);
+        } else if (outcome == 0 && notice->kind == WEIR_NOTICE_MARK && notice->mark->gone) {
+            gone_say(notice->mark->gone, &replay->member.gone_said);
         }
         is_over = outcome != 0 || notice->kind == WEIR_NOTICE_END;
     }

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "client-cli/common/gone_notices.h"
 #include "client-cli/common/status_text.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json.h"
@@ -168,6 +169,15 @@ static int print_consumers(struct output *output, const struct weir_result *resu
     return err == WEIR_NOTHING ? 0 : err;
 }
 
+static int print_gone(struct output *output, const struct weir_gone *gone)
+{
+    if (output_text(output, "  last notice  ") != 0 ||
+        gone_append_text(&output->buffer, gone) != 0) {
+        return ERR_MEMORY;
+    }
+    return output_text(output, "\n");
+}
+
 int subscriptions_print_whole(struct output *output, const struct weir_subscription_row *row,
                               const struct weir_result *result)
 {
@@ -182,6 +192,9 @@ int subscriptions_print_whole(struct output *output, const struct weir_subscript
     err = err != 0 ? err : output_text(output, "\n");
     err = err != 0 ? err : print_coordinated(output, row);
     err = err != 0 ? err : print_consumers(output, result);
+    if (err == 0 && row->gone) {
+        err = print_gone(output, row->gone);
+    }
     if (err == 0 && row->voids > 0) {
         char last[WEIR_ID_TEXT_SIZE];
         weir_id_format(row->void_last, last);
@@ -312,6 +325,20 @@ static int json_consumers(struct output *output, const struct weir_result *resul
     return err == WEIR_NOTHING ? output_text(output, "]") : err;
 }
 
+static int json_gone(struct output *output, const struct weir_gone *gone)
+{
+    if (!gone) {
+        return output_text(output, ",\"gone\":null");
+    }
+    struct json_writer to = {.out = &output->buffer};
+    json_write_field(&to, ",\"gone\":{\"names\":", bytes_of_weir(gone->names));
+    json_write_field(&to, ",\"up_to\":", bytes_of_text(gone->up_to));
+    json_write_format(&to, ",\"partial\":%s,\"lost\":%s,\"others\":%s}",
+                      gone->is_partial ? "true" : "false", gone->is_lost ? "true" : "false",
+                      gone->has_others ? "true" : "false");
+    return to.err;
+}
+
 int subscriptions_print_json(struct output *output, const struct weir_subscription_row *row,
                              const struct weir_result *result)
 {
@@ -334,6 +361,9 @@ int subscriptions_print_json(struct output *output, const struct weir_subscripti
     err = err != 0 ? err : json_coordinated(output, row);
     if (err == 0 && result) {
         err = json_consumers(output, result);
+    }
+    if (err == 0 && result) {
+        err = json_gone(output, row->gone);
     }
     return err != 0 ? err : output_text(output, "}\n");
 }

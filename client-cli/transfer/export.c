@@ -14,6 +14,7 @@
 
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/format_options.h"
+#include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/whole_file.h"
 #include "client-cli/consume/consumer.h"
@@ -44,6 +45,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct options *options = state->input;
     switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[1] = options->common.connection;
+        return format_options_parse(key, argument, state);
     case 'n':
         patterns_add(&options->patterns, argument, state);
         return 0;
@@ -51,6 +55,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return format_options_parse(key, argument, state);
     }
 }
+
+static const struct argp_child children[] = {
+    {&connection_options_argp, 0, NULL, 0}, {&gone_options_argp, 0, NULL, 0}, {0}};
 
 static const struct argp export_argp = {
     .options = option_table,
@@ -67,7 +74,7 @@ static const struct argp export_argp = {
            "  weir export events.json\n"
            "  weir export orders.json -n '/orders/**'\n"
            "  weir export - | zstd > events.json.zst",
-    .children = connection_children,
+    .children = children,
 };
 
 static int say_errno(const char *what, const char *path)

@@ -69,6 +69,28 @@ bool parse_duration_ms(const char *text, uint64_t *ms_out)
     return true;
 }
 
+bool parse_size(const char *text, uint64_t *bytes_out)
+{
+    static const char units[] = "KMGT";
+    uint64_t number;
+    unsigned shift = 0;
+    if (!take_number(&text, &number)) {
+        return false;
+    }
+    if (*text) {
+        const char *unit = strchr(units, toupper((unsigned char)*text));
+        if (!unit || (text[1] && strcmp(text + 1, "B") != 0 && strcmp(text + 1, "iB") != 0)) {
+            return false;
+        }
+        shift = 10 * (unsigned)(unit - units + 1);
+    }
+    if (number > UINT64_MAX >> shift) {
+        return false;
+    }
+    *bytes_out = number << shift;
+    return true;
+}
+
 // Exactly `digits` digits, at most `max`.
 static bool take_digits(const char **text, int digits, unsigned max, unsigned *out)
 {

@@ -59,6 +59,10 @@ void status_json_write_numbers(struct json_writer *to, const struct reply_status
                       status->events, status->bytes, status->namespaces, status->connections,
                       status->subscriptions, status->memory_bytes, status->disk_used_bytes,
                       status->disk_free_bytes, status->index_behind);
+    json_write_format(to,
+                      ",\"log_bytes\":%" PRIu64 ",\"removals_pending\":%" PRIu64
+                      ",\"compaction_bytes\":%" PRIu64,
+                      status->log_bytes, status->removals_pending, status->compaction_bytes);
 }
 
 // --- A cluster ---------------------------------------------------------------------------------

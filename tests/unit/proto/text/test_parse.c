@@ -46,6 +46,22 @@ START_TEST(durations_are_sums_of_units)
 }
 END_TEST
 
+START_TEST(sizes_have_binary_units)
+{
+    static const char *const wrong[] = {"",   "G",   "-1",    "1.5G",     "1 G",
+                                        "1P", "1Gb", "1GiBs", "16777216T"};
+    uint64_t bytes;
+    ck_assert(parse_size("4096", &bytes) && bytes == 4096);
+    ck_assert(parse_size("3k", &bytes) && bytes == 3072);
+    ck_assert(parse_size("500MB", &bytes) && bytes == UINT64_C(500) << 20);
+    ck_assert(parse_size("10GiB", &bytes) && bytes == UINT64_C(10) << 30);
+    ck_assert(parse_size("16777215T", &bytes) && bytes == UINT64_C(16777215) << 40);
+    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+        ck_assert_msg(!parse_size(wrong[i], &bytes), "%s", wrong[i]);
+    }
+}
+END_TEST
+
 START_TEST(timestamps_are_rfc_3339)
 {
     static const struct {
@@ -95,6 +111,7 @@ int main(void)
     Suite *suite = suite_create("proto/text/parse");
     suite_add(suite, numbers_are_plain_and_bounded);
     suite_add(suite, durations_are_sums_of_units);
+    suite_add(suite, sizes_have_binary_units);
     suite_add(suite, timestamps_are_rfc_3339);
     return check_main(suite);
 }

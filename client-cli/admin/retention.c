@@ -1,0 +1,309 @@
+// Lists, sets and deletes retention policies. Setting a policy removes events, so a dry run first
+// gives the numbers for a question.
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "client-cli/admin/removed_text.h"
+#include "client-cli/common/administrator.h"
+#include "client-cli/common/confirm.h"
+#include "client-cli/common/option_values.h"
+#include "client-cli/common/status_text.h"
+#include "client-cli/common/views.h"
+#include "proto/text/parse.h"
+
+enum { OPTION_AGE = 0x200, OPTION_EVENTS, OPTION_BYTES, OPTION_LAST, OPTION_DRY_RUN, OPTION_JSON };
+enum { LIMIT_TEXT_SIZE = 32, QUESTION_SIZE = PATTERN_BYTES_MAX + 256 };
+enum { LAST_MAX = 65536 }; // the limit of libweir
+
+struct options {
+    struct connection_options *connection;
+    struct weir_retention_action action;
+    enum format format;
+    const char *word; // the action's; NULL: not given
+    bool is_sure;
+};
+
+static const struct argp_option option_table[] = {
+    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (one object per line) (default: human)",
+     0},
+    {"json", OPTION_JSON, NULL, OPTION_HIDDEN, NULL, 0}, // short for --output json
+
+    {NULL, 0, NULL, 0, "For set:", 1},
+    {"age", OPTION_AGE, "DURATION", 0, "Keep events for this long, such as 12h or 7d", 1},
+    {"events", OPTION_EVENTS, "N", 0, "Keep the newest N events of all these namespaces together",
+     1},
+    {"bytes", OPTION_BYTES, "SIZE", 0,
+     "Keep the newest events up to this uncompressed size, such as 500M or 10G (K, M, G and T are "
+     "powers of 1024)",
+     1},
+    {"last", OPTION_LAST, "N", 0, "Keep the last N events of each namespace (at most 65536)", 1},
+    {"dry-run", OPTION_DRY_RUN, NULL, 0, "Only count the events that would go now", 1},
+    {"yes", 'y', NULL, 0, "Do not ask; needed without a terminal", 1},
+
+    {NULL, 0, NULL, 0, "Connection:", 90},
+    {0},
+};
+
+static const struct action actions[] = {
+    [WEIR_RETENTION_LIST] = {"list"},
+    [WEIR_RETENTION_SET] = {"set"},
+    [WEIR_RETENTION_DELETE] = {"delete"},
+    {0},
+};
+
+static void set_word(struct options *options, const char *text, struct argp_state *state)
+{
+    struct weir_retention_action *action = &options->action;
+    struct weir_reason reason;
+    if (!options->word) {
+        action->kind = (enum weir_retention_kind)actions_parse(actions, text, state);
+        options->word = text;
+        return;
+    }
+    if (action->kind == WEIR_RETENTION_LIST || action->pattern) {
+        argp_error(state, "unexpected argument '%s'%s", text,
+                   action->pattern ? ": quote the pattern, or the shell expands it" : "");
+    }
+    if (weir_pattern_check(text, &reason) != 0) {
+        argp_error(state, "'%s' is not a pattern: %s", text, reason.text);
+    }
+    action->pattern = text;
+}
+
+static void check_together(const struct options *options, struct argp_state *state)
+{
+    const struct weir_retention_action *action = &options->action;
+    bool has_limit = action->age_ms || action->events || action->bytes || action->last;
+    if (action->kind != WEIR_RETENTION_LIST && !action->pattern) {
+        argp_error(state, "%s: missing pattern", options->word);
+    }
+    if (action->kind == WEIR_RETENTION_SET && !has_limit) {
+        argp_error(state, "set: missing limit: --age, --events, --bytes or --last");
+    }
+    if (action->kind != WEIR_RETENTION_SET && (has_limit || action->is_dry_run)) {
+        argp_error(state, "limits and --dry-run cannot be used with %s", options->word);
+    }
+}
+
+static error_t parse_option(int key, char *argument, struct argp_state *state)
+{
+    struct options *options = state->input;
+    struct weir_retention_action *action = &options->action;
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = options->connection;
+        return 0;
+    case OPTION_AGE:
+        if (!parse_duration_ms(argument, &action->age_ms) || action->age_ms == 0) {
+            argp_error(state, "--age: '%s' is not a duration above 0 (90m, 12h, 7d)", argument);
+        }
+        return 0;
+    case OPTION_EVENTS:
+        action->events = option_number(argument, 1, INT64_MAX, "--events", state);
+        return 0;
+    case OPTION_BYTES:
+        if (!parse_size(argument, &action->bytes) || action->bytes == 0) {
+            argp_error(state, "--bytes: '%s' is not a size above 0 (4096, 500M, 10G)", argument);
+        }
+        return 0;
+    case OPTION_LAST:
+        action->last = option_number(argument, 1, LAST_MAX, "--last", state);
+        return 0;
+    case OPTION_DRY_RUN:
+        action->is_dry_run = true;
+        return 0;
+    case OPTION_JSON:
+        options->format = FORMAT_JSON;
+        return 0;
+    case 'y':
+        options->is_sure = true;
+        return 0;
+    case ARGP_KEY_ARG:
+        set_word(options, argument, state);
+        return 0;
+    case ARGP_KEY_NO_ARGS:
+        argp_error(state, "missing action: %s", actions_names(actions).text);
+        return 0;
+    case ARGP_KEY_END:
+        check_together(options, state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static const struct argp retention_argp = {
+    .options = option_table,
+    .parser = parse_option,
+    .args_doc = "list\n"
+                "set PATTERN LIMITS [--dry-run]\n"
+                "delete PATTERN",
+    .doc = "Say how long events are kept. All nodes then remove older events, for good.\v"
+           "list    list the policies\n"
+           "set     limit the namespaces that match; replaces this pattern's policy\n"
+           "delete  delete this pattern's policy; removed events do not come back\n\n"
+           "An event goes as soon as any limit of any matching policy says so. Limits are "
+           "approximate: events go somewhat late, never early.\n\n" ADMINISTRATOR_HELP "\n\n"
+           "Examples:\n"
+           "  weir retention set '/metrics/**' --age 7d\n"
+           "  weir retention set '/state/*' --last 1 --yes\n"
+           "  weir retention set '**' --bytes 50G --dry-run",
+    .children = connection_children,
+};
+
+// --- The list ----------------------------------------------------------------------------------
+
+struct unit {
+    const char *name;
+    uint64_t size;
+};
+
+// Each list ends with a unit of size 1.
+static const struct unit TIME_UNITS[] = {
+    {"d", 86400000}, {"h", 3600000}, {"m", 60000}, {"s", 1000}, {"ms", 1}};
+static const struct unit SIZE_UNITS[] = {
+    {"T", UINT64_C(1) << 40}, {"G", UINT64_C(1) << 30}, {"M", MIB}, {"K", KIB}, {"", 1}};
+static const struct unit NO_UNIT[] = {{"", 1}};
+
+// Prints the exact limit in its largest unit, so that `set` takes the text as it is.
+static int print_limit(struct output *output, uint64_t limit, const struct unit *unit)
+{
+    char text[LIMIT_TEXT_SIZE] = "-";
+    while (limit % unit->size != 0) {
+        unit++;
+    }
+    if (limit != 0) {
+        snprintf(text, sizeof text, "%" PRIu64 "%s", limit / unit->size, unit->name);
+    }
+    return output_text(output, "%10s  ", text);
+}
+
+static int print_policy(struct output *output, const struct weir_policy *policy)
+{
+    if (print_limit(output, policy->age_ms, TIME_UNITS) != 0 ||
+        print_limit(output, policy->events, NO_UNIT) != 0 ||
+        print_limit(output, policy->bytes, SIZE_UNITS) != 0 ||
+        print_limit(output, policy->last, NO_UNIT) != 0) {
+        return ERR_MEMORY;
+    }
+    return status_append_lines(&output->buffer, policy->pattern);
+}
+
+static int print_policy_json(struct output *output, const struct weir_policy *policy)
+{
+    static const char *const keys[] = {"age_ms", "events", "bytes", "last"};
+    const uint64_t limits[] = {policy->age_ms, policy->events, policy->bytes, policy->last};
+    struct json_writer to = {.out = &output->buffer};
+    json_write_field(&to, "{\"pattern\":", bytes_from(policy->pattern));
+    for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
+        if (limits[i] != 0) {
+            json_write_format(&to, ",\"%s\":%" PRIu64, keys[i], limits[i]);
+        } else {
+            json_write_format(&to, ",\"%s\":null", keys[i]);
+        }
+    }
+    json_write(&to, "}\n");
+    return to.err;
+}
+
+static int print_list(struct output *output, enum format format, const struct weir_result *result)
+{
+    const struct weir_policy *policy;
+    int err = 0;
+    if (format != FORMAT_JSON) {
+        err = output_text(output, "%10s  %10s  %10s  %10s  PATTERN\n", "AGE", "EVENTS", "BYTES",
+                          "LAST");
+    }
+    while (err == 0 && (err = weir_result_policy(result, &policy)) == 0) {
+        err = format == FORMAT_JSON ? print_policy_json(output, policy)
+                                    : print_policy(output, policy);
+    }
+    return err == WEIR_NOTHING ? 0 : err;
+}
+
+// --- Changes -----------------------------------------------------------------------------------
+
+static int print_change(struct output *output, const struct options *options,
+                        const struct weir_removed *removed)
+{
+    const struct weir_retention_action *action = &options->action;
+    if (options->format == FORMAT_JSON) {
+        struct json_writer to = {.out = &output->buffer};
+        removed_open_json(&to, removed, action->is_dry_run);
+        json_write_field(&to, ",\"pattern\":", bytes_of_text(action->pattern));
+        json_write(&to, "}\n");
+        return to.err;
+    }
+    int err = action->is_dry_run
+                  ? output_text(output, "would remove %s of ", removed_text(removed).text)
+                  : output_text(output, "%s the policy of ",
+                                action->kind == WEIR_RETENTION_SET ? "set" : "deleted");
+    if (err != 0 || status_append_lines(&output->buffer, weir_text(action->pattern)) != 0) {
+        return ERR_MEMORY;
+    }
+    return removed->text.length > 0 ? status_append_lines(&output->buffer, removed->text) : 0;
+}
+
+static int request_action(const struct cli *cli, struct weir *weir,
+                          const struct weir_retention_action *action,
+                          const struct weir_result **result_out)
+{
+    uint64_t ticket = 0;
+    int err = weir_retention(weir, action, NULL, &ticket);
+    return cli_result(cli, weir, err, ticket, result_out);
+}
+
+static int confirm_policy(const struct cli *cli, struct weir *weir,
+                          struct weir_retention_action action)
+{
+    const struct weir_result *result;
+    char question[QUESTION_SIZE];
+    action.is_dry_run = true;
+    int status = request_action(cli, weir, &action, &result);
+    if (status != 0) {
+        return status;
+    }
+    snprintf(question, sizeof question,
+             "remove %s of %s now, and more as they pass the limits, from all nodes, for good?",
+             removed_text(result->removed).text, action.pattern);
+    return confirm(cli, question, false);
+}
+
+static int run_retention(struct cli *cli, int argc, char **argv)
+{
+    struct options options = {.connection = &cli->connection,
+                              .action = {.size = sizeof options.action}};
+    command_parse(&command_retention, argc, argv, &options, &options.format);
+    const struct weir_retention_action *action = &options.action;
+    struct weir *weir = NULL;
+    const struct weir_result *result;
+    const char *access;
+    int status = administrator_open(cli, true, &access, &weir);
+    if (status == 0 && action->kind == WEIR_RETENTION_SET && !action->is_dry_run &&
+        !options.is_sure) {
+        status = confirm_policy(cli, weir, *action);
+    }
+    if (status == 0) {
+        status = request_action(cli, weir, action, &result);
+    }
+    if (status == 0) {
+        struct output output;
+        output_init(&output, cli->signal);
+        status = output_end(&output, action->kind == WEIR_RETENTION_LIST
+                                         ? print_list(&output, options.format, result)
+                                         : print_change(&output, &options, result->removed));
+        output_deinit(&output);
+    }
+    weir_free(weir);
+    return status;
+}
+
+const struct command command_retention = {
+    .name = "retention",
+    .summary = "say how long events are kept",
+    .argp = &retention_argp,
+    .actions = actions,
+    .run = run_retention,
+};

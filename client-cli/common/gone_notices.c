@@ -1,0 +1,69 @@
+// With --on-gone fail, the client does not announce that it reads notices. The node then ends the
+// subscription before the removed events, so a cursor file does not pass them.
+
+#include "client-cli/common/gone_notices.h"
+
+#include <string.h>
+
+#include "client-cli/common/command.h"
+#include "client-cli/common/status_text.h"
+#include "proto/base/hash.h"
+
+enum { OPTION_ON_GONE = 0x390 };
+
+static const struct argp_option option_table[] = {
+    {"on-gone", OPTION_ON_GONE, "ACTION", 0,
+     "If events were removed or lost before they were read: continue (after a line on standard "
+     "error) or fail (with exit status 12) (default: continue)",
+     0},
+    {0},
+};
+
+static error_t parse_on_gone(int key, char *argument, struct argp_state *state)
+{
+    struct connection_options *connection = state->input;
+    if (key != OPTION_ON_GONE) {
+        return ARGP_ERR_UNKNOWN;
+    }
+    connection->fails_on_gone = strcmp(argument, "fail") == 0;
+    if (!connection->fails_on_gone && strcmp(argument, "continue") != 0) {
+        argp_error(state, "--on-gone: '%s' is not one of continue, fail", argument);
+    }
+    return 0;
+}
+
+const struct argp gone_options_argp = {.options = option_table, .parser = parse_on_gone};
+
+int gone_append_text(struct buffer *out, const struct weir_gone *gone)
+{
+    const char *before = gone->is_partial ? "some events of " : "events of ";
+    if (status_append_labelled(out, before, gone->names) != 0 ||
+        buffer_append(out, bytes_of_text(gone->has_others ? " and of other namespaces" : "")) !=
+            0 ||
+        status_append_labelled(out, " up to ", weir_text(gone->up_to)) != 0) {
+        return ERR_MEMORY;
+    }
+    return buffer_append(
+        out, bytes_of_text(gone->is_lost ? " are gone: they were given up as lost" : " are gone"));
+}
+
+void gone_say(const struct weir_gone *gone, uint64_t *previous)
+{
+    struct buffer text = {0};
+    if (gone_append_text(&text, gone) != 0) {
+        cli_say("some events are gone");
+    } else if (hash64(buffer_bytes(&text)) != *previous) {
+        *previous = hash64(buffer_bytes(&text));
+        cli_say("%.*s", (int)text.length, (const char *)text.data);
+    }
+    buffer_deinit(&text);
+}
+
+int gone_say_end(const struct weir_end *end)
+{
+    cli_say("%s", end->text ? end->text : weir_err_text(end->err));
+    if (end->err == WEIR_ERR_GONE) {
+        cli_say("to read the events that are left, use --on-gone continue");
+    }
+    return cli_status(end->err);
+}

@@ -1,0 +1,20 @@
+// Notices about removed or lost events, and the option --on-gone of the commands that read.
+#pragma once
+
+#include <argp.h>
+
+#include "client/weir.h"
+#include "proto/base/bytes.h"
+
+// A parser for use as a child; its input is a struct connection_options.
+extern const struct argp gone_options_argp;
+
+// Appends "events of /metrics/** up to @900.1 are gone", safe for a terminal. ERR_MEMORY.
+int gone_append_text(struct buffer *out, const struct weir_gone *gone) MUST_CHECK;
+
+// Prints the notice on standard error, also with --quiet, unless it equals the previous notice.
+// The caller keeps *previous, which starts as 0.
+void gone_say(const struct weir_gone *gone, uint64_t *previous);
+
+// Prints the error with which a subscription or attachment has ended. Returns the exit status.
+int gone_say_end(const struct weir_end *end);
