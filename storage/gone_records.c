@@ -3,6 +3,7 @@
 
 #include "storage/gone_records.h"
 
+#include "proto/base/planted.h"
 #include "storage/store_state.h"
 
 #define META_GONE "gone"
@@ -185,17 +186,22 @@ int gone_each_settled(struct store *store, const struct filter_entry *names, boo
     return each_record(store, settled_prefix(&key, names, is_whole_name), lend, &visitor);
 }
 
+struct unsettling {
+    struct disk *log;
+    struct disk_batch *batch;
+};
+
 static int unsettle(void *context, struct pending_removal *removal)
 {
-    struct store *store = context;
-    struct disk_batch *batch = store->commit.batch;
+    const struct unsettling *unsettling = context;
+    struct disk_batch *batch = unsettling->batch;
     int err = gone_put_pending(batch, removal);
     if (err == 0) {
         gone_delete_settled(batch, removal);
     }
     pending_removal_free(removal);
     if (err == 0 && disk_batch_bytes(batch) >= BATCH_BYTES) {
-        err = disk_write(store->log, batch);
+        err = disk_write(unsettling->log, batch);
         disk_batch_clear(batch);
     }
     return err;
@@ -203,11 +209,18 @@ static int unsettle(void *context, struct pending_removal *removal)
 
 int gone_unsettle_all(struct store *store)
 {
-    int err = each_record(store, bytes_of_text(META_SETTLED), unsettle, store);
-    if (err == 0) {
-        err = disk_write(store->log, store->commit.batch);
+    if (IS_PLANTED(PLANTED_SETTLED_AFTER_LOSS)) {
+        return 0;
     }
-    disk_batch_clear(store->commit.batch);
+    struct unsettling unsettling = {.log = store->log, .batch = disk_batch_new(store->log)};
+    if (!unsettling.batch) {
+        return ERR_MEMORY;
+    }
+    int err = each_record(store, bytes_of_text(META_SETTLED), unsettle, &unsettling);
+    if (err == 0) {
+        err = disk_write(store->log, unsettling.batch);
+    }
+    disk_batch_free(unsettling.batch);
     return err;
 }
 

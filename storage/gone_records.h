@@ -27,7 +27,8 @@ int gone_each_settled(struct store *store, const struct filter_entry *names, boo
                       settled_removal_found *found, void *context) MUST_CHECK;
 
 // Makes every settled removal pending again, because the chunks that a loss has cut off may come
-// back whole. Call it before gone_load. The writes are not synced. ERR_*.
+// back whole. Call it before gone_load, and before the loss is written: a later start would not
+// notice it any more. The writes are not synced. ERR_*.
 int gone_unsettle_all(struct store *store) MUST_CHECK;
 
 // Reads the state and the pending removals, at a start. ERR_*.

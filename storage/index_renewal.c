@@ -112,7 +112,7 @@ static bool index_is_of_log(struct store *store)
         struct chunk_place place;
         is_same = reached <= vector->entries[i].counter;
         if (is_same && reached > 0 && strand_find(strands, actor, reached, &place) == 0) {
-            is_same = place.record.is_hollow ||
+            is_same = place.record.is_hollow || place.record.is_empty ||
                       (place.record.last == reached && place.record.ordinal <= ordinal);
         }
         if (is_same && strand_find_from(strands, actor, reached + 1, &place) == 0) {

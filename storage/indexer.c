@@ -113,6 +113,14 @@ int indexer_load_passed(struct store *store)
 
 static int indexer_pass_over(struct store *store, uint64_t ordinal, const struct arrival *arrival)
 {
+    struct chunk_place place = {0};
+    struct hash128 ignored;
+    if (strand_chunk_hash(store, arrival->actor, arrival->first, &place, &ignored) == ERR_MEMORY) {
+        return ERR_MEMORY;
+    }
+    if (place.record.is_empty) { // readers miss nothing
+        return index_pass(store->index, ordinal, place.actor, place.record.last);
+    }
     struct damaged_chunk chunk = {.actor = arrival->actor,
                                   .first = arrival->first,
                                   .last = arrival->first + arrival->count - 1,
@@ -146,11 +154,11 @@ static int indexer_add_late(struct store *store, struct damaged_chunk chunk)
     struct bytes body;
     struct buffer *bytes = &store->indexer.chunk;
     buffer_clear(bytes);
-    struct chunk_place place;
+    struct chunk_place place = {0};
     struct hash128 ignored;
     int result = strand_chunk_hash(store, chunk.actor, chunk.first, &place, &ignored);
-    bool is_gone =
-        result == STRAND_NONE || ((result == 0 || result == ERR_CORRUPT) && place.record.is_hollow);
+    bool is_gone = result == STRAND_NONE || ((result == 0 || result == ERR_CORRUPT) &&
+                                             (place.record.is_hollow || place.record.is_empty));
     if (is_gone) {
         return indexer_forget_passed(store, chunk);
     }
@@ -209,7 +217,7 @@ static int indexer_add_chunk(struct store *store, uint64_t ordinal,
         result = index_add(store->index, ordinal, header, body);
     }
     if (result == 0) {
-        store->indexer.unflushed_events += header->count;
+        store->indexer.unflushed_events += chunk_events(header);
     }
     return result;
 }
@@ -230,16 +238,6 @@ static int indexer_load_chunk(struct store *store, uint64_t ordinal, const struc
     return indexer_add_chunk(store, ordinal, &header, buffer_bytes(chunk));
 }
 
-// The chunk or hollow range of `actor` that holds `counter`, or the first behind it.
-static int strand_find_next(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
-                            struct chunk_place *place_out)
-{
-    int result = strand_find(strands, actor, counter, place_out);
-    bool is_behind = result == 0 && place_out->record.last < counter;
-    return result == STRAND_NONE || is_behind ? strand_find_from(strands, actor, counter, place_out)
-                                              : result;
-}
-
 // Adds what the actor's strand has up to `last` and the index has not.
 static int indexer_fill(struct store *store, uint16_t actor, uint64_t last)
 {
@@ -253,7 +251,7 @@ static int indexer_fill(struct store *store, uint16_t actor, uint64_t last)
             i == CHUNKS_PER_STEP ? INDEXER_PAUSES : strand_find_next(strands, actor, from, &place);
         if (result == STRAND_NONE || result == ERR_CORRUPT || result == ERR_IO) {
             result = INDEXER_WAITS;
-        } else if (result == 0 && place.record.is_hollow) {
+        } else if (result == 0 && (place.record.is_hollow || place.record.is_empty)) {
             result = index_pass(store->index, ordinal, actor, place.record.last);
         } else if (result == 0) {
             struct arrival arrival = {.actor = actor,
@@ -447,7 +445,10 @@ static bool indexer_flush(struct store *store)
         indexer_fail(store, result);
         return true;
     }
-    index_behind_lower(store, store->indexer.unflushed_events);
+    // Events that were swept before their turn are never added, so the count alone could stay high.
+    uint64_t behind = atomic_load(&store->index_behind);
+    bool has_all = index_ordinal(store->index) >= published_ordinal(store);
+    index_behind_lower(store, has_all ? behind : store->indexer.unflushed_events);
     store->indexer.unflushed_events = 0;
     atomic_store(&store->indexer.is_broken, false);
     indexer_flushed(store);
@@ -463,6 +464,19 @@ static int indexer_add_next(struct store *store, uint64_t next)
     }
     int result = indexer_add_block(store, block, next);
     block_unref(block);
+    return result;
+}
+
+// Adds the mended chunk if there is one, else the next chunks. An earlier run may have numbered
+// names in an order that the sweep has changed since, so the numbers that it left are dropped.
+static int indexer_add(struct store *store, const struct damaged_chunk *mended, uint64_t next)
+{
+    store_begin_reading(store);
+    int result = gone_serial(&store->gone) > 0 ? index_change_order(store->index) : 0;
+    if (result == 0) {
+        result = mended ? indexer_add_late(store, *mended) : indexer_add_next(store, next);
+    }
+    store_end_reading(store);
     return result;
 }
 
@@ -515,9 +529,9 @@ bool store_step_index(struct store *store)
     bool is_reached = is_mended && index_has_reached(store->index, mended.actor, mended.last);
     int result = 0;
     if (is_reached && !index_is_redoing(store->index)) {
-        result = indexer_add_late(store, mended);
+        result = indexer_add(store, &mended, next);
     } else if (next <= end) {
-        result = indexer_add_next(store, next);
+        result = indexer_add(store, NULL, next);
     } else if (is_mended && !is_reached) {
         result = indexer_forget_passed(store, mended);
     } else {

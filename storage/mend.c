@@ -4,8 +4,8 @@
 // member's copy has taken its place: what cannot is reported, and the next attempt waits until it
 // is repaired. Which chunks there are is in the strands' records; that none is passed over is in
 // the chain: each chunk names the end of the one before it, from the last one below the range to
-// the first one above it, or to the strand's end. A chunk that can be read never changes, so
-// writing it again needs no order with the commits.
+// the first one above it, or to the strand's end. Only the sweep changes a chunk that can be read,
+// and it runs on this thread, so writing a chunk again needs no order with the commits.
 //
 // The process may die at any point. Until the file is dropped nothing is missing, and the next
 // attempt starts over. Dropping it can bring back chunks that it said were deleted; a note in the
@@ -247,6 +247,25 @@ int store_sweep_dropped(struct store *store)
 
 // --- One file ------------------------------------------------------------------------------------
 
+// Chunks that the sweep has deleted can come back with the drop. No reader may see them.
+static int mend_drop(struct mend *mend)
+{
+    struct store *store = mend->store;
+    bool may_be_swept = gone_serial(&store->gone) > 0;
+    if (may_be_swept) {
+        pthread_rwlock_wrlock(&store->chunks_lock);
+    }
+    int result = disk_drop_range(store->log, LOG_CHUNKS, buffer_bytes(&mend->first),
+                                 buffer_bytes(&mend->last));
+    if (result == 0) {
+        result = store_sweep_dropped(store);
+    }
+    if (may_be_swept) {
+        pthread_rwlock_unlock(&store->chunks_lock);
+    }
+    return result;
+}
+
 static int mend_file(struct mend *mend)
 {
     struct disk *log = mend->store->log;
@@ -255,10 +274,7 @@ static int mend_file(struct mend *mend)
     if (result == 0 && mend->is_whole) {
         result = mend_note(mend);
         result = result == 0 ? disk_sync(log) : result;
-        result = result == 0 ? disk_drop_range(log, LOG_CHUNKS, buffer_bytes(&mend->first),
-                                               buffer_bytes(&mend->last))
-                             : result;
-        result = result == 0 ? store_sweep_dropped(mend->store) : result;
+        result = result == 0 ? mend_drop(mend) : result;
     }
     if (mend->batch != NULL) {
         disk_batch_free(mend->batch);

@@ -33,6 +33,7 @@ storage_sources = files(
   'recent.c',
   'records.c',
   'recovery.c',
+  'recovery_families.c',
   'scrub.c',
   'source.c',
   'stamp.c',

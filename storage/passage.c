@@ -105,12 +105,13 @@ static int place_behind(struct disk_iterator *strands, const struct passed_stran
     return result;
 }
 
-// The same over hollow ranges, which are passed.
+// The same over hollow and empty ranges, which are passed. An empty range has the ordinal of its
+// last chunk, so a read by arrival does not meet a range that contains its upper bound.
 static int next_place(struct disk_iterator *strands, struct passed_strand *strand,
                       struct chunk_place *place_out)
 {
     int result = place_behind(strands, strand, place_out);
-    while (result == 0 && place_out->record.is_hollow) {
+    while (result == 0 && (place_out->record.is_hollow || place_out->record.is_empty)) {
         strand->passed = place_out->record.last;
         result = place_behind(strands, strand, place_out);
     }
@@ -175,7 +176,7 @@ int passage_verify(struct store *store, struct disk_iterator *strands, struct pa
                    struct event_id place, struct reason *reason)
 {
     int result = 0;
-    if (IS_PLANTED(PLANTED_SWALLOW_READ_ERROR)) {
+    if (passage_is_planted_blind(store)) {
         return 0;
     }
     for (uint32_t i = 0; i < passage->count && result == 0; i++) {

@@ -51,6 +51,12 @@ static inline struct passed_strand *passage_strand(struct passage *passage, uint
     return passage_find(passage, actor);
 }
 
+static inline bool passage_is_planted_blind(struct store *store)
+{
+    return IS_PLANTED(PLANTED_SWALLOW_READ_ERROR) ||
+           (IS_PLANTED(PLANTED_DAMAGE_IS_HOLE) && gone_serial(&store->gone) > 0);
+}
+
 // What the strand's records do not tell of either: ERR_CORRUPT with a reason.
 int passage_missing(uint16_t actor, uint64_t above, uint64_t last,
                     struct reason *reason) MUST_CHECK;
@@ -65,7 +71,7 @@ static inline int passage_meet(struct store *store, struct disk_iterator *strand
                                struct passed_strand *strand, const struct chunk_header *header,
                                struct reason *reason)
 {
-    if (header->prev > strand->passed && !IS_PLANTED(PLANTED_SWALLOW_READ_ERROR)) {
+    if (header->prev > strand->passed && !passage_is_planted_blind(store)) {
         int result = passage_cross(store, strands, strand, header->prev, reason);
         if (result != 0) {
             return result;

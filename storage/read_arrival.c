@@ -27,13 +27,13 @@ struct arrival_step {
     uint64_t ordinal_first;
 };
 
-static int arrival_add(struct arrival_step *step, const struct chunk_header *header)
+static int arrival_add(struct arrival_step *step, const struct chunk_header *header,
+                       uint64_t positions)
 {
     struct bytes chunk = buffer_bytes(&step->chunk);
     struct bytes body;
-    uint64_t positions = UINT64_MAX >> (64 - header->count);
     bool is_system = (header->flags & CHUNK_HAS_SYSTEM) != 0;
-    if ((is_system && !step->wants_system) ||
+    if (positions == 0 || (is_system && !step->wants_system) ||
         filter_excludes_time(step->read->filter, header->timestamp_ms)) {
         return 0;
     }
@@ -47,7 +47,7 @@ static int arrival_add(struct arrival_step *step, const struct chunk_header *hea
         return result;
     }
     if (!step->wants_all || is_system) {
-        positions = filter_positions(step->cache, body, header->count);
+        positions &= filter_positions(step->cache, body, header->count);
     }
     step->events += (uint32_t)__builtin_popcountll(positions);
     return positions == 0 ? 0 : slices_append(&step->out, header, body, positions);
@@ -91,16 +91,30 @@ static int arrival_move(struct arrival_step *step)
         return 1;
     }
     struct chunk_header header;
+    uint64_t hidden = 0;
     struct arrival arrival = arrival_decode(value.data);
     buffer_clear(&step->chunk);
     int result =
         chunk_load(step->store, arrival.actor, arrival.first, &step->chunk, &header, &read->reason);
     if (result == 0) {
-        result = arrival_meet(step, &header);
+        result = chunk_hidden(step->store, read->hides_by, &header, buffer_bytes(&step->chunk),
+                              &step->scratch, &hidden, &read->reason);
     }
+    if (result != 0) {
+        return result;
+    }
+    uint64_t positions = chunk_positions(&header) & ~hidden;
+    if (hidden != 0 && positions != 0 && (header.flags & CHUNK_HAS_SYSTEM) == 0) {
+        // The survivors go out as slices, which cannot share a block with whole chunks.
+        if (step->chunks > 0) {
+            return 1;
+        }
+        step->kind = BLOCK_SLICES;
+    }
+    result = arrival_meet(step, &header);
     if (result == 0) {
         step->ordinal_first = step->chunks == 0 ? ordinal : step->ordinal_first;
-        result = arrival_add(step, &header);
+        result = arrival_add(step, &header, positions);
     }
     if (result == 0) {
         result = version_vector_raise(&read->vector, arrival.actor, chunk_last(&header));

@@ -36,6 +36,7 @@ struct canonical {
     struct buffer encoded; // a whole chunk taken back out of a block
     uint32_t slices_events;
     unsigned looked_at; // chunks in this step
+    bool has_reopened;  // in this step, which therefore must not end before it has made progress
 };
 
 static void canonical_free(struct read_state *state)
@@ -63,6 +64,7 @@ static int canonical_open(struct store *store, struct read *read)
         return ERR_MEMORY;
     }
     canonical->base.free = canonical_free;
+    canonical->base.can_resume = true;
     canonical->wants_all = read->filter == NULL || filter_is_everything(read->filter);
     canonical->wants_system = filter_wants_system(read->filter);
     int result = 0;
@@ -474,7 +476,7 @@ static int canonical_move(struct store *store, struct read *read)
         return result;
     }
     if (result == SOURCE_PAUSE) {
-        return 1;
+        return canonical->has_reopened ? 0 : 1;
     }
     bool has_chunk = result == 0;
     struct event_id key = {.counter = chunk.header.first, .actor = chunk.header.actor};
@@ -534,6 +536,20 @@ static int canonical_finish(struct read *read)
     return version_vector_copy(&read->vector, &read->lower);
 }
 
+// Open chunks may hold events that are removed by now, so they are read again.
+static int canonical_reopen(struct read *read)
+{
+    struct canonical *canonical = read->state;
+    uint64_t first_min = source_reached(canonical->source);
+    while (canonical->open_count > 0) {
+        struct open_chunk *open = canonical->heap[--canonical->open_count];
+        first_min = open->header.first < first_min ? open->header.first : first_min;
+        open_chunk_release(canonical, open);
+    }
+    canonical->base.is_stale = false;
+    return source_reopen(&canonical->source, read->filter, &read->lower, read->hides_by, first_min);
+}
+
 int read_step_canonical(struct store *store, struct read *read)
 {
     read->done = false;
@@ -548,7 +564,11 @@ int read_step_canonical(struct store *store, struct read *read)
     buffer_clear(&canonical->slices);
     canonical->slices_events = 0;
     canonical->looked_at = 0;
-    int result = 0;
+    canonical->has_reopened = canonical->base.is_stale;
+    int result = canonical->base.is_stale ? canonical_reopen(read) : 0;
+    if (result != 0) {
+        return result;
+    }
     while (result == 0 && !step_is_full(canonical, read)) {
         result = canonical_move(store, read);
     }

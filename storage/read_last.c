@@ -42,7 +42,10 @@ struct backward {
     struct disk_iterator *chunks;  // SCAN
     struct disk_iterator *strands; // SCAN
     struct passage passage;        // SCAN
+    struct event_id scan_from;     // SCAN: the chunks above this key were looked at
     struct chunk_source *tail;
+    struct version_vector tail_passed;
+    struct version_vector emptied; // HITS: the first counters of the empty ranges met last
     struct index_cursor *cursor;
     struct version_vector watermark; // of the index
     size_t passed_at;                // the next of `passed` to look at
@@ -140,12 +143,45 @@ static int backward_match(struct backward *backward, const struct chunk_header *
     return result;
 }
 
+// Adds the matching events among `positions` that are not removed.
+static int backward_add_chunk(struct backward *backward, const struct chunk_header *header,
+                              struct bytes chunk, uint64_t positions)
+{
+    struct read *read = backward->read;
+    uint64_t hidden;
+    uint64_t matching;
+    int result = chunk_hidden(backward->store, read->hides_by, header, chunk, &backward->scratch,
+                              &hidden, &read->reason);
+    if (result == 0) {
+        result = backward_match(backward, header, chunk, &matching);
+    }
+    if (result == 0) {
+        backward_add(backward, header->actor, header->first, positions & matching & ~hidden);
+    }
+    return result;
+}
+
+// The same for a chunk that the index names.
+static int backward_load_hit(struct backward *backward, const struct index_hit *hit)
+{
+    struct chunk_header header;
+    buffer_clear(&backward->chunk);
+    int result = chunk_load_hit(backward->store, hit->actor, hit->first, &backward->chunk, &header,
+                                &backward->read->reason);
+    if (result != 0) {
+        return result;
+    }
+    return chunk_is_empty(&header)
+               ? version_vector_set(&backward->emptied, header.actor, header.first)
+               : backward_add_chunk(backward, &header, buffer_bytes(&backward->chunk),
+                                    hit->positions);
+}
+
 // The chunk at the iterator.
 static int backward_scan_chunk(struct backward *backward, struct event_id id)
 {
     struct bytes value = disk_iterator_value(backward->chunks);
     struct chunk_header header;
-    uint64_t positions;
     struct passed_strand *strand = passage_strand(&backward->passage, id.actor);
     struct reason *reason = &backward->read->reason;
     if (strand == NULL || id.counter > strand->upper) {
@@ -155,13 +191,7 @@ static int backward_scan_chunk(struct backward *backward, struct event_id id)
     if (result == 0) {
         result = passage_meet_backward(backward->store, backward->strands, strand, &header, reason);
     }
-    if (result == 0) {
-        result = backward_match(backward, &header, value, &positions);
-    }
-    if (result == 0) {
-        backward_add(backward, id.actor, id.counter, positions);
-    }
-    return result;
+    return result == 0 ? backward_add_chunk(backward, &header, value, UINT64_MAX) : result;
 }
 
 // Whether everything behind that id was met.
@@ -175,13 +205,15 @@ static int backward_scan(struct backward *backward)
 {
     while (disk_iterator_is_valid(backward->chunks)) {
         struct bytes at = disk_iterator_key(backward->chunks);
-        if (backward_pauses(backward)) {
-            return BACKWARD_PAUSE;
-        }
         if (at.length != EVENT_ID_KEY_LENGTH) {
             return ERR_CORRUPT;
         }
         struct event_id id = event_id_decode_key(at.data);
+        if (backward_pauses(backward)) {
+            int result = backward_verify(backward, id);
+            backward->scan_from = id;
+            return result == 0 ? BACKWARD_PAUSE : result;
+        }
         if (backward_is_complete(backward, id.counter)) {
             return backward_verify(backward, id);
         }
@@ -206,6 +238,10 @@ static int backward_scan_tail(struct backward *backward)
             return BACKWARD_PAUSE;
         }
         result = backward_match(backward, &chunk.header, chunk.chunk, &positions);
+        if (result == 0) {
+            result = version_vector_raise(&backward->tail_passed, chunk.header.actor,
+                                          chunk_last(&chunk.header));
+        }
         if (result != 0) {
             return result;
         }
@@ -228,35 +264,27 @@ static bool is_passed(const struct backward *backward, const struct index_hit *h
     return false;
 }
 
-// The index answers for names alone: what else the filter wants is in the chunk.
+// The index answers for names alone: what else the filter wants is in the chunk. The index also
+// still names removed events.
 static int backward_add_hit(struct backward *backward, const struct index_hit *hit)
 {
-    struct chunk_header header;
-    uint64_t positions;
-    if (hit->first > version_vector_get(&backward->read->upper, hit->actor)) {
+    uint64_t emptied = version_vector_get(&backward->emptied, hit->actor);
+    if (hit->first > version_vector_get(&backward->read->upper, hit->actor) ||
+        (emptied != 0 && hit->first >= emptied)) {
         return 0;
     }
-    if (!filter_has_conditions(backward->read->filter)) {
+    if (!filter_has_conditions(backward->read->filter) && backward->read->hides_by == 0) {
         backward_add(backward, hit->actor, hit->first, hit->positions);
         return 0;
     }
-    buffer_clear(&backward->chunk);
-    int result = chunk_load(backward->store, hit->actor, hit->first, &backward->chunk, &header,
-                            &backward->read->reason);
-    if (result == 0) {
-        result = backward_match(backward, &header, buffer_bytes(&backward->chunk), &positions);
-    }
-    if (result == 0) {
-        backward_add(backward, hit->actor, hit->first, hit->positions & positions);
-    }
-    return result;
+    return backward_load_hit(backward, hit);
 }
 
-// What the scan is to meet: chunks that begin inside `upper`, and not behind the bound.
+// What the scan is to meet: chunks that begin inside `upper`, and not after `scan_from`.
 static int backward_open_passage(struct backward *backward)
 {
     const struct version_vector *upper = &backward->read->upper;
-    struct event_id bound = backward->bound;
+    struct event_id bound = backward->scan_from;
     struct version_vector none = {0};
     struct version_vector last = {0};
     int result = 0;
@@ -274,10 +302,20 @@ static int backward_open_passage(struct backward *backward)
     return result;
 }
 
+static void backward_close_scan(struct backward *backward)
+{
+    disk_iterator_close(backward->chunks);
+    disk_iterator_close(backward->strands);
+    backward->chunks = NULL;
+    backward->strands = NULL;
+    passage_deinit(&backward->passage);
+}
+
 static int backward_open_scan(struct backward *backward)
 {
     uint8_t key[EVENT_ID_KEY_LENGTH];
     struct disk *log = backward->store->log;
+    backward_close_scan(backward);
     int result = backward_open_passage(backward);
     if (result == 0) {
         result = disk_iterator_open(log, LOG_STRANDS, DISK_READ_POINT, &backward->strands);
@@ -286,7 +324,7 @@ static int backward_open_scan(struct backward *backward)
         result = disk_iterator_open(log, LOG_CHUNKS, DISK_READ_SCAN, &backward->chunks);
     }
     if (result == 0) {
-        event_id_encode_key(backward->bound, key);
+        event_id_encode_key(backward->scan_from, key);
         disk_iterator_seek_for_prev(backward->chunks, bytes_of(key, sizeof key));
         backward->phase = BACKWARD_SCAN;
     }
@@ -331,24 +369,15 @@ static int backward_hits(struct backward *backward)
 // One that the index passed over, if events in it could be among those that are looked for.
 static int backward_passed_chunk(struct backward *backward, const struct damaged_chunk *chunk)
 {
-    struct chunk_header header;
-    uint64_t positions;
     if (backward_is_complete(backward, chunk->first) ||
         chunk->first > version_vector_get(&backward->read->upper, chunk->actor) ||
         chunk->first > backward->bound.counter ||
         chunk->last > version_vector_get(&backward->watermark, chunk->actor)) {
         return 0;
     }
-    buffer_clear(&backward->chunk);
-    int result = chunk_load(backward->store, chunk->actor, chunk->first, &backward->chunk, &header,
-                            &backward->read->reason);
-    if (result == 0) {
-        result = backward_match(backward, &header, buffer_bytes(&backward->chunk), &positions);
-    }
-    if (result == 0) {
-        backward_add(backward, chunk->actor, chunk->first, positions);
-    }
-    return result;
+    const struct index_hit hit = {
+        .first = chunk->first, .actor = chunk->actor, .positions = UINT64_MAX};
+    return backward_load_hit(backward, &hit);
 }
 
 static int backward_passed(struct backward *backward)
@@ -371,14 +400,10 @@ static int backward_passed(struct backward *backward)
 static void backward_free(struct read_state *state)
 {
     struct backward *backward = (struct backward *)state;
-    if (backward->chunks != NULL) {
-        disk_iterator_close(backward->chunks);
-    }
-    if (backward->strands != NULL) {
-        disk_iterator_close(backward->strands);
-    }
-    passage_deinit(&backward->passage);
+    backward_close_scan(backward);
     source_close(backward->tail);
+    version_vector_deinit(&backward->tail_passed);
+    version_vector_deinit(&backward->emptied);
     index_cursor_close(backward->cursor);
     version_vector_deinit(&backward->watermark);
     free(backward->ids);
@@ -403,6 +428,9 @@ static int backward_open_ways(struct backward *backward)
         return backward_open_scan(backward);
     }
     if (result == 0) {
+        result = version_vector_copy(&backward->tail_passed, &backward->watermark);
+    }
+    if (result == 0) {
         result = source_open(store, NULL, &backward->watermark, &read->upper, read->hides_by,
                              &backward->tail);
     }
@@ -423,9 +451,11 @@ static int backward_open(struct store *store, struct read *read, struct event_id
     }
     read->state = &backward->base;
     backward->base.free = backward_free;
+    backward->base.can_resume = true;
     backward->store = store;
     backward->read = read;
     backward->bound = bound;
+    backward->scan_from = bound;
     backward->ids_max = count;
     backward->ids = malloc(count * sizeof *backward->ids);
     backward->wants_all = read->filter == NULL || filter_is_everything(read->filter);
@@ -438,6 +468,18 @@ static int backward_open(struct store *store, struct read *read, struct event_id
         return ERR_MEMORY;
     }
     return backward_open_ways(backward);
+}
+
+// The search goes on where it was. It keeps the ids that it has gathered, although their events may
+// be removed by now: the answer was true while the search ran.
+static int backward_reopen(struct backward *backward)
+{
+    backward->base.is_stale = false;
+    if (backward->phase == BACKWARD_TAIL) {
+        return source_reopen(&backward->tail, NULL, &backward->tail_passed,
+                             backward->read->hides_by, 0);
+    }
+    return backward->phase == BACKWARD_SCAN ? backward_open_scan(backward) : 0;
 }
 
 static int backward_run_phase(struct backward *backward)
@@ -468,6 +510,7 @@ static int backward_find(struct store *store, struct read *read, struct event_id
     struct backward *backward = (struct backward *)read->state;
     if (result == 0) {
         backward->looked_at = 0;
+        result = backward->base.is_stale ? backward_reopen(backward) : 0;
     }
     while (result == 0 && backward->phase != BACKWARD_DONE) {
         result = backward_run_phase(backward);
@@ -494,12 +537,34 @@ int read_step_last(struct store *store, struct read *read)
     return backward_find(store, read, end, read->events_max);
 }
 
+static int event_load(struct store *store, struct read *read, const struct chunk_place *place)
+{
+    struct chunk_header header;
+    struct buffer chunk = {0};
+    struct buffer scratch = {0};
+    uint64_t hidden = 0;
+    uint64_t position = (uint64_t)1 << (read->position.counter - place->first);
+    int result = chunk_load(store, place->actor, place->first, &chunk, &header, &read->reason);
+    if (result == 0) {
+        result = chunk_hidden(store, read->hides_by, &header, buffer_bytes(&chunk), &scratch,
+                              &hidden, &read->reason);
+    }
+    if (result == 0 && (hidden & position) != 0) {
+        result = STORE_NOT_FOUND;
+    }
+    if (result == 0) {
+        read->found = read->position;
+        result = block_of_event(&header, buffer_bytes(&chunk), position, &read->block);
+    }
+    buffer_deinit(&chunk);
+    buffer_deinit(&scratch);
+    return result;
+}
+
 int read_step_event(struct store *store, struct read *read)
 {
     struct disk_iterator *strands;
     struct chunk_place place;
-    struct chunk_header header;
-    struct buffer chunk = {0};
     struct event_id id = read->position;
     if (id.counter > version_vector_get(&read->upper, id.actor)) {
         return STORE_NOT_FOUND;
@@ -511,19 +576,11 @@ int read_step_event(struct store *store, struct read *read)
     result = strand_find(strands, id.actor, id.counter, &place);
     disk_iterator_close(strands);
     if (result == STRAND_NONE ||
-        (result == 0 && (place.record.last < id.counter || place.record.is_hollow))) {
+        (result == 0 &&
+         (place.record.last < id.counter || place.record.is_hollow || place.record.is_empty))) {
         return STORE_NOT_FOUND;
     }
-    if (result == 0) {
-        result = chunk_load(store, place.actor, place.first, &chunk, &header, &read->reason);
-    }
-    if (result == 0) {
-        read->found = id;
-        result = block_of_event(&header, buffer_bytes(&chunk),
-                                (uint64_t)1 << (id.counter - place.first), &read->block);
-    }
-    buffer_deinit(&chunk);
-    return result;
+    return result == 0 ? event_load(store, read, &place) : result;
 }
 
 // The first matching event behind the id, by a canonical read of one event.
@@ -561,5 +618,8 @@ int read_step_neighbor(struct store *store, struct read *read)
         return STORE_NOT_FOUND;
     }
     read->position = read->found;
-    return read_step_event(store, read);
+    result = read_step_event(store, read);
+    // If the event was removed during the search, the next step looks for the event before it.
+    read->done = result != STORE_NOT_FOUND;
+    return read->done ? result : 0;
 }

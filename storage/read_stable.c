@@ -14,31 +14,34 @@ static int chunk_header_load_at(struct store *store, const struct chunk_place *p
     return result;
 }
 
-// The first counter of the group that `counter` lies in and does not end, or 0.
+// The first counter of the group that `counter` lies in and does not end, or 0. An empty range may
+// stand for many groups. It continues a group only if the produce before it reaches further.
 static int group_cut(struct store *store, struct disk_iterator *strands, uint16_t actor,
                      uint64_t counter, struct reason *reason, uint64_t *first_out)
 {
     struct chunk_place place;
-    struct chunk_header header;
+    bool is_after_range = false;
     *first_out = 0;
     int result = strand_find(strands, actor, counter, &place);
-    if (result != 0 || place.record.is_hollow) {
-        return result == STRAND_NONE ? 0 : result;
-    }
-    result = chunk_header_load_at(store, &place, &header, reason);
-    if (result != 0 || (header.open == 0 && chunk_last(&header) == counter)) {
-        return result;
-    }
-    do {
-        *first_out = place.first;
-        disk_iterator_previous(strands);
-        result = strand_at(strands, actor, &place);
-        if (result != 0 || place.record.is_hollow) {
-            return result == STRAND_NONE ? 0 : result;
+    for (; result == 0 && !place.record.is_hollow; result = strand_at(strands, actor, &place)) {
+        struct chunk_header header;
+        if (!place.record.is_empty) {
+            result = chunk_header_load_at(store, &place, &header, reason);
+            if (result != 0) {
+                return result;
+            }
+            uint64_t last = chunk_last(&header);
+            bool goes_on = last + header.open > (is_after_range ? counter : last);
+            if (!goes_on && last <= counter) {
+                return 0;
+            }
+            *first_out = place.first;
+            counter = place.first - 1;
         }
-        result = chunk_header_load_at(store, &place, &header, reason);
-    } while (result == 0 && header.open > 0);
-    return result;
+        is_after_range = place.record.is_empty;
+        disk_iterator_previous(strands);
+    }
+    return result == STRAND_NONE ? 0 : result;
 }
 
 // The lowest id at which a group begins that the vector cuts; none: all are whole.

@@ -138,6 +138,16 @@ static int read_step(struct store *store, struct read *read)
     return ERR_INVALID;
 }
 
+static void read_outdate(struct read *read)
+{
+    struct read_state *state = read->state;
+    if (state != NULL && state->can_resume) {
+        state->is_stale = true;
+    } else {
+        read_park(read);
+    }
+}
+
 // Iterators and open chunks from before a removal or a sweep would show events that are gone.
 static int read_step_locked(struct store *store, struct read *read)
 {
@@ -145,7 +155,7 @@ static int read_step_locked(struct store *store, struct read *read)
     uint64_t serial = gone_serial(&store->gone);
     bool is_swept = read->sweep_writes != store->sweep_writes;
     if (read->hides_by != serial || (is_swept && !IS_PLANTED(PLANTED_SWEPT_IS_DAMAGE))) {
-        read_park(read);
+        read_outdate(read);
     }
     read->hides_by = serial;
     read->sweep_writes = store->sweep_writes;

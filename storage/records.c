@@ -1,5 +1,6 @@
 // What is read once, at a start: the records that the cluster keeps beside the log, and the events
 // of a system namespace.
+#include "proto/base/planted.h"
 #include "proto/model/chunk.h"
 #include "storage/store_state.h"
 
@@ -37,8 +38,8 @@ static bool is_named(struct bytes space, struct bytes name)
 }
 
 // The events of that name in one system chunk.
-static int chunk_visit(const struct chunk_header *header, struct bytes chunk, struct bytes name,
-                       store_event_found *found, void *context)
+static int chunk_visit(const struct chunk_header *header, struct bytes chunk, uint64_t hidden,
+                       struct bytes name, store_event_found *found, void *context)
 {
     struct buffer scratch = {0};
     struct bytes events;
@@ -47,7 +48,7 @@ static int chunk_visit(const struct chunk_header *header, struct bytes chunk, st
         struct event event;
         struct event_id id = {.counter = header->first + i, .actor = header->actor};
         event_next_trusted(&events, &event);
-        if (is_named(event.name, name)) {
+        if ((hidden >> i & 1) == 0 && is_named(event.name, name)) {
             result = found(context, event.name, id, event.data);
         }
     }
@@ -62,13 +63,22 @@ static int system_key_visit(struct store *store, struct event_id first, struct b
 {
     struct chunk_header header;
     struct buffer chunk = {0};
+    struct buffer scratch = {0};
     struct reason ignored;
+    uint64_t hidden = 0;
     if (version_vector_get(&store->published.vector, first.actor) < first.counter) {
         return 0;
     }
-    int result = chunk_load(store, first.actor, first.counter, &chunk, &header, &ignored);
+    store_begin_reading(store);
+    int result = chunk_load_hit(store, first.actor, first.counter, &chunk, &header, &ignored);
     if (result == 0) {
-        result = chunk_visit(&header, buffer_bytes(&chunk), name, found, context);
+        result = chunk_hidden(store, gone_serial(&store->gone), &header, buffer_bytes(&chunk),
+                              &scratch, &hidden, &ignored);
+    }
+    store_end_reading(store);
+    buffer_deinit(&scratch);
+    if (result == 0) {
+        result = chunk_visit(&header, buffer_bytes(&chunk), hidden, name, found, context);
     } else if (result == ERR_CORRUPT) {
         result = 0;
     }
@@ -105,7 +115,6 @@ int store_system_events(struct store *store, const char *name, store_event_found
     return result;
 }
 
-// Every record names the highest timestamp of its strand so far: the first one names its own.
 uint64_t store_last_timestamp(const struct store *store, uint16_t actor)
 {
     for (size_t i = 0; i < store->commit.heads.count; i++) {
@@ -116,7 +125,27 @@ uint64_t store_last_timestamp(const struct store *store, uint16_t actor)
     return 0;
 }
 
-uint64_t store_first_timestamp(struct store *store)
+// Returns the timestamp of the strand's first chunk, or 0 if it cannot be read. A record has the
+// highest timestamp so far. For an empty range that is of its last chunk, so its header is read.
+static uint64_t strand_first_timestamp(struct store *store, struct disk_iterator *strands,
+                                       uint16_t actor)
+{
+    struct chunk_place place;
+    struct chunk_header header;
+    struct buffer chunk = {0};
+    struct reason ignored;
+    if (strand_find_from(strands, actor, 1, &place) != 0) {
+        return 0;
+    }
+    if (!place.record.is_empty || IS_PLANTED(PLANTED_IDS_RESTART)) {
+        return place.record.timestamp_ms_max;
+    }
+    int result = chunk_load(store, actor, place.first, &chunk, &header, &ignored);
+    buffer_deinit(&chunk);
+    return result == 0 ? header.timestamp_ms : 0;
+}
+
+static uint64_t first_timestamp_locked(struct store *store)
 {
     struct disk_iterator *strands;
     uint64_t first = store->born_ms;
@@ -125,15 +154,21 @@ uint64_t store_first_timestamp(struct store *store)
     }
     for (size_t i = 0; i < store->commit.heads.count; i++) {
         const struct head *head = &store->commit.heads.entries[i];
-        struct chunk_place place;
         if (head->last == 0) {
             continue;
         }
-        bool is_read = strand_find_from(strands, head->actor, 1, &place) == 0;
-        uint64_t timestamp = is_read ? place.record.timestamp_ms_max : 0;
+        uint64_t timestamp = strand_first_timestamp(store, strands, head->actor);
         timestamp = timestamp == 0 ? 1 : timestamp;
         first = first == 0 || timestamp < first ? timestamp : first;
     }
     disk_iterator_close(strands);
+    return first;
+}
+
+uint64_t store_first_timestamp(struct store *store)
+{
+    store_begin_reading(store);
+    uint64_t first = first_timestamp_locked(store);
+    store_end_reading(store);
     return first;
 }

@@ -52,6 +52,14 @@ static void batch_put_u64(struct disk_batch *batch, const char *name, uint64_t n
     disk_batch_put(batch, LOG_META, bytes_of_text(name), bytes_of(value, sizeof value));
 }
 
+static void batch_put_totals(struct store *store)
+{
+    uint8_t totals[TOTALS_LENGTH];
+    totals_encode(&store->commit.totals, totals);
+    disk_batch_put(store->commit.batch, LOG_META, bytes_of_text(META_TOTALS),
+                   bytes_of(totals, sizeof totals));
+}
+
 static int recover_format(struct store *store, struct reason *reason)
 {
     uint64_t format = LOG_FORMAT;
@@ -362,7 +370,10 @@ static int strand_cut(struct store *store, struct disk_iterator *strands, const 
 static int strand_end(struct store *store, struct disk_iterator *strands, struct head *head,
                       const struct head *end)
 {
-    int result = strand_cut(store, strands, end);
+    int result = gone_unsettle_all(store);
+    if (result == 0) {
+        result = strand_cut(store, strands, end);
+    }
     if (result != 0) {
         return result;
     }
@@ -434,62 +445,6 @@ static int recover_walk(struct store *store, struct store_recovery *recovery, bo
     disk_iterator_close(walk.strands);
     disk_iterator_close(walk.chunk_iterator);
     buffer_deinit(&walk.chunk);
-    return result;
-}
-
-// --- Without the newest log of writes ------------------------------------------------------------
-
-static bool is_above_head(struct store *store, uint16_t actor, uint64_t first)
-{
-    const struct heads *heads = &store->commit.heads;
-    for (size_t i = 0; i < heads->count; i++) {
-        if (heads->entries[i].actor == actor) {
-            return first > heads->entries[i].last;
-        }
-    }
-    return true;
-}
-
-static bool is_left_over(struct store *store, unsigned family, struct bytes key, struct bytes value)
-{
-    uint16_t actor;
-    uint64_t first;
-    if (family == LOG_CHUNKS && key.length == EVENT_ID_KEY_LENGTH) {
-        struct event_id id = event_id_decode_key(key.data);
-        return is_above_head(store, id.actor, id.counter);
-    }
-    if (family == LOG_STRANDS && key.length == STRAND_KEY_LENGTH) {
-        strand_key_decode(key.data, &actor, &first);
-        return is_above_head(store, actor, first);
-    }
-    if (family == LOG_ARRIVALS && value.length == ARRIVAL_VALUE_LENGTH) {
-        struct arrival arrival = arrival_decode(value.data);
-        return is_above_head(store, arrival.actor, arrival.first);
-    }
-    return false;
-}
-
-// Each family has its own tables, written at moments of their own. So there may be more in some of
-// them than the heads know, and new events would come to stand among it.
-static int recover_families(struct store *store)
-{
-    int result = 0;
-    for (unsigned family = LOG_CHUNKS; family <= LOG_ARRIVALS && result == 0; family++) {
-        struct disk_iterator *iterator;
-        result = disk_iterator_open(store->log, family, DISK_READ_SCAN, &iterator);
-        if (result != 0) {
-            break;
-        }
-        for (disk_iterator_seek(iterator, bytes_of(NULL, 0)); disk_iterator_is_valid(iterator);
-             disk_iterator_next(iterator)) {
-            struct bytes key = disk_iterator_key(iterator);
-            if (is_left_over(store, family, key, disk_iterator_value(iterator))) {
-                disk_batch_delete(store->commit.batch, family, key);
-            }
-        }
-        result = disk_iterator_status(iterator);
-        disk_iterator_close(iterator);
-    }
     return result;
 }
 
@@ -607,7 +562,7 @@ static int recover_totals(struct store *store)
          disk_iterator_next(chunks)) {
         if (chunk_header_parse(disk_iterator_value(chunks), &header) == 0) {
             totals.chunks++;
-            totals.events += header.count;
+            totals.events += chunk_events(&header);
             totals.bytes += header.plain_length;
         }
     }
@@ -615,6 +570,13 @@ static int recover_totals(struct store *store)
     disk_iterator_close(chunks);
     store->commit.totals = totals;
     store->published.totals = totals;
+    if (result != 0) {
+        return result;
+    }
+    batch_put_totals(store);
+    disk_batch_delete(store->commit.batch, LOG_META, bytes_of_text(META_SWEPT));
+    result = disk_write(store->log, store->commit.batch);
+    disk_batch_clear(store->commit.batch);
     return result;
 }
 
@@ -693,15 +655,11 @@ static int recover_given_up(struct store *store, bool *lost_out)
     return result == DISK_NOT_FOUND ? 0 : result;
 }
 
-int store_recover(struct store *store, struct store_recovery *recovery, bool *lost_out,
-                  struct reason *reason)
+static int recover_strands(struct store *store, struct store_recovery *recovery, bool *lost_out,
+                           struct reason *reason)
 {
     bool has_cut = false;
-    *lost_out = false;
-    int result = recover_format(store, reason);
-    if (result == 0 && store->config.is_read_only) {
-        return recover_to_read(store, recovery, reason);
-    }
+    int result = store->config.has_lost_log ? recover_torn_sweeps(store) : 0;
     if (result == 0) {
         result = recover_meta(store, recovery);
     }
@@ -720,6 +678,20 @@ int store_recover(struct store *store, struct store_recovery *recovery, bool *lo
         damage_clear(&store->damage); // what the walk met is cut off
     }
     *lost_out |= has_cut;
+    return result;
+}
+
+int store_recover(struct store *store, struct store_recovery *recovery, bool *lost_out,
+                  struct reason *reason)
+{
+    *lost_out = false;
+    int result = recover_format(store, reason);
+    if (result == 0 && store->config.is_read_only) {
+        return recover_to_read(store, recovery, reason);
+    }
+    if (result == 0) {
+        result = recover_strands(store, recovery, lost_out, reason);
+    }
     if (result == 0) {
         result = recover_clock(store);
     }
@@ -776,9 +748,7 @@ int store_mark_clean(struct store *store)
     if (store_has_index(store)) {
         disk_batch_delete(batch, LOG_META, bytes_of_text(META_GIVEN_UP));
     }
-    uint8_t totals[TOTALS_LENGTH];
-    totals_encode(&store->commit.totals, totals);
-    disk_batch_put(batch, LOG_META, bytes_of_text(META_TOTALS), bytes_of(totals, sizeof totals));
+    batch_put_totals(store);
     int result = disk_write(store->log, batch);
     return result == 0 ? disk_sync(store->log) : result;
 }

@@ -119,7 +119,10 @@ static int scrub_strand(struct store *store, struct disk_iterator *strands,
 {
     struct chunk_place place;
     size_t bytes = 0;
-    int result = strand_find_from(strands, end->actor, store->scrub.last + 1, &place);
+    int result = strand_find_next(strands, end->actor, store->scrub.last + 1, &place);
+    if (result == 0 && place.first <= store->scrub.last) {
+        store->scrub.has_hash = false; // the last chunk checked has become part of this range
+    }
     for (unsigned i = 0; result == 0 && i < CHUNKS_PER_STEP && bytes < BYTES_PER_STEP; i++) {
         if (place.record.last > end->last) {
             return STRAND_NONE;
@@ -161,11 +164,13 @@ bool store_step_scrub(struct store *store)
         store->scrub.has_hash = true; // the chain begins with zeros
         store->scrub.hash = (struct hash128){{0}};
     }
+    store_begin_reading(store);
     int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
     if (result == 0) {
         result = scrub_strand(store, strands, &end);
         disk_iterator_close(strands);
     }
+    store_end_reading(store);
     if (result == STRAND_NONE || result < 0) {
         store->scrub.last = 0; // what cannot be told now is looked at in the next round
         store->scrub.actor = end.actor + 1U;

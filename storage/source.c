@@ -18,6 +18,7 @@ enum { SKIPS_BEFORE_SEEK = 64, PASSES_BEFORE_PAUSE = 4096 };
 struct chunk_source {
     struct store *store;
     uint64_t hides_by;
+    uint64_t first_min; // see source_reopen
     struct buffer scratch;
     struct version_vector lower;      // what the log is scanned above
     struct version_vector hits_lower; // what hits of the index are wanted above
@@ -245,7 +246,9 @@ static int source_start(struct chunk_source *source)
         if (result == SOURCE_END) {
             source->hits_ended = true;
         } else {
-            result = index_cursor_seek(source->cursor, lowest.counter);
+            uint64_t first =
+                lowest.counter > source->first_min ? lowest.counter : source->first_min;
+            result = index_cursor_seek(source->cursor, first);
             if (result != 0) {
                 return source_leave_index(source, result);
             }
@@ -262,9 +265,9 @@ static int source_start(struct chunk_source *source)
     return result == SOURCE_END ? 0 : result;
 }
 
-int source_open(struct store *store, const struct filter *filter,
-                const struct version_vector *lower, const struct version_vector *upper,
-                uint64_t hides_by, struct chunk_source **source_out)
+static int source_open_from(struct store *store, const struct filter *filter,
+                            const struct version_vector *lower, const struct version_vector *upper,
+                            uint64_t hides_by, uint64_t first_min, struct chunk_source **source_out)
 {
     struct chunk_source *source = calloc(1, sizeof *source);
     if (source == NULL) {
@@ -272,6 +275,7 @@ int source_open(struct store *store, const struct filter *filter,
     }
     source->store = store;
     source->hides_by = hides_by;
+    source->first_min = first_min;
     int result = version_vector_copy(&source->lower, lower);
     if (result == 0) {
         result = version_vector_copy(&source->hits_lower, lower);
@@ -291,6 +295,30 @@ int source_open(struct store *store, const struct filter *filter,
     }
     *source_out = source;
     return 0;
+}
+
+int source_open(struct store *store, const struct filter *filter,
+                const struct version_vector *lower, const struct version_vector *upper,
+                uint64_t hides_by, struct chunk_source **source_out)
+{
+    return source_open_from(store, filter, lower, upper, hides_by, 0, source_out);
+}
+
+int source_reopen(struct chunk_source **source, const struct filter *filter,
+                  const struct version_vector *lower, uint64_t hides_by, uint64_t first_min)
+{
+    struct chunk_source *old = *source;
+    int result =
+        source_open_from(old->store, filter, lower, &old->upper, hides_by, first_min, source);
+    if (result == 0) {
+        source_close(old);
+    }
+    return result;
+}
+
+uint64_t source_reached(const struct chunk_source *source)
+{
+    return source->next.counter > source->first_min ? source->next.counter : source->first_min;
 }
 
 void source_close(struct chunk_source *source)
@@ -404,7 +432,7 @@ static int scan_settle(struct chunk_source *source, struct reason *reason)
         }
         struct event_id id = event_id_decode_key(key.data);
         if (chunk_header_parse(value, &source->scan_header) != 0) {
-            if (IS_PLANTED(PLANTED_SWALLOW_READ_ERROR)) {
+            if (passage_is_planted_blind(source->store)) {
                 disk_iterator_next(source->chunks);
                 continue;
             }

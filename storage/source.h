@@ -29,10 +29,16 @@ enum {
 // the events of pending removals up to the serial `hides_by`; with 0 it hides only the events that
 // a chunk lacks. It also gives the empty ranges that overlap the bounds, with `inside` 0. With a
 // filter, such a range may come twice, and later than its key says.
-// After the sweep has written, an open source may only be closed.
+// After the sweep has written, an open source may only be reopened or closed.
 int source_open(struct store *store, const struct filter *filter,
                 const struct version_vector *lower, const struct version_vector *upper,
                 uint64_t hides_by, struct chunk_source **source_out) MUST_CHECK;
+// Replaces a source after a removal or a sweep. The caller has finished with all chunks whose first
+// counter is below `first_min`, so their hits need not be passed again. A failure leaves the old
+// source.
+int source_reopen(struct chunk_source **source, const struct filter *filter,
+                  const struct version_vector *lower, uint64_t hides_by,
+                  uint64_t first_min) MUST_CHECK;
 void source_close(struct chunk_source *source);
 
 // The chunk at the source's place. 0, SOURCE_END, SOURCE_PAUSE, ERR_* with a reason.
@@ -42,6 +48,9 @@ int source_current(struct chunk_source *source, struct source_chunk *chunk_out,
 // Whether the scan of the log has met every chunk before its place. 0, or ERR_CORRUPT with a reason
 // that names what the disk left out. source_current asks by itself before it says SOURCE_END.
 int source_verify(struct chunk_source *source, struct reason *reason) MUST_CHECK;
+
+// Returns a counter below which the source has no further chunk with events.
+uint64_t source_reached(const struct chunk_source *source);
 
 // Moves behind it.
 void source_next(struct chunk_source *source);

@@ -222,8 +222,8 @@ void store_status(struct store *store, struct store_status *status_out)
     status.repaired_chunks = store->damage.repaired;
     status.last_corruption = store->damage.last;
     pthread_mutex_unlock(&store->damage.lock);
-    scrub_status(store, &status);
     sweep_status(store, &status);
+    scrub_status(store, &status);
     status.namespaces = index_namespaces_count(store->index);
     status.disk_used_bytes = disk_used_bytes(store->log) + disk_used_bytes(store->index_disk);
     status.disk_free_bytes = disk_free_bytes(store->log);

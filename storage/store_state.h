@@ -24,6 +24,7 @@ enum { LOG_FORMAT = 1 };
 #define META_LEASE "lease"
 #define META_CLEAN "clean"
 #define META_TOTALS "totals"
+#define META_SWEPT "swept" // the part of the totals that the sweep has taken
 #define META_SCRUB "scrub"
 #define META_BORN "born" // when the log was made, in ms since 1970; older versions wrote none
 #define META_GIVEN_UP "given up" // the index may know events that were given up since
@@ -273,6 +274,14 @@ void totals_encode(const struct totals *totals, uint8_t out[TOTALS_LENGTH]);
 // Sets the lease back to the clock and says that the log was closed as it should be.
 int store_mark_clean(struct store *store) MUST_CHECK;
 
+// --- recovery_families.c -------------------------------------------------------------------------
+
+// Makes chunks, strand records and arrivals agree again, if the write-ahead log was lost after only
+// some of their tables had got a write of the sweep. The writes are not synced. ERR_*.
+int recover_torn_sweeps(struct store *store) MUST_CHECK;
+// Deletes, in the commit's batch, all that the families have above the heads. ERR_*.
+int recover_families(struct store *store) MUST_CHECK;
+
 // --- strand.c: finding chunks ------------------------------------------------------------------
 
 struct chunk_place {
@@ -295,6 +304,10 @@ int strand_at(const struct disk_iterator *strands, uint16_t actor,
 // The chunk of `actor` that holds `counter`, or the last before it. 0, STRAND_NONE, ERR_*.
 int strand_find(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
                 struct chunk_place *place_out) MUST_CHECK;
+// The chunk or hollow range of `actor` that holds `counter`, or the first after it. The same
+// results.
+int strand_find_next(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
+                     struct chunk_place *place_out) MUST_CHECK;
 // The first chunk of `actor` with first >= counter. 0, STRAND_NONE, ERR_*.
 int strand_find_from(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
                      struct chunk_place *place_out) MUST_CHECK;
@@ -308,8 +321,8 @@ int strand_chunk_hash(struct store *store, uint16_t actor, uint64_t first,
 // damaged, is ERR_CORRUPT, with a reason that names it, and counted.
 int chunk_load(struct store *store, uint16_t actor, uint64_t first, struct buffer *out,
                struct chunk_header *header_out, struct reason *reason) MUST_CHECK;
-// As chunk_load, for a chunk that the index names. If the sweep has made that chunk part of an
-// empty range, the range is loaded instead.
+// As chunk_load, for a chunk that the index or a list names. If the sweep has made that chunk part
+// of an empty range, the range is loaded instead.
 int chunk_load_hit(struct store *store, uint16_t actor, uint64_t first, struct buffer *out,
                    struct chunk_header *header_out, struct reason *reason) MUST_CHECK;
 // Header and body check of bytes found under that key, the same way.
@@ -391,6 +404,10 @@ void scrub_status(struct store *store, struct store_status *status);
 // What a read keeps between steps begins with how to free it.
 struct read_state {
     void (*free)(struct read_state *state);
+    // After a removal or a sweep the state is freed, unless it can resume. Then `is_stale` is set,
+    // and the next step must reopen its iterators. A long search would otherwise never finish.
+    bool can_resume;
+    bool is_stale;
 };
 
 int read_step_canonical(struct store *store, struct read *read) MUST_CHECK;

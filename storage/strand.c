@@ -90,6 +90,15 @@ int strand_find(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
     return strand_at(strands, actor, place_out);
 }
 
+int strand_find_next(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
+                     struct chunk_place *place_out)
+{
+    int result = strand_find(strands, actor, counter, place_out);
+    bool is_behind = result == 0 && place_out->record.last < counter;
+    return result == STRAND_NONE || is_behind ? strand_find_from(strands, actor, counter, place_out)
+                                              : result;
+}
+
 int strand_find_from(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
                      struct chunk_place *place_out)
 {

@@ -30,6 +30,7 @@ int index_reset(struct index *index, struct reason *reason) MUST_CHECK;
 void index_close(struct index *index); // NULL is fine; what is in memory will be added again
 
 // Adds the next chunk in order of arrival, or one more under the last ordinal; `body` is plain.
+// Events that a thin chunk lacks are left out, but its stubs give rows.
 // Accumulates in memory; names that are not in the cache are looked up on the disk. ERR_MEMORY,
 // ERR_IO, ERR_CORRUPT, ERR_LIMIT.
 int index_add(struct index *index, uint64_t ordinal, const struct chunk_header *header,
@@ -39,8 +40,8 @@ int index_add(struct index *index, uint64_t ordinal, const struct chunk_header *
 // or none (actor 0). Readers find out otherwise that the index does not have it. ERR_MEMORY.
 int index_pass(struct index *index, uint64_t ordinal, uint16_t actor, uint64_t last) MUST_CHECK;
 
-// A chunk is about to be passed over that former runs may have added: what they left on the disk
-// does not fit from here on. Deletes it. ERR_CORRUPT: the index must begin again. ERR_*.
+// Chunks that former runs may have added are passed over, or were swept: what those runs left on
+// the disk does not fit from here on. Deletes it. ERR_CORRUPT: the index must begin again. ERR_*.
 int index_change_order(struct index *index) MUST_CHECK;
 
 // Whether what this actor issued up to `last` was added or passed over. False after a start that

@@ -9,20 +9,31 @@
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
 
+// The events of a chunk that are not removed.
 struct chunk_names {
+    uint16_t count;
+    uint8_t places[CHUNK_EVENTS_MAX];
     struct bytes names[CHUNK_EVENTS_MAX];
     struct hash128 hashes[CHUNK_EVENTS_MAX];
     uint32_t bytes[CHUNK_EVENTS_MAX];
     uint64_t repeated; // bit i: the name of i - 1
 };
 
-static void parse_chunk(const struct index *index, uint16_t count, struct bytes body,
-                        struct chunk_names *names)
+static void parse_chunk(const struct index *index, const struct chunk_header *header,
+                        struct bytes body, struct chunk_names *names)
 {
+    const uint64_t gone = header->gone;
+    const uint16_t count = header->count;
     names->repeated = 0;
-    for (uint16_t i = 0; i < count; i++) {
+    names->count = 0;
+    for (uint8_t place = 0; place < count; place++) {
         struct event event;
         event_next_trusted(&body, &event);
+        if (gone >> place & 1) {
+            continue;
+        }
+        unsigned i = names->count++;
+        names->places[i] = place;
         names->names[i] = event.name;
         names->bytes[i] = (uint32_t)event.encoded.length;
         if (i > 0 && bytes_equal(event.name, names->names[i - 1])) {
@@ -35,18 +46,19 @@ static void parse_chunk(const struct index *index, uint16_t count, struct bytes 
     assert(body.length == 0);
 }
 
-static int append_events(struct index *index, const struct chunk_names *names, uint16_t count)
+static int append_events(struct index *index, const struct chunk_names *names)
 {
     struct event_record *records = index->added.events + index->added.events_count;
     uint32_t number = 0;
-    for (uint16_t i = 0; i < count; i++) {
+    for (uint16_t i = 0; i < names->count; i++) {
         if (!(names->repeated >> i & 1)) {
             int err = index_number(index, names->names[i], &names->hashes[i], &number);
             if (err) {
                 return err;
             }
         }
-        records[i] = (struct event_record){.number = number, .place = i, .bytes = names->bytes[i]};
+        records[i] = (struct event_record){
+            .number = number, .place = names->places[i], .bytes = names->bytes[i]};
     }
     return 0;
 }
@@ -69,11 +81,11 @@ static int append_chunk(struct index *index, const struct chunk_header *header, 
     if (err) {
         return err;
     }
-    parse_chunk(index, header->count, body, &names);
-    err = append_events(index, &names, header->count);
+    parse_chunk(index, header, body, &names);
+    err = append_events(index, &names);
     err = err ? err : index_rows_add(index, header, body);
     err = err ? err : version_vector_raise(&added->vector, header->actor, chunk_last(header));
-    if (err) {
+    if (err || names.count == 0) {
         return err;
     }
     added->chunks[added->chunks_count++] = (struct chunk_record){
@@ -81,9 +93,9 @@ static int append_chunk(struct index *index, const struct chunk_header *header, 
         .timestamp_ms = header->timestamp_ms,
         .events_at = (uint32_t)added->events_count,
         .actor = header->actor,
-        .count = header->count,
+        .count = names.count,
     };
-    added->events_count += header->count;
+    added->events_count += names.count;
     return 0;
 }
 

@@ -6,6 +6,7 @@
 #include "proto/base/limits.h"
 #include "proto/base/list.h"
 #include "proto/model/slice.h"
+#include "proto/model/thin_chunk.h"
 #include "tests/unit/check_main.h"
 
 struct model_removal {
@@ -330,6 +331,40 @@ void fixture_produce_group(struct log_fixture *fixture, unsigned appends)
     ck_assert_uint_eq(appends, 0);
 }
 
+// Returns the positions that a peer has removed from its next chunk.
+static uint64_t peer_gone(struct log_fixture *fixture, const struct chunk_header *header)
+{
+    switch (fixture->has_thin_peers ? random_below(&fixture->random, 4) : 2) {
+    case 0:
+        return chunk_positions(header);
+    case 1:
+        return chunk_positions(header) & random_below(&fixture->random, UINT64_MAX);
+    default:
+        return 0;
+    }
+}
+
+// Replaces the last chunk in `out`, which begins at `at`. An empty range gets a random width.
+static void peer_thin(struct log_fixture *fixture, struct buffer *out, size_t at,
+                      struct chunk_header *header, uint64_t gone)
+{
+    struct thin_scratch scratch = {0};
+    struct buffer whole = {0};
+    ck_assert_int_eq(buffer_append(&whole, bytes_of(out->data + at, out->length - at)), 0);
+    out->length = at;
+    if (gone == chunk_positions(header)) {
+        struct empty_range range = empty_range_of(header, buffer_bytes(&whole));
+        range.last += random_below(&fixture->random, 400);
+        ck_assert_int_eq(empty_range_append(out, &range), 0);
+    } else {
+        ck_assert_int_eq(thin_chunk_append(out, header, buffer_bytes(&whole), gone, 0, &scratch),
+                         0);
+    }
+    chunk_header_load(out->data + at, header);
+    thin_scratch_deinit(&scratch);
+    buffer_deinit(&whole);
+}
+
 // One chunk of a peer behind its head, at counters a little above or below what we have.
 static void peer_chunk(struct log_fixture *fixture, unsigned peer, uint64_t first,
                        struct buffer *out, uint32_t open)
@@ -346,15 +381,21 @@ static void peer_chunk(struct log_fixture *fixture, unsigned peer, uint64_t firs
     if (fixture->has_attributes) {
         header.timestamp_ms -= random_below(&fixture->random, 500);
     }
+    uint64_t gone = peer_gone(fixture, &header);
     for (unsigned i = 0; i < header.count; i++) {
         struct model_event event = random_event(fixture);
         event.timestamp_ms = header.timestamp_ms;
         event.id = (struct event_id){.counter = first + i, .actor = header.actor};
         encode_event(fixture, &body, &event);
-        model_add(fixture, &event);
+        if ((gone >> i & 1) == 0) {
+            model_add(fixture, &event);
+        }
     }
     size_t before = out->length;
     ck_assert_int_eq(chunk_append(out, &header, buffer_bytes(&body), NULL), 0);
+    if (gone != 0) {
+        peer_thin(fixture, out, before, &header, gone);
+    }
     state->last = chunk_last(&header);
     state->hash = chunk_hash(out->data + before);
     buffer_deinit(&body);
