@@ -1,8 +1,7 @@
 // Recovery after the write-ahead log was lost. The families are flushed separately, so some may
-// have chunks that the heads do not know. And `chunks`,
-// `strands` and `arrivals` may show different stages of the sweep, which would look like
-// holes and cut off all later events. Empty ranges only grow, so the wider range is the newer one,
-// and the other families are made to follow it.
+// have chunks that the heads do not know. And `chunks`, `strands` and `arrivals` may show different
+// stages of the sweep, which would look like holes and cut off all later events. Empty ranges only
+// grow, so the wider range is the newer one, and the other families are made to follow it.
 
 #include "proto/base/limits.h"
 #include "proto/model/thin_chunk.h"
@@ -117,7 +116,7 @@ static int follow_record(struct torn *torn, const struct chunk_header *header,
     buffer_clear(&torn->chunk);
     result = empty_range_append(&torn->chunk, &range);
     if (result == 0) {
-        chunk_header_load_chunk(torn->chunk.data, &joined);
+        chunk_header_load(torn->chunk.data, &joined);
         strand_put_chunk(torn->batch, &joined, buffer_bytes(&torn->chunk),
                          place->record.timestamp_ms_max, place->record.ordinal);
     }
