@@ -11,6 +11,7 @@
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
 #include "storage/commit.h"
+#include "storage/sweep.h"
 
 // --- Collect -----------------------------------------------------------------------------------
 
@@ -271,6 +272,7 @@ static void commit_publish(struct store *store)
 {
     bool has_moved = commit_has_moved(store);
     uint64_t events = store->commit.totals.events - store->commit.undo->totals.events;
+    bool has_removals = !list_is_empty(&store->commit.removals);
     commit_publish_gone(store);
     for (size_t i = 0; i < store->commit.blocks_count; i++) {
         if (commit_may_cache(store, store->commit.blocks[i])) {
@@ -290,6 +292,7 @@ static void commit_publish(struct store *store)
     commit_complete(store, 0);
     store_wake_ports(store);
     pthread_mutex_unlock(&store->published.lock);
+    sweep_note_publish(store, has_removals);
     if (has_repaired) {
         store_signal_index(store);
     } else if (has_moved) {
@@ -355,6 +358,7 @@ bool store_step_commit(struct store *store, uint64_t now_ms)
             scrub_save(store, store->commit.batch);
         }
         result = commit_write(store);
+        sweep_note_write(store);
     }
     if (result != 0) {
         commit_fail(store, result, true);

@@ -12,6 +12,7 @@
 #include "proto/base/planted.h"
 #include "proto/model/chunk.h"
 #include "storage/commit.h"
+#include "storage/sweep.h"
 
 struct head *head_touch(struct store *store, uint16_t actor)
 {
@@ -98,6 +99,7 @@ static int builder_put(struct builder *builder, const struct chunk_header *heade
                      store->commit.ordinal);
     store->commit.must_write = true;
     store->commit.has_thin_chunk |= header->gone != 0;
+    sweep_note_chunk(store, header);
     builder->block->chunks++;
     builder->block->events += chunk_events(header);
     store->commit.totals.chunks++;

@@ -12,13 +12,23 @@ const char *const LOG_FAMILY_NAMES[LOG_FAMILIES] = {"chunks", "strands", "arriva
 const char *const INDEX_FAMILY_NAMES[INDEX_FAMILIES] = {"meta", "namespaces", "postings", "sheets",
                                                         "rows"};
 
-static void condition_init(pthread_cond_t *condition)
+void store_condition_init(pthread_cond_t *condition)
 {
     pthread_condattr_t attributes;
     pthread_condattr_init(&attributes);
     pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
     pthread_cond_init(condition, &attributes);
     pthread_condattr_destroy(&attributes);
+}
+
+struct timespec store_deadline(clockid_t clock, uint64_t wait_ms)
+{
+    struct timespec until;
+    clock_gettime(clock, &until);
+    until.tv_nsec += (long)(wait_ms % 1000) * 1000000;
+    until.tv_sec += (time_t)(wait_ms / 1000) + until.tv_nsec / 1000000000;
+    until.tv_nsec %= 1000000000;
+    return until;
 }
 
 static struct store *store_new(const struct store_config *config, struct disk *log,
@@ -51,9 +61,9 @@ static struct store *store_new(const struct store_config *config, struct disk *l
     pthread_mutex_init(&store->published.lock, NULL);
     pthread_mutex_init(&store->reads.lock, NULL);
     pthread_mutex_init(&store->indexer.lock, NULL);
-    condition_init(&store->queue.changed);
-    condition_init(&store->reads.changed);
-    condition_init(&store->indexer.changed);
+    store_condition_init(&store->queue.changed);
+    store_condition_init(&store->reads.changed);
+    store_condition_init(&store->indexer.changed);
     return store;
 }
 
@@ -180,6 +190,7 @@ void store_interrupt(struct store *store)
     store->indexer.interrupted = true;
     pthread_mutex_unlock(&store->indexer.lock);
     pthread_cond_broadcast(&store->indexer.changed);
+    sweep_wake(store);
 }
 
 int store_refusal(struct store *store, struct reason *reason)
@@ -225,7 +236,8 @@ void store_status(struct store *store, struct store_status *status_out)
     sweep_status(store, &status);
     scrub_status(store, &status);
     status.namespaces = index_namespaces_count(store->index);
-    status.disk_used_bytes = disk_used_bytes(store->log) + disk_used_bytes(store->index_disk);
+    status.log_disk_bytes = disk_used_bytes(store->log);
+    status.disk_used_bytes = status.log_disk_bytes + disk_used_bytes(store->index_disk);
     status.disk_free_bytes = disk_free_bytes(store->log);
     status.memory_bytes = disk_memory_bytes(store->log) + index_disk_memory_bytes(store->index) +
                           recent_bytes(&store->recent) + index_memory_bytes(store->index) +

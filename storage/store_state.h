@@ -266,6 +266,9 @@ static inline void store_end_reading(struct store *store)
     pthread_rwlock_unlock(&store->chunks_lock);
 }
 
+void store_condition_init(pthread_cond_t *condition); // for deadlines of CLOCK_MONOTONIC
+struct timespec store_deadline(clockid_t clock, uint64_t wait_ms);
+
 // --- recovery.c: what a log says of itself ------------------------------------------------------
 
 int store_recover(struct store *store, struct store_recovery *recovery, bool *lost_out,

@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "storage/store.h"
+#include "storage/store_state.h"
 
-enum { READERS_MAX = 64, SCRUB_CHUNKS_PER_STEP = 64, MEND_EVERY_MS = 5000 };
+enum { READERS_MAX = 64, SCRUB_CHUNKS_PER_STEP = 64, MEND_EVERY_MS = 5000, SWEEP_EVERY_MS = 500 };
 
 struct store_threads {
     struct store *store;
@@ -82,14 +82,7 @@ static uint64_t scrub_rest_ms(struct store_threads *threads)
 // Rests until then, or until it is to end.
 static void scrub_rest(struct store_threads *threads, uint64_t rest_ms)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += (time_t)(rest_ms / 1000);
-    until.tv_nsec += (long)(rest_ms % 1000) * 1000000;
-    if (until.tv_nsec >= 1000000000) {
-        until.tv_sec++;
-        until.tv_nsec -= 1000000000;
-    }
+    struct timespec until = store_deadline(CLOCK_MONOTONIC, rest_ms);
     int result = 0;
     pthread_mutex_lock(&threads->scrub_lock);
     while (!atomic_load(&threads->stopping) && result == 0) {
@@ -112,16 +105,27 @@ static void *scrub_run(void *context)
     return NULL;
 }
 
-// Mends what is damaged, and looks for names that are missing. Commits wait for its writes, so it
-// is no idle work.
+static uint64_t monotonic_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+// Sweeps, mends damaged files, and looks for missing names. Mending relies on chunks that do not
+// change, so it shares the sweep's thread. Commits wait for these writes, so this is not idle work.
 static void *mend_run(void *context)
 {
     struct store_threads *threads = context;
+    uint64_t mended_ms = monotonic_ms();
     while (!atomic_load(&threads->stopping)) {
-        scrub_rest(threads, MEND_EVERY_MS);
-        if (!atomic_load(&threads->stopping)) {
+        if (monotonic_ms() - mended_ms >= MEND_EVERY_MS) {
             (void)store_step_mend(threads->store);
             store_step_census(threads->store);
+            mended_ms = monotonic_ms();
+        }
+        if (!store_step_sweep(threads->store, monotonic_ms())) {
+            store_wait_sweep(threads->store, SWEEP_EVERY_MS);
         }
     }
     return NULL;
@@ -161,16 +165,6 @@ static int threads_start(struct store_threads *threads, unsigned readers_count)
     return result;
 }
 
-static void scrub_wait_init(struct store_threads *threads)
-{
-    pthread_condattr_t attributes;
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&threads->scrub_changed, &attributes);
-    pthread_condattr_destroy(&attributes);
-    pthread_mutex_init(&threads->scrub_lock, NULL);
-}
-
 int store_threads_start(struct store *store, unsigned readers_count, uint64_t scrub_interval_s,
                         struct store_threads **threads_out)
 {
@@ -182,7 +176,8 @@ int store_threads_start(struct store *store, unsigned readers_count, uint64_t sc
     }
     threads->store = store;
     threads->scrub_interval_ms = scrub_interval_s * 1000;
-    scrub_wait_init(threads);
+    store_condition_init(&threads->scrub_changed);
+    pthread_mutex_init(&threads->scrub_lock, NULL);
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     int result = threads_start(threads, readers_count < READERS_MAX ? readers_count : READERS_MAX);

@@ -1,5 +1,5 @@
 // The threads that drive the store's steps in production: one commits, one indexes, some read,
-// one scrubs.
+// one scrubs, one sweeps and mends.
 #pragma once
 
 #include <stdint.h>

@@ -1,32 +1,92 @@
-// The sweep's state, and the calls through which other threads reach it.
-
-#include "storage/sweep.h"
+// The sweep's step, and the calls through which other threads reach the sweep.
+//
+// A compaction comes first, because the sweep takes space until its changes are compacted. The
+// other tasks take turns. After an error a task stays where it is, and a later step tries again.
 
 #include <stdlib.h>
 
-#include "storage/store_state.h"
-
-struct sweep {
-    atomic_uint_fast64_t keeper_ms;
-    atomic_uint stub_holds;
-};
+#include "storage/identity.h"
+#include "storage/sweep_state.h"
 
 int sweep_open(struct store *store)
 {
-    store->sweep = calloc(1, sizeof *store->sweep);
-    return store->sweep ? 0 : ERR_MEMORY;
+    struct sweep *sweep = calloc(1, sizeof *sweep);
+    if (!sweep) {
+        return ERR_MEMORY;
+    }
+    pthread_mutex_init(&sweep->lock, NULL);
+    store_condition_init(&sweep->woken);
+    store->sweep = sweep;
+    return sweep_ledger_load(store->log, &sweep->ledger);
 }
 
 void sweep_close(struct store *store)
 {
-    free(store->sweep);
+    struct sweep *sweep = store->sweep;
+    if (!sweep) {
+        return;
+    }
+    sweep_edit_deinit(&sweep->edit);
+    sweep_round_deinit(&sweep->round);
+    buffer_deinit(&sweep->checkpoints.seen);
+    pthread_cond_destroy(&sweep->woken);
+    pthread_mutex_destroy(&sweep->lock);
+    free(sweep);
+}
+
+static uint64_t subtract(uint64_t total, uint64_t part)
+{
+    return total > part ? total - part : 0;
 }
 
 void sweep_status(struct store *store, struct store_status *status)
 {
-    status->log_disk_bytes = disk_used_bytes(store->log);
-    status->removals_waiting = atomic_load(&store->gone.pending_count);
+    struct sweep *sweep = store->sweep;
+    pthread_mutex_lock(&sweep->lock);
+    status->events = subtract(status->events, sweep->ledger.swept.events);
+    status->bytes = subtract(status->bytes, sweep->ledger.swept.bytes);
+    status->chunks = subtract(status->chunks, sweep->ledger.swept.chunks);
+    status->uncompacted_bytes = sweep->ledger.garbage_bytes;
+    pthread_mutex_unlock(&sweep->lock);
+    status->removals_waiting =
+        subtract(atomic_load(&store->gone.pending_count), atomic_load(&sweep->removals_idle));
 }
+
+// --- The commit ----------------------------------------------------------------------------------
+
+// A sender keeps a stub of every event that may need one, and cuts empty ranges at its blocks.
+void sweep_note_chunk(struct store *store, const struct chunk_header *header)
+{
+    if (header->stubs != 0 || chunk_is_empty(header)) {
+        struct due_entry entry = {.chunk = {.counter = header->first, .actor = header->actor}};
+        due_list_put(store->commit.batch, DUE_REVISIT, entry);
+    }
+    if (header->flags & CHUNK_HAS_SYSTEM) {
+        atomic_fetch_add(&store->sweep->system_chunks, 1);
+    }
+}
+
+void sweep_note_write(struct store *store)
+{
+    for (const struct append *append = store->commit.appends.first; append; append = append->next) {
+        if ((append->kind == APPEND_REPAIR || append->kind == APPEND_HOLLOW) &&
+            append->result == 0) {
+            atomic_fetch_add(&store->sweep->repairs, 1);
+        }
+    }
+}
+
+void sweep_note_publish(struct store *store, bool has_removals)
+{
+    if (store->commit.has_thin_chunk) {
+        atomic_store(&store->sweep->has_new_revisits, true);
+    }
+    if (has_removals) {
+        sweep_wake(store);
+    }
+}
+
+// --- Stubs ---------------------------------------------------------------------------------------
 
 void store_set_keeper_time(struct store *store, uint64_t now_ms)
 {
@@ -44,23 +104,156 @@ void store_release_stubs(struct store *store)
     assert(before > 0);
 }
 
+// --- Erasure -------------------------------------------------------------------------------------
+
 void store_request_erasure(struct store *store, uint64_t serial)
 {
-    (void)store;
-    (void)serial;
+    struct sweep *sweep = store->sweep;
+    pthread_mutex_lock(&sweep->lock);
+    sweep->wanted_serial = serial > sweep->wanted_serial ? serial : sweep->wanted_serial;
+    sweep->has_new_request = true;
+    sweep->erasure_error = 0;
+    pthread_mutex_unlock(&sweep->lock);
+    sweep_wake(store);
 }
 
 int store_erasure_result(struct store *store, uint64_t serial, struct reason *reason)
 {
-    (void)store;
-    (void)serial;
-    (void)reason;
-    return STORE_ERASING;
+    struct sweep *sweep = store->sweep;
+    int result = STORE_ERASING;
+    if (store->config.is_read_only) {
+        return store_refusal(store, reason);
+    }
+    pthread_mutex_lock(&sweep->lock);
+    if (sweep->erased_serial >= serial) {
+        result = 0;
+    } else if (sweep->erasure_error) {
+        result = reason_set(reason, sweep->erasure_error, "%s", sweep->erasure_reason.text);
+    }
+    pthread_mutex_unlock(&sweep->lock);
+    return result;
+}
+
+static void wake_ports(struct store *store)
+{
+    pthread_mutex_lock(&store->published.lock);
+    store_wake_ports(store);
+    pthread_mutex_unlock(&store->published.lock);
+}
+
+void sweep_report_erased(struct store *store, uint64_t serial)
+{
+    struct sweep *sweep = store->sweep;
+    pthread_mutex_lock(&sweep->lock);
+    sweep->erased_serial = serial > sweep->erased_serial ? serial : sweep->erased_serial;
+    if (sweep->erased_serial >= sweep->wanted_serial) {
+        sweep->erasure_error = 0;
+    }
+    pthread_mutex_unlock(&sweep->lock);
+    wake_ports(store);
+}
+
+void sweep_report_failure(struct store *store, int error, const struct reason *reason)
+{
+    struct sweep *sweep = store->sweep;
+    pthread_mutex_lock(&sweep->lock);
+    sweep->erasure_error = error;
+    sweep->erasure_reason = *reason;
+    pthread_mutex_unlock(&sweep->lock);
+    wake_ports(store);
+}
+
+// --- The step ------------------------------------------------------------------------------------
+
+void sweep_fail_store(struct store *store, int error)
+{
+    pthread_mutex_lock(&store->published.lock);
+    if (store->published.fatal == 0) {
+        store->published.fatal = error;
+    }
+    store_wake_ports(store);
+    pthread_mutex_unlock(&store->published.lock);
+}
+
+// A log without removals stays as older versions can read it.
+static bool may_sweep(struct store *store)
+{
+    pthread_rwlock_rdlock(&store->gone.lock);
+    bool has_removals = store->gone.state.ids.count > 0;
+    pthread_rwlock_unlock(&store->gone.lock);
+    if (!has_removals || store->config.is_read_only) {
+        return false;
+    }
+    pthread_mutex_lock(&store->published.lock);
+    bool has_failed = store->published.fatal != 0;
+    pthread_mutex_unlock(&store->published.lock);
+    return !has_failed && (!store->config.dir || data_dir_is_there(store->config.dir));
+}
+
+// Somebody waits for the outcome of a request, so earlier failures are tried again at once.
+static void take_request(struct sweep *sweep)
+{
+    pthread_mutex_lock(&sweep->lock);
+    if (sweep->has_new_request) {
+        sweep->has_new_request = false;
+        sweep->round.is_retry_wanted = true;
+        sweep->job.is_resting = false;
+    }
+    pthread_mutex_unlock(&sweep->lock);
+}
+
+static bool run_task(struct store *store, int (*task)(struct store *store))
+{
+    int result = task(store);
+    if (result < 0) {
+        struct reason reason;
+        reason_set(&reason, result, "cannot sweep the log: %s", err_text(result));
+        sweep_report_failure(store, result, &reason);
+    }
+    return result == 0 || result == SWEEP_AGAIN;
 }
 
 bool store_step_sweep(struct store *store, uint64_t now_ms)
 {
-    (void)store;
-    (void)now_ms;
+    static int (*const TASKS[])(struct store *) = {sweep_step_round, sweep_step_revisits,
+                                                   sweep_step_checkpoints};
+    const unsigned count = sizeof TASKS / sizeof TASKS[0];
+    struct sweep *sweep = store->sweep;
+    if (!may_sweep(store)) {
+        return false;
+    }
+    sweep->now_ms = now_ms;
+    take_request(sweep);
+    if (run_task(store, sweep_step_compaction)) {
+        return true;
+    }
+    for (unsigned i = 0; i < count && !sweep->job.is_running; i++) {
+        sweep->turn = (sweep->turn + 1) % count;
+        if (run_task(store, TASKS[sweep->turn])) {
+            return true;
+        }
+    }
     return false;
+}
+
+void sweep_wake(struct store *store)
+{
+    struct sweep *sweep = store->sweep;
+    pthread_mutex_lock(&sweep->lock);
+    sweep->is_woken = true;
+    pthread_cond_signal(&sweep->woken);
+    pthread_mutex_unlock(&sweep->lock);
+}
+
+void store_wait_sweep(struct store *store, uint64_t timeout_ms)
+{
+    struct sweep *sweep = store->sweep;
+    struct timespec until = store_deadline(CLOCK_MONOTONIC, timeout_ms);
+    int result = 0;
+    pthread_mutex_lock(&sweep->lock);
+    while (!sweep->is_woken && result == 0) {
+        result = pthread_cond_timedwait(&sweep->woken, &sweep->lock, &until);
+    }
+    sweep->is_woken = false;
+    pthread_mutex_unlock(&sweep->lock);
 }

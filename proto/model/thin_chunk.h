@@ -37,6 +37,14 @@ struct empty_range {
 // Returns the range that stands for this chunk once all its events are removed.
 struct empty_range empty_range_of(const struct chunk_header *header, struct bytes chunk);
 
+// Whether the range may be joined with the range that follows it. Peers send whole produces, so a
+// range that ends inside a produce must not hide the end of an earlier one.
+static inline bool empty_range_may_join(const struct empty_range *range,
+                                        const struct empty_range *next)
+{
+    return next->open == 0 || range->open > 0;
+}
+
 // Extends the range by the one that follows it in the strand.
 void empty_range_join(struct empty_range *range, const struct empty_range *next);
 

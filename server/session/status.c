@@ -38,6 +38,9 @@ void status_fill(struct service *service, bool is_whole, struct reply_status *st
     status_out->subscriptions = node_subscriptions(node);
     status_out->memory_bytes = store.memory_bytes;
     status_out->disk_used_bytes = store.disk_used_bytes;
+    status_out->log_bytes = store.log_disk_bytes;
+    status_out->removals_pending = store.removals_waiting;
+    status_out->compaction_bytes = store.uncompacted_bytes;
     status_out->disk_free_bytes = store.disk_free_bytes;
     status_out->index_behind = store.index_behind;
     status_out->alarms = buffer_bytes(&service->alarms);

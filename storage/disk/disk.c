@@ -205,6 +205,33 @@ int disk_drop_range(struct disk *disk, unsigned family, struct bytes first, stru
     return disk->ops->drop_range(disk, family, first, last);
 }
 
+int disk_compact_begin(struct disk *disk, struct disk_compaction *compaction_out)
+{
+    *compaction_out = (struct disk_compaction){0};
+    return disk->ops->compact_begin(disk, compaction_out);
+}
+
+int disk_compact(struct disk *disk, struct disk_compaction *compaction, unsigned family,
+                 struct bytes first, struct bytes last, struct buffer *end_out,
+                 struct reason *reason)
+{
+    assert(family < DISK_FAMILIES_MAX && bytes_compare(first, last) <= 0);
+    int result = disk->ops->compact(disk, compaction, family, first, last, end_out, reason);
+    assert(result < 0 || (result == 0 && bytes_compare(first, buffer_bytes(end_out)) <= 0));
+    return result;
+}
+
+bool disk_has_old_files(struct disk *disk, const struct disk_compaction *compaction,
+                        struct reason *file_out)
+{
+    return disk->ops->has_old_files(disk, compaction, file_out);
+}
+
+uint64_t disk_table_bytes(struct disk *disk)
+{
+    return disk->ops->table_bytes(disk);
+}
+
 void disk_close(struct disk *disk)
 {
     if (disk) {

@@ -5,8 +5,8 @@
 // survives a crash for certain only after disk_sync returned 0. Batches survive whole or not at
 // all, and in order. After ERR_IO from write or sync the outcome is unknown: no retry, the process
 // must end (see docs/decisions).
-// Threads: writes and syncs come from one thread, but for those that mend; gets and iterators from
-// any.
+// Threads: writes and syncs come from one thread, but for those that mend or sweep; gets and
+// iterators from any.
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -94,6 +94,32 @@ bool disk_hold(struct disk *disk, unsigned family, bool is_held);
 int disk_drop_range(struct disk *disk, unsigned family, struct bytes first,
                     struct bytes last) MUST_CHECK;
 
+// Replaced and deleted values stay in the files until they are compacted. A compaction removes
+// those from before disk_compact_begin. One thread at a time compacts, beside the one that writes.
+// It needs a disk with a log of writes.
+struct disk_compaction {
+    uint64_t write_log; // the disk's: the newest files that may hold such values
+    uint64_t table;
+};
+
+// Flushes every family. Errors of disk_flush.
+int disk_compact_begin(struct disk *disk, struct disk_compaction *compaction_out) MUST_CHECK;
+
+// Rewrites about one table: the keys from `first` up to *end_out, which may lie before or after
+// `last`, but not before `first`. ERR_FULL, ERR_IO, ERR_MEMORY, with a reason; the disk stays
+// usable.
+int disk_compact(struct disk *disk, struct disk_compaction *compaction, unsigned family,
+                 struct bytes first, struct bytes last, struct buffer *end_out,
+                 struct reason *reason) MUST_CHECK;
+
+// Whether a file that the compaction has replaced is still there; `file_out` names it. An open
+// iterator keeps such files.
+bool disk_has_old_files(struct disk *disk, const struct disk_compaction *compaction,
+                        struct reason *file_out);
+
+// The size of all current tables.
+uint64_t disk_table_bytes(struct disk *disk);
+
 void disk_close(struct disk *disk); // NULL is fine
 
 // What an implementation provides; the functions above call it and assert their contracts.
@@ -132,6 +158,13 @@ struct disk_ops {
                          struct buffer *last_out);
     bool (*hold)(struct disk *disk, unsigned family, bool is_held);
     int (*drop_range)(struct disk *disk, unsigned family, struct bytes first, struct bytes last);
+    int (*compact_begin)(struct disk *disk, struct disk_compaction *compaction);
+    int (*compact)(struct disk *disk, struct disk_compaction *compaction, unsigned family,
+                   struct bytes first, struct bytes last, struct buffer *end_out,
+                   struct reason *reason);
+    bool (*has_old_files)(struct disk *disk, const struct disk_compaction *compaction,
+                          struct reason *file_out);
+    uint64_t (*table_bytes)(struct disk *disk);
     void (*close)(struct disk *disk);
 };
 

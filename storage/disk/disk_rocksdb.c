@@ -484,5 +484,9 @@ const struct disk_ops ROCKSDB_OPS = {
     .damaged_range = tables_damaged_range,
     .hold = tables_hold,
     .drop_range = tables_drop_range,
+    .compact_begin = tables_compact_begin,
+    .compact = tables_compact,
+    .has_old_files = tables_has_old_files,
+    .table_bytes = tables_bytes,
     .close = disk_rocksdb_close,
 };

@@ -93,7 +93,7 @@ static void health_look(struct rocksdb_disk *disk)
     }
 }
 
-static uint64_t sum_of_columns(struct rocksdb_disk *disk, const char *property)
+uint64_t health_sum(struct rocksdb_disk *disk, const char *property)
 {
     uint64_t sum = 0;
     for (unsigned column = 0; column < disk->columns_count; column++) {
@@ -128,7 +128,7 @@ static void look_at_write_log(struct rocksdb_disk *disk)
         return;
     }
     uint64_t newest = write_log_newest(disk->directory_fd);
-    bool is_flushing = sum_of_columns(disk, "rocksdb.num-immutable-mem-table") > 0;
+    bool is_flushing = health_sum(disk, "rocksdb.num-immutable-mem-table") > 0;
     if (newest < health->newest_log) {
         health->is_log_lost = true;
         if (!is_flushing) {
@@ -147,8 +147,8 @@ static void look_at_write_log(struct rocksdb_disk *disk)
 // What is in tables is not missed with the log of writes.
 static void forget_write_log(struct rocksdb_disk *disk)
 {
-    if (sum_of_columns(disk, "rocksdb.num-entries-active-mem-table") == 0 &&
-        sum_of_columns(disk, "rocksdb.num-immutable-mem-table") == 0) {
+    if (health_sum(disk, "rocksdb.num-entries-active-mem-table") == 0 &&
+        health_sum(disk, "rocksdb.num-immutable-mem-table") == 0) {
         write_log_forget(disk->directory_fd);
     }
 }

@@ -145,6 +145,10 @@ static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
     rocksdb_options_set_max_bytes_for_level_base(
         options, config->level_bytes > 0 ? config->level_bytes : LEVEL_BYTES);
     if (config->has_write_log) {
+        // A table of the sweep's deletions is small, but may span many tables of the next level.
+        // One merge must fit into the disk's reserve.
+        rocksdb_options_set_max_compaction_bytes(
+            options, 2 * (config->level_bytes > 0 ? config->level_bytes : LEVEL_BYTES));
         // Tables that cannot be merged (disk_rocksdb_health.c) do not hold up writes.
         rocksdb_options_set_level0_slowdown_writes_trigger(options, INT_MAX);
         rocksdb_options_set_level0_stop_writes_trigger(options, INT_MAX);

@@ -78,6 +78,7 @@ void health_stop(struct rocksdb_disk *disk);            // and what health_init 
 void health_note(struct rocksdb_disk *disk, const char *message);
 bool health_is_damaged(struct rocksdb_disk *disk, struct reason *file_out);
 uint64_t health_number(struct rocksdb_disk *disk, const char *property);
+uint64_t health_sum(struct rocksdb_disk *disk, const char *property); // over all columns
 // Whether the tables of a column are left as they are, or merged.
 void health_rest(struct rocksdb_disk *disk, unsigned column, bool rests);
 void health_forget(struct rocksdb_disk *disk); // the damage that was noted is no more
@@ -93,3 +94,11 @@ int tables_drop_range(struct disk *disk, unsigned family, struct bytes first,
 bool tables_find_footer(struct rocksdb_disk *disk, struct reason *path_out);
 // Reads the tables that merging starts with, so that the damaged one is noted.
 void tables_look(struct rocksdb_disk *disk, unsigned column);
+
+uint64_t tables_bytes(struct disk *disk);
+int tables_compact_begin(struct disk *disk, struct disk_compaction *compaction) MUST_CHECK;
+int tables_compact(struct disk *disk, struct disk_compaction *compaction, unsigned family,
+                   struct bytes first, struct bytes last, struct buffer *end_out,
+                   struct reason *reason) MUST_CHECK;
+bool tables_has_old_files(struct disk *disk, const struct disk_compaction *compaction,
+                          struct reason *file_out);

@@ -1,16 +1,21 @@
-// Damaged tables: which one it is, and how it goes when all that was in it is written anew.
+// Single tables: which one is damaged, how it goes when all that was in it is written anew, and
+// how tables are compacted on request.
 //
 // RocksDB drops whole tables by a range of keys, those of the first level excepted, without reading
 // them. That is safe when no tables are merged from before the first pair is written anew until
 // then: all that is new is in the first level. A table there cannot be dropped; mostly it moves
 // down soon, and nothing is read for that.
+#include <assert.h>
 #include <dirent.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "proto/base/limits.h"
 #include "storage/disk/disk_rocksdb_state.h"
+#include "storage/disk/write_log.h"
 
 enum {
     PATIENCE_MAX = 127,
@@ -224,4 +229,169 @@ void tables_look(struct rocksdb_disk *disk, unsigned column)
         rocksdb_free(message);
     }
     rocksdb_livefiles_destroy(files);
+}
+
+// --- Compaction on request -----------------------------------------------------------------------
+
+uint64_t tables_bytes(struct disk *base)
+{
+    return health_sum(disk_of(base), "rocksdb.live-sst-files-size");
+}
+
+// The write-ahead log leaves once every family is flushed.
+int tables_compact_begin(struct disk *base, struct disk_compaction *compaction)
+{
+    compaction->write_log = write_log_newest(disk_of(base)->directory_fd);
+    return disk_flush(base);
+}
+
+static bool overlaps(struct table table, struct bytes first, struct bytes last)
+{
+    return key_compare(table.last, first) >= 0 && key_compare(table.first, last) <= 0;
+}
+
+// The tables of one column that overlap a range of keys.
+struct overlap {
+    uint64_t bytes;
+    uint64_t oldest;        // the lowest number, or UINT64_MAX
+    uint64_t oldest_inside; // the same for tables that begin or end inside the range
+    uint64_t newest;        // the highest number of any table on the disk
+};
+
+static struct overlap overlap_of(struct rocksdb_disk *disk, unsigned column, struct bytes first,
+                                 struct bytes last)
+{
+    const rocksdb_livefiles_t *files = rocksdb_livefiles(disk->db);
+    struct overlap overlap = {.oldest = UINT64_MAX, .oldest_inside = UINT64_MAX};
+    for (int at = 0; at < rocksdb_livefiles_count(files); at++) {
+        struct table table = table_at(files, at);
+        overlap.newest = table.number > overlap.newest ? table.number : overlap.newest;
+        if (overlaps(table, first, last) && is_of_column(files, at, disk->columns[column])) {
+            overlap.bytes += rocksdb_livefiles_size(files, at);
+            overlap.oldest = table.number < overlap.oldest ? table.number : overlap.oldest;
+            if (table.number < overlap.oldest_inside &&
+                (key_compare(table.first, first) >= 0 || key_compare(table.last, last) <= 0)) {
+                overlap.oldest_inside = table.number;
+            }
+        }
+    }
+    rocksdb_livefiles_destroy(files);
+    return overlap;
+}
+
+// Ends the range where the next table ends, so that it has at most one table of each level. Tables
+// of the first level overlap each other, and are few.
+static int choose_end(struct rocksdb_disk *disk, unsigned column, struct bytes first,
+                      struct bytes last, struct buffer *end_out)
+{
+    const rocksdb_livefiles_t *files = rocksdb_livefiles(disk->db);
+    struct bytes end = {0};
+    bool has_overlap = false;
+    for (int at = 0; at < rocksdb_livefiles_count(files); at++) {
+        struct table table = table_at(files, at);
+        if (table.level > 0 && key_compare(table.last, first) >= 0 &&
+            is_of_column(files, at, disk->columns[column])) {
+            has_overlap |= overlaps(table, first, last);
+            end = !end.data || key_compare(table.last, end) < 0 ? table.last : end;
+        }
+    }
+    buffer_clear(end_out);
+    int err = buffer_append(end_out, has_overlap ? end : last);
+    rocksdb_livefiles_destroy(files);
+    return err;
+}
+
+static void compact_range(struct rocksdb_disk *disk, unsigned column, struct bytes first,
+                          struct bytes last)
+{
+    enum { REWRITE_LAST_LEVEL_ONCE = 3 }; // BottommostLevelCompaction::kForceOptimized
+    rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
+    rocksdb_compactoptions_set_bottommost_level_compaction(options, REWRITE_LAST_LEVEL_ONCE);
+    rocksdb_compact_range_cf_opt(disk->db, disk->columns[column], options, (const char *)first.data,
+                                 first.length, (const char *)last.data, last.length);
+    rocksdb_compactoptions_destroy(options);
+}
+
+// RocksDB returns no error here, so the old tables must be seen to leave. A table that spans the
+// range may have no key in it, and then rightly stays unless RocksDB has counted an error. A table
+// of the first level may only be moved down, and is rewritten by the second attempt.
+int tables_compact(struct disk *base, struct disk_compaction *compaction, unsigned family,
+                   struct bytes first, struct bytes last, struct buffer *end_out,
+                   struct reason *reason)
+{
+    struct rocksdb_disk *disk = disk_of(base);
+    unsigned column = family + 1;
+    assert(disk->has_write_log);
+    if (choose_end(disk, column, first, last, end_out)) {
+        return reason_set(reason, ERR_MEMORY, "out of memory: cannot compact %s", disk->path);
+    }
+    struct bytes end = buffer_bytes(end_out);
+    struct overlap left = overlap_of(disk, column, first, end);
+    uint64_t newest = left.newest;
+    compaction->table = newest > compaction->table ? newest : compaction->table;
+    for (unsigned attempt = 0; left.oldest <= newest; attempt++) {
+        if (attempt == 2) {
+            return reason_set(reason, ERR_IO,
+                              "cannot rewrite %s/%06" PRIu64 ".sst: it is damaged or the disk is "
+                              "failing (see weir status)",
+                              disk->path, left.oldest);
+        }
+        if (disk_free_bytes(base) < left.bytes) {
+            return reason_set(reason, ERR_FULL,
+                              "the disk is too full to rewrite the tables in %s: free %" PRIu64
+                              " MiB",
+                              disk->path, left.bytes / MIB + 1);
+        }
+        uint64_t errors = health_number(disk, "rocksdb.background-errors");
+        compact_range(disk, column, first, end);
+        left = overlap_of(disk, column, first, end);
+        if (health_number(disk, "rocksdb.background-errors") == errors) {
+            left.oldest = left.oldest_inside;
+        }
+    }
+    return 0;
+}
+
+static bool is_live(const rocksdb_livefiles_t *files, uint64_t number)
+{
+    for (int at = 0; at < rocksdb_livefiles_count(files); at++) {
+        if (number_in(rocksdb_livefiles_name(files, at)) == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// A flush begins a new write-ahead log unless the newest one is empty. Empty ones from earlier
+// starts may stay for long.
+bool tables_has_old_files(struct disk *base, const struct disk_compaction *compaction,
+                          struct reason *file_out)
+{
+    struct rocksdb_disk *disk = disk_of(base);
+    DIR *directory = opendir(disk->path);
+    if (!directory) {
+        reason_set(file_out, ERR_IO, "%s", disk->path);
+        return true;
+    }
+    const rocksdb_livefiles_t *files = rocksdb_livefiles(disk->db);
+    uint64_t newest_log = write_log_newest(disk->directory_fd);
+    bool is_found = false;
+    for (struct dirent *entry; !is_found && (entry = readdir(directory)) != NULL;) {
+        struct stat status;
+        char *suffix;
+        uint64_t number = strtoull(entry->d_name, &suffix, 10);
+        if (strcmp(suffix, ".log") == 0) {
+            is_found = number <= compaction->write_log && number < newest_log &&
+                       fstatat(dirfd(directory), entry->d_name, &status, 0) == 0 &&
+                       status.st_size > 0;
+        } else if (strcmp(suffix, ".sst") == 0) {
+            is_found = number <= compaction->table && !is_live(files, number);
+        }
+        if (is_found) {
+            reason_set(file_out, ERR_IO, "%s/%s", disk->path, entry->d_name);
+        }
+    }
+    rocksdb_livefiles_destroy(files);
+    closedir(directory);
+    return is_found;
 }

@@ -13,6 +13,16 @@
 
 #include "tests/disk/versioned_map.h"
 
+// A copy of a value that was replaced or deleted, and is not compacted yet.
+struct garbage {
+    struct garbage *next;
+    uint64_t number; // of the batch that replaced it
+    unsigned family;
+    size_t key_length;
+    size_t value_length;
+    uint8_t bytes[]; // the key, then the value
+};
+
 struct disk_medium {
     pthread_mutex_t mutex;
     struct versioned_map families[DISK_FAMILIES_MAX];
@@ -21,6 +31,9 @@ struct disk_medium {
     uint64_t certain; // a failed sync has lost what is above; UINT64_MAX: nothing is lost
     uint64_t free_bytes;
     struct version *removed; // by damage, perhaps still in an iterator's view
+    bool keeps_garbage;
+    struct garbage *garbage;
+    uint64_t garbage_bytes;
     uint64_t faults_in[DISK_FAULTS];
     bool fault_survives[DISK_FAULTS];
     struct memory_disk *disk; // open over it
@@ -79,6 +92,61 @@ static void medium_unlock(struct disk_medium *medium)
     assert(result == 0);
 }
 
+// --- Garbage
+
+static void garbage_add(struct disk_medium *medium, unsigned family,
+                        const struct versioned_key *key)
+{
+    const struct version *old = key->newest;
+    if (!medium->keeps_garbage || !old || old->is_deletion) {
+        return;
+    }
+    struct garbage *garbage = malloc(sizeof *garbage + key->length + old->length);
+    assert(garbage);
+    *garbage = (struct garbage){.next = medium->garbage,
+                                .number = medium->written,
+                                .family = family,
+                                .key_length = key->length,
+                                .value_length = old->length};
+    memcpy(garbage->bytes, key->data, key->length);
+    memcpy(garbage->bytes + key->length, old->value, old->length);
+    medium->garbage = garbage;
+    medium->garbage_bytes += key->length + old->length;
+}
+
+static void garbage_free(struct disk_medium *medium, struct garbage **link)
+{
+    struct garbage *garbage = *link;
+    *link = garbage->next;
+    medium->garbage_bytes -= garbage->key_length + garbage->value_length;
+    free(garbage);
+}
+
+void disk_medium_keep_garbage(struct disk_medium *medium)
+{
+    medium->keeps_garbage = true;
+}
+
+bool disk_medium_search(struct disk_medium *medium, disk_value_test *test, void *context)
+{
+    bool is_found = false;
+    medium_lock(medium);
+    assert(medium->keeps_garbage);
+    for (struct garbage *old = medium->garbage; old && !is_found; old = old->next) {
+        is_found =
+            test(context, old->family, bytes_of(old->bytes + old->key_length, old->value_length));
+    }
+    for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
+        for (struct versioned_key *key = medium->families[family].head[0]; key && !is_found;
+             key = key->next[0]) {
+            const struct version *version = versioned_key_at(key, medium->written);
+            is_found = version && test(context, family, bytes_of(version->value, version->length));
+        }
+    }
+    medium_unlock(medium);
+    return is_found;
+}
+
 // --- The medium
 
 struct disk_medium *disk_medium_new(void)
@@ -100,6 +168,9 @@ static void medium_go_back(struct disk_medium *medium, uint64_t number)
     assert(!medium->disk);
     versions_free(medium->removed);
     medium->removed = NULL;
+    while (medium->garbage && medium->garbage->number > number) {
+        garbage_free(medium, &medium->garbage);
+    }
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
         struct versioned_map *map = &medium->families[family];
         for (struct versioned_key *key = map->head[0]; key; key = key->next[0]) {
@@ -118,6 +189,9 @@ void disk_medium_free(struct disk_medium *medium)
     }
     assert(!medium->disk);
     versions_free(medium->removed);
+    while (medium->garbage) {
+        garbage_free(medium, &medium->garbage);
+    }
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
         versioned_map_deinit(&medium->families[family]);
     }
@@ -330,6 +404,7 @@ static void batch_apply(struct memory_disk *disk, struct version *prepared)
         struct versioned_map *map = &medium->families[version->family];
         in_order = version->older;
         version->number = medium->written;
+        garbage_add(medium, version->family, version->key);
         versioned_map_take(map, version);
         versioned_map_forget_old(map, version->key, oldest);
     }
@@ -570,7 +645,7 @@ static uint64_t memory_used_bytes(struct disk *disk)
 {
     struct disk_medium *medium = disk_of(disk)->medium;
     medium_lock(medium);
-    uint64_t bytes = 0;
+    uint64_t bytes = medium->garbage_bytes;
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
         bytes += medium->families[family].used_bytes;
     }
@@ -585,6 +660,58 @@ static uint64_t memory_free_bytes(struct disk *disk)
     uint64_t bytes = medium->free_bytes;
     medium_unlock(medium);
     return bytes;
+}
+
+static int memory_compact_begin(struct disk *base, struct disk_compaction *compaction)
+{
+    struct disk_medium *medium = disk_of(base)->medium;
+    medium_lock(medium);
+    compaction->write_log = medium->written;
+    medium_unlock(medium);
+    return memory_sync(base);
+}
+
+// Plays tables of a few keys each. Values that were replaced after the flush stay.
+static int memory_compact(struct disk *base, struct disk_compaction *compaction, unsigned family,
+                          struct bytes first, struct bytes last, struct buffer *end_out,
+                          struct reason *reason)
+{
+    enum { TABLE_KEYS = 32 };
+    struct disk_medium *medium = disk_of(base)->medium;
+    medium_lock(medium);
+    struct versioned_key *key = versioned_map_from(&medium->families[family], first);
+    for (unsigned i = 1; key && i < TABLE_KEYS; i++) {
+        key = key->next[0];
+    }
+    buffer_clear(end_out);
+    int err = medium_fails_now(medium, DISK_FAULT_COMPACT)
+                  ? ERR_IO
+                  : buffer_append(end_out, key ? versioned_key_bytes(key) : last);
+    for (struct garbage **link = &medium->garbage; err == 0 && *link;) {
+        struct bytes old = bytes_of((*link)->bytes, (*link)->key_length);
+        if ((*link)->family == family && (*link)->number <= compaction->write_log &&
+            bytes_compare(old, first) >= 0 && bytes_compare(old, buffer_bytes(end_out)) <= 0) {
+            garbage_free(medium, link);
+        } else {
+            link = &(*link)->next;
+        }
+    }
+    medium_unlock(medium);
+    return err ? reason_set(reason, err, "cannot compact the disk") : 0;
+}
+
+static bool memory_has_old_files(struct disk *base, const struct disk_compaction *compaction,
+                                 struct reason *file_out)
+{
+    struct memory_disk *disk = disk_of(base);
+    bool is_open = false;
+    medium_lock(disk->medium);
+    for (struct memory_iterator *iterator = disk->iterators; iterator; iterator = iterator->next) {
+        is_open |= iterator->number < compaction->write_log;
+    }
+    medium_unlock(disk->medium);
+    reason_set(file_out, ERR_IO, "a table");
+    return is_open;
 }
 
 static void memory_close(struct disk *base)
@@ -624,6 +751,10 @@ static const struct disk_ops MEMORY_OPS = {
     .used_bytes = memory_used_bytes,
     .free_bytes = memory_free_bytes,
     .memory_bytes = memory_used_bytes,
+    .compact_begin = memory_compact_begin,
+    .compact = memory_compact,
+    .has_old_files = memory_has_old_files,
+    .table_bytes = memory_used_bytes,
     .close = memory_close,
 };
 

@@ -149,6 +149,7 @@ unit_tests += {
       'mend',
       'rows',
       'stamp',
+      'sweep',
     ],
     'sources': files(
       'storage/log_fixture.c',

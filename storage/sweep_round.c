@@ -1,0 +1,464 @@
+// A round sweeps the removals that are pending at its beginning, as far as the log holds their
+// positions then. It sorts them by name, and takes them in groups that share one search: a pattern
+// alone, as many exact names as a filter takes, or all exact names if one scan is cheaper.
+//
+// When a search has ended, the group's removals are settled. A removal stays pending, with `swept`
+// raised, if chunks of its position are damaged or have not arrived.
+
+#include <stdlib.h>
+
+#include "proto/base/planted.h"
+#include "storage/gone_records.h"
+#include "storage/sweep_state.h"
+
+enum {
+    MEMBERS_PER_STEP = SWEEP_STEP_CHUNKS,
+    CHUNKS_PER_NAME = 8, // a scan passes about so many chunks while the index looks up one name
+};
+
+static void round_end(struct sweep_round *round)
+{
+    free(round->members);
+    round->members = NULL;
+}
+
+void sweep_round_deinit(struct sweep_round *round)
+{
+    round_end(round);
+    sweep_search_deinit(&round->search);
+    version_vector_deinit(&round->held);
+    version_vector_deinit(&round->damaged);
+}
+
+// --- Positions -----------------------------------------------------------------------------------
+
+// A position consists of spans: the entries of its vector, and its ranges.
+static uint32_t spans_count(const struct pending_removal *pending)
+{
+    return pending->removal.position.vector.count + pending->removal.position.ranges_count;
+}
+
+// Returns the part of a span that is not swept yet. It is empty if first > last.
+static struct done_range span_left(const struct pending_removal *pending, uint32_t i)
+{
+    const struct position *position = &pending->removal.position;
+    struct done_range span = {.first = 1};
+    if (i < position->vector.count) {
+        span.actor = position->vector.entries[i].actor;
+        span.last = position->vector.entries[i].counter;
+    } else {
+        span = position->ranges[i - position->vector.count];
+    }
+    uint64_t swept = version_vector_get(&pending->swept, span.actor);
+    span.first = swept >= span.first ? swept + 1 : span.first;
+    return span;
+}
+
+// Returns the part of that which the log holds.
+static struct done_range span_held(const struct pending_removal *pending, uint32_t i,
+                                   const struct version_vector *held)
+{
+    struct done_range span = span_left(pending, i);
+    uint64_t end = version_vector_get(held, span.actor);
+    span.last = end < span.last ? end : span.last;
+    return span;
+}
+
+static bool has_work(const struct pending_removal *pending, const struct version_vector *held)
+{
+    for (uint32_t i = 0; i < spans_count(pending); i++) {
+        struct done_range span = span_held(pending, i, held);
+        if (span.first <= span.last) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// The counters after a seal never arrive.
+static bool is_swept(const struct pending_removal *pending, const struct version_vector *held)
+{
+    if (pending->removal.is_behind_seals) {
+        return !has_work(pending, held);
+    }
+    for (uint32_t i = 0; i < spans_count(pending); i++) {
+        struct done_range span = span_left(pending, i);
+        if (span.first <= span.last) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// --- The beginning -------------------------------------------------------------------------------
+
+static int names_compare(const struct pending_removal *a, const struct pending_removal *b)
+{
+    if (a->removal.names.is_exact != b->removal.names.is_exact) {
+        return a->removal.names.is_exact ? -1 : 1;
+    }
+    return bytes_compare(a->removal.names.text, b->removal.names.text);
+}
+
+static int member_compare(const void *a, const void *b)
+{
+    const struct pending_removal *first = *(struct pending_removal *const *)a;
+    const struct pending_removal *second = *(struct pending_removal *const *)b;
+    int order = names_compare(first, second);
+    return order != 0 ? order : (first->serial > second->serial) - (first->serial < second->serial);
+}
+
+static bool is_retry_due(const struct sweep *sweep)
+{
+    const struct sweep_round *round = &sweep->round;
+    return round->is_retry_wanted || atomic_load(&sweep->repairs) != round->retried_repairs ||
+           sweep->now_ms - round->retried_ms >= SWEEP_RETRY_MS;
+}
+
+// Removals that met damage are left out until a retry is due.
+static int collect_members(struct store *store, bool retries)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct gone *gone = &store->gone;
+    size_t idle = 0;
+    pthread_rwlock_rdlock(&gone->lock);
+    round->members =
+        calloc(atomic_load(&gone->pending_count) + 1, sizeof(struct pending_removal *));
+    LIST_FOR_EACH(&gone->pending, link)
+    {
+        struct pending_removal *pending = container_of(link, struct pending_removal, link);
+        if (!round->members || pending->serial > round->serial) {
+            break;
+        }
+        if (!has_work(pending, &round->held) && !is_swept(pending, &round->held)) {
+            idle++;
+        } else if (retries || pending->serial < round->blocked_first ||
+                   pending->serial > round->blocked_last) {
+            round->members[round->count++] = pending;
+        }
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    atomic_store(&store->sweep->removals_idle, idle);
+    return round->members ? 0 : ERR_MEMORY;
+}
+
+static int round_begin(struct store *store)
+{
+    struct sweep *sweep = store->sweep;
+    struct sweep_round *round = &sweep->round;
+    bool retries = round->blocked_first == 0 || is_retry_due(sweep);
+    unsigned repairs = atomic_load(&sweep->repairs);
+    pthread_mutex_lock(&store->published.lock);
+    uint64_t serial = store->published.gone_serial;
+    int err = version_vector_copy(&round->held, &store->published.vector);
+    pthread_mutex_unlock(&store->published.lock);
+    if (err) {
+        return err;
+    }
+    round->serial = serial;
+    round->count = 0;
+    round->prepared = 0;
+    round->finished = 0;
+    round->group_end = 0;
+    err = collect_members(store, retries);
+    if (err) {
+        return err;
+    }
+    if (retries) {
+        round->blocked_first = 0;
+        round->blocked_last = 0;
+        round->is_retry_wanted = false;
+        round->retried_ms = sweep->now_ms;
+        round->retried_repairs = repairs;
+    }
+    qsort(round->members, round->count, sizeof(struct pending_removal *), member_compare);
+    return 0;
+}
+
+struct preparation {
+    struct gone *gone;
+    struct pending_removal *pending;
+};
+
+static int skip_settled(void *context, const struct pending_removal *settled)
+{
+    const struct preparation *preparation = context;
+    struct pending_removal *pending = preparation->pending;
+    uint64_t due_ms = settled->removal.due_ms;
+    if (settled->removal.is_behind_seals ||
+        (due_ms != 0 && (pending->removal.due_ms == 0 || pending->removal.due_ms > due_ms))) {
+        return 0;
+    }
+    pthread_rwlock_wrlock(&preparation->gone->lock);
+    int err = version_vector_merge(&pending->swept, &settled->removal.position.vector);
+    pthread_rwlock_unlock(&preparation->gone->lock);
+    return err;
+}
+
+// A removal need not look at the events that settled removals of its name have taken.
+static int prepare_members(struct store *store)
+{
+    struct sweep_round *round = &store->sweep->round;
+    for (unsigned i = 0; i < MEMBERS_PER_STEP && round->prepared < round->count; i++) {
+        struct preparation preparation = {&store->gone, round->members[round->prepared]};
+        int err = gone_each_settled(store, &preparation.pending->removal.names, true, skip_settled,
+                                    &preparation);
+        if (err) {
+            return err;
+        }
+        round->prepared++;
+    }
+    return 0;
+}
+
+// --- Groups --------------------------------------------------------------------------------------
+
+// Sets the bounds of the search to those of the members up to `end`.
+static int set_bounds(struct sweep_round *round, size_t end)
+{
+    struct sweep_search *search = &round->search;
+    sweep_search_deinit(search);
+    for (size_t at = round->finished; at < end; at++) {
+        for (uint32_t i = 0; i < spans_count(round->members[at]); i++) {
+            struct done_range span = span_held(round->members[at], i, &round->held);
+            if (span.first > span.last) {
+                continue;
+            }
+            bool is_lower = version_vector_get(&search->upper, span.actor) == 0 ||
+                            span.first <= version_vector_get(&search->lower, span.actor);
+            if ((is_lower && version_vector_set(&search->lower, span.actor, span.first - 1)) ||
+                version_vector_raise(&search->upper, span.actor, span.last)) {
+                return ERR_MEMORY;
+            }
+        }
+    }
+    return 0;
+}
+
+static size_t exact_names_end(const struct sweep_round *round)
+{
+    size_t end = round->finished;
+    while (end < round->count && round->members[end]->removal.names.is_exact) {
+        end++;
+    }
+    return end;
+}
+
+static bool is_scan_cheaper(struct store *store, const struct sweep_search *search, size_t names)
+{
+    uint64_t counters = 0;
+    for (uint32_t i = 0; i < search->upper.count; i++) {
+        const struct version_entry *upper = &search->upper.entries[i];
+        counters += upper->counter - version_vector_get(&search->lower, upper->actor);
+    }
+    pthread_mutex_lock(&store->published.lock);
+    uint64_t chunks = store->published.totals.chunks - store->sweep->ledger.swept.chunks;
+    pthread_mutex_unlock(&store->published.lock);
+    return (counters < chunks ? counters : chunks) / CHUNKS_PER_NAME <= names;
+}
+
+// Returns the end of the next group of at most `*count` different names, and sets their count.
+static size_t list_names(const struct sweep_round *round, struct filter_entry *names, size_t *count)
+{
+    size_t count_max = *count;
+    size_t end = round->finished;
+    for (*count = 0; end < round->count; end++) {
+        const struct pending_removal *pending = round->members[end];
+        if (*count > 0 && names_compare(round->members[end - 1], pending) == 0) {
+            continue;
+        }
+        if (*count == count_max || (*count > 0 && !pending->removal.names.is_exact)) {
+            break;
+        }
+        names[(*count)++] = pending->removal.names;
+    }
+    return end;
+}
+
+static int group_begin(struct store *store)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct filter_entry names[PATTERNS_MAX];
+    bool is_exact = round->members[round->finished]->removal.names.is_exact;
+    size_t count = is_exact ? PATTERNS_MAX : 1;
+    size_t end = list_names(round, names, &count);
+    bool scans = false;
+    int err = 0;
+    if (round->finished == 0 && count == PATTERNS_MAX) {
+        err = set_bounds(round, exact_names_end(round));
+        scans = is_scan_cheaper(store, &round->search, exact_names_end(round));
+    }
+    if (err == 0 && !scans) {
+        err = set_bounds(round, end);
+    }
+    if (err == 0 && !scans && round->search.upper.count > 0) {
+        err = sweep_search_use_index(store, &round->search, names, count);
+        scans = !round->search.filter;
+    }
+    if (err == 0 && scans && is_exact) {
+        end = exact_names_end(round);
+        err = set_bounds(round, end);
+    }
+    if (err) {
+        return err;
+    }
+    version_vector_clear(&round->damaged);
+    round->group_end = end;
+    round->is_searching = true;
+    return 0;
+}
+
+// --- Settling ------------------------------------------------------------------------------------
+
+static int raise_swept(struct store *store, struct pending_removal *pending)
+{
+    const struct sweep_round *round = &store->sweep->round;
+    int err = 0;
+    pthread_rwlock_wrlock(&store->gone.lock);
+    for (uint32_t i = 0; i < spans_count(pending) && err == 0; i++) {
+        struct done_range span = IS_PLANTED(PLANTED_SETTLED_TOO_EARLY)
+                                     ? span_left(pending, i)
+                                     : span_held(pending, i, &round->held);
+        uint64_t damaged = version_vector_get(&round->damaged, span.actor);
+        uint64_t swept = damaged != 0 && damaged <= span.last ? damaged - 1 : span.last;
+        err = version_vector_raise(&pending->swept, span.actor, swept);
+    }
+    pthread_rwlock_unlock(&store->gone.lock);
+    return err;
+}
+
+struct settling {
+    struct disk_batch *batch;
+    const struct pending_removal *pending;
+    struct sweep_targets targets;
+};
+
+// A node that has the earlier removal's hole gets the later one through the same strand.
+static int drop_superseded(void *context, const struct pending_removal *settled)
+{
+    struct settling *settling = context;
+    const struct pending_removal *later = settling->pending;
+    if (settled->id.actor != later->id.actor || settled->id.counter >= later->id.counter ||
+        !removal_covers(&later->removal, &settled->removal)) {
+        return 0;
+    }
+    if (settling->targets.count == SWEEP_STEP_CHUNKS) {
+        return SWEEP_AGAIN;
+    }
+    gone_delete_settled(settling->batch, settled);
+    sweep_targets_add(&settling->targets, settled->id, true);
+    return 0;
+}
+
+// Builds the batch for some members, and sets *end_out to the first member that is left. A second
+// removal of a name waits for the next batch, in which it can find the record of the first.
+static int settle_members(struct store *store, size_t *end_out)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct sweep_edit *edit = &store->sweep->edit;
+    struct settling settling = {.batch = edit->batch};
+    size_t at = round->finished;
+    for (; at < round->group_end && at - round->finished < MEMBERS_PER_STEP; at++) {
+        struct pending_removal *pending = round->members[at];
+        if (at > round->finished && names_compare(round->members[at - 1], pending) == 0) {
+            break;
+        }
+        settling.pending = pending;
+        edit->is_empty = false;
+        edit->ledger.needs_erasure |= pending->removal.is_erasure;
+        int result = raise_swept(store, pending);
+        if (result == 0 && is_swept(pending, &round->held)) {
+            result =
+                gone_each_settled(store, &pending->removal.names, true, drop_superseded, &settling);
+            if (result == 0) {
+                result = gone_put_settled(edit->batch, pending);
+            }
+        }
+        if (result == SWEEP_AGAIN) {
+            break;
+        }
+        if (result != 0) {
+            return result;
+        }
+    }
+    *end_out = at;
+    return sweep_edit_chunks(store, &settling.targets);
+}
+
+static void note_blocked(struct store *store, const struct pending_removal *pending)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct reason reason;
+    if (round->blocked_first == 0 || pending->serial < round->blocked_first) {
+        round->blocked_first = pending->serial;
+    }
+    if (pending->serial > round->blocked_last) {
+        round->blocked_last = pending->serial;
+    }
+    reason_set(&reason, ERR_CORRUPT,
+               "a damaged chunk may still hold removed events (see weir status). They are erased "
+               "once it is repaired from another member, or given up with weir cluster lost");
+    sweep_report_failure(store, ERR_CORRUPT, &reason);
+}
+
+static int group_settle(struct store *store)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct pending_removal *settled[MEMBERS_PER_STEP];
+    size_t count = 0;
+    size_t end = 0;
+    int result = sweep_edit_begin(store);
+    if (result == 0) {
+        result = settle_members(store, &end);
+    }
+    if (result == 0) {
+        result = sweep_edit_write(store);
+    }
+    sweep_edit_end(store);
+    if (result != 0) {
+        return result;
+    }
+    for (; round->finished < end; round->finished++) {
+        struct pending_removal *pending = round->members[round->finished];
+        if (is_swept(pending, &round->held)) {
+            settled[count++] = pending;
+        } else if (has_work(pending, &round->held)) {
+            note_blocked(store, pending);
+        }
+    }
+    gone_drop(&store->gone, settled, count);
+    return 0;
+}
+
+// --- The step ------------------------------------------------------------------------------------
+
+int sweep_step_round(struct store *store)
+{
+    struct sweep_round *round = &store->sweep->round;
+    if (!round->members) {
+        int err = round_begin(store);
+        if (err) {
+            return err;
+        }
+    }
+    if (round->finished == round->count) {
+        uint64_t before = round->swept_serial;
+        round->swept_serial = round->blocked_first != 0 ? round->blocked_first - 1 : round->serial;
+        round_end(round);
+        return round->count > 0 || round->swept_serial > before ? 0 : SWEEP_IDLE;
+    }
+    if (round->prepared < round->count) {
+        return prepare_members(store);
+    }
+    if (round->finished == round->group_end) {
+        return group_begin(store);
+    }
+    if (round->is_searching) {
+        int result = sweep_search_step(store, &round->search, &round->damaged);
+        if (result != SWEEP_IDLE) {
+            return result;
+        }
+        round->is_searching = false;
+    }
+    return group_settle(store);
+}

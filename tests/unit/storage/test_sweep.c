@@ -1,0 +1,545 @@
+// The sweep against the fixture's model. The checks read the disk itself, because readers hide
+// removed events whether they are swept or not.
+#include <dirent.h>
+
+#include "proto/base/limits.h"
+#include "proto/model/subscription_event.h"
+#include "proto/model/thin_chunk.h"
+#include "storage/row_lookup.h"
+#include "storage/store_state.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/storage/disk/disk_fixture.h"
+#include "tests/unit/storage/log_fixture.h"
+
+#define MINUTE_MS ((uint64_t)60 * 1000)
+#define SECRET "7f3Kq9ZxW2mVb8LcT5yHn1RdJ6gUe4Pa"
+
+static struct log_fixture fixture;
+static uint64_t sweep_ms;
+
+static void setup(uint64_t seed)
+{
+    fixture_init(&fixture, seed);
+    fixture.config.index_bytes_max = 256 * KIB;
+    disk_medium_keep_garbage(fixture.log_medium);
+    fixture_open(&fixture);
+    sweep_ms = 1;
+}
+
+static void teardown(void)
+{
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+
+static unsigned draw(uint64_t bound)
+{
+    return (unsigned)random_below(&fixture.random, bound);
+}
+
+static unsigned sweep_all(void)
+{
+    unsigned steps = 0;
+    while (store_step_sweep(fixture.store, sweep_ms)) {
+        ck_assert_uint_lt(++steps, 100000);
+    }
+    return steps;
+}
+
+static void crash(void)
+{
+    fixture_abandon(&fixture);
+    disk_medium_crash(fixture.log_medium, draw(disk_medium_unsynced(fixture.log_medium) + 1));
+    disk_medium_crash(fixture.index_medium, draw(disk_medium_unsynced(fixture.index_medium) + 1));
+    fixture_open(&fixture);
+    store_port_refresh(fixture.port);
+}
+
+static struct store_status status_now(void)
+{
+    struct store_status status;
+    store_status(fixture.store, &status);
+    return status;
+}
+
+static void append_event(enum append_kind kind, const char *name, struct bytes data)
+{
+    struct buffer bytes = {0};
+    ck_assert_int_eq(event_append(&bytes, bytes_of_text(name), data, (struct bytes){0}), 0);
+    const struct append_run run = {.length = (uint32_t)bytes.length, .count = 1};
+    struct append append = {
+        .kind = kind, .bytes = buffer_bytes(&bytes), .runs = &run, .runs_count = 1, .events = 1};
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    buffer_deinit(&bytes);
+}
+
+// --- The disk ------------------------------------------------------------------------------------
+
+struct census {
+    struct totals totals;
+    uint64_t user_events;
+    uint64_t stubs;
+    uint64_t system_chunks;
+    uint64_t unmerged; // empty ranges that could join the one before them
+};
+
+static uint64_t count_keys(unsigned family, const char *prefix)
+{
+    struct disk_iterator *keys;
+    uint64_t count = 0;
+    ck_assert_int_eq(disk_iterator_open(fixture.log, family, DISK_READ_SCAN, &keys), 0);
+    for (disk_iterator_seek(keys, bytes_of_text(prefix));
+         disk_iterator_is_valid(keys) &&
+         strncmp((const char *)disk_iterator_key(keys).data, prefix, strlen(prefix)) == 0;
+         disk_iterator_next(keys)) {
+        count++;
+    }
+    disk_iterator_close(keys);
+    return count;
+}
+
+static void count_strand(struct disk_iterator *strands, const struct strand_end *end,
+                         struct census *census)
+{
+    struct empty_range before = {0};
+    bool was_empty = false;
+    struct chunk_place place;
+    struct buffer chunk = {0};
+    while (strand_find_from(strands, end->actor, before.last + 1, &place) == 0) {
+        struct chunk_header header;
+        struct reason reason;
+        buffer_clear(&chunk);
+        ck_assert(chunk_load(fixture.store, end->actor, place.first, &chunk, &header, &reason) ==
+                  0);
+        struct empty_range range = empty_range_of(&header, buffer_bytes(&chunk));
+        ck_assert(range.prev == before.last && hash128_equal(&range.prev_hash, &before.hash));
+        ck_assert(range.last == place.record.last && header.gone == place.record.gone);
+        bool is_system = header.flags & CHUNK_HAS_SYSTEM;
+        census->totals.chunks++;
+        census->totals.events += chunk_events(&header);
+        census->totals.bytes += header.plain_length;
+        census->user_events += is_system ? 0 : chunk_events(&header);
+        census->system_chunks += is_system;
+        census->stubs += (unsigned)__builtin_popcountll(header.stubs);
+        census->unmerged +=
+            was_empty && chunk_is_empty(&header) && empty_range_may_join(&before, &range);
+        was_empty = chunk_is_empty(&header);
+        before = range;
+    }
+    ck_assert(before.last == end->last && hash128_equal(&before.hash, &end->hash));
+    buffer_deinit(&chunk);
+}
+
+// Also checks the chains, that the families agree, and the status.
+static struct census count_disk(void)
+{
+    struct census census = {0};
+    struct disk_iterator *strands;
+    uint32_t count;
+    const struct strand_end *ends = store_port_ends(fixture.port, &count);
+    ck_assert_int_eq(disk_iterator_open(fixture.log, LOG_STRANDS, DISK_READ_POINT, &strands), 0);
+    for (uint32_t i = 0; i < count; i++) {
+        count_strand(strands, &ends[i], &census);
+    }
+    disk_iterator_close(strands);
+    ck_assert_uint_eq(count_keys(LOG_CHUNKS, ""), census.totals.chunks);
+    ck_assert_uint_eq(count_keys(LOG_ARRIVALS, ""), census.totals.chunks);
+    ck_assert_uint_eq(count_keys(LOG_META, META_SYSTEM), census.system_chunks);
+    ck_assert_uint_eq(status_now().events, census.totals.events);
+    ck_assert_uint_eq(status_now().bytes, census.totals.bytes);
+    ck_assert_uint_eq(status_now().chunks, census.totals.chunks);
+    return census;
+}
+
+static void expect_model(void)
+{
+    fixture_sort(&fixture);
+    ck_assert_int_eq(fixture_read_matching(&fixture, "**"), 0);
+}
+
+static void expect_swept(void)
+{
+    struct census census = count_disk();
+    uint64_t kept = 0;
+    for (size_t i = 0; i < fixture.events_count; i++) {
+        kept += fixture.events[i].name[1] != '$';
+    }
+    ck_assert_uint_eq(census.user_events, kept);
+    ck_assert_uint_eq(census.unmerged, 0);
+    ck_assert_uint_eq(status_now().removals_waiting, 0);
+    expect_model();
+}
+
+// --- Removals ------------------------------------------------------------------------------------
+
+static void remove_randomly(void)
+{
+    char name[48];
+    struct removal removal = {0};
+    const struct version_vector *held = store_port_vector(fixture.port);
+    unsigned kind = draw(4);
+    snprintf(name, sizeof name,
+             kind < 2    ? "/kind%u/name%u"
+             : kind == 2 ? "/kind%u/*"
+                         : "**",
+             draw(3), draw(fixture.names_count));
+    removal.names = (struct filter_entry){.text = bytes_of_text(name), .is_exact = kind < 2};
+    for (uint32_t i = 0; i < held->count; i++) {
+        uint64_t last = 1 + draw(held->entries[i].counter + 100); // some have not arrived yet
+        uint64_t first = draw(2) ? 1 : 1 + draw(last);
+        ck_assert_int_eq(position_add(&removal.position, held->entries[i].actor, first, last), 0);
+    }
+    fixture_remove(&fixture, &removal);
+    removal_deinit(&removal);
+}
+
+START_TEST(takes_exactly_the_removed_events_whenever_it_crashes)
+{
+    setup(test_seed() * 100 + (unsigned)_i);
+    fixture.names_count = 2;
+    fixture_produce(&fixture, 1);
+    for (unsigned round = 0; round < test_rounds(150); round++) {
+        unsigned action = draw(10);
+        if (action < 2) {
+            fixture_produce(&fixture, 1 + draw(200));
+        } else if (action < 5) {
+            fixture_replicate(&fixture, draw(FIXTURE_PEERS), 1 + draw(5));
+        } else if (action < 7) {
+            remove_randomly();
+        } else if (action == 7) {
+            fixture_index(&fixture);
+        } else if (action == 8 && draw(3) == 0) {
+            crash();
+        }
+        sweep_ms += draw(3000);
+        for (unsigned steps = draw(6); steps > 0; steps--) {
+            (void)store_step_sweep(fixture.store, sweep_ms);
+        }
+        if (round % 30 == 29) {
+            expect_model();
+            sweep_all();
+            expect_swept();
+        }
+    }
+    fixture_remove_held(&fixture, "**");
+    sweep_all();
+    expect_swept();
+    teardown();
+}
+END_TEST
+
+START_TEST(does_nothing_in_a_log_without_removals)
+{
+    setup(1);
+    fixture_produce(&fixture, 100);
+    store_set_keeper_time(fixture.store, 1);
+    ck_assert_uint_eq(sweep_all(), 0);
+    teardown();
+}
+END_TEST
+
+// Two names go through the index, a hundred in two groups, and all of them in one scan.
+START_TEST(sweeps_few_names_and_many)
+{
+    static const unsigned COUNTS[] = {2, 100, 600};
+    setup(1);
+    fixture.names_count = 200;
+    for (unsigned i = 0; i < 1000; i++) {
+        fixture_produce(&fixture, 3);
+    }
+    fixture_index(&fixture);
+    fixture_produce(&fixture, 500);
+    for (unsigned i = 0; i < COUNTS[_i]; i++) {
+        char name[48];
+        snprintf(name, sizeof name, "/kind%u/name%u", i % 3, i / 3);
+        fixture_remove_held(&fixture, name);
+    }
+    ck_assert_uint_eq(status_now().removals_waiting, COUNTS[_i]);
+    sweep_all();
+    expect_swept();
+    ck_assert_uint_eq(count_keys(LOG_META, "pending/"), 0);
+    teardown();
+}
+END_TEST
+
+START_TEST(a_later_removal_begins_after_the_settled_one_and_replaces_it)
+{
+    setup(1);
+    for (unsigned i = 0; i < 2000; i++) {
+        fixture_produce(&fixture, 4);
+    }
+    fixture_remove_held(&fixture, "/kind0/*");
+    unsigned first_steps = sweep_all();
+    for (unsigned i = 0; i < 3; i++) {
+        fixture_produce(&fixture, 10);
+        fixture_remove_held(&fixture, "/kind0/*");
+    }
+    ck_assert_uint_lt(sweep_all(), first_steps / 2);
+    expect_swept();
+    ck_assert_uint_eq(count_keys(LOG_META, "removal/"), 1);
+    ck_assert_uint_eq(count_disk().system_chunks, 1);
+    teardown();
+}
+END_TEST
+
+START_TEST(a_damaged_chunk_keeps_the_removal_pending_but_not_the_other_chunks)
+{
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    struct reason reason;
+    setup(1);
+    fixture_produce(&fixture, 10);
+    event_id_encode_key((struct event_id){.counter = fixture_produce(&fixture, 10), .actor = 1},
+                        key);
+    fixture_produce(&fixture, 500);
+    fixture_remove_held(&fixture, "**");
+    ck_assert_int_eq(
+        disk_medium_flip(fixture.log_medium, LOG_CHUNKS, bytes_of(key, sizeof key), 700), 0);
+    store_request_erasure(fixture.store, 1);
+    sweep_all();
+    ck_assert_uint_eq(status_now().events, 10 + 1);
+    ck_assert_uint_eq(status_now().removals_waiting, 1);
+    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), ERR_CORRUPT);
+
+    ck_assert_int_eq(
+        disk_medium_flip(fixture.log_medium, LOG_CHUNKS, bytes_of(key, sizeof key), 700), 0);
+    sweep_ms += MINUTE_MS;
+    sweep_all();
+    expect_swept();
+    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), 0);
+    teardown();
+}
+END_TEST
+
+START_TEST(a_failed_read_only_delays_it)
+{
+    for (uint64_t nth = 1; nth < 60; nth++) {
+        setup(1);
+        fixture_produce(&fixture, 200);
+        fixture_remove_held(&fixture, "/kind0/*");
+        fixture_remove_held(&fixture, "**");
+        disk_medium_fail(fixture.log_medium, DISK_FAULT_READ, nth, false);
+        sweep_all();
+        disk_medium_fail(fixture.log_medium, DISK_FAULT_READ, 0, false);
+        sweep_all();
+        expect_swept();
+        teardown();
+    }
+}
+END_TEST
+
+// --- Checkpoints ---------------------------------------------------------------------------------
+
+static void append_checkpoint(const char *name, uint64_t generation)
+{
+    struct buffer position = {0};
+    struct buffer data = {0};
+    ck_assert_int_eq(position_encode(&(struct position){0}, &position), 0);
+    struct subscription_event event = {.kind = SUBSCRIPTION_CHECKPOINT,
+                                       .generation = {.counter = generation, .actor = 1},
+                                       .position = buffer_bytes(&position)};
+    ck_assert_int_eq(subscription_event_encode(&event, &data), 0);
+    append_event(APPEND_SYSTEM, name, buffer_bytes(&data));
+    buffer_deinit(&position);
+    buffer_deinit(&data);
+}
+
+static int add_counter(void *context, struct bytes space, struct event_id id, struct bytes data)
+{
+    *(uint64_t *)context += id.counter;
+    return 0;
+}
+
+START_TEST(only_the_last_checkpoint_of_each_generation_stays)
+{
+    uint64_t sum = 0;
+    setup(1);
+    for (unsigned i = 0; i < 100; i++) {
+        append_checkpoint(SUBSCRIPTIONS_NAMESPACE "a", 1);
+        append_checkpoint(SUBSCRIPTIONS_NAMESPACE "a", 2);
+        append_checkpoint(SUBSCRIPTIONS_NAMESPACE "b", 1);
+    }
+    uint64_t last = fixture_remove_held(&fixture, "/other") - 1;
+    sweep_all();
+    ck_assert_int_eq(store_system_events(fixture.store, SUBSCRIPTIONS_NAMESPACE, add_counter, &sum),
+                     0);
+    ck_assert_uint_eq(sum, last + last - 1 + last - 2);
+    ck_assert_uint_eq(count_disk().totals.chunks, 1 + 3 + 1);
+    teardown();
+}
+END_TEST
+
+// --- Stubs ---------------------------------------------------------------------------------------
+
+static struct chunk_header series;
+
+// Appends a request of one numbered event of /n, in a chunk of its own.
+static void append_numbered(uint64_t number, enum producer_kind kind)
+{
+    struct buffer body = {0};
+    struct buffer chunk = {0};
+    const struct event event = {.name = bytes_of_text("/n"), .data = bytes_of_text(SECRET)};
+    const struct event_origin origin = {.kind = kind,
+                                        .producer = bytes_of_text("sixteen bytes ok"),
+                                        .sequence = kind == PRODUCER_NAMED ? number : 0,
+                                        .count = 1};
+    series = number == 1 ? (struct chunk_header){.actor = SERIES_ACTOR_MIN, .count = 1} : series;
+    series.first = series.prev + 1;
+    series.timestamp_ms = fixture.now_ms;
+    ck_assert_int_eq(event_append_numbered(&body, &event, &(struct event_number){number, 1},
+                                           kind == PRODUCER_NONE ? NULL : &origin),
+                     0);
+    ck_assert_int_eq(chunk_append(&chunk, &series, buffer_bytes(&body), NULL), 0);
+    struct append append = {.kind = APPEND_CHUNKS, .bytes = buffer_bytes(&chunk)};
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    series.prev = series.first;
+    series.prev_hash = chunk_hash(chunk.data);
+    buffer_deinit(&body);
+    buffer_deinit(&chunk);
+}
+
+static uint64_t stubs_after(uint64_t passed_ms)
+{
+    struct row_lookup lookup = {.kind = ROW_VERSION, .name = bytes_of_text("/n")};
+    struct read read;
+    read_init(&read, READ_ROWS);
+    read.lookups = &lookup;
+    read.lookups_count = 1;
+    read.ordinal_end = store_port_ordinal(fixture.port);
+    fixture_read(&fixture, &read);
+    read_deinit(&read);
+    ck_assert_uint_eq(lookup.row.number, series.prev);
+    store_set_keeper_time(fixture.store, passed_ms > 0 ? fixture.now_ms + passed_ms : 0);
+    sweep_all();
+    ck_assert_uint_eq(count_disk().user_events, 0);
+    return count_disk().stubs;
+}
+
+START_TEST(stubs_stay_as_long_as_their_rules_say)
+{
+    const uint64_t week_ms = MINUTE_MS * 60 * 24 * 7;
+    setup(1);
+    append_numbered(1, PRODUCER_NONE);
+    append_numbered(2, PRODUCER_KEY);
+    append_numbered(3, PRODUCER_NAMED);
+    append_numbered(4, PRODUCER_NAMED);
+    append_numbered(5, PRODUCER_NONE);
+    fixture_remove_held(&fixture, "/n");
+    ck_assert_uint_eq(stubs_after(0), 5);
+    ck_assert_uint_eq(stubs_after(10 * MINUTE_MS - 1), 4);
+    store_hold_stubs(fixture.store);
+    ck_assert_uint_eq(stubs_after(10 * MINUTE_MS), 4);
+    store_release_stubs(fixture.store);
+    ck_assert_uint_eq(stubs_after(10 * MINUTE_MS), 2);
+    ck_assert_uint_eq(stubs_after(week_ms - 1), 2);
+    ck_assert_uint_eq(stubs_after(week_ms), 1);
+
+    append_numbered(6, PRODUCER_NONE);
+    fixture_remove_held(&fixture, "/n");
+    ck_assert_uint_eq(stubs_after(week_ms), 1);
+    ck_assert_uint_eq(count_disk().unmerged, 0);
+    ck_assert_uint_eq(count_keys(LOG_META, "due/"), 0);
+    fixture_close(&fixture);
+    disk_medium_free(fixture.index_medium);
+    fixture.index_medium = disk_medium_new();
+    fixture_open(&fixture);
+    store_port_refresh(fixture.port);
+    ck_assert_uint_eq(stubs_after(week_ms), 1);
+    teardown();
+}
+END_TEST
+
+// --- Erasure and space ---------------------------------------------------------------------------
+
+static bool has_secret(void *context, unsigned family, struct bytes value)
+{
+    return memmem(value.data, value.length, SECRET, strlen(SECRET)) != NULL;
+}
+
+static bool medium_has_secret(void)
+{
+    return disk_medium_search(fixture.log_medium, has_secret, NULL);
+}
+
+static void erase_secrets(void)
+{
+    struct removal removal = {.names = {.text = bytes_of_text("/secret"), .is_exact = true},
+                              .is_erasure = true};
+    ck_assert_int_eq(position_cover(&removal.position, store_port_vector(fixture.port)), 0);
+    fixture_remove(&fixture, &removal);
+    removal_deinit(&removal);
+}
+
+static void produce_with_secrets(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        fixture_produce(&fixture, 1000);
+        append_event(APPEND_PRODUCE, "/secret", bytes_of_text(SECRET));
+    }
+}
+
+START_TEST(erases_within_the_hour_after_a_crash_at_any_step)
+{
+    for (unsigned steps = 0, done = 0; done == steps; steps++) {
+        setup(steps);
+        produce_with_secrets(5);
+        erase_secrets();
+        for (done = 0; done <= steps && store_step_sweep(fixture.store, sweep_ms); done++) {
+            sweep_ms += 5 * MINUTE_MS;
+        }
+        crash();
+        sweep_all();
+        sweep_ms += 59 * MINUTE_MS;
+        sweep_all();
+        ck_assert(!medium_has_secret());
+        ck_assert_uint_eq(status_now().uncompacted_bytes, 0);
+        expect_swept();
+        teardown();
+    }
+}
+END_TEST
+
+START_TEST(a_requested_erasure_reports_failures_and_waits_for_iterators)
+{
+    struct disk_iterator *reader;
+    struct reason reason;
+    setup(1);
+    produce_with_secrets(5);
+    erase_secrets();
+    ck_assert_int_eq(disk_iterator_open(fixture.log, LOG_CHUNKS, DISK_READ_SCAN, &reader), 0);
+    sweep_all();
+    ck_assert(medium_has_secret() && status_now().uncompacted_bytes > 0);
+    disk_medium_fail(fixture.log_medium, DISK_FAULT_COMPACT, 1, false);
+    store_request_erasure(fixture.store, 1);
+    sweep_all();
+    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), ERR_IO);
+    store_request_erasure(fixture.store, 1);
+    sweep_all();
+    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), STORE_ERASING);
+    disk_iterator_close(reader);
+    sweep_all();
+    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), 0);
+    ck_assert(!medium_has_secret());
+    teardown();
+}
+END_TEST
+
+static Suite *suite(void)
+{
+    Suite *suite = suite_create("sweep");
+    suite_add_loop(suite, takes_exactly_the_removed_events_whenever_it_crashes, 0, 6);
+    suite_add(suite, does_nothing_in_a_log_without_removals);
+    suite_add_loop(suite, sweeps_few_names_and_many, 0, 3);
+    suite_add(suite, a_later_removal_begins_after_the_settled_one_and_replaces_it);
+    suite_add(suite, a_damaged_chunk_keeps_the_removal_pending_but_not_the_other_chunks);
+    suite_add(suite, a_failed_read_only_delays_it);
+    suite_add(suite, only_the_last_checkpoint_of_each_generation_stays);
+    suite_add(suite, stubs_stay_as_long_as_their_rules_say);
+    suite_add(suite, erases_within_the_hour_after_a_crash_at_any_step);
+    suite_add(suite, a_requested_erasure_reports_failures_and_waits_for_iterators);
+    return suite;
+}
+
+int main(void)
+{
+    return check_main(suite());
+}
