@@ -42,6 +42,13 @@ static rocksdb_column_family_handle_t *column_of(const struct rocksdb_disk *disk
     return disk->columns[disk->has_write_log ? family + 1 : 0];
 }
 
+// By default RocksDB counts every key comparison in thread-local storage, which is slow in a shared
+// library. Nothing reads these counters. The setting applies only to the calling thread.
+static void disable_perf_counters(void)
+{
+    rocksdb_set_perf_level(rocksdb_disable);
+}
+
 // A table that is missing is looked for under the name that it would have had in LevelDB.
 const char *rocksdb_table_suffix(const char *message)
 {
@@ -190,6 +197,7 @@ static int write_with(struct rocksdb_disk *disk, const rocksdb_writeoptions_t *o
         return ERR_IO;
     }
     char *message = NULL;
+    disable_perf_counters();
     rocksdb_write(disk->db, options, ((struct rocksdb_batch *)batch)->inner, &message);
     return settle_write(disk, message);
 }
@@ -264,6 +272,7 @@ static int disk_rocksdb_get(struct disk *base, unsigned family, struct bytes key
     if (!disk->db) {
         return ERR_IO;
     }
+    disable_perf_counters();
     rocksdb_pinnableslice_t *found = rocksdb_get_pinned_cf(
         disk->db, disk->read_options[family][DISK_READ_POINT], column_of(disk, family),
         (const char *)stored.data, stored.length, &message);
@@ -291,6 +300,7 @@ static int iterator_open(struct disk *base, unsigned family, enum disk_read_patt
     if (!iterator) {
         return ERR_MEMORY;
     }
+    disable_perf_counters();
     *iterator = (struct rocksdb_disk_iterator){
         .iterator.disk = base,
         .family = family,
