@@ -21,6 +21,7 @@
 #define TABLE_BYTES (64 * MIB)
 #define TABLE_PIECE_BYTES (1 * MIB)
 #define LEVEL_BYTES (256 * MIB)
+#define INDEX_LEVEL_BYTES_MAX (32 * MIB)
 #define BLOCK_BYTES_LARGE (16 * KIB) // one or two chunks
 #define BLOCK_BYTES_SMALL (4 * KIB)
 #define READ_AHEAD_BYTES (256 * KIB) // per table that a scan has open
@@ -128,6 +129,14 @@ static void set_write_buffers(rocksdb_options_t *options, const struct disk_rock
     rocksdb_options_set_max_write_buffer_number(options, 2);
 }
 
+// The index flushes tables of a few megabytes whose keys spread over its whole range. Every merge
+// of four such tables rewrites the first level, so that level must be small.
+static uint64_t first_level_bytes(const struct disk_rocksdb_config *config)
+{
+    uint64_t bytes = config->level_bytes > 0 ? config->level_bytes : LEVEL_BYTES;
+    return config->has_write_log || bytes < INDEX_LEVEL_BYTES_MAX ? bytes : INDEX_LEVEL_BYTES_MAX;
+}
+
 static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
                                       rocksdb_cache_t *cache, bool is_large)
 {
@@ -142,8 +151,7 @@ static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
     rocksdb_options_set_compaction_style(options, rocksdb_level_compaction);
     rocksdb_options_set_target_file_size_base(options, config->table_bytes > 0 ? config->table_bytes
                                                                                : TABLE_BYTES);
-    rocksdb_options_set_max_bytes_for_level_base(
-        options, config->level_bytes > 0 ? config->level_bytes : LEVEL_BYTES);
+    rocksdb_options_set_max_bytes_for_level_base(options, first_level_bytes(config));
     if (config->has_write_log) {
         // A table of the sweep's deletions is small, but may span many tables of the next level.
         // One merge must fit into the disk's reserve.
