@@ -170,7 +170,7 @@ struct visitor {
     void *context;
 };
 
-static int lend(void *context, struct pending_removal *removal)
+static int lend_removal(void *context, struct pending_removal *removal)
 {
     const struct visitor *visitor = context;
     int result = visitor->found(visitor->context, removal);
@@ -183,7 +183,7 @@ int gone_each_settled(struct store *store, const struct filter_entry *names, boo
 {
     struct key key;
     struct visitor visitor = {.found = found, .context = context};
-    return each_record(store, settled_prefix(&key, names, is_whole_name), lend, &visitor);
+    return each_record(store, settled_prefix(&key, names, is_whole_name), lend_removal, &visitor);
 }
 
 struct unsettling {
@@ -191,7 +191,7 @@ struct unsettling {
     struct disk_batch *batch;
 };
 
-static int unsettle(void *context, struct pending_removal *removal)
+static int unsettle_removal(void *context, struct pending_removal *removal)
 {
     const struct unsettling *unsettling = context;
     struct disk_batch *batch = unsettling->batch;
@@ -216,7 +216,7 @@ int gone_unsettle_all(struct store *store)
     if (!unsettling.batch) {
         return ERR_MEMORY;
     }
-    int err = each_record(store, bytes_of_text(META_SETTLED), unsettle, &unsettling);
+    int err = each_record(store, bytes_of_text(META_SETTLED), unsettle_removal, &unsettling);
     if (err == 0) {
         err = disk_write(store->log, unsettling.batch);
     }
@@ -244,7 +244,7 @@ static int state_decode(struct bytes value, struct gone_state *state)
     return 0;
 }
 
-static int collect(void *context, struct pending_removal *removal)
+static int collect_removal(void *context, struct pending_removal *removal)
 {
     list_append(context, &removal->link);
     return 0;
@@ -261,7 +261,7 @@ int gone_load(struct store *store)
         result = state_decode(buffer_bytes(&value), &state);
     }
     if (result == 0) {
-        result = each_record(store, bytes_of_text(META_PENDING), collect, &removals);
+        result = each_record(store, bytes_of_text(META_PENDING), collect_removal, &removals);
     }
     if (result == 0) {
         store->published.gone_serial = state.serial;

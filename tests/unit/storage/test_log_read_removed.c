@@ -3,6 +3,9 @@
 
 #include "proto/base/limits.h"
 #include "proto/model/namespace.h"
+#include "proto/model/numbered.h"
+#include "proto/model/thin_chunk.h"
+#include "storage/row_lookup.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -415,10 +418,317 @@ START_TEST(long_reads_finish_although_every_step_follows_a_removal)
 }
 END_TEST
 
+START_TEST(a_neighbor_that_is_removed_during_the_search_gives_way_to_the_next)
+{
+    struct log_fixture fixture;
+    struct read read;
+    log_start(&fixture, 1);
+    fixture_produce(&fixture, 2000);
+    show_in_index(&fixture);
+    uint64_t first = fixture_produce(&fixture, 2000);
+    fixture.names_count = 1;
+    for (unsigned i = 0; i < 2500; i++) {
+        fixture_produce(&fixture, 1);
+    }
+    read_begin(&fixture, &read, READ_NEIGHBOR, "/kind2/name7");
+    read.position = (struct event_id){.counter = COUNTER_MAX, .actor = 1};
+    read.direction = -1;
+    fixture_read(&fixture, &read);
+    ck_assert(!read.done);
+    remove_range(&fixture, "**",
+                 (struct done_range){.actor = 1, .first = first, .last = first + 1999});
+    struct expected expected = expected_of(&fixture, &read);
+    expected.at = expected.count - 1;
+    fixture_search(&fixture, &read);
+    take_block(&read, &expected);
+    ck_assert_uint_eq(expected.seen, 1);
+    free(expected.events);
+    read_deinit(&read);
+    log_stop(&fixture);
+}
+END_TEST
+
+// --- Starts --------------------------------------------------------------------------------------
+
+static void sweep_range(struct log_fixture *fixture, uint64_t first, uint64_t last)
+{
+    remove_range(fixture, "**", (struct done_range){.actor = 1, .first = first, .last = last});
+    sweep_all(fixture);
+    ck_assert_uint_eq(atomic_load(&fixture->store->gone.pending_count), 0);
+}
+
+static uint64_t stable_start(struct log_fixture *fixture, uint64_t counter)
+{
+    struct read read;
+    read_begin(fixture, &read, READ_START, NULL);
+    read.start = START_STABLE;
+    read.position = (struct event_id){.counter = counter, .actor = 1};
+    fixture_read(fixture, &read);
+    ck_assert_int_eq(read.result, 0);
+    counter = version_vector_get(&read.vector, 1);
+    read_deinit(&read);
+    return counter;
+}
+
+START_TEST(a_stable_start_falls_back_only_to_survivors_of_its_produce)
+{
+    struct log_fixture fixture;
+    log_start(&fixture, 1);
+    for (unsigned i = 0; i < 5; i++) {
+        ck_assert_uint_eq(fixture_produce(&fixture, 192), 1 + 192 * i); // in three chunks
+    }
+    sweep_range(&fixture, 257, 320);
+    sweep_range(&fixture, 449, 832);
+    ck_assert_uint_eq(stable_start(&fixture, 300), 192);
+    ck_assert_uint_eq(stable_start(&fixture, 330), 192);
+    ck_assert_uint_eq(stable_start(&fixture, 500), 384);
+    ck_assert_uint_eq(stable_start(&fixture, 700), 700);
+    ck_assert_uint_eq(stable_start(&fixture, 900), 832);
+    log_stop(&fixture);
+}
+END_TEST
+
+static int count_event(void *context, struct bytes space, struct event_id id, struct bytes data)
+{
+    ++*(unsigned *)context;
+    return 0;
+}
+
+START_TEST(a_swept_log_keeps_its_first_timestamp_and_its_last_removal)
+{
+    struct log_fixture fixture;
+    unsigned removals = 0;
+    log_start(&fixture, 1);
+    fixture_produce(&fixture, 10);
+    uint64_t first_ms = fixture.now_ms;
+    for (unsigned i = 0; i < 3; i++) {
+        fixture.now_ms += 1000;
+        fixture_produce(&fixture, 10);
+        fixture_remove_held(&fixture, "**");
+        sweep_all(&fixture);
+    }
+    restart_somehow(&fixture);
+    ck_assert_uint_eq(store_first_timestamp(fixture.store), first_ms);
+    ck_assert_int_eq(store_system_events(fixture.store, REMOVALS_NAMESPACE, count_event, &removals),
+                     0);
+    ck_assert_uint_eq(removals, 1);
+    log_stop(&fixture);
+}
+END_TEST
+
+// --- The index -----------------------------------------------------------------------------------
+
+// The names are on the index's disk, but their events are added again after a restart.
+START_TEST(names_are_not_confused_when_the_sweep_changes_their_order)
+{
+    struct log_fixture fixture;
+    log_start(&fixture, 1);
+    fixture_produce(&fixture, 1000);
+    show_in_index(&fixture);
+    sweep_range(&fixture, 1, 500);
+    fixture_close(&fixture);
+    fixture_open(&fixture);
+    show_in_index(&fixture);
+    check_everything(&fixture);
+    log_stop(&fixture);
+}
+END_TEST
+
+START_TEST(events_that_are_swept_before_they_are_indexed_do_not_hold_up_producers)
+{
+    struct log_fixture fixture;
+    log_start(&fixture, 1);
+    fixture_produce(&fixture, 1000);
+    sweep_range(&fixture, 1, 900);
+    show_in_index(&fixture);
+    ck_assert_uint_eq(atomic_load(&fixture.store->index_behind), 0);
+    log_stop(&fixture);
+}
+END_TEST
+
+START_TEST(a_stub_gives_a_version_and_no_namespace)
+{
+    struct log_fixture fixture;
+    struct thin_scratch scratch = {0};
+    struct buffer body = {0};
+    struct buffer whole = {0};
+    struct buffer thin = {0};
+    struct chunk_header header = {
+        .actor = SERIES_ACTOR_MIN, .count = 2, .first = 1, .timestamp_ms = 1};
+    const struct event event = {.name = bytes_of_text("/a")};
+    log_start(&fixture, 1);
+    for (uint64_t i = 1; i <= header.count; i++) {
+        const struct event_number number = {.number = i, .time_ms = 1};
+        ck_assert_int_eq(event_append_numbered(&body, &event, &number, NULL), 0);
+    }
+    ck_assert_int_eq(chunk_append(&whole, &header, buffer_bytes(&body), NULL), 0);
+    ck_assert_int_eq(thin_chunk_append(&thin, &header, buffer_bytes(&whole), 3, 2, &scratch), 0);
+    struct append append = {.kind = APPEND_CHUNKS, .bytes = buffer_bytes(&thin)};
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    show_in_index(&fixture);
+
+    struct read read;
+    struct row_lookup lookup = {.kind = ROW_VERSION, .name = event.name};
+    read_init(&read, READ_ROWS);
+    read.lookups = &lookup;
+    read.lookups_count = 1;
+    fixture_read(&fixture, &read);
+    ck_assert_int_eq(read.result, 0);
+    ck_assert_uint_eq(lookup.row.number, 2);
+    ck_assert_uint_eq(index_namespaces_count(fixture.store->index), 0);
+    check_everything(&fixture);
+    read_deinit(&read);
+    thin_scratch_deinit(&scratch);
+    buffer_deinit(&body);
+    buffer_deinit(&whole);
+    buffer_deinit(&thin);
+    log_stop(&fixture);
+}
+END_TEST
+
+// --- Damage and loss -----------------------------------------------------------------------------
+
+static void lose_chunk(struct log_fixture *fixture, struct event_id first)
+{
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key(first, key);
+    ck_assert_int_eq(disk_medium_remove(fixture->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key)),
+                     0);
+}
+
+START_TEST(a_missing_chunk_after_an_empty_range_is_damage)
+{
+    struct log_fixture fixture;
+    log_start(&fixture, 1);
+    fixture_produce(&fixture, 640);
+    show_in_index(&fixture);
+    sweep_range(&fixture, 65, 320);
+    for (size_t i = 0; i < fixture.events_count; i++) {
+        if (fixture.events[i].id.counter == 321) {
+            lose_chunk(&fixture, fixture.events[i].id);
+            ck_assert_int_eq(fixture_read_matching(&fixture, fixture.events[i].name), ERR_CORRUPT);
+        }
+    }
+    ck_assert_int_eq(fixture_read_matching(&fixture, "**"), ERR_CORRUPT);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
+START_TEST(the_index_passes_a_damaged_empty_range_and_lists_all_of_it)
+{
+    struct log_fixture fixture;
+    struct damaged_chunk damage;
+    log_start(&fixture, 1);
+    fixture_produce(&fixture, 640);
+    sweep_range(&fixture, 65, 320);
+    lose_chunk(&fixture, (struct event_id){.counter = 65, .actor = 1});
+    show_in_index(&fixture);
+    ck_assert(store_next_damage(fixture.store, (struct damaged_chunk){0}, &damage));
+    ck_assert_uint_eq(damage.last, 320);
+    ck_assert_int_eq(fixture_read_matching(&fixture, "/kind2/name7"), 0);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
+START_TEST(events_that_come_back_after_a_loss_stay_removed)
+{
+    struct log_fixture fixture;
+    struct store_status status;
+    log_start(&fixture, 1);
+    fixture_replicate(&fixture, 0, 4);
+    struct event_id first = fixture.events[0].id;
+    fixture_produce(&fixture, 10);
+    fixture_remove_held(&fixture, "**");
+    sweep_all(&fixture);
+    fixture_abandon(&fixture);
+    lose_chunk(&fixture, first);
+    fixture.config.has_peers = true;
+    fixture_open(&fixture);
+    store_status(fixture.store, &status);
+    ck_assert_uint_eq(status.events, 1);
+
+    size_t removed = fixture.removed_count;
+    memset(fixture.peers, 0, sizeof fixture.peers);
+    fixture_replicate(&fixture, 0, 8);
+    ck_assert_uint_gt(fixture.removed_count, removed);
+    check_everything(&fixture);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
+// Adds a put or a deletion for every key of the families whose bits are set.
+static void batch_families(struct disk *log, struct disk_batch *batch, unsigned families,
+                           bool is_put)
+{
+    for (unsigned family = 0; family < LOG_FAMILIES; family++) {
+        struct disk_iterator *keys;
+        ck_assert_int_eq(disk_iterator_open(log, family, DISK_READ_SCAN, &keys), 0);
+        disk_iterator_seek(keys, bytes_of(NULL, 0));
+        for (; (families >> family & 1) && disk_iterator_is_valid(keys); disk_iterator_next(keys)) {
+            if (is_put) {
+                disk_batch_put(batch, family, disk_iterator_key(keys), disk_iterator_value(keys));
+            } else {
+                disk_batch_delete(batch, family, disk_iterator_key(keys));
+            }
+        }
+        disk_iterator_close(keys);
+    }
+}
+
+START_TEST(a_sweep_that_reached_only_some_families_loses_no_event)
+{
+    uint64_t seed = test_seed();
+    for (unsigned older = 1; older < 1U << LOG_FAMILIES; older++) {
+        struct log_fixture fixture;
+        struct store_status status;
+        log_start(&fixture, seed + older);
+        work_at_random(&fixture, 30);
+        remove_range(&fixture, "**", (struct done_range){.actor = 1, .first = 100, .last = 900});
+        remove_range(&fixture, "**", (struct done_range){.actor = 2, .first = 1, .last = 900});
+        fixture_remove_held(&fixture, "/kind0/*");
+        struct disk_batch *before = disk_batch_new(fixture.log);
+        struct disk_batch *after = disk_batch_new(fixture.log);
+        batch_families(fixture.log, before, older, true);
+        sweep_all(&fixture);
+        batch_families(fixture.log, after, older, false);
+        ck_assert_int_eq(disk_write(fixture.log, after), 0);
+        ck_assert_int_eq(disk_write(fixture.log, before), 0);
+        disk_batch_free(before);
+        disk_batch_free(after);
+        fixture_abandon(&fixture);
+
+        fixture.config.has_lost_log = true;
+        fixture_open(&fixture);
+        check_everything(&fixture);
+        sweep_all(&fixture);
+        show_in_index(&fixture);
+        check_everything(&fixture);
+        while (store_step_scrub(fixture.store)) {
+        }
+        store_status(fixture.store, &status);
+        ck_assert_uint_le(status.events, fixture.events_count); // old removals may be swept
+        log_stop(&fixture);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("log_read_removed");
     suite_add(suite, every_read_agrees_with_the_model_while_events_are_removed);
     suite_add(suite, long_reads_finish_although_every_step_follows_a_removal);
+    suite_add(suite, a_neighbor_that_is_removed_during_the_search_gives_way_to_the_next);
+    suite_add(suite, a_stable_start_falls_back_only_to_survivors_of_its_produce);
+    suite_add(suite, a_swept_log_keeps_its_first_timestamp_and_its_last_removal);
+    suite_add(suite, names_are_not_confused_when_the_sweep_changes_their_order);
+    suite_add(suite, events_that_are_swept_before_they_are_indexed_do_not_hold_up_producers);
+    suite_add(suite, a_stub_gives_a_version_and_no_namespace);
+    suite_add(suite, a_missing_chunk_after_an_empty_range_is_damage);
+    suite_add(suite, the_index_passes_a_damaged_empty_range_and_lists_all_of_it);
+    suite_add(suite, events_that_come_back_after_a_loss_stay_removed);
+    suite_add(suite, a_sweep_that_reached_only_some_families_loses_no_event);
     return check_main(suite);
 }
