@@ -198,15 +198,25 @@ uint64_t gone_serial(struct gone *gone)
     return serial;
 }
 
-int gone_each_pending(struct gone *gone, struct bytes name,
-                      int (*found)(void *context, const struct pending_removal *pending),
-                      void *context)
+int gone_each_pending(struct gone *gone, struct bytes name, removal_found *found, void *context)
 {
     int result = 0;
     pthread_rwlock_rdlock(&gone->lock);
     for (const struct pending_removal *pending = *bucket_of(gone, name); pending && result == 0;
          pending = pending->next) {
         result = bytes_equal(pending->removal.names.text, name) ? found(context, pending) : 0;
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    return result;
+}
+
+int gone_each_pattern(struct gone *gone, removal_found *found, void *context)
+{
+    int result = 0;
+    pthread_rwlock_rdlock(&gone->lock);
+    for (const struct pending_removal *pending = gone->patterns; pending && result == 0;
+         pending = pending->next) {
+        result = found(context, pending);
     }
     pthread_rwlock_unlock(&gone->lock);
     return result;

@@ -73,11 +73,13 @@ void gone_drop(struct gone *gone, struct pending_removal *const *settled, size_t
 
 uint64_t gone_serial(struct gone *gone);
 
-// Visits the pending removals that have this exact name, under the lock. A result other than 0 ends
-// the walk, which returns it.
-int gone_each_pending(struct gone *gone, struct bytes name,
-                      int (*found)(void *context, const struct pending_removal *pending),
+// A result other than 0 ends the walk, which returns it. The removal lives during the call.
+typedef int removal_found(void *context, const struct pending_removal *removal);
+
+// Visit, under the lock, the pending removals that have this exact name, or that have a pattern.
+int gone_each_pending(struct gone *gone, struct bytes name, removal_found *found,
                       void *context) MUST_CHECK;
+int gone_each_pattern(struct gone *gone, removal_found *found, void *context) MUST_CHECK;
 
 // False if no pending removal can take an event of this chunk. Does not look at the body.
 bool gone_may_hide(struct gone *gone, const struct chunk_header *header);

@@ -166,7 +166,7 @@ static int each_record(struct store *store, struct bytes prefix, record_found *f
 }
 
 struct visitor {
-    settled_removal_found *found;
+    removal_found *found;
     void *context;
 };
 
@@ -179,7 +179,7 @@ static int lend_removal(void *context, struct pending_removal *removal)
 }
 
 int gone_each_settled(struct store *store, const struct filter_entry *names, bool is_whole_name,
-                      settled_removal_found *found, void *context)
+                      removal_found *found, void *context)
 {
     struct key key;
     struct visitor visitor = {.found = found, .context = context};

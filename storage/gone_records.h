@@ -18,13 +18,10 @@ int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pen
 
 void gone_delete_settled(struct disk_batch *batch, const struct pending_removal *settled);
 
-// A result other than 0 ends the walk, which returns it. The removal lives during the call.
-typedef int settled_removal_found(void *context, const struct pending_removal *settled);
-
 // Visits the settled removals of one kind whose name begins with `names->text`, or equals it if
 // `is_whole_name`. Those of one name come in order of their serials. ERR_*.
 int gone_each_settled(struct store *store, const struct filter_entry *names, bool is_whole_name,
-                      settled_removal_found *found, void *context) MUST_CHECK;
+                      removal_found *found, void *context) MUST_CHECK;
 
 // Makes every settled removal pending again, because the chunks that a loss has cut off may come
 // back whole. Call it before gone_load, and before the loss is written: a later start would not

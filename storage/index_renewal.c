@@ -26,6 +26,10 @@ void store_lose_index(struct store *store, int error)
 
 void store_step_census(struct store *store)
 {
+    if (gone_serial(&store->gone) > 0 && !store->config.is_read_only) {
+        atomic_store(&store->rebuild.is_look_due, true);
+        store_signal_index(store);
+    }
     int result = store_has_index(store) ? index_count_names(store->index) : 0;
     if (result != 0 && result != ERR_MEMORY) {
         store_lose_index(store, result);

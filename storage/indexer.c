@@ -507,7 +507,7 @@ static bool indexer_step_idle(struct store *store, bool is_wanted, bool is_flush
     return result != 0 || is_wanted;
 }
 
-bool store_step_index(struct store *store)
+static bool indexer_step(struct store *store)
 {
     pthread_mutex_lock(&store->indexer.lock);
     bool is_wanted = store->indexer.is_wanted;
@@ -554,6 +554,12 @@ bool store_step_index(struct store *store)
         return false;
     }
     return !index_wants_flush(store->index) || indexer_flush(store);
+}
+
+bool store_step_index(struct store *store)
+{
+    bool has_rebuilt = index_rebuild_step(store);
+    return indexer_step(store) || has_rebuilt;
 }
 
 static bool is_due(const struct timespec *due)

@@ -33,6 +33,7 @@ void read_deinit(struct read *read)
     buffer_deinit(&read->after_name);
     buffer_deinit(&read->names);
     buffer_deinit(&read->versions);
+    buffer_deinit(&read->flags);
     block_unref(read->block);
     *read = (struct read){0};
 }
@@ -63,36 +64,6 @@ int read_fail_without_index(struct read *read)
     return reason_set(&read->reason, ERR_IO,
                       "cannot write the index of namespaces (see the server's log). Once the "
                       "cause is gone, the index is rebuilt automatically");
-}
-
-static int read_step_page(struct store *store, struct read *read)
-{
-    bool more = false;
-    struct buffer next_name = {0};
-    if (atomic_load(&store->indexer.is_broken)) {
-        return read_fail_without_index(read);
-    }
-    buffer_clear(&read->names);
-    int result = index_names_page(store->index, read->filter, buffer_bytes(&read->after_name),
-                                  read->page_max, &read->names, &more, &next_name);
-    if (result != 0 && result != ERR_MEMORY) {
-        store_lose_index(store, result);
-    }
-    if (result == 0 && read->tells_versions) {
-        result = read_step_rows(store, read);
-    }
-    if (result == 0) {
-        buffer_clear(&read->after_name);
-        result = buffer_append(&read->after_name, buffer_bytes(&next_name));
-        read->done = !more;
-    }
-    buffer_deinit(&next_name);
-    return result;
-}
-
-int read_step_namespaces(struct store *store, struct read *read)
-{
-    return read_step_page(store, read);
 }
 
 static void explain(struct store *store, struct read *read)

@@ -73,6 +73,7 @@ void store_abandon(struct store *store)
         return;
     }
     sweep_close(store);
+    index_rebuild_drop(store);
     index_close(store->index);
     version_vector_deinit(&store->indexer.vector);
     buffer_deinit(&store->indexer.chunk);

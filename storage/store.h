@@ -36,6 +36,7 @@ struct store_config {
     uint64_t counters_dropped; // that may have been issued above the lease: see --drop-torn-log
     uint64_t recent_bytes_max; // the cache of recent blocks
     uint64_t index_bytes_max;  // memory of the indexer
+    uint64_t index_stale_min;  // fewer swept events cause no rebuild of the index; 0: the default
     uint64_t reserve_bytes;    // free disk space below which produce is refused; read-only: twice
                                // what the index leaves free where it is
     struct data_dir *dir;      // produce is refused once it was removed; NULL if there is none
@@ -338,7 +339,8 @@ struct read {
                                   // EVENT, NEIGHBOR: the id
     struct buffer names;    // NAMESPACES: namespace_row entries (namespace_row.h), back to back
     struct buffer versions; // NAMESPACES: for each of `names` its version, 8 bytes, big-endian
-    struct hash128 hash;    // STRAND: of the chunk that ends at position, before the step; or zero
+    struct buffer flags; // NAMESPACES: for each of `names` a byte (enum namespace_flag), or empty
+    struct hash128 hash; // STRAND: of the chunk that ends at position, before the step; or zero
     struct {
         uint64_t last;       // 0: none was met; else it goes from behind `position` up to here
         struct hash128 hash; // that the next chunk names
@@ -449,8 +451,8 @@ bool store_step_mend(struct store *store);
 // clock that does not go back. It must not run at the same time as store_step_mend.
 bool store_step_sweep(struct store *store, uint64_t now_ms);
 
-// Looks whether the index still has every namespace, some at a time; if not, it is built again. One
-// thread at a time.
+// Looks whether the index still has every namespace, some at a time; if not, it is built again.
+// Also lets the indexer look whether much of the index is stale. One thread at a time.
 void store_step_census(struct store *store);
 
 // store_step_commit with the system's clock, for the thread that has the turn; it ends the turn.

@@ -242,6 +242,13 @@ struct store {
         atomic_uint_fast64_t rounds;
     } scrub;
 
+    struct { // the second index (index_rebuild.c); the indexing thread's
+        struct disk *disk;
+        struct index *index; // NULL unless one is being built
+        bool has_failed;     // the last attempt; it has been logged
+        atomic_bool is_look_due;
+    } rebuild;
+
     uint64_t mend_bytes; // of the damaged file that was looked at last; the mending thread's
 
     atomic_uint_fast64_t clock;          // highest counter issued or stored, as of the last commit
@@ -379,6 +386,12 @@ void store_lose_index(struct store *store, int error);
 bool indexer_renew(struct store *store);
 // Whether it can be asked.
 bool store_has_index(const struct store *store);
+
+// --- index_rebuild.c -----------------------------------------------------------------------------
+
+// Takes a step towards a second index, if one is needed. Returns whether it did any work.
+bool index_rebuild_step(struct store *store);
+void index_rebuild_drop(struct store *store);
 
 // --- source.c ----------------------------------------------------------------------------------
 

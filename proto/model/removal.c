@@ -114,14 +114,19 @@ uint64_t removal_positions(const struct removal *removal, struct event_id first,
     return positions;
 }
 
+bool removal_matches_name(const struct removal *removal, const struct glob *glob, struct bytes name)
+{
+    assert((glob == NULL) == removal->names.is_exact);
+    if (namespace_is_system(name) && !namespace_is_parked(name)) {
+        return false;
+    }
+    return glob ? glob_matches(glob, name) : bytes_equal(removal->names.text, name);
+}
+
 bool removal_matches(const struct removal *removal, const struct glob *glob,
                      const struct event *event, uint64_t timestamp_ms)
 {
-    assert((glob == NULL) == removal->names.is_exact);
-    if (namespace_is_system(event->name) && !namespace_is_parked(event->name)) {
-        return false;
-    }
-    if (glob ? !glob_matches(glob, event->name) : !bytes_equal(removal->names.text, event->name)) {
+    if (!removal_matches_name(removal, glob, event->name)) {
         return false;
     }
     if (removal->due_ms == 0) {

@@ -43,8 +43,12 @@ bool removal_is_erasure(struct bytes data);
 // Returns the bits of those of `count` events from `first` on that lie inside the position.
 uint64_t removal_positions(const struct removal *removal, struct event_id first, unsigned count);
 
-// Whether the removal takes an event that lies inside its position. `glob` is compiled from its
-// pattern, and is NULL if it has an exact name.
+// Whether the removal's name or pattern matches. `glob` is compiled from its pattern, and is NULL
+// if it has an exact name.
+bool removal_matches_name(const struct removal *removal, const struct glob *glob,
+                          struct bytes name);
+
+// Whether the removal takes an event that lies inside its position.
 bool removal_matches(const struct removal *removal, const struct glob *glob,
                      const struct event *event, uint64_t timestamp_ms);
 

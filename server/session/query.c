@@ -179,7 +179,8 @@ static void answer_version(struct query *query)
 
 static void answer_namespaces(struct query *query)
 {
-    if (buffer_append(&query->read.names, buffer_bytes(&query->read.versions))) {
+    if (buffer_append(&query->read.names, buffer_bytes(&query->read.versions)) ||
+        buffer_append(&query->read.names, buffer_bytes(&query->read.flags))) {
         query_refuse(query, WIRE_BUSY, "out of memory");
         return;
     }
@@ -188,6 +189,7 @@ static void answer_namespaces(struct query *query)
         .kind = REPLY_NAMESPACES,
         .code = !query->read.done,
         .versions_length = (uint32_t)query->read.versions.length,
+        .flags_length = (uint32_t)query->read.flags.length,
         .rows = query->read.names,
     };
     query->read.names = (struct buffer){0};

@@ -426,6 +426,11 @@ static void fill_namespaces(const struct answer *answer, struct reply *head)
 {
     head->namespaces.rows = buffer_bytes(&answer->rows);
     head->namespaces.more = answer->code != 0;
+    if (answer->flags_length > 0) {
+        head->namespaces.rows.length -= answer->flags_length;
+        head->namespaces.flags =
+            bytes_of(answer->rows.data + head->namespaces.rows.length, answer->flags_length);
+    }
     if (answer->versions_length > 0) {
         head->namespaces.rows.length -= answer->versions_length;
         head->namespaces.versions =

@@ -29,7 +29,8 @@ struct answer {
     uint32_t code;    // ERROR: enum wire_error; PRODUCED: how many events; NAMESPACES: more follow
     uint32_t remarks; // PRODUCED, NUMBERED
     uint32_t nodes;   // PRODUCED: on how many it is durable
-    uint32_t versions_length; // NAMESPACES: bytes at the end of `rows` that are their versions
+    uint32_t versions_length; // NAMESPACES: `rows` ends with their versions, then their flags
+    uint32_t flags_length;
     union {
         struct event_id first;           // PRODUCED
         char *text;                      // ERROR; may be NULL

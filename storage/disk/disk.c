@@ -167,6 +167,24 @@ int disk_empty(struct disk *disk, struct reason *reason)
     return result;
 }
 
+int disk_open_spare(struct disk *disk, struct disk **spare_out, struct reason *reason)
+{
+    return disk->ops->open_spare(disk, spare_out, reason);
+}
+
+int disk_take_spare(struct disk *disk, struct disk *spare, struct reason *reason)
+{
+    assert(disk->ops == spare->ops);
+    return disk->ops->take_spare(disk, spare, reason);
+}
+
+void disk_drop_spare(struct disk *spare)
+{
+    if (spare) {
+        spare->ops->drop_spare(spare);
+    }
+}
+
 uint64_t disk_used_bytes(struct disk *disk)
 {
     return disk->ops->used_bytes(disk);

@@ -71,6 +71,14 @@ int disk_flush(struct disk *disk) MUST_CHECK;
 // read and write is ERR_IO from then on, until this returns 0.
 int disk_empty(struct disk *disk, struct reason *reason) MUST_CHECK;
 
+// For a disk that is derived: opens an empty second disk with the same families, which does not
+// outlive the process. Errors of disk_empty, and ERR_FULL.
+int disk_open_spare(struct disk *disk, struct disk **spare_out, struct reason *reason) MUST_CHECK;
+// Replaces the disk's contents with those that the spare has flushed. The rules and errors are
+// those of disk_empty. Afterwards the spare can only be dropped.
+int disk_take_spare(struct disk *disk, struct disk *spare, struct reason *reason) MUST_CHECK;
+void disk_drop_spare(struct disk *spare); // closes and removes it; NULL is fine
+
 // What the disk holds, in bytes on the medium; an estimate.
 uint64_t disk_used_bytes(struct disk *disk);
 // Free space where it lives, in bytes; 0 when it cannot be looked at. Any thread.
@@ -150,6 +158,9 @@ struct disk_ops {
     int (*iterator_status)(const struct disk_iterator *iterator);
     int (*flush)(struct disk *disk);
     int (*empty)(struct disk *disk, struct reason *reason);
+    int (*open_spare)(struct disk *disk, struct disk **spare_out, struct reason *reason);
+    int (*take_spare)(struct disk *disk, struct disk *spare, struct reason *reason);
+    void (*drop_spare)(struct disk *spare);
     uint64_t (*used_bytes)(struct disk *disk);
     uint64_t (*free_bytes)(struct disk *disk);
     uint64_t (*memory_bytes)(struct disk *disk);

@@ -57,6 +57,58 @@ int disk_rocksdb_empty(struct disk *base, struct reason *reason)
     return result;
 }
 
+// Sets the path of the spare, and removes a spare that is there.
+static int clear_spare(const char *path, char spare[PATH_BYTES_MAX], struct reason *reason)
+{
+    struct stat status;
+    if (snprintf(spare, PATH_BYTES_MAX, "%s.next", path) >= PATH_BYTES_MAX) {
+        return reason_set(reason, ERR_IO, "the path %s is too long", path);
+    }
+    return lstat(spare, &status) == 0 ? disk_rocksdb_destroy(spare, reason) : 0;
+}
+
+// The spare is only written, so it gets a smaller cache.
+int disk_rocksdb_open_spare(struct disk *base, struct disk **spare_out, struct reason *reason)
+{
+    struct disk_rocksdb_config config = ((struct rocksdb_disk *)base)->config;
+    char path[PATH_BYTES_MAX];
+    int err = clear_spare(config.path, path, reason);
+    config.path = path;
+    config.block_cache_bytes /= 4;
+    config.write_buffer_bytes /= 2;
+    return err ? err : disk_rocksdb_open(&config, spare_out, reason);
+}
+
+// After a crash between the two steps there is no database, and the next start makes a new one.
+int disk_rocksdb_take_spare(struct disk *base, struct disk *spare, struct reason *reason)
+{
+    struct rocksdb_disk *disk = (struct rocksdb_disk *)base;
+    struct rocksdb_disk *next = (struct rocksdb_disk *)spare;
+    disk_detach(next);
+    disk_detach(disk);
+    int err = disk_rocksdb_destroy(disk->path, reason);
+    if (err == 0 && rename(next->path, disk->path) != 0) {
+        err = reason_set(reason, ERR_IO, "cannot rename %s to %s: %s", next->path, disk->path,
+                         strerror(errno));
+    }
+    if (err == 0) {
+        err = disk_attach(disk, reason);
+    }
+    atomic_store(&disk->has_failed, err != 0);
+    return err;
+}
+
+void disk_rocksdb_drop_spare(struct disk *spare)
+{
+    struct rocksdb_disk *disk = (struct rocksdb_disk *)spare;
+    struct reason ignored;
+    disk_detach(disk);
+    if (is_usable_directory(disk->path)) {
+        (void)!disk_rocksdb_destroy(disk->path, &ignored); // the next spare tries again
+    }
+    disk_close(spare);
+}
+
 int disk_rocksdb_open_derived(const struct disk_rocksdb_config *config, struct disk **disk_out,
                               struct reason *reason)
 {
@@ -69,6 +121,8 @@ int disk_rocksdb_open_derived(const struct disk_rocksdb_config *config, struct d
     *disk_out = &disk->disk;
     result = disk_attach(disk, reason);
     if (result == 0) {
+        char spare[PATH_BYTES_MAX];
+        (void)clear_spare(disk->path, spare, &why_not); // a crash may have left one
         return 0;
     }
     atomic_store(&disk->has_failed, true);

@@ -68,6 +68,11 @@ int disk_new(const struct disk_rocksdb_config *config, struct rocksdb_disk **dis
 int disk_attach(struct rocksdb_disk *disk, struct reason *reason) MUST_CHECK;
 
 int disk_rocksdb_empty(struct disk *base, struct reason *reason) MUST_CHECK; // of a derived one
+int disk_rocksdb_open_spare(struct disk *base, struct disk **spare_out,
+                            struct reason *reason) MUST_CHECK;
+int disk_rocksdb_take_spare(struct disk *base, struct disk *spare,
+                            struct reason *reason) MUST_CHECK;
+void disk_rocksdb_drop_spare(struct disk *spare);
 
 // --- disk_rocksdb_health.c -----------------------------------------------------------------------
 

@@ -126,6 +126,20 @@ int index_reset(struct index *index, struct reason *reason)
     return err;
 }
 
+int index_replace(struct index *index, struct disk *spare, struct reason *reason)
+{
+    pthread_rwlock_wrlock(&index->disk_lock);
+    index->generation++;
+    int err = disk_take_spare(index->disk, spare, reason);
+    if (!err) {
+        err = index_resume(index);
+        err = err ? reason_set(reason, err, "%s", err_text(err)) : 0;
+    }
+    index->failed = err;
+    pthread_rwlock_unlock(&index->disk_lock);
+    return err;
+}
+
 int index_read_begin(struct index *index, uint32_t generation)
 {
     pthread_rwlock_rdlock(&index->disk_lock);

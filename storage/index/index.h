@@ -27,6 +27,10 @@ bool index_has_failed(const struct index *index); // the indexing thread only
 // ERR_CORRUPT. The indexing thread only. ERR_IO, ERR_LOCKED, ERR_MEMORY: it has failed.
 int index_reset(struct index *index, struct reason *reason) MUST_CHECK;
 
+// Takes over the index that was built and flushed on a spare disk (disk_open_spare) and is closed.
+// Otherwise it is like index_reset.
+int index_replace(struct index *index, struct disk *spare, struct reason *reason) MUST_CHECK;
+
 void index_close(struct index *index); // NULL is fine; what is in memory will be added again
 
 // Adds the next chunk in order of arrival, or one more under the last ordinal; `body` is plain.

@@ -641,6 +641,47 @@ static int memory_empty(struct disk *base, struct reason *reason)
     return result ? reason_set(reason, result, "cannot empty the disk") : 0;
 }
 
+static int memory_open_spare(struct disk *base, struct disk **spare_out, struct reason *reason)
+{
+    struct disk_medium *medium = disk_medium_new();
+    if (!medium || disk_memory_open(medium, disk_of(base)->families, spare_out)) {
+        disk_medium_free(medium);
+        return reason_set(reason, ERR_MEMORY, "out of memory");
+    }
+    return 0;
+}
+
+static int memory_take_spare(struct disk *base, struct disk *spare, struct reason *reason)
+{
+    struct disk_batch *batch = memory_batch_new(base);
+    int result = batch ? memory_empty(base, reason) : ERR_MEMORY;
+    for (unsigned family = 0; result == 0 && family < disk_of(base)->families; family++) {
+        struct disk_iterator *iterator;
+        result = disk_iterator_open(spare, family, DISK_READ_SCAN, &iterator);
+        if (result != 0) {
+            break;
+        }
+        for (disk_iterator_seek(iterator, bytes_of("", 0)); disk_iterator_is_valid(iterator);
+             disk_iterator_next(iterator)) {
+            disk_batch_put(batch, family, disk_iterator_key(iterator),
+                           disk_iterator_value(iterator));
+        }
+        disk_iterator_close(iterator);
+    }
+    if (result == 0) {
+        result = disk_write_synced(base, batch);
+    }
+    disk_batch_free(batch);
+    return result ? reason_set(reason, result, "cannot take over the spare disk") : 0;
+}
+
+static void memory_drop_spare(struct disk *spare)
+{
+    struct disk_medium *medium = disk_of(spare)->medium;
+    disk_close(spare);
+    disk_medium_free(medium);
+}
+
 static uint64_t memory_used_bytes(struct disk *disk)
 {
     struct disk_medium *medium = disk_of(disk)->medium;
@@ -748,6 +789,9 @@ static const struct disk_ops MEMORY_OPS = {
     .iterator_status = memory_iterator_status,
     .flush = memory_sync,
     .empty = memory_empty,
+    .open_spare = memory_open_spare,
+    .take_spare = memory_take_spare,
+    .drop_spare = memory_drop_spare,
     .used_bytes = memory_used_bytes,
     .free_bytes = memory_free_bytes,
     .memory_bytes = memory_used_bytes,

@@ -139,6 +139,7 @@ unit_tests += {
       'disk/disk_tables',
       'disk/write_log',
       'identity',
+      'index_rebuild',
       'log_cluster',
       'log_commit',
       'log_damage',

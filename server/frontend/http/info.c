@@ -160,10 +160,12 @@ void http_namespaces_take(struct http *http, struct session_item *item)
     struct json_writer to = http_piece(http);
     json_write(&to, is_array && is_first ? "{\"namespaces\":[" : "");
     struct bytes versions = reply->namespaces.versions;
+    struct bytes flags = reply->namespaces.flags;
     for (struct bytes rows = reply->namespaces.rows; to.err == 0 && rows.length > 0;) {
         to.err = namespace_row_next(&rows, &row);
         json_write(&to, is_array && !is_first ? "," : "");
-        info_put_namespace(&row, namespace_version_next(&versions), &to);
+        info_put_namespace(&row, namespace_version_next(&versions), namespace_flags_next(&flags),
+                           &to);
         json_write(&to, is_array ? "" : "\n");
         is_first = false;
     }

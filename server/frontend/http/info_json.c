@@ -70,7 +70,8 @@ static void put_end(struct json_writer *to, const char *key, struct event_id id,
     json_write_format(to, "%s{\"id\":\"%s\",\"timestamp\":\"%s\"}", key, id_text, time);
 }
 
-void info_put_namespace(const struct namespace_row *row, uint64_t version, struct json_writer *to)
+void info_put_namespace(const struct namespace_row *row, uint64_t version, uint8_t flags,
+                        struct json_writer *to)
 {
     json_write_field(to, "{\"namespace\":", row->name);
     json_write_format(to, ",\"events\":%" PRIu64 ",\"bytes\":%" PRIu64, row->events, row->bytes);
@@ -79,5 +80,5 @@ void info_put_namespace(const struct namespace_row *row, uint64_t version, struc
     if (version > 0) {
         json_write_format(to, ",\"version\":%" PRIu64, version);
     }
-    json_write(to, "}");
+    json_write(to, flags & NAMESPACE_AT_MOST ? ",\"at_most\":true}" : "}");
 }

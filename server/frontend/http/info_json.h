@@ -8,4 +8,5 @@
 // Without its end: more keys may follow.
 void info_put_status(const struct http *http, const struct reply *reply, struct json_writer *to);
 void info_put_cluster(const struct reply_cluster *cluster, struct json_writer *to);
-void info_put_namespace(const struct namespace_row *row, uint64_t version, struct json_writer *to);
+void info_put_namespace(const struct namespace_row *row, uint64_t version, uint8_t flags,
+                        struct json_writer *to);

@@ -584,6 +584,38 @@ START_TEST(a_destroyed_database_is_gone)
 }
 END_TEST
 
+static struct disk *open_spare_with(const char *value)
+{
+    struct disk *spare;
+    struct reason reason;
+    ck_assert_int_eq(disk_open_spare(fixture.disk, &spare, &reason), 0);
+    disk_fixture_expect(spare, 1, "");
+    disk_fixture_put(spare, 1, "key", value);
+    ck_assert_int_eq(disk_flush(spare), 0);
+    return spare;
+}
+
+START_TEST(a_spare_replaces_the_index_or_leaves_nothing_behind)
+{
+    char path[PATH_BYTES];
+    struct reason reason;
+    disk_fixture_init(&fixture, DISK_KIND_INDEX);
+    snprintf(path, sizeof path, "%s.next", fixture.path);
+    disk_fixture_put(fixture.disk, 1, "old", "1");
+    disk_drop_spare(open_spare_with("dropped"));
+    ck_assert_int_ne(access(path, F_OK), 0);
+    disk_close(open_spare_with("left by a crash"));
+    disk_fixture_expect(fixture.disk, 1, "old=1");
+    struct disk *spare = open_spare_with("new");
+    ck_assert_int_eq(disk_take_spare(fixture.disk, spare, &reason), 0);
+    disk_drop_spare(spare);
+    ck_assert_int_ne(access(path, F_OK), 0);
+    disk_fixture_reopen(&fixture);
+    disk_fixture_expect(fixture.disk, 1, "key=new");
+    disk_fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(int argc, char **argv)
 {
     if (argc == 3) {
@@ -602,6 +634,7 @@ int main(int argc, char **argv)
     suite_add_loop(suite, a_damaged_table_is_an_error_and_not_the_end, DISK_KIND_LOG, DISK_KINDS);
     suite_add(suite, a_table_of_a_later_format_is_no_damage);
     suite_add(suite, the_index_is_durable_by_flushing);
+    suite_add(suite, a_spare_replaces_the_index_or_leaves_nothing_behind);
     suite_add(suite, the_index_goes_back_to_a_prefix_of_its_batches);
     suite_add(suite, a_flush_that_fails_ends_writing_and_loses_nothing);
     suite_add(suite, a_full_disk_ends_writing_and_loses_nothing_synced);

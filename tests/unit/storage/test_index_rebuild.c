@@ -1,0 +1,151 @@
+// A second index replaces the first when half of it is stale, without any read noticing; until
+// then, pages of namespaces leave out empty names and mark counts that may be too high.
+
+#include "proto/model/namespace_row.h"
+#include "storage/index/internal.h"
+#include "storage/store_state.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/storage/log_fixture.h"
+
+static struct log_fixture fixture;
+
+static void open_with_events(void)
+{
+    fixture_init(&fixture, test_seed());
+    fixture.config.index_stale_min = 100;
+    fixture_open(&fixture);
+    fixture.store->index->part_events_max = 600;
+    for (unsigned i = 0; i < 40; i++) {
+        fixture_produce(&fixture, 300);
+        fixture_replicate(&fixture, i % FIXTURE_PEERS, 2);
+    }
+    fixture_index(&fixture);
+}
+
+static void sweep(void)
+{
+    while (store_step_sweep(fixture.store, fixture.now_ms)) {
+    }
+}
+
+static uint64_t model_count(struct bytes name)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < fixture.events_count; i++) {
+        count += bytes_equal(name, bytes_of_text(fixture.events[i].name));
+    }
+    return count;
+}
+
+// Compares the page of a pattern with the model. Returns how many of its counts are too high.
+static unsigned check_page(const char *pattern)
+{
+    struct read read;
+    read_init(&read, READ_NAMESPACES);
+    read.filter = fixture_filter(pattern);
+    read.page_max = NAMESPACES_PAGE_MAX;
+    read.ordinal_end = store_port_ordinal(fixture.port);
+    ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
+    fixture_read(&fixture, &read);
+    ck_assert(read.result == 0 && read.done);
+    struct bytes flags = buffer_bytes(&read.flags);
+    uint64_t listed = 0;
+    unsigned too_high = 0;
+    for (struct bytes rows = buffer_bytes(&read.names); rows.length > 0;) {
+        struct namespace_row row;
+        ck_assert_int_eq(namespace_row_next(&rows, &row), 0);
+        uint64_t count = model_count(row.name);
+        bool is_at_most = namespace_flags_next(&flags) & NAMESPACE_AT_MOST;
+        ck_assert_uint_gt(count, 0);
+        ck_assert(row.events == count || (is_at_most && row.events > count));
+        too_high += row.events > count;
+        listed += count;
+    }
+    for (size_t i = 0; i < fixture.events_count; i++) {
+        listed -= filter_matches(read.filter, bytes_of_text(fixture.events[i].name));
+    }
+    ck_assert_uint_eq(listed, 0);
+    read_deinit(&read);
+    return too_high;
+}
+
+START_TEST(pages_omit_empty_names_and_mark_stale_counts)
+{
+    open_with_events();
+    fixture_remove_held(&fixture, "/kind1/*");
+    fixture_remove_held(&fixture, "/kind2/name3");
+    ck_assert_uint_eq(check_page("/kind*/*"), 0);
+    fixture_produce(&fixture, 20);
+    ck_assert_uint_gt(check_page("/kind*/*"), 0);
+    sweep();
+    ck_assert_uint_gt(check_page("/kind*/*"), 0);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
+START_TEST(an_index_that_is_mostly_fresh_stays)
+{
+    open_with_events();
+    fixture_remove_held(&fixture, "/kind1/*");
+    sweep();
+    uint32_t generation = fixture.store->index->generation;
+    store_step_census(fixture.store);
+    fixture_index(&fixture);
+    ck_assert_uint_eq(fixture.store->index->generation, generation);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
+// Runs until the second index has replaced the first, or for `steps` steps, with reads between.
+static void rebuild(unsigned steps)
+{
+    store_step_census(fixture.store);
+    ck_assert(store_step_index(fixture.store));
+    ck_assert_ptr_nonnull(fixture.store->rebuild.index);
+    fixture.store->rebuild.index->part_events_max = 200;
+    for (unsigned i = 0; i < steps && fixture.store->rebuild.index; i++) {
+        fixture_produce(&fixture, 10);
+        (void)store_step_index(fixture.store);
+        fixture_sort(&fixture);
+        ck_assert_int_eq(fixture_read_matching(&fixture, "/kind0/name7"), 0);
+    }
+}
+
+START_TEST(the_second_index_has_only_the_events_that_are_left)
+{
+    open_with_events();
+    fixture_remove_held(&fixture, "/kind[12]/*");
+    fixture_remove_held(&fixture, "/kind0/name1*");
+    sweep();
+    if (_i == 1) {
+        rebuild(2);
+        ck_assert_ptr_nonnull(fixture.store->rebuild.index);
+        fixture_abandon(&fixture);
+        fixture_open(&fixture);
+        ck_assert_uint_gt(check_page("/kind*/*"), 0);
+    }
+    rebuild(1000);
+    ck_assert_ptr_null(fixture.store->rebuild.index);
+    ck_assert_uint_gt(index_ordinal(fixture.store->index), 0); // it did not begin from nothing
+    ck_assert_uint_eq(check_page("/kind*/*"), 0);
+    ck_assert_uint_eq(index_events(fixture.store->index), fixture.events_count);
+    fixture_close(&fixture);
+    fixture_open(&fixture);
+    ck_assert_uint_gt(index_ordinal(fixture.store->index), 0);
+    ck_assert_uint_eq(check_page("/kind*/*"), 0);
+    ck_assert_int_eq(fixture_read_matching(&fixture, "/kind0/name7"), 0);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("index_rebuild");
+    suite_add(suite, pages_omit_empty_names_and_mark_stale_counts);
+    suite_add(suite, an_index_that_is_mostly_fresh_stays);
+    suite_add_loop(suite, the_second_index_has_only_the_events_that_are_left, 0, 2);
+    return check_main(suite);
+}
