@@ -69,8 +69,9 @@ def unclear_or_unauthorised_requests_remove_nothing(folder):
     for target in ("/events", "/events/", "/events/*", "/events/a?before=soon", "/events/a?all"):
         delete(server, target, 400)
     delete(server, "/events/$weir/members", 400)
-    member = server.events("-n", "/$weir/members")[0]["id"]
-    delete(server, f"/event/{member}", 400)
+    server.weir("subscriptions", "create", "s", "-n", "/a")
+    creation = server.events("-n", "/$weir/subscriptions/s")[0]["id"]
+    delete(server, f"/event/{creation}", 400)
     delete(server, "/events/a", 501, {"If-Match": '"1"'})
     expect_equal(data(server), ["x"])
     server.stop()
