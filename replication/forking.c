@@ -76,6 +76,40 @@ void forking_record(struct replica *replica, struct bytes key, struct bytes valu
 
 // --- The search --------------------------------------------------------------------------------
 
+static bool is_swept(uint64_t counter, const struct hash128 *hash)
+{
+    return counter > 0 && hash128_equal(hash, &(struct hash128){{0}});
+}
+
+bool forking_fits_end(const struct note_entry *end, uint64_t counter, const struct hash128 *hash)
+{
+    return counter == end->counter && (hash128_equal(hash, &end->hash) || is_swept(counter, hash));
+}
+
+// One side has this counter inside an empty range, so the strands cannot be compared there. The
+// search goes on above it. If no common chunk is found there, a second pass looks below it.
+static void pass_swept(struct fork_search *search, uint64_t counter)
+{
+    if (search->is_second_pass) {
+        search->high = counter;
+        return;
+    }
+    search->swept = counter;
+    search->low = search->middle;
+}
+
+static void begin_second_pass(const struct replica *replica, struct fork_search *search)
+{
+    uint64_t common = strand_limit(replica, search->actor, LIMIT_FORKED);
+    if (search->low + 1 < search->high || search->is_second_pass || search->swept <= common) {
+        return;
+    }
+    search->is_second_pass = true;
+    search->low = common;
+    search->high = search->swept;
+    search->steps = 0;
+}
+
 static void found_common(struct replica *replica, struct fork_search *search)
 {
     uint16_t actor = search->actor;
@@ -100,6 +134,7 @@ static void search_on(struct replica *replica, struct fork_search *search)
     if (!link || link->is_ended) {
         return; // somebody else shows the other branch, or the same one comes back
     }
+    begin_second_pass(replica, search);
     if (search->low + 1 >= search->high || search->steps >= SEARCH_STEPS_MAX) {
         found_common(replica, search);
         return;
@@ -155,7 +190,7 @@ static void own_answered(struct replica *replica, struct link *link,
                          const struct peer_answer *answer)
 {
     const struct note_entry *noted = &link->own_noted;
-    bool is_same = answer->counter == noted->counter && hash128_equal(&answer->hash, &noted->hash);
+    bool is_same = forking_fits_end(noted, answer->counter, &answer->hash);
     link->own_asked = 0;
     if (answer->result != ANSWER_OK || noted->actor != replica->actor) {
         return; // its next note is looked at
@@ -207,6 +242,11 @@ void forking_answer(struct replica *replica, struct link *link, const struct ask
         search_on(replica, search);
         return;
     }
+    if (is_swept(answer->counter, &answer->hash)) {
+        pass_swept(search, answer->counter);
+        search_on(replica, search);
+        return;
+    }
     search->theirs = answer->counter;
     search->hash = answer->hash;
     search->look_up = forking_look_up(replica, search->actor, answer->counter);
@@ -237,7 +277,7 @@ void forking_noted_own(struct replica *replica, struct link *link, const struct 
 static void found_own(struct replica *replica, struct link *link, const struct replica_found *found)
 {
     const struct note_entry *noted = &link->own_noted;
-    bool is_same = found->counter == noted->counter && hash128_equal(&found->hash, &noted->hash);
+    bool is_same = forking_fits_end(noted, found->counter, &found->hash);
     link->own_looked_up = 0;
     if (link->is_ended || found->is_unknown || noted->actor != replica->actor) {
         return; // its next note is looked at
@@ -290,6 +330,8 @@ void forking_found(struct replica *replica, const struct replica_found *found)
         if (is_same) {
             strand_limit_of(replica, search->actor, LIMIT_FORKED)->counter = found->counter;
             search->low = search->middle; // they have none between
+        } else if (found->counter == search->theirs && is_swept(found->counter, &found->hash)) {
+            pass_swept(search, found->counter);
         } else {
             search->high = search->theirs;
         }

@@ -23,6 +23,8 @@ struct fork_search {
     uint64_t look_up;    // token of the look-up here; 0: none
     uint64_t theirs;     // what the question brought: where their chunk ends
     struct hash128 hash; //
+    uint64_t swept;      // the highest counter that was passed inside an empty range
+    bool is_second_pass; // below that counter
     uint32_t steps;
     struct instant asked;
 };

@@ -24,7 +24,7 @@ static void compare_head(struct replica *replica, uint64_t counter, const struct
     const struct note_entry *end = &home->end;
     home->token = home->look_up = 0;
     replica->joining.next = replica->joining.due = replica->now;
-    if (counter == end->counter && hash128_equal(hash, &end->hash)) {
+    if (forking_fits_end(end, counter, hash)) {
         home->compared = end->actor;
         return;
     }

@@ -147,7 +147,7 @@ struct replica_applied {
 struct replica_found {
     uint64_t token;      // of the action
     uint64_t counter;    // where that chunk ends; 0: there is none
-    struct hash128 hash; // of it
+    struct hash128 hash; // of it; zero if the counter lies inside an empty range
     bool is_unknown;     // it could not be read: nothing can be said
 };
 
@@ -349,6 +349,9 @@ bool replica_may_begin_series(const struct replica *replica, const struct term_e
 // Up to which counter chunks of this actor may be sent to others (a strand that forked: its last
 // common chunk); UINT64_MAX: all.
 uint64_t replica_send_limit(const struct replica *replica, uint16_t actor);
+
+// Returns the hash of the chunk that ends at `counter` if the actor is sealed there, else zero.
+struct hash128 replica_seal_hash(const struct replica *replica, uint16_t actor, uint64_t counter);
 
 // Whether this node founded its cluster, and nothing has happened there yet: it may give way.
 bool replica_is_founder(const struct replica *replica);

@@ -497,6 +497,9 @@ void forking_answer(struct replica *replica, struct link *link, const struct ask
                     const struct peer_answer *answer);
 void forking_found(struct replica *replica, const struct replica_found *found);
 // Asks the driver for the chunk that ends at or below the counter. The token of its answer.
+// Whether the result of a look-up, here or at a peer, fits the end of a strand. Inside an empty
+// range there is no hash, so any end fits.
+bool forking_fits_end(const struct note_entry *end, uint64_t counter, const struct hash128 *hash);
 uint64_t forking_look_up(struct replica *replica, uint16_t actor, uint64_t counter);
 void forking_member_event(struct replica *replica, const struct member_event *event);
 void forking_became(struct replica *replica);

@@ -532,6 +532,13 @@ uint64_t replica_send_limit(const struct replica *replica, uint16_t actor)
     return strand_limit(replica, actor, LIMIT_FENCED | LIMIT_FORKED | LIMIT_GIVEN_UP);
 }
 
+struct hash128 replica_seal_hash(const struct replica *replica, uint16_t actor, uint64_t counter)
+{
+    const struct member *member = membership_of_actor(&replica->members, actor);
+    bool is_seal = member && member->is_sealed && member->seal == counter;
+    return is_seal ? member->seal_hash : (struct hash128){{0}};
+}
+
 // --- What is always true -----------------------------------------------------------------------
 
 void strand_limits_check(const struct replica *replica)

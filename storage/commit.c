@@ -335,22 +335,19 @@ static int commit_write(struct store *store)
     return disk_write_synced(store->log, store->commit.batch);
 }
 
-bool store_step_commit(struct store *store, uint64_t now_ms)
+static void commit_run(struct store *store, uint64_t now_ms)
 {
     uint64_t renewed = 0;
-    if (!commit_collect(store)) {
-        return false;
-    }
     commit_begin(store);
     if (store->published.fatal != 0) {
         commit_fail(store, ERR_CLOSED, false);
-        return true;
+        return;
     }
     commit_look(store, now_ms);
     int result = commit_build(store, now_ms);
     if (result != 0) {
         commit_fail(store, result, false);
-        return true;
+        return;
     }
     result = commit_renew_lease(store, &renewed);
     if (result == 0 && store->commit.must_write) {
@@ -362,10 +359,22 @@ bool store_step_commit(struct store *store, uint64_t now_ms)
     }
     if (result != 0) {
         commit_fail(store, result, true);
-        return true;
+        return;
     }
     store->commit.lease = renewed > 0 ? renewed : store->commit.lease;
     commit_publish(store);
+}
+
+bool store_step_commit(struct store *store, uint64_t now_ms)
+{
+    if (!commit_collect(store)) {
+        return false;
+    }
+    commit_run(store, now_ms);
+    if (store->commit.is_reading) {
+        store->commit.is_reading = false;
+        store_end_reading(store);
+    }
     return true;
 }
 

@@ -37,6 +37,15 @@ static inline bool commit_has_moved(const struct store *store)
     return store->commit.ordinal != store->commit.undo->ordinal;
 }
 
+// Keeps the sweep from changing chunks until the commit being built has ended. May be repeated.
+static inline void commit_begin_reading(struct store *store)
+{
+    if (!store->commit.is_reading) {
+        store_begin_reading(store);
+        store->commit.is_reading = true;
+    }
+}
+
 // --- commit_build.c: events and chunks. 0, or ERR_*, which fails the whole commit --------------
 
 // The actor's head, remembered before its first change in this commit; NULL: no memory.

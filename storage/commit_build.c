@@ -10,7 +10,7 @@
 #include "proto/base/compress.h"
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
-#include "proto/model/chunk.h"
+#include "proto/model/thin_chunk.h"
 #include "storage/commit.h"
 #include "storage/sweep.h"
 
@@ -305,7 +305,7 @@ static bool is_pending(const struct store *store, const struct chunk_header *hea
     const struct commit_undo *undo = store->commit.undo;
     for (size_t i = 0; i < undo->heads_count; i++) {
         if (undo->heads[i].actor == header->actor) {
-            return header->first > undo->heads[i].last;
+            return chunk_last(header) > undo->heads[i].last;
         }
     }
     return false;
@@ -323,14 +323,22 @@ static int chunk_is_held(struct store *store, const struct chunk_header *header,
     }
     struct hash128 held;
     struct chunk_place place;
-    int result = strand_chunk_hash(store, header->actor, header->first, &place, &held);
-    if (result == STRAND_NONE) {
-        return STORE_FORK;
+    commit_begin_reading(store);
+    int result = strand_place_of(store, header->actor, chunk_last(header), &place);
+    if (result != 0) {
+        return result == STRAND_NONE ? STORE_FORK : result;
     }
-    if (result == ERR_CORRUPT || (result == 0 && place.record.is_hollow)) {
-        return place.record.last >= chunk_last(header) ? 0 : STORE_FORK; // nothing to compare with
+    if (place.record.is_hollow) {
+        return 0; // nothing to compare with
     }
-    return result != 0 ? result : hash128_equal(&hash, &held) ? 0 : STORE_FORK;
+    if (place.record.last != chunk_last(header)) {
+        return place.record.is_empty ? 0 : STORE_FORK; // a range keeps only its last hash
+    }
+    result = strand_chunk_hash(store, header->actor, place.first, &place, &held);
+    if (result != 0) {
+        return result == ERR_CORRUPT ? 0 : result;
+    }
+    return hash128_equal(&hash, &held) ? 0 : STORE_FORK;
 }
 
 // Whether the chunk can stand on `head`. 0, STORE_GAP, STORE_FORK.
@@ -338,6 +346,9 @@ static int chunk_follows(const struct chunk_header *header, const struct head *h
 {
     if (header->prev > head->last) {
         return IS_PLANTED(PLANTED_IGNORE_PREV) ? 0 : STORE_GAP;
+    }
+    if (chunk_straddles(header, head->last)) {
+        return 0; // the sender no longer has the hash to compare with
     }
     if (header->first <= head->last || header->prev < head->last) {
         return STORE_FORK;
@@ -437,6 +448,27 @@ static int builder_add_chunk(struct builder *builder, const struct chunk_header 
     return result;
 }
 
+// Adds a chunk that follows the head. An empty range that begins below the head is cut.
+static int builder_add_following(struct builder *builder, const struct chunk_header *header,
+                                 struct bytes chunk)
+{
+    const struct head *head = heads_get(&builder->store->commit.heads, header->actor);
+    assert(head != NULL); // follow_next has added it
+    if (!chunk_straddles(header, head->last)) {
+        return builder_add_chunk(builder, header, chunk);
+    }
+    struct buffer rest = {0};
+    int err = empty_range_append_rest(&rest, header, chunk, head->last, &head->hash);
+    if (err) {
+        return err;
+    }
+    struct chunk_header cut;
+    chunk_header_load(rest.data, &cut);
+    err = builder_add_chunk(builder, &cut, buffer_bytes(&rest));
+    buffer_deinit(&rest);
+    return err;
+}
+
 int builder_add_chunks(struct builder *builder, struct append *append)
 {
     struct bytes rest = append->bytes;
@@ -455,7 +487,7 @@ int builder_add_chunks(struct builder *builder, struct append *append)
         result = chunk_next(&rest, &header, &chunk);
         assert(result == 0);
         if (i >= skip) {
-            result = builder_add_chunk(builder, &header, chunk);
+            result = builder_add_following(builder, &header, chunk);
         }
         if (i >= skip && result == 0 && header.gone != 0) {
             struct event_id last = {.counter = chunk_last(&header), .actor = header.actor};

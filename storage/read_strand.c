@@ -4,13 +4,22 @@
 // Two iterators stand side by side between steps: one over the strand's records, one over chunks.
 // Chunks of one actor often follow each other, so mostly both just move on by one. They see the
 // state of the moment they were opened; when that ends before the bound does, they are opened anew.
+//
+// Events that a pending removal takes are cut out here, so they never leave the node.
 #include <assert.h>
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
+#include "proto/base/planted.h"
+#include "proto/model/thin_chunk.h"
 #include "storage/passage.h"
 
 enum { CHUNKS_PER_STEP_MAX = 4096 };
+
+struct hiding {
+    struct thin_scratch scratch;
+    struct buffer chunk;
+};
 
 struct strand_read {
     struct read_state base;
@@ -28,7 +37,74 @@ struct strand_read {
     struct hash128 complete_hash;
     uint32_t complete_chunks;
     uint32_t complete_events;
+    uint64_t range_first; // of the empty range around the read's position, or 0
+    uint64_t produce_end; // see chunk_ends_produce
+    size_t last_at;       // where the last chunk in `out` begins
+    bool has_holes;       // in this step
+    struct hiding hiding;
 };
+
+// --- Removed events ----------------------------------------------------------------------------
+
+static void hiding_deinit(struct hiding *hiding)
+{
+    thin_scratch_deinit(&hiding->scratch);
+    buffer_deinit(&hiding->chunk);
+}
+
+static struct bytes bytes_from_offset(const struct buffer *buffer, size_t at)
+{
+    return bytes_of(buffer->data + at, buffer->length - at);
+}
+
+// Cuts the removed events out of the last chunk in `out`, which begins at `at`.
+static int hide_removed(struct store *store, struct read *read, struct hiding *hiding,
+                        struct buffer *out, size_t at, struct chunk_header *header)
+{
+    struct bytes chunk = bytes_from_offset(out, at);
+    uint64_t hidden;
+    int err = chunk_hidden(store, read->hides_by, header, chunk, &hiding->scratch.plain, &hidden,
+                           &read->reason);
+    bool is_for_peer = read->tells_hollow || read->kind == READ_CHUNK;
+    if (err || hidden == header->gone ||
+        (is_for_peer ? IS_PLANTED(PLANTED_SENDER_KEEPS_GONE)
+                     : IS_PLANTED(PLANTED_REISSUE_KEEPS_GONE))) {
+        return err;
+    }
+    buffer_clear(&hiding->chunk);
+    err = thin_chunk_append_stubs(&hiding->chunk, header, chunk, hidden, &hiding->scratch);
+    if (err) {
+        return err;
+    }
+    chunk_header_load(hiding->chunk.data, header);
+    out->length = at;
+    return buffer_append(out, buffer_bytes(&hiding->chunk));
+}
+
+// The holes that this log got from others may need removals that it does not hold yet.
+static int tell_removals(struct store *store, struct read *read)
+{
+    pthread_rwlock_rdlock(&store->gone.lock);
+    bool has_failed = version_vector_copy(&read->removals, &store->gone.state.ids) ||
+                      version_vector_merge(&read->removals, &store->gone.state.needed);
+    pthread_rwlock_unlock(&store->gone.lock);
+    return has_failed ? ERR_MEMORY : 0;
+}
+
+bool store_read_is_stale(const struct store_port *port, const struct read *read, uint64_t above)
+{
+    assert(read->kind == READ_STRAND || read->kind == READ_CHUNK);
+    struct gone *gone = &port->store->gone;
+    if (port->gone_serial <= read->hides_by) {
+        return false;
+    }
+    pthread_rwlock_rdlock(&gone->lock);
+    bool is_reached = version_vector_get(&gone->state.bound, read->position.actor) > above;
+    pthread_rwlock_unlock(&gone->lock);
+    return is_reached;
+}
+
+// --- A strand ----------------------------------------------------------------------------------
 
 static void strand_read_free(struct read_state *state)
 {
@@ -40,6 +116,7 @@ static void strand_read_free(struct read_state *state)
         disk_iterator_close(strand->chunks);
     }
     buffer_deinit(&strand->out);
+    hiding_deinit(&strand->hiding);
     free(strand);
 }
 
@@ -82,6 +159,10 @@ static int strand_begin(struct store *store, struct read *read, struct strand_re
         strand_tell_hollow(read, &place);
         return 0;
     }
+    if (result == 0 && place.record.is_empty && place.record.last > read->position.counter) {
+        strand->range_first = place.first;
+        return 0;
+    }
     if (result == STRAND_NONE || (result == 0 && place.record.last != read->position.counter)) {
         return STORE_NOT_FOUND;
     }
@@ -111,23 +192,29 @@ static int strand_open(struct store *store, struct read *read)
     return 0;
 }
 
+static bool is_inside_range(const struct read *read, const struct strand_read *strand)
+{
+    return strand->range_first != 0 && strand->last == read->position.counter;
+}
+
 // The record behind the last chunk that was taken. 0, STRAND_NONE, ERR_*.
 static int strand_next_place(struct store *store, const struct read *read,
                              struct strand_read *strand, struct chunk_place *place_out)
 {
     uint16_t actor = read->position.actor;
+    uint64_t from = is_inside_range(read, strand) ? strand->range_first : strand->last + 1;
     int result;
     if (strand->is_placed) {
         disk_iterator_next(strand->strands);
         result = strand_at(strand->strands, actor, place_out);
     } else {
-        result = strand_find_from(strand->strands, actor, strand->last + 1, place_out);
+        result = strand_find_from(strand->strands, actor, from, place_out);
     }
     strand->is_placed = result == 0;
     if (result == STRAND_NONE) {
         result = iterators_open(store, strand);
         if (result == 0) {
-            result = strand_find_from(strand->strands, actor, strand->last + 1, place_out);
+            result = strand_find_from(strand->strands, actor, from, place_out);
         }
         strand->is_placed = result == 0;
     }
@@ -174,13 +261,83 @@ static void strand_mark_complete(struct strand_read *strand)
     strand->complete_events = strand->events;
 }
 
+// Whether a record may be taken although it ends above the bound.
+static bool may_pass_upper(const struct read *read, const struct chunk_place *place, uint64_t upper)
+{
+    const struct hash128 none = {{0}};
+    return place->record.is_empty && place->first <= upper &&
+           (!read->tells_hollow || !hash128_equal(&read->upper_hash, &none));
+}
+
+// Cuts the empty range that begins at *at to the bound, and joins it with an empty range before it.
+static void strand_fit_range(const struct read *read, struct strand_read *strand, size_t *at,
+                             struct chunk_header *header)
+{
+    uint64_t upper = version_vector_get(&read->upper, header->actor);
+    struct empty_range range = empty_range_of(header, bytes_from_offset(&strand->out, *at));
+    struct chunk_header before = {0};
+    if (range.last > upper && read->tells_hollow) {
+        range.last = upper;
+        range.hash = read->upper_hash;
+        range.open = 0;
+    }
+    if (*at > 0) {
+        chunk_header_load(strand->out.data + strand->last_at, &before);
+    }
+    if (*at > 0 && chunk_is_empty(&before)) {
+        const struct empty_range next = range;
+        *at = strand->last_at;
+        range = empty_range_of(&before, bytes_from_offset(&strand->out, *at));
+        empty_range_join(&range, &next);
+        strand->chunks_count--;
+    }
+    strand->out.length = *at;
+    int err = empty_range_append(&strand->out, &range);
+    assert(err == 0); // the range takes the room of another
+    chunk_header_load(strand->out.data + *at, header);
+}
+
+// Appends the chunk at a place to `out`. Positive: the step is over.
+static int strand_take(struct store *store, struct read *read, struct strand_read *strand,
+                       const struct chunk_place *place)
+{
+    struct chunk_header header;
+    size_t at = strand->out.length;
+    int result = strand_chunk(store, read, strand, place, &header);
+    if (result == 0 && header.prev != strand->last && !is_inside_range(read, strand)) {
+        result = passage_missing(place->actor, strand->last, header.prev, &read->reason);
+    }
+    if (result == 0) {
+        result = hide_removed(store, read, &strand->hiding, &strand->out, at, &header);
+    }
+    if (result != 0) {
+        strand->out.length = at;
+        return result;
+    }
+    if (strand->complete > 0 && strand->out.length > EVENT_BYTES_MAX) {
+        strand->is_placed = false; // more than a frame holds: the next step begins with it
+        return 1;
+    }
+    if (chunk_is_empty(&header)) {
+        strand_fit_range(read, strand, &at, &header);
+    }
+    strand->chunks_count++;
+    strand->events += chunk_events(&header);
+    strand->has_holes |= header.gone != 0;
+    strand->last_at = at;
+    strand->last = chunk_last(&header);
+    strand->hash_last = chunk_hash(strand->out.data + at);
+    if (chunk_ends_produce(&header, &strand->produce_end)) {
+        strand_mark_complete(strand);
+    }
+    return strand->complete > 0 && strand->out.length >= read->bytes_max ? 1 : 0;
+}
+
 // Adds the next chunk. Positive: the step is over.
 static int strand_move(struct store *store, struct read *read, struct strand_read *strand)
 {
     struct chunk_place place;
-    struct chunk_header header;
     uint64_t upper = version_vector_get(&read->upper, read->position.actor);
-    size_t before = strand->out.length;
     if (strand->last >= upper) {
         return 1;
     }
@@ -188,7 +345,7 @@ static int strand_move(struct store *store, struct read *read, struct strand_rea
     if (result == STRAND_NONE) { // all up to the bound is held
         return passage_missing(read->position.actor, strand->last, upper, &read->reason);
     }
-    if (result != 0 || place.record.last > upper) {
+    if (result != 0 || (place.record.last > upper && !may_pass_upper(read, &place, upper))) {
         strand->is_placed = false;
         return result < 0 ? result : 1;
     }
@@ -210,26 +367,7 @@ static int strand_move(struct store *store, struct read *read, struct strand_rea
         strand_mark_complete(strand);
         return 0;
     }
-    result = strand_chunk(store, read, strand, &place, &header);
-    if (result == 0 && header.prev != strand->last) {
-        result = passage_missing(place.actor, strand->last, header.prev, &read->reason);
-    }
-    if (result != 0) {
-        strand->out.length = before;
-        return result;
-    }
-    if (strand->complete > 0 && strand->out.length > EVENT_BYTES_MAX) {
-        strand->is_placed = false; // more than a frame holds: the next step begins with it
-        return 1;
-    }
-    strand->chunks_count++;
-    strand->events += header.count;
-    strand->last = chunk_last(&header);
-    strand->hash_last = chunk_hash(strand->out.data + before);
-    if (header.open == 0) {
-        strand_mark_complete(strand);
-    }
-    return strand->complete > 0 && strand->out.length >= read->bytes_max ? 1 : 0;
+    return strand_take(store, read, strand, &place);
 }
 
 static int strand_finish(struct read *read, struct strand_read *strand)
@@ -248,6 +386,9 @@ static int strand_finish(struct read *read, struct strand_read *strand)
     if (strand->last != strand->complete_last) {
         strand->is_placed = false;
     }
+    if (read->position.counter != strand->complete_last) {
+        strand->range_first = 0;
+    }
     read->position.counter = strand->complete_last;
     strand->hash = strand->complete_hash;
     return 0;
@@ -259,6 +400,8 @@ int read_step_strand(struct store *store, struct read *read)
     assert(read->block == NULL && read->bytes_max > 0);
     read->done = false;
     read->hollow.last = 0;
+    read->is_swept = false;
+    version_vector_clear(&read->removals);
     read->hash = (struct hash128){{0}};
     if (read->position.counter > upper) {
         return STORE_NOT_FOUND;
@@ -275,7 +418,10 @@ int read_step_strand(struct store *store, struct read *read)
     strand->events = 0;
     strand->last = read->position.counter;
     strand->hash_last = strand->hash;
+    strand->produce_end = 0;
+    strand->has_holes = false;
     read->hash = strand->hash;
+    read->is_swept = strand->range_first != 0;
     strand_mark_complete(strand);
     int result = 0;
     for (unsigned chunks = 0;
@@ -290,35 +436,55 @@ int read_step_strand(struct store *store, struct read *read)
         reason_clear(&read->reason);
     }
     bool is_over = result > 0; // what is not complete now is not complete in the next step either
+    if (strand->has_holes && tell_removals(store, read)) {
+        return ERR_MEMORY;
+    }
     result = strand_finish(read, strand);
     read->done = result == 0 && (read->position.counter >= upper || (is_over && !read->block));
     return result;
 }
 
-int read_step_chunk(struct store *store, struct read *read)
+// --- One chunk ---------------------------------------------------------------------------------
+
+// Loads the chunk for a READ_CHUNK. 0, STORE_NOT_FOUND, ERR_*.
+static int load_for_repair(struct store *store, struct read *read, struct buffer *chunk,
+                           struct chunk_header *header_out)
 {
     struct chunk_place place;
+    struct event_id id = read->position;
+    int result = strand_place_of(store, id.actor, id.counter, &place);
+    if (result < 0) {
+        return result;
+    }
+    if (result == STRAND_NONE || place.record.is_hollow ||
+        (place.first != id.counter && !place.record.is_empty)) {
+        return STORE_NOT_FOUND;
+    }
+    result = chunk_load(store, id.actor, place.first, chunk, header_out, &read->reason);
+    if (result != 0) {
+        return result;
+    }
+    struct hiding hiding = {0};
+    result = hide_removed(store, read, &hiding, chunk, 0, header_out);
+    hiding_deinit(&hiding);
+    return result == 0 && header_out->gone != 0 ? tell_removals(store, read) : result;
+}
+
+int read_step_chunk(struct store *store, struct read *read)
+{
     struct chunk_header header;
-    struct hash128 ignored;
     struct buffer chunk = {0};
     struct event_id id = read->position;
     assert(read->block == NULL);
     if (id.counter == 0 || id.counter > version_vector_get(&read->upper, id.actor)) {
         return STORE_NOT_FOUND;
     }
-    int result = strand_chunk_hash(store, id.actor, id.counter, &place, &ignored);
-    if (result == STRAND_NONE ||
-        ((result == 0 || result == ERR_CORRUPT) && place.record.is_hollow)) {
-        return STORE_NOT_FOUND;
-    }
-    if (result == 0 || result == ERR_CORRUPT) {
-        result = chunk_load(store, id.actor, id.counter, &chunk, &header, &read->reason);
-    }
+    int result = load_for_repair(store, read, &chunk, &header);
     struct block *block = result == 0 ? block_new(BLOCK_CHUNKS, chunk.length) : NULL;
     if (block != NULL) {
         memcpy(block->data, chunk.data, chunk.length);
         block->length = chunk.length;
-        block->events = header.count;
+        block->events = chunk_events(&header);
         block->chunks = 1;
         read->block = block;
         read->found = id;

@@ -122,7 +122,9 @@ enum append_kind {
                     // strand up to it ends. Below the lease on the disk, after all before it.
     APPEND_ACTOR,   // this node has `actor` from now on, and ids above `first`; the lease is synced
     APPEND_YIELD,   // this node has no actor any more, if nothing was issued under the one it has
-    APPEND_REPAIR,  // `bytes`: one chunk, to take the place of a damaged or missing one
+    APPEND_REPAIR,  // `bytes`: one chunk, to take the place of a damaged or missing one. Or an
+                    // empty range around the damaged chunk at `actor`, `first`. Or no bytes: that
+                    // chunk is rebuilt if it is an empty range, else STORE_NOT_FOUND
     APPEND_HOLLOW,  // `actor`, `first`, `last`: lost everywhere; the strand goes on behind it.
                     // `bytes`: 16, the hash that the next chunk names; or none, for a range that
                     // is held
@@ -258,8 +260,10 @@ enum read_kind {
     READ_NAMESPACES, // a page of namespaces with what is in them
     READ_STRAND,     // whole chunks of position.actor above position.counter, ending complete; a
                      // block ends before a hollow range, and the next begins behind it: whoever
-                     // pulls finds a gap there until it has made the range hollow too
-    READ_CHUNK,      // the one chunk of position.actor that begins at position.counter
+                     // pulls finds a gap there until it has made the range hollow too. Removed
+                     // events are left out. An empty range around the position comes whole
+    READ_CHUNK,      // the one chunk of position.actor that begins at position.counter, or the
+                     // empty range around that counter; removed events are left out
     READ_ERASED_COPIES, // CANONICAL over parked events; `names` gets the ids (done_range_next) of
                         // those whose original was erased
     READ_TALLY,         // `names` gets a struct tally for each chunk with matching events above
@@ -306,8 +310,8 @@ struct read {
                                  // ARRIVAL: holds nothing behind `ordinal_end`
     struct event_id position;    // CANONICAL: everything up to it is done (advanced by reads);
                                  // EVENT, NEIGHBOR, READ_START, CHUNK: the id; STRAND: see there
-                                 // (advanced by reads; the counter is 0 or the last of a chunk,
-                                 // else STORE_NOT_FOUND), inside `upper`
+                                 // (advanced by reads; the counter is 0, the last of a chunk or
+                                 // inside an empty range, else STORE_NOT_FOUND), inside `upper`
     uint64_t ordinal;            // ARRIVAL: next to read (advanced by reads); ROWS: a result
     uint64_t ordinal_end;        // ARRIVAL: last to read; ROWS: the answers must cover it
     enum read_start start;
@@ -320,6 +324,9 @@ struct read {
     bool tells_hollow;   // STRAND: a step that meets a hollow range first brings `hollow` alone
     bool tells_events;   // TALLY: see struct tally
     uint32_t chunks_max; // TALLY: in this step; `bytes_max` limits the tallies
+    // STRAND with tells_hollow: the hash of the chunk that ends at `upper`, so that an empty range
+    // can be cut there; or zero. Without tells_hollow such a range comes whole.
+    struct hash128 upper_hash;
     struct buffer after_name;   // NAMESPACES: names behind this one
     uint32_t page_max;          // NAMESPACES
     bool tells_versions;        // NAMESPACES: fill `versions`
@@ -341,6 +348,7 @@ struct read {
     struct buffer versions; // NAMESPACES: for each of `names` its version, 8 bytes, big-endian
     struct buffer flags; // NAMESPACES: for each of `names` a byte (enum namespace_flag), or empty
     struct hash128 hash; // STRAND: of the chunk that ends at position, before the step; or zero
+    bool is_swept;       // STRAND: the position was inside an empty range, so `hash` is zero
     struct {
         uint64_t last;       // 0: none was met; else it goes from behind `position` up to here
         struct hash128 hash; // that the next chunk names
@@ -375,6 +383,10 @@ void store_read(struct store_port *port, struct read *read);
 
 // The next completed read; NULL: none.
 struct read *store_port_take_read(struct store_port *port);
+
+// Whether a removal has arrived since the last step of a STRAND or CHUNK read that may take events
+// above this counter of its actor. The block of that step must not be used then.
+bool store_read_is_stale(const struct store_port *port, const struct read *read, uint64_t above);
 
 // Gives back iterators between steps of a read that waits (no credit). The next step reopens.
 void read_park(struct read *read);

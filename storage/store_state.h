@@ -170,6 +170,7 @@ struct store {
         size_t blocks_count;
         size_t blocks_capacity;
         bool has_thin_chunk;
+        bool is_reading; // the commit being built holds chunks_lock
         bool has_changed_gone;
         struct gone_state gone;    // valid if has_changed_gone
         struct list_node removals; // struct pending_removal, of the commit being built
@@ -321,6 +322,10 @@ int strand_find_next(struct disk_iterator *strands, uint16_t actor, uint64_t cou
 // The first chunk of `actor` with first >= counter. 0, STRAND_NONE, ERR_*.
 int strand_find_from(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
                      struct chunk_place *place_out) MUST_CHECK;
+
+// The record of `actor` that includes `counter`. 0, STRAND_NONE, ERR_*.
+int strand_place_of(struct store *store, uint16_t actor, uint64_t counter,
+                    struct chunk_place *place_out) MUST_CHECK;
 
 // The chain hash of the chunk of `actor` that begins at `first`, and its place. 0, STRAND_NONE
 // (none begins there), ERR_CORRUPT (missing or damaged; the place is set; not counted), ERR_*.

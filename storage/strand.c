@@ -108,18 +108,25 @@ int strand_find_from(struct disk_iterator *strands, uint16_t actor, uint64_t cou
     return strand_at(strands, actor, place_out);
 }
 
-static int strand_exact(struct store *store, uint16_t actor, uint64_t first,
-                        struct chunk_place *place_out)
+int strand_place_of(struct store *store, uint16_t actor, uint64_t counter,
+                    struct chunk_place *place_out)
 {
     struct disk_iterator *strands;
     int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
     if (result != 0) {
         return result;
     }
-    result = strand_find(strands, actor, first, place_out);
+    result = strand_find(strands, actor, counter, place_out);
     disk_iterator_close(strands);
-    bool is_inside = result == 0 && place_out->record.is_hollow && place_out->record.last >= first;
-    return result == 0 && place_out->first != first && !is_inside ? STRAND_NONE : result;
+    return result == 0 && place_out->record.last < counter ? STRAND_NONE : result;
+}
+
+static int strand_exact(struct store *store, uint16_t actor, uint64_t first,
+                        struct chunk_place *place_out)
+{
+    int result = strand_place_of(store, actor, first, place_out);
+    return result == 0 && place_out->first != first && !place_out->record.is_hollow ? STRAND_NONE
+                                                                                    : result;
 }
 
 // Where the strand ends in front of a place.

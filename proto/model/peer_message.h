@@ -33,6 +33,7 @@ enum peer_message_kind {
     PEER_VOTING = 113,   // between the voters of a series
     PEER_NUMBERED = 114, // a numbered produce or a barrier, to the leader
     PEER_JUDGED = 115,   // the leader's answer
+    PEER_REMOVALS = 116, // which removals explain the holes in the chunks that follow
 };
 
 enum { PEER_VERSION_MIN = 1, PEER_VERSION_MAX = 1 };
@@ -167,6 +168,10 @@ struct peer_lost {
     struct hash128 hash; // of the chunk that ended there: the next one names it
 };
 
+struct peer_removals {
+    struct bytes vector; // encoded; it includes the events of those removals
+};
+
 enum voting_step {
     VOTING_STATUS = 0,  // to every member, when it changes: which voter this is, whether it leads
     VOTING_PREPARE = 1, // a candidate asks for a promise
@@ -251,7 +256,7 @@ struct peer_answer {
     enum peer_answer_result result;
     uint16_t actor;      // ADMIT: the one handed out
     uint64_t counter;    // HEAD, FENCE: last counter held; ADMIT: where the newcomer's clock starts
-    struct hash128 hash; // HEAD, FENCE: of the chunk that ends there
+    struct hash128 hash; // HEAD, FENCE: of the chunk that ends there; zero inside an empty range
     uint64_t promised;   // HEAD: the highest promise of the actor that is remembered
     struct uuid cluster; // ADMIT
     struct bytes text;   // why it is refused; ADMIT: the cluster's name
@@ -326,5 +331,6 @@ struct peer_message {
         struct peer_voting voting;
         struct peer_numbered numbered;
         struct peer_judged judged;
+        struct peer_removals removals;
     };
 };

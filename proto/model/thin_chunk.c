@@ -89,6 +89,29 @@ int thin_chunk_append(struct buffer *out, const struct chunk_header *header, str
                              scratch->compress_state);
 }
 
+int thin_chunk_append_stubs(struct buffer *out, const struct chunk_header *header,
+                            struct bytes chunk, uint64_t gone, struct thin_scratch *scratch)
+{
+    struct bytes plain;
+    uint64_t stubs = 0;
+    if (header->actor >= SERIES_ACTOR_MIN) {
+        int err = chunk_body(header, chunk, &scratch->plain, &plain);
+        if (err) {
+            return err;
+        }
+        stubs = chunk_stub_candidates(header, plain);
+    }
+    return thin_chunk_append(out, header, chunk, gone, stubs, scratch);
+}
+
+bool chunk_ends_produce(const struct chunk_header *header, uint64_t *produce_end)
+{
+    if (!chunk_is_empty(header)) {
+        *produce_end = chunk_last(header) + header->open;
+    }
+    return header->open == 0 || chunk_last(header) >= *produce_end;
+}
+
 struct empty_range empty_range_of(const struct chunk_header *header, struct bytes chunk)
 {
     return (struct empty_range){
@@ -126,4 +149,15 @@ int empty_range_append(struct buffer *out, const struct empty_range *range)
         .extent = range->last - range->first,
     };
     return chunk_append_thin(out, &header, &range->hash, CHUNK_PLACEHOLDER, NULL);
+}
+
+int empty_range_append_rest(struct buffer *out, const struct chunk_header *header,
+                            struct bytes chunk, uint64_t counter, const struct hash128 *hash)
+{
+    assert(chunk_straddles(header, counter));
+    struct empty_range range = empty_range_of(header, chunk);
+    range.first = counter + 1;
+    range.prev = counter;
+    range.prev_hash = *hash;
+    return empty_range_append(out, &range);
 }

@@ -22,6 +22,16 @@ uint64_t chunk_stub_candidates(const struct chunk_header *header, struct bytes p
 int thin_chunk_append(struct buffer *out, const struct chunk_header *header, struct bytes chunk,
                       uint64_t gone, uint64_t stubs, struct thin_scratch *scratch) MUST_CHECK;
 
+// As thin_chunk_append, and leaves a stub of every event in `gone` that can have one.
+int thin_chunk_append_stubs(struct buffer *out, const struct chunk_header *header,
+                            struct bytes chunk, uint64_t gone,
+                            struct thin_scratch *scratch) MUST_CHECK;
+
+// Whether a run of chunks may end with this chunk, because no event of an unfinished produce lies
+// in the run. An empty range may end in the middle of a later produce, and still counts. Call it
+// for each chunk in order. *produce_end keeps the state, and starts at 0.
+bool chunk_ends_produce(const struct chunk_header *header, uint64_t *produce_end);
+
 // Neighbouring chunks of one actor that have no events left.
 struct empty_range {
     uint16_t actor;
@@ -50,3 +60,15 @@ void empty_range_join(struct empty_range *range, const struct empty_range *next)
 
 // Appends the range as a chunk. ERR_MEMORY leaves `out` as it was.
 int empty_range_append(struct buffer *out, const struct empty_range *range) MUST_CHECK;
+
+// Whether the chunk is an empty range that goes on after `counter`, and includes it.
+static inline bool chunk_straddles(const struct chunk_header *header, uint64_t counter)
+{
+    return chunk_is_empty(header) && header->first <= counter && counter < chunk_last(header);
+}
+
+// Appends the part of an empty range after the chunk that ends at `counter` and has this hash. The
+// range must straddle the counter. ERR_MEMORY leaves `out` as it was.
+int empty_range_append_rest(struct buffer *out, const struct chunk_header *header,
+                            struct bytes chunk, uint64_t counter,
+                            const struct hash128 *hash) MUST_CHECK;

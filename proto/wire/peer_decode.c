@@ -377,6 +377,9 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
     case PEER_NUMBERED:
         unpack_numbered(unpack, id, &message->numbered);
         return;
+    case PEER_REMOVALS:
+        message->removals.vector = unpack_bin(unpack, "removals");
+        return;
     case PEER_JUDGED:
         unpack_judged(unpack, id, &message->judged);
         return;
@@ -408,6 +411,7 @@ static const struct {
     [PEER_VOTING - PEER_HELLO] = {"voting", 12},
     [PEER_NUMBERED - PEER_HELLO] = {"numbered", 6 + CONDITIONS_ELEMENTS},
     [PEER_JUDGED - PEER_HELLO] = {"judged", 4 + VERDICT_ELEMENTS},
+    [PEER_REMOVALS - PEER_HELLO] = {"removals", 1},
 };
 
 // What earlier versions leave out of it. Returns how many elements there are.

@@ -244,6 +244,9 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
     case PEER_NUMBERED:
         pack_numbered(pack, &message->numbered);
         return;
+    case PEER_REMOVALS:
+        pack_bin(pack, message->removals.vector);
+        return;
     case PEER_JUDGED:
         pack_judged(pack, &message->judged);
         return;
@@ -263,6 +266,7 @@ static uint32_t elements_of(enum peer_message_kind kind)
     case PEER_UNPULL:
     case PEER_FORWARD:
     case PEER_FORWARDED:
+    case PEER_REMOVALS:
         return 1;
     case PEER_NOTE:
     case PEER_CHUNKS:
@@ -321,6 +325,7 @@ static uint64_t id_of(const struct peer_message *message)
     case PEER_REFUSE:
     case PEER_LOST:
     case PEER_VOTING:
+    case PEER_REMOVALS:
         break;
     }
     return 0;

@@ -448,6 +448,8 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
     switch (message->kind) {
     case PEER_CHUNKS:
         return peer_take_chunks(peer, &message->chunks);
+    case PEER_REMOVALS:
+        return peer_take_removals(peer, &message->removals);
     case PEER_PULL:
         err = peer_pull(peer, &message->pull);
         break;
@@ -728,6 +730,7 @@ void peer_release(struct peer *peer)
     clear_queue(peer);
     peer_out_deinit(peer);
     buffer_deinit(&peer->in.scratch);
+    version_vector_deinit(&peer->in.removals);
     buffer_deinit(&peer->own_hello);
     buffer_deinit(&peer->other_hello);
     free(peer->hello);

@@ -26,7 +26,12 @@ void peer_ask_read(struct read *read)
     struct peer *peer = container_of(read, struct peer, out.chunk_read);
     peer->out.is_chunk_reading = false;
     if (peer->state == PEER_LINKED) {
-        bool is_found = read->result == 0 && read->block;
+        peer_send_removals(peer, read);
+    }
+    if (peer->state == PEER_LINKED) {
+        bool is_found =
+            read->result == 0 && read->block &&
+            !store_read_is_stale(peer->cluster->service->port, read, read->position.counter - 1);
         answer(peer, is_found ? ANSWER_OK : ANSWER_REFUSED, read->position,
                is_found ? block_bytes(read->block) : bytes_of(NULL, 0));
     }

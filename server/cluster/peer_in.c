@@ -22,6 +22,7 @@ struct arrived_frame {
     uint64_t first;
     uint64_t last;
     uint32_t events;
+    struct version_vector removals;
     uint8_t chunks[];
 };
 
@@ -112,6 +113,7 @@ void peer_chunks_appended(struct append *append)
             note_durable(peer, applied.actor, applied.last);
         }
     }
+    version_vector_deinit(&arrival->removals);
     free(arrival);
     if (!peer->is_closed && peer->state == PEER_LINKED) {
         tell_applied(peer, &applied);
@@ -120,9 +122,9 @@ void peer_chunks_appended(struct append *append)
 }
 
 // Whole chunks of that actor in order, of which the last ends a produce, or what is left of it.
-// Fills first, last, events.
+// Fills first, last, events, and sets *has_holes if a chunk is thin.
 static int chunks_check(struct peer *peer, const struct peer_chunks *chunks,
-                        struct replica_applied *out, struct reason *reason)
+                        struct replica_applied *out, bool *has_holes, struct reason *reason)
 {
     struct bytes rest = chunks->chunks;
     struct chunk_header header = {0};
@@ -148,9 +150,16 @@ static int chunks_check(struct peer *peer, const struct peer_chunks *chunks,
             return reason_set(reason, ERR_INVALID,
                               "the chunks are out of order or belong to another actor");
         }
-        out->first = out->first == 0 ? header.first : out->first;
+        if (out->first == 0) {
+            // The first counter of an empty range need not be an id, so a promise may cover it.
+            out->first = chunk_is_empty(&header) ? chunk_last(&header) : header.first;
+        }
         out->last = chunk_last(&header);
-        out->events += header.count;
+        out->events += chunk_events(&header);
+        *has_holes |= header.gone != 0;
+    }
+    if (*has_holes && peer->hello->message.hello.format < FORMAT_NUMBERED) {
+        return reason_set(reason, ERR_INVALID, "a thin chunk came from a cluster of format 1");
     }
     return header.open == 0 || peer_tells_lost(peer) || IS_PLANTED(PLANTED_HALF_PRODUCE)
                ? 0
@@ -158,10 +167,12 @@ static int chunks_check(struct peer *peer, const struct peer_chunks *chunks,
 }
 
 static int append_chunks(struct peer *peer, const struct peer_chunks *chunks,
-                         const struct replica_applied *applied)
+                         const struct replica_applied *applied, bool has_holes)
 {
+    struct version_vector removals = {0};
     struct arrived_frame *arrival = malloc(sizeof *arrival + chunks->chunks.length);
-    if (!arrival) {
+    if (!arrival || (has_holes && version_vector_copy(&removals, &peer->in.removals))) {
+        free(arrival);
         peer_end(peer, 0, "out of memory");
         return ERR_MEMORY;
     }
@@ -171,6 +182,7 @@ static int append_chunks(struct peer *peer, const struct peer_chunks *chunks,
         .first = applied->first,
         .last = applied->last,
         .events = applied->events,
+        .removals = removals,
     };
     memcpy(arrival->chunks, chunks->chunks.data, chunks->chunks.length);
     arrival->append = (struct append){
@@ -178,6 +190,7 @@ static int append_chunks(struct peer *peer, const struct peer_chunks *chunks,
         .bytes = bytes_of(arrival->chunks, chunks->chunks.length),
         .events = applied->events,
         .is_half = peer_tells_lost(peer),
+        .removals = &arrival->removals,
     };
     struct chunk_header header;
     chunk_header_load(arrival->chunks, &header);
@@ -203,10 +216,27 @@ int peer_check_slot(struct peer *peer, const struct peer_voting *voting)
     const struct peer_chunks chunks = {.actor = voting->series, .chunks = voting->slot};
     struct replica_applied ignored = {0};
     struct reason reason = {0};
-    if (voting->slot.length > 0 && chunks_check(peer, &chunks, &ignored, &reason)) {
+    bool has_holes = false;
+    if (voting->slot.length > 0 && chunks_check(peer, &chunks, &ignored, &has_holes, &reason)) {
         return refuse(peer, REFUSAL_MALFORMED, reason.text);
     }
-    return 0;
+    return has_holes ? refuse(peer, REFUSAL_MALFORMED, "a slot contains a thin chunk") : 0;
+}
+
+int peer_take_removals(struct peer *peer, const struct peer_removals *removals)
+{
+    struct version_vector vector = {0};
+    struct bytes rest = removals->vector;
+    int err = version_vector_decode(&rest, &vector);
+    if (err == 0) {
+        err = version_vector_merge(&peer->in.removals, &vector);
+    }
+    version_vector_deinit(&vector);
+    if (err == ERR_MEMORY) {
+        peer_end(peer, 0, "out of memory");
+        return err;
+    }
+    return err ? refuse(peer, REFUSAL_MALFORMED, "the vector of removals is malformed") : 0;
 }
 
 // Whether the chunks begin a series whose predecessor is not complete here.
@@ -236,12 +266,13 @@ int peer_take_chunks(struct peer *peer, const struct peer_chunks *chunks)
     struct peer_in *in = &peer->in;
     struct replica_applied applied = {.link = peer->id, .actor = chunks->actor};
     struct reason reason = {0};
+    bool has_holes = false;
     if (in->allowance <= 0 && !IS_PLANTED(PLANTED_CREDIT_IGNORED)) {
         return refuse(peer, REFUSAL_PROTOCOL, "chunks were sent without credit");
     }
     in->allowance -= (int64_t)chunks->chunks.length;
     applied.bytes = (uint32_t)chunks->chunks.length;
-    if (chunks_check(peer, chunks, &applied, &reason)) {
+    if (chunks_check(peer, chunks, &applied, &has_holes, &reason)) {
         applied.outcome = APPLIED_INVALID;
         tell_applied(peer, &applied);
         return refuse(peer, REFUSAL_MALFORMED, reason.text);
@@ -251,7 +282,7 @@ int peer_take_chunks(struct peer *peer, const struct peer_chunks *chunks)
                               applied.last, &refusal, &reason)) {
     case VERDICT_APPLY:
         if (!is_series_early(peer, chunks)) {
-            return append_chunks(peer, chunks, &applied);
+            return append_chunks(peer, chunks, &applied, has_holes);
         }
         give_back(peer, applied.bytes);
         applied.outcome = APPLIED_GAP;

@@ -228,13 +228,30 @@ static void tell_lost(struct peer *peer, struct pull *pull, const struct read *r
     }
 }
 
+void peer_send_removals(struct peer *peer, const struct read *read)
+{
+    struct buffer vector = {0};
+    if (version_vector_includes(&peer->out.removals, &read->removals)) {
+        return;
+    }
+    if (version_vector_merge(&peer->out.removals, &read->removals) ||
+        version_vector_encode(&read->removals, &vector)) {
+        peer_end(peer, 0, "out of memory");
+    } else {
+        peer_send(peer, &(struct peer_message){.kind = PEER_REMOVALS,
+                                               .removals = {.vector = buffer_bytes(&vector)}});
+    }
+    buffer_deinit(&vector);
+}
+
 // What a read has brought for a pull that is still the same.
 static void read_result(struct peer *peer, struct pull *pull)
 {
     struct peer_out *out = &peer->out;
     struct read *read = &out->read;
-    // inside of what is lost nobody can tell
-    bool is_known = read->hollow.last == 0 || !hash128_equal(&read->hash, &(struct hash128){{0}});
+    // Inside a lost or empty range there is no hash to compare with.
+    bool is_known = !read->is_swept &&
+                    (read->hollow.last == 0 || !hash128_equal(&read->hash, &(struct hash128){{0}}));
     bool differs = read->result == 0 && !pull->is_checked && is_known &&
                    !hash128_equal(&read->hash, &pull->hash);
     if (read->result == STORE_NOT_FOUND || differs) {
@@ -255,6 +272,7 @@ static void read_result(struct peer *peer, struct pull *pull)
     pull->is_checked = true;
     out->read_block = read->block;
     read->block = NULL;
+    peer_send_removals(peer, read);
 }
 
 static void read_close(struct peer_out *out)
@@ -319,6 +337,7 @@ static void read_next(struct peer *peer)
         read->tells_hollow = true;
         read->takes_halves = peer_tells_lost(peer);
     }
+    read->upper_hash = replica_seal_hash(peer->cluster->replica, pull->actor, limit);
     version_vector_clear(&read->upper);
     if (version_vector_set(&read->upper, pull->actor, end->last < limit ? end->last : limit)) {
         pull_pause(peer, pull);
@@ -345,8 +364,9 @@ static bool give_read(struct peer *peer, struct peer_item *item_out)
         return false;
     }
     out->read_block = NULL;
-    if (out->read.position.counter > replica_send_limit(peer->cluster->replica, pull->actor)) {
-        block_unref(block); // the limit came while it was read: again, up to there
+    if (out->read.position.counter > replica_send_limit(peer->cluster->replica, pull->actor) ||
+        store_read_is_stale(port_of(peer), &out->read, pull->position)) {
+        block_unref(block); // the limit or a removal came after the read began: it is repeated
         pull_settle(peer, pull);
         return false;
     }
@@ -465,6 +485,10 @@ static bool give_live(struct peer *peer, struct peer_item *item_out)
 {
     struct peer_out *out = &peer->out;
     struct span span;
+    if (out->gone_serial != store_port_gone_serial(port_of(peer))) {
+        out->gone_serial = store_port_gone_serial(port_of(peer));
+        drop_block(out); // the cache still has it, unless a removal may touch it
+    }
     while (out->live_count > 0) {
         if (!out->block) {
             if (out->ordinal >= store_port_ordinal(port_of(peer))) {
@@ -527,5 +551,6 @@ void peer_out_deinit(struct peer *peer)
 {
     peer_out_stop(peer);
     read_close(&peer->out);
+    version_vector_deinit(&peer->out.removals);
     free(peer->out.pulls);
 }

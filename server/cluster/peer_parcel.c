@@ -92,6 +92,9 @@ static void pack_message(struct packer *packer, struct peer_message *message)
         pack(packer, &message->numbered.conditions.producer);
         pack(packer, &message->numbered.events);
         return;
+    case PEER_REMOVALS:
+        pack(packer, &message->removals.vector);
+        return;
     case PEER_JUDGED:
         pack(packer, &message->judged.text);
         return;

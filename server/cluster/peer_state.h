@@ -58,12 +58,15 @@ struct peer_out {
     uint64_t ordinal;    // live: everything up to it was looked at
     struct block *block; // live: being looked through
     size_t offset;
+    uint64_t gone_serial; // of the port, when `block` was taken
 
     struct read read; // of the actor in read.position
     bool is_reading;
     bool is_read_stale;       // its actor was pulled anew, or is no longer
     bool is_read_open;        // initialised
     struct block *read_block; // what it brought, to be sent; of the actor in read.position
+
+    struct version_vector removals; // as last sent in REMOVALS
 
     // peer_chunk.c
     struct read chunk_read; // for ASK_CHUNK
@@ -81,7 +84,8 @@ struct peer_in {
     uint64_t credit_due;
     struct peer_durable durable[PEER_DURABLE_MAX];
     uint32_t durable_count;
-    struct buffer scratch; // bodies
+    struct buffer scratch;          // bodies
+    struct version_vector removals; // all that REMOVALS has named on this link
 };
 
 struct peer {
@@ -163,6 +167,7 @@ int peer_make_proof(const struct peer *peer, bool by_dialer, uint8_t mac[HMAC_LE
 // Validates the chunks of a slot. An error ends the link.
 int peer_check_slot(struct peer *peer, const struct peer_voting *voting) MUST_CHECK;
 int peer_take_chunks(struct peer *peer, const struct peer_chunks *chunks) MUST_CHECK;
+int peer_take_removals(struct peer *peer, const struct peer_removals *removals) MUST_CHECK;
 void peer_return_credit(struct peer *peer); // what has become due in this turn
 
 // --- peer_out.c --------------------------------------------------------------------------------
@@ -171,6 +176,8 @@ int peer_pull(struct peer *peer, const struct peer_pull *pull) MUST_CHECK;
 void peer_unpull(struct peer *peer, uint16_t actor);
 void peer_add_credit(struct peer *peer, uint64_t bytes);
 void peer_has_news(struct peer *peer); // the log has grown
+// Queues REMOVALS in front of the block of this read, if the peer needs it. May end the link.
+void peer_send_removals(struct peer *peer, const struct read *read);
 bool peer_next_chunks(struct peer *peer, struct peer_item *item_out);
 bool peer_out_is_idle(const struct peer *peer);
 void peer_out_stop(struct peer *peer); // gives up what is not sent

@@ -104,6 +104,8 @@ static size_t views_length(const struct peer_message *message)
         return message->voting.slot.length;
     case PEER_NUMBERED:
         return message->numbered.conditions.producer.length + message->numbered.events.length;
+    case PEER_REMOVALS:
+        return message->removals.vector.length;
     case PEER_JUDGED:
         return message->judged.text.length;
     case PEER_PULL:

@@ -200,6 +200,9 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
     case PEER_NUMBERED:
         assert_same_numbered(&a->numbered, &b->numbered);
         return;
+    case PEER_REMOVALS:
+        ck_assert(bytes_equal(a->removals.vector, b->removals.vector));
+        return;
     case PEER_JUDGED:
         assert_same_judged(&a->judged, &b->judged);
         return;

@@ -8,10 +8,10 @@
 #include "proto/base/limits.h"
 
 const enum peer_message_kind PEER_KINDS[] = {
-    PEER_HELLO,       PEER_PROOF,  PEER_NOTE,   PEER_PROMISES, PEER_MEMBERS,
-    PEER_PULL,        PEER_UNPULL, PEER_CREDIT, PEER_CHUNKS,   PEER_HEARTBEAT,
-    PEER_ASK,         PEER_ANSWER, PEER_REFUSE, PEER_FORWARD,  PEER_FORWARDED,
-    PEER_FORWARD_END, PEER_LOST,   PEER_VOTING, PEER_NUMBERED, PEER_JUDGED,
+    PEER_HELLO,    PEER_PROOF,   PEER_NOTE,      PEER_PROMISES,    PEER_MEMBERS, PEER_PULL,
+    PEER_UNPULL,   PEER_CREDIT,  PEER_CHUNKS,    PEER_HEARTBEAT,   PEER_ASK,     PEER_ANSWER,
+    PEER_REFUSE,   PEER_FORWARD, PEER_FORWARDED, PEER_FORWARD_END, PEER_LOST,    PEER_VOTING,
+    PEER_NUMBERED, PEER_JUDGED,  PEER_REMOVALS,
 };
 const size_t PEER_KINDS_COUNT = sizeof PEER_KINDS / sizeof PEER_KINDS[0];
 
@@ -292,6 +292,9 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
         return;
     case PEER_NUMBERED:
         sample_numbered(sample, &message_out->numbered);
+        return;
+    case PEER_REMOVALS:
+        message_out->removals.vector = bytes_of("\x81\x02\x07", 3);
         return;
     case PEER_JUDGED:
         sample_judged(sample, &message_out->judged);
