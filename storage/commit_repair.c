@@ -4,10 +4,15 @@
 // A chunk is only taken if it can be no other than the one that was there: the strand's record has
 // its first and last counter, its `prev` and `prev_hash` are those of the chunk before, and the
 // chunk behind it (or the head) names its hash. That hash covers the header, which covers the body.
+//
+// A repair never brings a removed event back: the chunk loses the events that the strand's record
+// or the copy lacks. Damaged chunks without events are rebuilt as an empty range, from the hashes
+// of their neighbours. Several in a row become one range, as the hashes between them are lost.
 #include <assert.h>
 
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
+#include "proto/model/thin_chunk.h"
 #include "storage/commit.h"
 
 enum { HOLLOW_CHUNKS_MAX = 4096, DAMAGED_IN_ROW_MAX = 8192 };
@@ -112,14 +117,25 @@ static int repair_follows(struct store *store, struct disk_iterator *strands,
     return result;
 }
 
+// An empty range is rebuilt from the hash of the chunk before it. So if it is damaged, that chunk
+// must be repaired first, although nothing vouches for it.
+static bool precedes_damaged_range(struct store *store, struct disk_iterator *strands,
+                                   const struct chunk_header *header)
+{
+    struct chunk_place next;
+    struct chunk_header ignored;
+    return strand_find_from(strands, header->actor, chunk_last(header) + 1, &next) == 0 &&
+           next.record.is_empty && header_read(store, &next, &ignored) == ERR_CORRUPT;
+}
+
 // 0: it fits; STORE_*, ERR_* otherwise.
 static int repair_check(struct store *store, const struct chunk_header *header, struct bytes chunk,
                         uint64_t *first_out)
 {
     struct disk_iterator *strands;
     struct chunk_place place;
-    struct hash128 expected;
     struct hash128 hash = chunk_hash(chunk.data);
+    struct hash128 expected = hash;
     if (IS_PLANTED(PLANTED_REPAIR_UNCHECKED)) {
         return 0;
     }
@@ -133,7 +149,7 @@ static int repair_check(struct store *store, const struct chunk_header *header, 
     if (result >= 0 && !is_place) {
         result = ERR_INVALID;
     }
-    if (result == 0) {
+    if (result == 0 && !precedes_damaged_range(store, strands, header)) {
         result =
             repair_expects(store, strands, header->actor, chunk_last(header), &expected, first_out);
     }
@@ -165,38 +181,270 @@ static int chunk_whole(struct store *store, uint16_t actor, uint64_t first)
     return result;
 }
 
+static void unlist_system_chunk(struct store *store, const struct chunk_place *place)
+{
+    uint8_t key[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH] = META_SYSTEM;
+    event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor},
+                        key + SYSTEM_PREFIX_LENGTH);
+    disk_batch_delete(store->commit.batch, LOG_META, bytes_of(key, sizeof key));
+}
+
+// Writes the copy without the events that the record lacks. ERR_MEMORY.
+static int put_thin_copy(struct store *store, const struct append *append,
+                         const struct chunk_header *copy, const struct chunk_place *place)
+{
+    struct thin_scratch scratch = {0};
+    struct buffer chunk = {0};
+    struct chunk_header header;
+    int err = thin_chunk_append_stubs(&chunk, copy, append->bytes, place->record.gone, &scratch);
+    thin_scratch_deinit(&scratch);
+    if (err) {
+        return err;
+    }
+    chunk_header_load(chunk.data, &header);
+    if (chunk_is_empty(&header)) {
+        unlist_system_chunk(store, place);
+    }
+    strand_put_chunk(store->commit.batch, &header, buffer_bytes(&chunk),
+                     place->record.timestamp_ms_max, place->record.ordinal);
+    buffer_deinit(&chunk);
+    struct event_id last = {.counter = place->record.last, .actor = place->actor};
+    return (copy->gone & ~place->record.gone) != 0 ? commit_add_hole(store, append, last) : 0;
+}
+
+// Sets the result of the append. An error fails the whole commit.
+static int repair_with_copy(struct store *store, struct append *append,
+                            const struct chunk_header *copy, const struct chunk_place *place)
+{
+    append->result = repair_check(store, copy, append->bytes, &append->first);
+    if (append->result == 0) {
+        append->result = chunk_whole(store, copy->actor, copy->first);
+    }
+    if (append->result != 0 && append->result != STORE_DUPLICATE) {
+        return 0;
+    }
+    append->first = copy->first;
+    append->last = chunk_last(copy);
+    if (append->result == STORE_DUPLICATE) {
+        return 0;
+    }
+    store->commit.must_write = true;
+    if ((copy->gone | place->record.gone) != 0 && !IS_PLANTED(PLANTED_REPAIR_IGNORES_MASK)) {
+        return put_thin_copy(store, append, copy, place);
+    }
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key((struct event_id){.counter = copy->first, .actor = copy->actor}, key);
+    disk_batch_put(store->commit.batch, LOG_CHUNKS, bytes_of(key, sizeof key), append->bytes);
+    return 0;
+}
+
+// --- Empty ranges --------------------------------------------------------------------------------
+
+// Neighbouring damaged chunks that have no events left.
+struct rebuild {
+    struct store *store;
+    struct disk_iterator *strands;
+    struct empty_range copy; // of a peer; without one, its `last` is 0
+    struct chunk_place first;
+    struct chunk_place last;
+    struct empty_range range; // that takes their place
+    uint64_t repair_first;    // with STORE_GAP: the chunk that must be repaired before, or 0
+};
+
+static bool has_no_events(const struct rebuild *rebuild, const struct chunk_place *place)
+{
+    bool is_in_copy = place->first > rebuild->copy.prev && place->record.last <= rebuild->copy.last;
+    return !place->record.is_hollow && (place->record.is_empty || is_in_copy);
+}
+
+static bool joins_rebuild(const struct rebuild *rebuild, const struct chunk_place *place)
+{
+    struct chunk_header ignored;
+    return has_no_events(rebuild, place) &&
+           header_read(rebuild->store, place, &ignored) == ERR_CORRUPT;
+}
+
+// Extends the range downwards, and finds the hash before it. 0, STORE_GAP, STORE_FORK, ERR_*.
+static int rebuild_find_start(struct rebuild *rebuild)
+{
+    struct empty_range *range = &rebuild->range;
+    struct chunk_place before;
+    int result = strand_find(rebuild->strands, range->actor, rebuild->first.first - 1, &before);
+    while (result == 0 && joins_rebuild(rebuild, &before)) {
+        rebuild->first = before;
+        disk_iterator_previous(rebuild->strands);
+        result = strand_at(rebuild->strands, range->actor, &before);
+    }
+    range->first = rebuild->first.first;
+    range->timestamp_ms = rebuild->first.record.timestamp_ms_max;
+    if (result != 0) {
+        return result == STRAND_NONE ? 0 : result;
+    }
+    range->prev = before.record.last;
+    bool has_copy = rebuild->copy.prev == range->prev;
+    result =
+        strand_chunk_hash(rebuild->store, range->actor, before.first, &before, &range->prev_hash);
+    if (result == ERR_CORRUPT && has_copy) {
+        range->prev_hash = rebuild->copy.prev_hash;
+        return 0;
+    }
+    if (result == ERR_CORRUPT) {
+        store_repair_first(rebuild->store, range->actor, before.first);
+        rebuild->repair_first = before.first;
+        return STORE_GAP;
+    }
+    bool differs = has_copy && !hash128_equal(&range->prev_hash, &rebuild->copy.prev_hash);
+    return result == 0 && differs ? STORE_FORK : result;
+}
+
+// Extends the range upwards, and finds its hash. 0, STORE_GAP, STORE_FORK, ERR_*.
+static int rebuild_find_end(struct rebuild *rebuild)
+{
+    struct empty_range *range = &rebuild->range;
+    struct chunk_place next;
+    int result =
+        strand_find_from(rebuild->strands, range->actor, rebuild->last.record.last + 1, &next);
+    while (result == 0 && joins_rebuild(rebuild, &next)) {
+        rebuild->last = next;
+        disk_iterator_next(rebuild->strands);
+        result = strand_at(rebuild->strands, range->actor, &next);
+    }
+    if (result < 0) {
+        return result;
+    }
+    range->last = rebuild->last.record.last;
+    result = repair_expects(rebuild->store, rebuild->strands, range->actor, range->last,
+                            &range->hash, &rebuild->repair_first);
+    if (result < 0 || rebuild->copy.last != range->last) {
+        return result;
+    }
+    if (result == 0 && !hash128_equal(&range->hash, &rebuild->copy.hash)) {
+        return STORE_FORK;
+    }
+    range->hash = rebuild->copy.hash;
+    range->open = rebuild->copy.open;
+    return 0;
+}
+
+// Replaces the records with the range. An error fails the whole commit.
+static int rebuild_put(struct rebuild *rebuild, const struct append *append)
+{
+    struct store *store = rebuild->store;
+    const struct empty_range *range = &rebuild->range;
+    struct chunk_place place;
+    bool had_events = false;
+    int result = strand_find_from(rebuild->strands, range->actor, range->first, &place);
+    while (result == 0 && place.first <= range->last) {
+        had_events |= !place.record.is_empty;
+        strand_delete_chunk(store->commit.batch, &place);
+        unlist_system_chunk(store, &place);
+        disk_iterator_next(rebuild->strands);
+        result = strand_at(rebuild->strands, range->actor, &place);
+    }
+    struct buffer chunk = {0};
+    struct chunk_header header;
+    int err = result < 0 ? result : empty_range_append(&chunk, range);
+    if (err) {
+        return err;
+    }
+    chunk_header_load(chunk.data, &header);
+    strand_put_chunk(store->commit.batch, &header, buffer_bytes(&chunk),
+                     rebuild->last.record.timestamp_ms_max, rebuild->last.record.ordinal);
+    buffer_deinit(&chunk);
+    store->commit.must_write = true;
+    struct event_id last = {.counter = range->last, .actor = range->actor};
+    return had_events ? commit_add_hole(store, append, last) : 0;
+}
+
+// The two would not see each other's changes of the records.
+static bool commit_gives_up(const struct store *store)
+{
+    for (const struct append *append = store->commit.appends.first; append; append = append->next) {
+        if (append->kind == APPEND_HOLLOW) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// 0, STORE_DUPLICATE, STORE_GAP, STORE_FORK, ERR_*.
+static int rebuild_find(struct rebuild *rebuild)
+{
+    struct store *store = rebuild->store;
+    int result = chunk_whole(store, rebuild->first.actor, rebuild->first.first);
+    if (result != 0) {
+        return result;
+    }
+    if (commit_gives_up(store)) {
+        return STORE_GAP;
+    }
+    result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &rebuild->strands);
+    if (result != 0) {
+        return result;
+    }
+    result = rebuild_find_start(rebuild);
+    return result != 0 ? result : rebuild_find_end(rebuild);
+}
+
+// Sets the result of the append. `copy` is an empty range, or NULL. An error fails the commit.
+static int repair_as_range(struct store *store, struct append *append,
+                           const struct chunk_header *copy, const struct chunk_place *place)
+{
+    struct rebuild rebuild = {
+        .store = store, .first = *place, .last = *place, .range = {.actor = place->actor}};
+    if (copy) {
+        rebuild.copy = empty_range_of(copy, append->bytes);
+    }
+    append->result = has_no_events(&rebuild, place) ? rebuild_find(&rebuild) : ERR_INVALID;
+    append->first = append->result == STORE_GAP ? rebuild.repair_first : rebuild.first.first;
+    append->last = rebuild.last.record.last;
+    int err = append->result == 0 ? rebuild_put(&rebuild, append) : 0;
+    if (rebuild.strands) {
+        disk_iterator_close(rebuild.strands);
+    }
+    return err;
+}
+
+// Checks the copy, if the append has one, and finds the damaged chunk. 0, STORE_NOT_FOUND, ERR_*.
+static int repair_find_place(struct store *store, struct append *append,
+                             struct chunk_header *copy_out, struct chunk_place *place_out)
+{
+    struct bytes rest = append->bytes;
+    struct bytes chunk;
+    bool has_copy = rest.length > 0;
+    if (has_copy) {
+        int err = chunk_next(&rest, copy_out, &chunk);
+        if (err || rest.length > 0 || chunk_verify(copy_out, chunk) != 0) {
+            return err ? err : ERR_CORRUPT;
+        }
+        append->actor = copy_out->actor;
+        append->first = chunk_is_empty(copy_out) ? append->first : copy_out->first;
+    }
+    int result = strand_place_of(store, append->actor, append->first, place_out);
+    if (result < 0) {
+        return result;
+    }
+    if (!has_copy) {
+        return result == 0 && place_out->record.is_empty ? 0 : STORE_NOT_FOUND;
+    }
+    return result == 0 ? 0 : ERR_INVALID;
+}
+
 int builder_add_repair(struct builder *builder, struct append *append)
 {
     struct store *store = builder->store;
-    struct bytes rest = append->bytes;
-    struct bytes chunk;
-    struct chunk_header header;
-    uint8_t bytes[EVENT_ID_KEY_LENGTH];
-    struct bytes key = bytes_of(bytes, sizeof bytes);
-    int result = chunk_next(&rest, &header, &chunk);
-    if (result == 0 && (rest.length > 0 || chunk_verify(&header, chunk) != 0)) {
-        result = ERR_CORRUPT;
-    }
-    if (result == 0) {
-        result = repair_check(store, &header, chunk, &append->first);
-    }
-    if (result == 0) {
-        result = chunk_whole(store, header.actor, header.first);
-    }
-    append->result = result;
-    if (result != 0 && result != STORE_DUPLICATE) {
+    struct chunk_header copy = {0};
+    struct chunk_place place;
+    commit_begin_reading(store);
+    append->result = repair_find_place(store, append, &copy, &place);
+    if (append->result != 0) {
         return 0;
     }
-    append->actor = header.actor;
-    append->first = header.first;
-    append->last = chunk_last(&header);
-    if (result == STORE_DUPLICATE) {
-        return 0;
+    bool is_copy_empty = append->bytes.length > 0 && chunk_is_empty(&copy);
+    if (is_copy_empty || place.record.is_empty) {
+        return repair_as_range(store, append, is_copy_empty ? &copy : NULL, &place);
     }
-    event_id_encode_key((struct event_id){.counter = header.first, .actor = header.actor}, bytes);
-    disk_batch_put(store->commit.batch, LOG_CHUNKS, key, chunk);
-    store->commit.must_write = true;
-    return 0;
+    return repair_with_copy(store, append, &copy, &place);
 }
 
 // --- Hollow ranges -------------------------------------------------------------------------------
@@ -335,6 +583,7 @@ static int hollow_at_head(struct builder *builder, const struct append *append)
 int builder_add_hollow(struct builder *builder, struct append *append)
 {
     struct store *store = builder->store;
+    commit_begin_reading(store);
     int result = builder_close_chunk(builder, 0);
     const struct head *held = result == 0 ? heads_get(&store->commit.heads, append->actor) : NULL;
     if (held == NULL) {

@@ -584,6 +584,7 @@ void cluster_free(struct service *service)
     cluster_access_deinit(&cluster->access);
     cluster_reissue_deinit(cluster);
     buffer_deinit(&cluster->repair.chunk);
+    version_vector_deinit(&cluster->repair.removals);
     buffer_deinit(&cluster->alarms);
     replica_free(cluster->replica);
     if (cluster->secret.data) {

@@ -1,6 +1,7 @@
 // Damage that reads and the scrub have found is repaired one chunk at a time: the members that
 // there are links to are asked for a copy in turn; what comes is checked as any chunk of a peer is,
-// and the store puts it in place only where the chain of the strand says that it belongs.
+// and the store puts it in place only where the chain of the strand says that it belongs. A damaged
+// empty range needs no copy, so in a log with removals the store first tries without one.
 
 #include "proto/base/planted.h"
 #include "proto/model/chunk.h"
@@ -88,6 +89,21 @@ static void ask_next(struct cluster *cluster)
     peer_send(peer, &message);
 }
 
+// Hands the copy in repair->chunk to the store; it may be empty.
+static void submit_repair(struct cluster *cluster)
+{
+    struct repair *repair = &cluster->repair;
+    repair->is_appending = true;
+    repair->append = (struct append){
+        .kind = APPEND_REPAIR,
+        .bytes = buffer_bytes(&repair->chunk),
+        .actor = repair->damage.actor,
+        .first = repair->damage.first,
+        .removals = &repair->removals,
+    };
+    service_append(cluster->service, &repair->append, APPEND_OF_REPAIR);
+}
+
 void cluster_repair(struct cluster *cluster)
 {
     struct repair *repair = &cluster->repair;
@@ -95,8 +111,14 @@ void cluster_repair(struct cluster *cluster)
         !instant_reached(repair->next_at, cluster->service->now)) {
         return;
     }
-    if (!repair->is_open && !find_damage(cluster)) {
+    bool is_new = !repair->is_open;
+    if (is_new && !find_damage(cluster)) {
         look_again(cluster, REPAIR_PAUSE_MS);
+        return;
+    }
+    if (is_new && store_port_gone_serial(cluster->service->port) > 0) {
+        buffer_clear(&repair->chunk);
+        submit_repair(cluster);
         return;
     }
     ask_next(cluster);
@@ -120,6 +142,11 @@ void cluster_repair_appended(struct cluster *cluster, const struct append *appen
         repair->is_open = false; // it was whole after all
         return;
     }
+    bool has_copy = repair->chunk.length > 0;
+    bool is_blocked = append->result == STORE_GAP && append->first != 0;
+    if (!has_copy && append->result != 0 && !is_blocked) {
+        return; // the members are asked
+    }
     if (append->result == STORE_GAP) {
         repair->is_open = false; // what vouches for it is damaged too, and is listed now
         repair->mended =
@@ -134,11 +161,12 @@ void cluster_repair_appended(struct cluster *cluster, const struct append *appen
         cluster_complain(cluster, id, text.text);
         return;
     }
-    service_log(cluster->service, LOG_INFO,
-                "repaired the damaged chunk %s with another member's copy", id);
+    service_log(cluster->service, LOG_INFO, "repaired the damaged chunk %s %s", id,
+                has_copy ? "with another member's copy"
+                         : "without a copy: its events were removed");
     repair->is_open = false;
     repair->mended = repair->damage;
-    if (cluster_tell_chunk(cluster, buffer_bytes(&repair->chunk))) {
+    if (has_copy && cluster_tell_chunk(cluster, buffer_bytes(&repair->chunk))) {
         service_log(
             cluster->service, LOG_WARNING,
             "out of memory: what chunk %s says about members takes effect when this node restarts",
@@ -150,6 +178,18 @@ void cluster_repair_appended(struct cluster *cluster, const struct append *appen
     }
 }
 
+static bool has_place_of(const struct chunk_header *header, const struct damaged_chunk *damage)
+{
+    if (header->actor != damage->actor) {
+        return false;
+    }
+    if (chunk_is_empty(header)) {
+        return header->first <= damage->first && damage->first <= chunk_last(header);
+    }
+    return header->first == damage->first &&
+           (damage->last == 0 || chunk_last(header) == damage->last);
+}
+
 // Whether these bytes are the chunk that was asked for, as far as they can tell themselves.
 static bool is_the_chunk(const struct repair *repair, struct bytes bytes)
 {
@@ -159,8 +199,7 @@ static bool is_the_chunk(const struct repair *repair, struct bytes bytes)
     struct buffer scratch = {0};
     struct reason reason;
     bool is_it = chunk_next(&rest, &header, &chunk) == 0 && rest.length == 0 &&
-                 header.actor == repair->damage.actor && header.first == repair->damage.first &&
-                 (repair->damage.last == 0 || chunk_last(&header) == repair->damage.last) &&
+                 has_place_of(&header, &repair->damage) &&
                  chunk_validate(chunk, EVENT_DATA_BYTES_CEILING, &scratch, &reason) == 0;
     buffer_deinit(&scratch);
     return is_it;
@@ -177,14 +216,9 @@ void cluster_repair_answer(struct cluster *cluster, struct peer *peer,
     look_again(cluster, 0);
     buffer_clear(&repair->chunk);
     if (answer->result != ANSWER_OK || !is_the_chunk(repair, answer->chunk) ||
-        buffer_append(&repair->chunk, answer->chunk)) {
+        buffer_append(&repair->chunk, answer->chunk) ||
+        version_vector_copy(&repair->removals, &peer->in.removals)) {
         return; // the next one is asked in the turn that follows
     }
-    repair->is_appending = true;
-    repair->append = (struct append){
-        .kind = APPEND_REPAIR,
-        .bytes = buffer_bytes(&repair->chunk),
-        .actor = repair->damage.actor,
-    };
-    service_append(cluster->service, &repair->append, APPEND_OF_REPAIR);
+    submit_repair(cluster);
 }

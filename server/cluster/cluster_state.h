@@ -81,7 +81,8 @@ struct repair {
     link_id asked;          // who was asked last
     struct instant next_at; // when to look again, or to ask the next one
     struct append append;
-    struct buffer chunk;
+    struct buffer chunk;            // the copy; empty while the store tries without one
+    struct version_vector removals; // that explain the holes in it
 };
 
 struct series_driver {
