@@ -144,6 +144,7 @@ unit_tests += {
       'log_commit',
       'log_damage',
       'log_failing_reads',
+      'log_holes',
       'log_read',
       'log_read_removed',
       'log_recovery',

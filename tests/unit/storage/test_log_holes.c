@@ -1,0 +1,406 @@
+// Thin chunks and empty ranges on their way from one log to another, and in repairs.
+#include "proto/base/limits.h"
+#include "proto/model/thin_chunk.h"
+#include "storage/store_state.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/storage/log_fixture.h"
+
+enum { ORIGIN = 1 };
+
+// The origin produces. The copy pulls from it, and holds no removal unless it pulls that too.
+struct pair {
+    struct log_fixture origin;
+    struct log_fixture copy;
+};
+
+static void setup(struct pair *pair)
+{
+    fixture_init(&pair->origin, 5);
+    fixture_init(&pair->copy, 6);
+    pair->copy.config.actor = 9;
+    fixture_open(&pair->origin);
+    fixture_open(&pair->copy);
+}
+
+static void teardown(struct pair *pair)
+{
+    fixture_close(&pair->origin);
+    fixture_close(&pair->copy);
+    fixture_deinit(&pair->origin);
+    fixture_deinit(&pair->copy);
+}
+
+static uint64_t head_of(const struct log_fixture *log)
+{
+    return version_vector_get(store_port_vector(log->port), ORIGIN);
+}
+
+static void produce_chunks(struct log_fixture *log, unsigned chunks)
+{
+    for (unsigned i = 0; i < chunks; i++) {
+        fixture_produce(log, 10);
+    }
+}
+
+static void remove_counters(struct log_fixture *log, uint64_t first, uint64_t last)
+{
+    struct removal removal = {.names = {.text = bytes_of_text("/**")}};
+    ck_assert_int_eq(position_add(&removal.position, ORIGIN, first, last), 0);
+    fixture_remove(log, &removal);
+    removal_deinit(&removal);
+}
+
+static void strand_init(struct read *read, uint64_t after, uint64_t upper)
+{
+    read_init(read, READ_STRAND);
+    read->position = (struct event_id){.counter = after, .actor = ORIGIN};
+    read->tells_hollow = true;
+    ck_assert_int_eq(version_vector_set(&read->upper, ORIGIN, upper), 0);
+}
+
+// Reads one step and appends it to the other log. Returns the result of the append.
+static int send_step(struct log_fixture *from, struct read *read, struct log_fixture *to)
+{
+    fixture_read(from, read);
+    ck_assert_int_eq(read->result, 0);
+    ck_assert_ptr_nonnull(read->block);
+    struct append append = {.kind = APPEND_CHUNKS,
+                            .bytes = block_bytes(read->block),
+                            .is_half = true,
+                            .removals = &read->removals};
+    int result = fixture_submit(to, &append);
+    block_unref(read->block);
+    read->block = NULL;
+    return result;
+}
+
+static int send_range(struct log_fixture *from, uint64_t after, uint64_t upper,
+                      struct log_fixture *to)
+{
+    struct read read;
+    strand_init(&read, after, upper);
+    int result = send_step(from, &read, to);
+    ck_assert_uint_eq(read.position.counter, upper);
+    read_deinit(&read);
+    return result;
+}
+
+static void pull(struct log_fixture *from, uint64_t upper, struct log_fixture *to)
+{
+    ck_assert_int_eq(send_range(from, head_of(to), upper, to), 0);
+    ck_assert_uint_eq(head_of(to), upper);
+}
+
+// Compares the chunks as a peer would get them: "first-last:events" for each.
+static void expect_chunks(struct log_fixture *log, uint64_t upper, const char *expected)
+{
+    char text[200] = "";
+    struct read read;
+    struct hash128 hash = {{0}};
+    strand_init(&read, 0, upper);
+    fixture_read(log, &read);
+    ck_assert_int_eq(read.result, 0);
+    for (struct bytes rest = block_bytes(read.block); rest.length > 0;) {
+        struct chunk_header header;
+        struct bytes chunk;
+        ck_assert_int_eq(chunk_next(&rest, &header, &chunk), 0);
+        ck_assert(hash128_equal(&header.prev_hash, &hash));
+        hash = chunk_hash(chunk.data);
+        snprintf(text + strlen(text), sizeof text - strlen(text), "%u-%u:%u ",
+                 (unsigned)header.first, (unsigned)chunk_last(&header), chunk_events(&header));
+    }
+    ck_assert_str_eq(text, expected);
+    read_deinit(&read);
+}
+
+// --- Pulling -------------------------------------------------------------------------------------
+
+START_TEST(removed_events_do_not_leave_the_log)
+{
+    struct pair pair;
+    setup(&pair);
+    produce_chunks(&pair.origin, 5);
+    remove_counters(&pair.origin, 8, 42);
+    pull(&pair.origin, 50, &pair.copy);
+    expect_chunks(&pair.copy, 50, "1-10:7 11-40:0 41-50:8 ");
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(a_hole_is_unexplained_until_its_removal_arrives_also_when_it_is_relayed)
+{
+    struct pair pair;
+    struct read read;
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    remove_counters(&pair.origin, 3, 3);
+    pull(&pair.origin, 20, &pair.copy);
+    const struct gone_state *state = &pair.copy.store->gone.state;
+    ck_assert_uint_eq(version_vector_get(&state->unexplained, ORIGIN), 10);
+    strand_init(&read, 0, 20);
+    fixture_read(&pair.copy, &read);
+    ck_assert_uint_eq(version_vector_get(&read.removals, ORIGIN), 21);
+    read_deinit(&read);
+    pull(&pair.origin, 21, &pair.copy);
+    ck_assert_uint_eq(state->unexplained.count, 0);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(a_head_inside_an_empty_range_gets_the_rest_of_it)
+{
+    struct pair pair;
+    struct log_fixture late;
+    struct read read;
+    setup(&pair);
+    fixture_init(&late, 7);
+    late.config.actor = 8;
+    fixture_open(&late);
+    produce_chunks(&pair.origin, 5);
+    pull(&pair.origin, 20, &late);
+    remove_counters(&pair.origin, 1, 40);
+    pull(&pair.origin, 50, &pair.copy);
+    strand_init(&read, 20, 50);
+    ck_assert_int_eq(send_step(&pair.copy, &read, &late), 0);
+    ck_assert(read.is_swept);
+    read_deinit(&read);
+    expect_chunks(&late, 50, "1-10:10 11-20:10 21-40:0 41-50:10 ");
+    fixture_close(&late);
+    fixture_deinit(&late);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(duplicates_with_other_holes_are_not_forks)
+{
+    struct pair pair;
+    struct log_fixture other;
+    setup(&pair);
+    fixture_init(&other, 8);
+    other.config.actor = 8;
+    fixture_open(&other);
+    produce_chunks(&pair.origin, 5);
+    pull(&pair.origin, 50, &other);
+    remove_counters(&pair.origin, 1, 40);
+    pull(&pair.origin, 50, &pair.copy);
+    ck_assert_int_eq(send_range(&other, 10, 20, &pair.copy), STORE_DUPLICATE);
+    ck_assert_int_eq(send_range(&other, 30, 40, &pair.copy), STORE_DUPLICATE);
+    ck_assert_int_eq(send_range(&pair.copy, 0, 40, &other), STORE_DUPLICATE);
+    fixture_close(&other);
+    fixture_deinit(&other);
+
+    fixture_init(&other, 9); // another history of the origin
+    fixture_open(&other);
+    produce_chunks(&other, 5);
+    ck_assert_int_eq(send_range(&other, 30, 40, &pair.copy), STORE_FORK);
+    ck_assert_int_eq(send_range(&pair.copy, 0, 40, &other), STORE_FORK);
+    fixture_close(&other);
+    fixture_deinit(&other);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(an_empty_range_is_cut_at_a_seal)
+{
+    struct pair pair;
+    struct log_fixture late;
+    struct read read;
+    setup(&pair);
+    fixture_init(&late, 7);
+    late.config.actor = 8;
+    fixture_open(&late);
+    produce_chunks(&pair.origin, 2);
+    const struct hash128 seal_hash = store_port_end(pair.origin.port, ORIGIN)->hash;
+    produce_chunks(&pair.origin, 2);
+    remove_counters(&pair.origin, 1, 40);
+    pull(&pair.origin, 40, &pair.copy);
+    strand_init(&read, 0, 20);
+    fixture_read(&pair.copy, &read);
+    ck_assert_ptr_null(read.block);
+    read.upper_hash = seal_hash;
+    ck_assert_int_eq(send_step(&pair.copy, &read, &late), 0);
+    read_deinit(&read);
+    ck_assert_uint_eq(head_of(&late), 20);
+    ck_assert(hash128_equal(&store_port_end(late.port, ORIGIN)->hash, &seal_hash));
+    fixture_close(&late);
+    fixture_deinit(&late);
+    teardown(&pair);
+}
+END_TEST
+
+// Each range holds the end of one produce and the start of the next, so no chunk has `open` 0.
+START_TEST(ranges_across_the_ends_of_produces_do_not_make_one_endless_produce)
+{
+    enum { EVENTS = 3 * CHUNK_EVENTS_MAX, PRODUCES = 4 };
+    struct pair pair;
+    struct read read;
+    setup(&pair);
+    uint64_t removed = 0;
+    for (unsigned i = 0; i < PRODUCES; i++) {
+        fixture_produce(&pair.origin, EVENTS);
+    }
+    for (uint64_t kept = EVENTS / 2; kept < EVENTS * PRODUCES; kept += EVENTS) {
+        remove_counters(&pair.origin, removed + 1, kept - 1);
+        removed = kept;
+    }
+    pull(&pair.origin, EVENTS * PRODUCES, &pair.copy);
+    strand_init(&read, CHUNK_EVENTS_MAX, EVENTS * PRODUCES);
+    read.bytes_max = 1;
+    fixture_read(&pair.copy, &read);
+    ck_assert_uint_eq(read.position.counter, EVENTS + CHUNK_EVENTS_MAX);
+    read_deinit(&read);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(a_read_is_stale_only_after_a_removal_that_reaches_it)
+{
+    struct pair pair;
+    struct read read;
+    setup(&pair);
+    produce_chunks(&pair.origin, 3);
+    strand_init(&read, 10, 30);
+    fixture_read(&pair.origin, &read);
+    remove_counters(&pair.origin, 10, 10);
+    ck_assert(!store_read_is_stale(pair.origin.port, &read, 10));
+    remove_counters(&pair.origin, 11, 11);
+    ck_assert(store_read_is_stale(pair.origin.port, &read, 10));
+    read_deinit(&read);
+    teardown(&pair);
+}
+END_TEST
+
+// --- Repairs -------------------------------------------------------------------------------------
+
+static void lose_chunk(struct log_fixture *log, uint64_t first)
+{
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key((struct event_id){.counter = first, .actor = ORIGIN}, key);
+    ck_assert_int_eq(disk_medium_remove(log->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key)), 0);
+}
+
+static void read_chunk(struct log_fixture *log, uint64_t first, struct read *read)
+{
+    read_init(read, READ_CHUNK);
+    read->position = (struct event_id){.counter = first, .actor = ORIGIN};
+    ck_assert_int_eq(version_vector_set(&read->upper, ORIGIN, head_of(log)), 0);
+    fixture_read(log, read);
+    ck_assert_int_eq(read->result, 0);
+}
+
+// Releases the read. Without a read, the log gets no copy.
+static int repair(struct log_fixture *log, uint64_t first, struct read *read)
+{
+    struct append append = {.kind = APPEND_REPAIR, .actor = ORIGIN, .first = first};
+    if (read) {
+        append.bytes = block_bytes(read->block);
+        append.removals = &read->removals;
+    }
+    int result = fixture_submit(log, &append);
+    if (read) {
+        read_deinit(read);
+    }
+    return result;
+}
+
+START_TEST(a_repair_keeps_the_holes_of_both_sides)
+{
+    struct pair pair;
+    struct read whole;
+    struct read thin;
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    read_chunk(&pair.origin, 1, &whole);
+    remove_counters(&pair.origin, 2, 3);
+    pull(&pair.origin, 20, &pair.copy);
+    lose_chunk(&pair.copy, 1);
+    ck_assert_int_eq(repair(&pair.copy, 1, NULL), STORE_NOT_FOUND);
+    ck_assert_int_eq(repair(&pair.copy, 1, &whole), 0);
+    expect_chunks(&pair.copy, 20, "1-10:8 11-20:10 ");
+
+    remove_counters(&pair.origin, 5, 5);
+    read_chunk(&pair.origin, 1, &thin);
+    lose_chunk(&pair.copy, 1);
+    ck_assert_int_eq(repair(&pair.copy, 1, &thin), 0);
+    expect_chunks(&pair.copy, 20, "1-10:7 11-20:10 ");
+    struct chunk_place place;
+    ck_assert_int_eq(strand_place_of(pair.copy.store, ORIGIN, 1, &place), 0);
+    ck_assert_uint_eq(place.record.gone, 0x16);
+    ck_assert_uint_eq(version_vector_get(&pair.copy.store->gone.state.needed, ORIGIN), 22);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(damaged_chunks_inside_the_range_of_a_peer_become_one_range)
+{
+    struct pair pair;
+    struct read range;
+    struct damaged_chunk damage;
+    struct reason reason;
+    setup(&pair);
+    produce_chunks(&pair.origin, 7);
+    remove_counters(&pair.origin, 11, 60);
+    pull(&pair.origin, 70, &pair.copy);
+    for (uint64_t first = 21; first <= 41; first += 10) {
+        lose_chunk(&pair.origin, first);
+        store_corrupt(pair.origin.store, ORIGIN, first, &reason);
+    }
+    read_chunk(&pair.copy, 31, &range);
+    ck_assert_int_eq(repair(&pair.origin, 31, &range), 0);
+    ck_assert(!store_next_damage(pair.origin.store, (struct damaged_chunk){0}, &damage));
+    struct chunk_place place;
+    ck_assert_int_eq(strand_place_of(pair.origin.store, ORIGIN, 31, &place), 0);
+    ck_assert(place.record.is_empty && place.first == 21 && place.record.last == 50);
+    expect_chunks(&pair.origin, 70, "1-10:10 11-60:0 61-70:10 ");
+    read_chunk(&pair.origin, 21, &range);
+    struct chunk_header header;
+    struct hash128 hash;
+    chunk_header_load(range.block->data, &header);
+    ck_assert_int_eq(strand_chunk_hash(pair.origin.store, ORIGIN, 11, &place, &hash), 0);
+    ck_assert(hash128_equal(&header.prev_hash, &hash));
+    ck_assert_int_eq(repair(&pair.origin, 31, &range), STORE_DUPLICATE);
+    fixture_sort(&pair.origin);
+    ck_assert_int_eq(fixture_read_matching(&pair.origin, "**"), 0);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(a_damaged_range_is_rebuilt_after_the_damaged_chunk_before_it)
+{
+    struct pair pair;
+    struct read before;
+    setup(&pair);
+    produce_chunks(&pair.origin, 5);
+    remove_counters(&pair.origin, 21, 40);
+    pull(&pair.origin, 50, &pair.copy);
+    lose_chunk(&pair.copy, 11);
+    lose_chunk(&pair.copy, 21);
+    ck_assert_int_eq(repair(&pair.copy, 21, NULL), STORE_GAP);
+    read_chunk(&pair.origin, 11, &before);
+    ck_assert_int_eq(repair(&pair.copy, 11, &before), 0);
+    ck_assert_int_eq(repair(&pair.copy, 21, NULL), 0);
+    expect_chunks(&pair.copy, 50, "1-10:10 11-20:10 21-40:0 41-50:10 ");
+    teardown(&pair);
+}
+END_TEST
+
+static Suite *suite(void)
+{
+    Suite *suite = suite_create("log_holes");
+    suite_add(suite, removed_events_do_not_leave_the_log);
+    suite_add(suite, a_hole_is_unexplained_until_its_removal_arrives_also_when_it_is_relayed);
+    suite_add(suite, a_head_inside_an_empty_range_gets_the_rest_of_it);
+    suite_add(suite, duplicates_with_other_holes_are_not_forks);
+    suite_add(suite, an_empty_range_is_cut_at_a_seal);
+    suite_add(suite, ranges_across_the_ends_of_produces_do_not_make_one_endless_produce);
+    suite_add(suite, a_read_is_stale_only_after_a_removal_that_reaches_it);
+    suite_add(suite, a_repair_keeps_the_holes_of_both_sides);
+    suite_add(suite, damaged_chunks_inside_the_range_of_a_peer_become_one_range);
+    suite_add(suite, a_damaged_range_is_rebuilt_after_the_damaged_chunk_before_it);
+    return suite;
+}
+
+int main(void)
+{
+    return check_main(suite());
+}
