@@ -37,10 +37,9 @@ struct strand_read {
     struct hash128 complete_hash;
     uint32_t complete_chunks;
     uint32_t complete_events;
-    uint64_t range_first; // of the empty range around the read's position, or 0
-    uint64_t produce_end; // see chunk_ends_produce
-    size_t last_at;       // where the last chunk in `out` begins
-    bool has_holes;       // in this step
+    uint64_t range_first;  // of the empty range around the read's position, or 0
+    uint32_t ranges_count; // empty ranges at the end of `out`
+    bool has_holes;        // in this step
     struct hiding hiding;
 };
 
@@ -269,31 +268,34 @@ static bool may_pass_upper(const struct read *read, const struct chunk_place *pl
            (!read->tells_hollow || !hash128_equal(&read->upper_hash, &none));
 }
 
-// Cuts the empty range that begins at *at to the bound, and joins it with an empty range before it.
+// Cuts the empty range that begins at *at to the bound, and joins it with the ranges before it.
 static void strand_fit_range(const struct read *read, struct strand_read *strand, size_t *at,
                              struct chunk_header *header)
 {
     uint64_t upper = version_vector_get(&read->upper, header->actor);
+    size_t length = CHUNK_HEADER_LENGTH + CHUNK_THIN_FIELDS_LENGTH + CHUNK_PLACEHOLDER.length;
     struct empty_range range = empty_range_of(header, bytes_from_offset(&strand->out, *at));
-    struct chunk_header before = {0};
     if (range.last > upper && read->tells_hollow) {
         range.last = upper;
         range.hash = read->upper_hash;
         range.open = 0;
     }
-    if (*at > 0) {
-        chunk_header_load(strand->out.data + strand->last_at, &before);
-    }
-    if (*at > 0 && chunk_is_empty(&before)) {
-        const struct empty_range next = range;
-        *at = strand->last_at;
-        range = empty_range_of(&before, bytes_from_offset(&strand->out, *at));
-        empty_range_join(&range, &next);
+    for (; strand->ranges_count > 0; strand->ranges_count--) {
+        chunk_header_load(strand->out.data + *at - length, header);
+        struct empty_range before =
+            empty_range_of(header, bytes_from_offset(&strand->out, *at - length));
+        if (!empty_range_may_join(&before, &range)) {
+            break;
+        }
+        empty_range_join(&before, &range);
+        range = before;
+        *at -= length;
         strand->chunks_count--;
     }
+    strand->ranges_count++;
     strand->out.length = *at;
     int err = empty_range_append(&strand->out, &range);
-    assert(err == 0); // the range takes the room of another
+    assert(err == 0 && strand->out.length == *at + length); // it takes the room of another range
     chunk_header_load(strand->out.data + *at, header);
 }
 
@@ -320,14 +322,15 @@ static int strand_take(struct store *store, struct read *read, struct strand_rea
     }
     if (chunk_is_empty(&header)) {
         strand_fit_range(read, strand, &at, &header);
+    } else {
+        strand->ranges_count = 0;
     }
     strand->chunks_count++;
     strand->events += chunk_events(&header);
     strand->has_holes |= header.gone != 0;
-    strand->last_at = at;
     strand->last = chunk_last(&header);
     strand->hash_last = chunk_hash(strand->out.data + at);
-    if (chunk_ends_produce(&header, &strand->produce_end)) {
+    if (header.open == 0) {
         strand_mark_complete(strand);
     }
     return strand->complete > 0 && strand->out.length >= read->bytes_max ? 1 : 0;
@@ -418,7 +421,7 @@ int read_step_strand(struct store *store, struct read *read)
     strand->events = 0;
     strand->last = read->position.counter;
     strand->hash_last = strand->hash;
-    strand->produce_end = 0;
+    strand->ranges_count = 0;
     strand->has_holes = false;
     read->hash = strand->hash;
     read->is_swept = strand->range_first != 0;

@@ -104,14 +104,6 @@ int thin_chunk_append_stubs(struct buffer *out, const struct chunk_header *heade
     return thin_chunk_append(out, header, chunk, gone, stubs, scratch);
 }
 
-bool chunk_ends_produce(const struct chunk_header *header, uint64_t *produce_end)
-{
-    if (!chunk_is_empty(header)) {
-        *produce_end = chunk_last(header) + header->open;
-    }
-    return header->open == 0 || chunk_last(header) >= *produce_end;
-}
-
 struct empty_range empty_range_of(const struct chunk_header *header, struct bytes chunk)
 {
     return (struct empty_range){

@@ -27,11 +27,6 @@ int thin_chunk_append_stubs(struct buffer *out, const struct chunk_header *heade
                             struct bytes chunk, uint64_t gone,
                             struct thin_scratch *scratch) MUST_CHECK;
 
-// Whether a run of chunks may end with this chunk, because no event of an unfinished produce lies
-// in the run. An empty range may end in the middle of a later produce, and still counts. Call it
-// for each chunk in order. *produce_end keeps the state, and starts at 0.
-bool chunk_ends_produce(const struct chunk_header *header, uint64_t *produce_end);
-
 // Neighbouring chunks of one actor that have no events left.
 struct empty_range {
     uint16_t actor;

@@ -228,8 +228,8 @@ START_TEST(an_empty_range_is_cut_at_a_seal)
 }
 END_TEST
 
-// Each range holds the end of one produce and the start of the next, so no chunk has `open` 0.
-START_TEST(ranges_across_the_ends_of_produces_do_not_make_one_endless_produce)
+// Only the middle chunk of each produce keeps an event.
+START_TEST(empty_ranges_do_not_hide_the_ends_of_produces)
 {
     enum { EVENTS = 3 * CHUNK_EVENTS_MAX, PRODUCES = 4 };
     struct pair pair;
@@ -247,7 +247,7 @@ START_TEST(ranges_across_the_ends_of_produces_do_not_make_one_endless_produce)
     strand_init(&read, CHUNK_EVENTS_MAX, EVENTS * PRODUCES);
     read.bytes_max = 1;
     fixture_read(&pair.copy, &read);
-    ck_assert_uint_eq(read.position.counter, EVENTS + CHUNK_EVENTS_MAX);
+    ck_assert_uint_eq(read.position.counter, EVENTS);
     read_deinit(&read);
     teardown(&pair);
 }
@@ -392,7 +392,7 @@ static Suite *suite(void)
     suite_add(suite, a_head_inside_an_empty_range_gets_the_rest_of_it);
     suite_add(suite, duplicates_with_other_holes_are_not_forks);
     suite_add(suite, an_empty_range_is_cut_at_a_seal);
-    suite_add(suite, ranges_across_the_ends_of_produces_do_not_make_one_endless_produce);
+    suite_add(suite, empty_ranges_do_not_hide_the_ends_of_produces);
     suite_add(suite, a_read_is_stale_only_after_a_removal_that_reaches_it);
     suite_add(suite, a_repair_keeps_the_holes_of_both_sides);
     suite_add(suite, damaged_chunks_inside_the_range_of_a_peer_become_one_range);
