@@ -167,7 +167,8 @@ static int notice_terms(struct backup_intake *intake, const struct chunk_header 
 static int read_chunk(struct backup_intake *intake, const struct chunk_header *header,
                       struct bytes encoded_header, struct reason *reason)
 {
-    size_t length = encoded_header.length + header->encoded_length;
+    size_t length = CHUNK_HEADER_LENGTH + (size_t)header->encoded_length;
+    size_t missing = length - encoded_header.length;
     struct backup_batch *batch = intake->batch;
     if (!batch) {
         batch = intake->batch = batch_new(APPEND_CHUNKS, header->actor);
@@ -182,12 +183,11 @@ static int read_chunk(struct backup_intake *intake, const struct chunk_header *h
     }
     uint8_t *chunk = batch->chunks.data + batch->chunks.length;
     memcpy(chunk, encoded_header.data, encoded_header.length);
-    if (fread(chunk + encoded_header.length, 1, header->encoded_length, intake->from) <
-        header->encoded_length) {
+    if (fread(chunk + encoded_header.length, 1, missing, intake->from) < missing) {
         return reason_set(reason, ERR_CORRUPT, "the backup ends in the middle of a chunk");
     }
     batch->chunks.length += length;
-    batch->append.events += header->count;
+    batch->append.events += chunk_events(header);
     batch->is_complete = header->open == 0;
     batch->last = intake->ends[header->actor] = chunk_last(header);
     struct bytes whole = bytes_of(chunk, length);
@@ -195,15 +195,25 @@ static int read_chunk(struct backup_intake *intake, const struct chunk_header *h
     return err ? err : notice_terms(intake, header, whole, reason);
 }
 
+// Returns the length of the next header, as far as it is there; 0 at the end.
+static size_t read_header(FILE *from, uint8_t out[CHUNK_HEADER_LENGTH + CHUNK_THIN_FIELDS_LENGTH])
+{
+    size_t length = fread(out, 1, CHUNK_HEADER_LENGTH, from);
+    if (length < CHUNK_HEADER_LENGTH) {
+        return length;
+    }
+    return length + fread(out + length, 1, chunk_header_length(out[0]) - length, from);
+}
+
 static int read_chunks(struct backup_intake *intake, struct reason *reason)
 {
-    uint8_t bytes[CHUNK_HEADER_LENGTH];
-    struct bytes encoded = bytes_of(bytes, sizeof bytes);
+    uint8_t bytes[CHUNK_HEADER_LENGTH + CHUNK_THIN_FIELDS_LENGTH];
     struct chunk_header header;
     size_t length;
     int err = 0;
-    while (!err && (length = fread(bytes, 1, sizeof bytes, intake->from)) > 0) {
-        err = length < sizeof bytes ? ERR_CORRUPT : chunk_header_parse(encoded, &header);
+    while (!err && (length = read_header(intake->from, bytes)) > 0) {
+        struct bytes encoded = bytes_of(bytes, length);
+        err = chunk_header_parse(encoded, &header);
         if (err) {
             return reason_set(reason, err, "a chunk of the backup cannot be read: %s",
                               err_text(err));

@@ -1,5 +1,9 @@
 // A few actors at a time, each with one request on its way: the next one of an actor is asked for
 // before what came is written.
+//
+// Events may be removed while the backup runs, by a removal that is newer than the backup's cursor.
+// A node that is restored without that removal could not tell its consumers about the holes. So
+// after a round that brought holes, another round fetches the events that the node got meanwhile.
 
 #include "client-cli/transfer/backup_fetch.h"
 
@@ -8,9 +12,10 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
 #include "client-cli/transfer/backup_walk.h"
+#include "proto/model/thin_chunk.h"
 #include "proto/model/version_vector.h"
 
-enum { STRANDS_AT_ONCE = 4 };
+enum { STRANDS_AT_ONCE = 4, ROUNDS_MAX = 16 };
 
 struct strand {
     uint16_t actor;
@@ -79,9 +84,32 @@ static int take_chunks(struct backup_fetch *fetch, const struct strand *strand, 
             cli_say("actor %u: %s", strand->actor, reason.text);
             return err == ERR_CORRUPT ? refuse_strand(fetch, strand) : cli_status(err);
         }
-        fetch->events += header.count;
+        fetch->events += chunk_events(&header);
+        fetch->has_holes |= header.gone != 0;
     }
     *taken_out = chunks.length - rest.length;
+    return 0;
+}
+
+// If the backup ends inside the empty range that the chunks begin with, replaces them by a copy in
+// fetch->cut that begins with the rest of that range. Returns 0 or an exit status.
+static int cut_first_range(struct backup_fetch *fetch, uint16_t actor, struct bytes *chunks)
+{
+    const struct backup_held *held = backup_list_find(&fetch->writer->list, actor);
+    struct bytes rest = *chunks;
+    struct bytes range;
+    struct chunk_header header;
+    if (!held || chunk_next(&rest, &header, &range) != 0 || header.actor != actor ||
+        !chunk_straddles(&header, held->last)) {
+        return 0;
+    }
+    buffer_clear(&fetch->cut);
+    if (empty_range_append_rest(&fetch->cut, &header, range, held->last, &held->hash) ||
+        buffer_append(&fetch->cut, rest)) {
+        cli_say("%s", err_text(ERR_MEMORY));
+        return cli_status(ERR_MEMORY);
+    }
+    *chunks = buffer_bytes(&fetch->cut);
     return 0;
 }
 
@@ -107,7 +135,11 @@ static int take_strand(struct backup_fetch *fetch, struct strand *strand, bool *
         return status ? -status : 1;
     }
     struct bytes chunks = bytes_from(result->chunks);
-    int status = take_chunks(fetch, strand, chunks, &chunks.length);
+    int status = cut_first_range(fetch, strand->actor, &chunks);
+    if (status != 0) {
+        return -status;
+    }
+    status = take_chunks(fetch, strand, chunks, &chunks.length);
     bool is_done = chunks.length == 0 || held_up_to(fetch, strand->actor) >= strand->up_to;
     status = status || is_done ? status : ask_strand(fetch, strand);
     if (status == 0 && chunks.length > 0 &&
@@ -152,19 +184,54 @@ static int fetch_vector(struct backup_fetch *fetch, const struct version_vector 
     }
 }
 
-int backup_fetch_all(struct backup_fetch *fetch, const char *cursor, bool *is_partial_out)
+static int fetch_round(struct backup_fetch *fetch, const char *cursor, bool *is_partial_out)
 {
     struct version_vector vector = {0};
     struct reason reason;
-    *is_partial_out = false;
     int err = version_vector_parse(bytes_of_text(cursor), &vector, &reason);
     if (err != 0) {
         cli_say("%s", reason.text);
         return cli_status(err);
     }
-    progress_init(&fetch->progress, false, clock_now());
+    fetch->has_holes = false;
     int status = fetch_vector(fetch, &vector, is_partial_out);
     progress_clear(&fetch->progress);
     version_vector_deinit(&vector);
+    return status;
+}
+
+static int fetch_next_round(struct backup_fetch *fetch, bool *is_partial_out)
+{
+    const struct weir_result *result;
+    const char *cursor;
+    uint64_t ticket = 0;
+    int err = weir_status(fetch->weir, NULL, &ticket);
+    int status = cli_result(fetch->cli, fetch->weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
+    }
+    err = weir_result_cursor(result, &cursor);
+    return err ? cli_failed(fetch->weir, err) : fetch_round(fetch, cursor, is_partial_out);
+}
+
+int backup_fetch_all(struct backup_fetch *fetch, const char *cursor, bool *is_partial_out)
+{
+    *is_partial_out = false;
+    progress_init(&fetch->progress, false, clock_now());
+    int status = fetch_round(fetch, cursor, is_partial_out);
+    struct backup_list *list = &fetch->writer->list;
+    if (fetch->has_holes && list->format < FORMAT_NUMBERED) {
+        list->format = FORMAT_NUMBERED; // the cluster was upgraded meanwhile
+    }
+    for (int round = 1; status == 0 && fetch->has_holes && !*is_partial_out; round++) {
+        if (round == ROUNDS_MAX) {
+            cli_say("events are removed faster than the backup follows, so a node that is restored "
+                    "from it may not tell consumers about the newest removals. The next run "
+                    "adds them");
+            break;
+        }
+        status = fetch_next_round(fetch, is_partial_out);
+    }
+    buffer_deinit(&fetch->cut);
     return status;
 }

@@ -10,8 +10,10 @@ struct backup_fetch {
     struct weir *weir;
     struct backup_writer *writer;
     struct progress progress;
-    uint64_t events; // that were fetched
-    bool is_lost;    // the node has gone: another run goes on from here
+    uint64_t events;   // that were fetched
+    bool is_lost;      // the node has gone: another run goes on from here
+    bool has_holes;    // this round has brought a thin chunk
+    struct buffer cut; // scratch
 };
 
 // `cursor` says what the node has. 0: the backup has all of it. Otherwise says why not, and returns

@@ -51,8 +51,9 @@ int backup_take_chunk(struct backup_list *seen, struct bytes *rest, struct chunk
 static size_t bytes_wanted(struct bytes rest)
 {
     struct chunk_header header;
-    if (rest.length < CHUNK_HEADER_LENGTH) {
-        return CHUNK_HEADER_LENGTH;
+    size_t header_length = rest.length > 0 ? chunk_header_length(rest.data[0]) : 1;
+    if (rest.length < header_length) {
+        return header_length;
     }
     return chunk_header_parse(rest, &header) ? 0
                                              : CHUNK_HEADER_LENGTH + (size_t)header.encoded_length;
@@ -72,7 +73,7 @@ static int take_whole(struct backup_walk *walk, struct buffer *buffer, struct re
             rest = before;
             break;
         }
-        events += header.count;
+        events += chunk_events(&header);
         if (header.open == 0) {
             walk->complete = walk->offset + (buffer->length - rest.length);
         }

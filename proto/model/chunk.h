@@ -91,6 +91,12 @@ static inline unsigned chunk_events(const struct chunk_header *header)
     return header->count - (header->gone ? (unsigned)__builtin_popcountll(header->gone) : 0);
 }
 
+// Returns how many bytes chunk_header_parse needs of a chunk that begins with this byte.
+static inline size_t chunk_header_length(uint8_t format)
+{
+    return CHUNK_HEADER_LENGTH + (format == CHUNK_THIN_FORMAT ? CHUNK_THIN_FIELDS_LENGTH : 0);
+}
+
 // Reads the header at the front of `bytes`: length, format, check, and that its fields make sense
 // (actor, count, counters, lengths within limits). Does not look at the body.
 // ERR_CORRUPT, ERR_VERSION (a newer format, unknown encoding or flags), or ERR_LIMIT.

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
+#include "proto/model/chunk.h"
 #include "proto/model/request_type.h"
 #include "proto/model/rights.h"
 #include "proto/model/slice.h"
@@ -88,6 +89,10 @@ static void query_refuse(struct query *query, enum wire_error code, const char *
 
 void queries_close(struct session *session)
 {
+    if (session->holds_stubs) {
+        store_release_stubs(session->service->node->store);
+        session->holds_stubs = false;
+    }
     LIST_FOR_EACH(&session->queries, link)
     {
         struct query *query = container_of(link, struct query, link);
@@ -365,6 +370,16 @@ static void last_completed(struct query *query)
     answer_events(query, block);
 }
 
+static bool has_thin_chunk(const struct block *block)
+{
+    struct chunk_header header = {0};
+    for (size_t at = 0; block && at < block->length && header.gone == 0;) {
+        chunk_header_load(block->data + at, &header);
+        at += CHUNK_HEADER_LENGTH + (size_t)header.encoded_length;
+    }
+    return header.gone != 0;
+}
+
 static void query_succeeded(struct query *query)
 {
     struct block *block = query->read.block;
@@ -374,6 +389,11 @@ static void query_succeeded(struct query *query)
         answer_version(query);
     } else if (query->kind == REQUEST_NEIGHBOR && !query->read.done) {
         query_launch(query); // a long way without a match
+    } else if (query->kind == REQUEST_STRAND && !(query->session->features & FEATURE_GONE) &&
+               has_thin_chunk(block)) {
+        query_refuse(query, WIRE_GONE,
+                     "events were removed from this log, and this client cannot read chunks with "
+                     "holes: use weir backup of version " WEIR_VERSION " or later");
     } else if (query->kind != REQUEST_NAMESPACES) {
         query->read.block = NULL;
         answer_events(query, block);
@@ -543,6 +563,11 @@ static int query_fill(struct query *query, const struct request *request, struct
         return fill_page(query, &request->page, reason);
     }
     assert(request->kind == REQUEST_STRAND);
+    if (!query->session->holds_stubs) {
+        // A backup reads strand after strand, and could miss both a stub and its successor.
+        store_hold_stubs(session->service->node->store);
+        query->session->holds_stubs = true;
+    }
     read_init(&query->read, READ_STRAND);
     query->read.position = strand_position(&request->strand);
     query->read.bytes_max = STRAND_BYTES;

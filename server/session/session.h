@@ -58,6 +58,7 @@ struct session {
     bool is_closed;
     bool is_saturated;
     bool is_unpipelined;
+    bool holds_stubs; // it has asked for a STRAND
 
     // what it may do (access.c)
     const struct rights *rights; // as long as the service's access; NULL: everything
