@@ -57,6 +57,7 @@ struct voting_state {
     struct proposal appended;
     struct buffer value; // `next`, encoded
     struct instant write_began;
+    bool is_erasing; // `writing` answers no request: it only drops the slot from the record
 
     bool has_own_vote; // for this node's own request; series.c passes it to leading.c
     struct peer_voting own_vote;

@@ -1,7 +1,8 @@
 // This node as a voter: the acceptor of Paxos, for one slot at a time. Its record holds the
 // promised ballot and the last slot that it accepted. An ACCEPT whose head is the end of that slot
 // proves that the slot was chosen, so the voter appends it and records the next one in the same
-// commit. The record therefore loses a slot only when the log has that place.
+// commit. The record therefore loses a slot only when the log has that place. If the log gets
+// that place by a pull, the slot is erased too, so that it keeps no bytes of removed events.
 //
 // One write is under way at a time, and a vote leaves only after it. Of the requests that arrive
 // meanwhile only the newest is kept: to the sender, the others look like lost messages.
@@ -309,6 +310,36 @@ static bool begin_write(struct replica *replica, bool has_record)
     return true;
 }
 
+// Starts to write the record without its slot, if no vote can need that slot any more.
+static void erase_passed_slot(struct replica *replica)
+{
+    struct voting_state *state = &replica->series.voting;
+    const struct vote_record *saved = &state->saved;
+    if (!saved->slot.block || state->is_drawing) {
+        return;
+    }
+    const struct member *series = membership_of_actor(&replica->members, saved->series);
+    uint64_t held = version_vector_get(&replica->held, saved->series);
+    if (held < saved->slot.last && !(series && series->is_sealed)) {
+        return;
+    }
+    uint8_t head[RECORD_HEAD_BYTES];
+    proposal_clear(&state->next.slot);
+    state->next = *saved;
+    state->next.slot = (struct proposal){0};
+    state->next.head = held > saved->head ? held : saved->head;
+    encode_head(&state->next, head);
+    buffer_clear(&state->value);
+    if (buffer_append(&state->value, bytes_of(head, sizeof head))) {
+        return;
+    }
+    push(replica, REPLICA_VOTE)->vote =
+        (struct replica_vote){.record = buffer_bytes(&state->value)};
+    state->writing.is_open = true;
+    state->is_erasing = true;
+    state->write_began = replica->now;
+}
+
 void voting_advance(struct replica *replica)
 {
     struct series_state *series = &replica->series;
@@ -317,7 +348,11 @@ void voting_advance(struct replica *replica)
     if (!series->is_able || request->message.series != series->open) {
         request_clear(request);
     }
-    if (!request->is_open || state->writing.is_open) {
+    if (state->writing.is_open) {
+        return;
+    }
+    if (!request->is_open) {
+        erase_passed_slot(replica);
         return;
     }
     begin_next(replica);
@@ -347,6 +382,14 @@ void voting_written(struct replica *replica, int result)
     struct voting_state *state = &series->voting;
     struct vote_request *request = &state->writing;
     assert(request->is_open);
+    if (state->is_erasing) {
+        // After a failed write the next start tries again.
+        proposal_clear(&state->saved.slot);
+        state->saved.head = state->next.head;
+        state->is_erasing = false;
+        request_clear(request);
+        return;
+    }
     if (result == 0) {
         proposal_clear(&state->saved.slot);
         state->saved = state->next;
