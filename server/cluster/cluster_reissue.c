@@ -2,10 +2,12 @@
 // order, under the actor that the node has now. Each event gets the attribute `was`, its old id.
 // What has that already, from before a crash, is looked for first, and left out. Piece by piece, a
 // piece being what one read of the strand brings: whole produces, which stay whole. Of the system's
-// events only those of access are stored again, in pieces of their own.
+// events only those of access and removals are stored again, in pieces of their own. Removed events
+// are left out: the read hides them, and is repeated if a removal arrives meanwhile.
 
 #include <stdlib.h>
 
+#include "proto/model/chunk.h"
 #include "server/cluster/cluster_state.h"
 
 enum { REISSUE_READ_BYTES = 256 * 1024 };
@@ -44,7 +46,7 @@ static void piece_submit(struct cluster *cluster)
     }
     reissue->is_piece_due = false;
     reissue->append = (struct append){
-        .kind = reissue->is_access ? APPEND_SYSTEM : APPEND_PRODUCE,
+        .kind = reissue->is_system ? APPEND_SYSTEM : APPEND_PRODUCE,
         .bytes = buffer_bytes(&reissue->events),
         .runs = reissue->runs,
         .runs_count = reissue->runs_count,
@@ -101,11 +103,32 @@ static void look_step(struct cluster *cluster)
     }
 }
 
+// If a removal may take events of the block from this offset on, reads them again.
+static bool reread_if_stale(struct cluster *cluster, size_t offset)
+{
+    struct reissue *reissue = &cluster->reissue;
+    struct chunk_header header;
+    chunk_header_load(reissue->block->data + offset, &header);
+    if (!store_read_is_stale(cluster->service->port, &reissue->read, header.prev)) {
+        return false;
+    }
+    reissue->is_piece_due = false;
+    reissue->read.position.counter = header.prev;
+    read_park(&reissue->read);
+    block_drop(reissue);
+    read_step(cluster);
+    return true;
+}
+
 // What is left of the block, piece by piece; then the next read.
 static void piece_next(struct cluster *cluster)
 {
     struct reissue *reissue = &cluster->reissue;
     while (reissue->block && reissue->offset < reissue->block->length) {
+        if (reread_if_stale(cluster, reissue->offset)) {
+            return;
+        }
+        reissue->piece_start = reissue->offset;
         int err = reissue_build_piece(reissue);
         if (err == ERR_MEMORY) {
             cluster_fail(cluster, "out of memory");
@@ -175,6 +198,7 @@ void cluster_reissue(struct cluster *cluster, uint16_t actor, uint64_t above, bo
     reissue->retry_at = INSTANT_NEVER;
     reissue->actor = actor;
     reissue->above = above;
+    reissue->is_shared = is_shared;
     reissue->before_count = 0;
     reissue->events_count = 0;
     read_init(&reissue->read, READ_CANONICAL);
@@ -197,10 +221,10 @@ void cluster_reissue_retry(struct cluster *cluster)
         return;
     }
     reissue->retry_at = INSTANT_NEVER;
-    if (reissue->is_piece_due) {
-        piece_submit(cluster);
-    } else {
+    if (!reissue->is_piece_due) {
         piece_next(cluster);
+    } else if (!reread_if_stale(cluster, reissue->piece_start)) {
+        piece_submit(cluster);
     }
 }
 

@@ -51,6 +51,7 @@ struct reissue {
     bool is_running;
     bool is_looking; // for what was issued again before; then the strand is read
     bool is_reading;
+    bool is_shared;          // the strand has not forked, and other nodes may hold the same events
     bool is_piece_due;       // the log did not take it
     struct instant retry_at; // INSTANT_NEVER: nothing failed
     uint16_t actor;
@@ -62,8 +63,9 @@ struct reissue {
     struct append append;
     struct block *block; // what the last read brought; NULL: nothing
     size_t offset;       // so much of it is built
-    size_t piece_end;    // where the piece that was built last ends
-    bool is_access;      // that piece is of events of access
+    size_t piece_start;  // where the piece that was built last begins
+    size_t piece_end;    // and ends
+    bool is_system;      // that piece is of events of access, or of removals
     struct buffer events;
     struct buffer attributes;
     struct append_run *runs;

@@ -5,6 +5,7 @@
 #include "proto/model/access_event.h"
 #include "proto/model/chunk.h"
 #include "proto/model/event.h"
+#include "proto/model/removal.h"
 #include "server/cluster/cluster_state.h"
 
 // The event's attributes and one more; the parent has a place of its own. An event that has no room
@@ -88,15 +89,67 @@ static int add_event(struct reissue *reissue, const struct event *event, struct 
     return err ? err : count_event(reissue, before);
 }
 
-// As it was: it names what it is about by a name of its own.
-static int add_access(struct reissue *reissue, const struct event *event)
+// Lowers the position until it has no event of the actor above the counter.
+static int position_cut(struct position *position, uint16_t actor, uint64_t counter)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < position->ranges_count; i++) {
+        struct done_range range = position->ranges[i];
+        if (range.actor == actor && range.last > counter) {
+            range.last = counter;
+        }
+        if (range.first <= range.last) {
+            position->ranges[kept++] = range;
+        }
+    }
+    position->ranges_count = kept;
+    return version_vector_get(&position->vector, actor) > counter
+               ? version_vector_set(&position->vector, actor, counter)
+               : 0;
+}
+
+// On the other nodes the ids of a branch name other events, so the removal must not keep them.
+static int append_removal_of_branch(struct reissue *reissue, const struct event *event)
+{
+    struct removal removal;
+    struct buffer data = {0};
+    int err = removal_decode(event->data, &removal);
+    if (err) {
+        return err == ERR_MEMORY ? err : 0; // every node ignores a malformed removal
+    }
+    err = position_cut(&removal.position, reissue->actor, reissue->above);
+    if (err == 0) {
+        err = removal_encode(&removal, &data);
+    }
+    if (err == 0) {
+        err = event_append_plain(&reissue->events, event->name, buffer_bytes(&data));
+    }
+    buffer_deinit(&data);
+    removal_deinit(&removal);
+    return err;
+}
+
+static bool is_removal(const struct event *event)
+{
+    return bytes_equal(event->name, bytes_of_text(REMOVALS_NAMESPACE));
+}
+
+static bool is_kept_system_event(const struct event *event)
+{
+    return is_removal(event) || bytes_equal(event->name, bytes_of_text(ACCESS_NAMESPACE));
+}
+
+// These events get no `was`, because a second copy of them changes nothing.
+static int add_system_event(struct reissue *reissue, const struct event *event)
 {
     size_t before = reissue->events.length;
-    if (!bytes_equal(event->name, bytes_of_text(ACCESS_NAMESPACE))) {
+    if (!is_kept_system_event(event)) {
         return 0;
     }
-    int err = event_append_plain(&reissue->events, event->name, event->data);
-    return err ? err : count_event(reissue, before);
+    int err = is_removal(event) && !reissue->is_shared
+                  ? append_removal_of_branch(reissue, event)
+                  : event_append_plain(&reissue->events, event->name, event->data);
+    return err || reissue->events.length == before ? err : count_event(reissue, before);
 }
 
 static int add_chunk(struct reissue *reissue, const struct chunk_header *header, struct bytes chunk,
@@ -104,7 +157,7 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
 {
     struct bytes body;
     bool is_system = (header->flags & CHUNK_HAS_SYSTEM) != 0;
-    if (is_system && !reissue->is_access) {
+    if (is_system && !reissue->is_system) {
         return 0; // what the system said under the old actor is its business
     }
     int err = chunk_body(header, chunk, scratch, &body);
@@ -112,7 +165,9 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
         struct event event;
         struct event_id id = {.counter = header->first + i, .actor = header->actor};
         err = event_next(&body, &event);
-        err = err ? err : is_system ? add_access(reissue, &event) : add_event(reissue, &event, id);
+        if (err == 0 && !(header->gone >> i & 1)) {
+            err = is_system ? add_system_event(reissue, &event) : add_event(reissue, &event, id);
+        }
     }
     return err;
 }
@@ -122,21 +177,23 @@ struct reissued_produce {
     struct bytes chunks;
     uint32_t events;
     uint64_t length; // with the ids that are added
-    bool is_access;
+    bool is_system;
 };
 
-// Whether a chunk of the system's begins with an event of access: then all of it is.
-static int find_access(const struct chunk_header *header, struct bytes chunk,
-                       struct buffer *scratch, bool *is_access_out)
+// Sets *is_system if the chunk has an event of the system that is stored again.
+static int find_kept_system_event(const struct chunk_header *header, struct bytes chunk,
+                                  struct buffer *scratch, bool *is_system)
 {
     struct bytes body;
-    struct event event = {0};
     if (!(header->flags & CHUNK_HAS_SYSTEM)) {
         return 0;
     }
     int err = chunk_body(header, chunk, scratch, &body);
-    err = err ? err : event_next(&body, &event);
-    *is_access_out = err == 0 && bytes_equal(event.name, bytes_of_text(ACCESS_NAMESPACE));
+    for (unsigned i = 0; err == 0 && i < header->count; i++) {
+        struct event event;
+        err = event_next(&body, &event);
+        *is_system |= err == 0 && is_kept_system_event(&event);
+    }
     return err;
 }
 
@@ -147,7 +204,7 @@ static int produce_next(struct bytes *rest, struct buffer *scratch, struct reiss
     *out = (struct reissued_produce){.chunks = {.data = rest->data}};
     while (rest->length > 0 && header.open > 0) {
         int err = chunk_next(rest, &header, &chunk);
-        err = err ? err : find_access(&header, chunk, scratch, &out->is_access);
+        err = err ? err : find_kept_system_event(&header, chunk, scratch, &out->is_system);
         if (err) {
             return err;
         }
@@ -183,7 +240,7 @@ int reissue_build_piece(struct reissue *reissue)
     rest = bytes_of(rest.data + reissue->offset, rest.length - reissue->offset);
     buffer_clear(&reissue->events);
     reissue->runs_count = 0;
-    reissue->is_access = false;
+    reissue->is_system = false;
     while (rest.length > 0 && err == 0) {
         struct reissued_produce produce;
         err = produce_next(&rest, &scratch, &produce);
@@ -191,11 +248,11 @@ int reissue_build_piece(struct reissue *reissue)
         length += produce.length;
         bool is_first = events == produce.events;
         bool is_full = events > PRODUCE_EVENTS_MAX || length > PRODUCE_BYTES_MAX ||
-                       produce.is_access || reissue->is_access;
+                       produce.is_system || reissue->is_system;
         if (err || (!is_first && is_full)) {
             break;
         }
-        reissue->is_access = produce.is_access;
+        reissue->is_system = produce.is_system;
         err = add_produce(reissue, &produce, &scratch);
         reissue->piece_end = (size_t)(rest.data - reissue->block->data);
     }
