@@ -226,6 +226,9 @@ void rescuing_tick(struct replica *replica)
         fork_search_of(replica, rescue->actor) || replica->leftovers.actor != 0) {
         return;
     }
+    if (replica->sources.behind_count > 0) {
+        return; // a removal that this node lacks may take events of the branch
+    }
     uint64_t common = rescue_common(replica);
     // That limit is there already, and stays when the fork is forgotten.
     strand_limit_of(replica, rescue->actor, LIMIT_GIVEN_UP)->counter = common;
