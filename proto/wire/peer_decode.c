@@ -312,6 +312,13 @@ static void unpack_judged(struct unpack *unpack, uint64_t token, struct peer_jud
     unpack_verdict(unpack, &judged->verdict);
 }
 
+static void unpack_pull(struct unpack *unpack, struct peer_pull *pull)
+{
+    pull->actor = unpack_actor(unpack);
+    pull->from = unpack_counter(unpack, "from");
+    pull->hash = unpack_hash(unpack);
+}
+
 static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scratch *scratch,
                             struct peer_message *message)
 {
@@ -332,9 +339,7 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
         unpack_members(unpack, scratch, &message->members);
         return;
     case PEER_PULL:
-        message->pull.actor = unpack_actor(unpack);
-        message->pull.from = unpack_counter(unpack, "from");
-        message->pull.hash = unpack_hash(unpack);
+        unpack_pull(unpack, &message->pull);
         return;
     case PEER_UNPULL:
         message->unpull.actor = unpack_actor(unpack);

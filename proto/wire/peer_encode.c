@@ -177,6 +177,26 @@ static void pack_judged(struct pack *pack, const struct peer_judged *judged)
     pack_verdict(pack, &judged->verdict);
 }
 
+static void pack_pull(struct pack *pack, const struct peer_pull *pull)
+{
+    pack_uint(pack, pull->actor);
+    pack_uint(pack, pull->from);
+    pack_hash(pack, &pull->hash);
+}
+
+static void pack_credit(struct pack *pack, const struct peer_credit *credit)
+{
+    pack_uint(pack, credit->bytes);
+    pack_uint(pack, credit->actor);
+    pack_uint(pack, credit->counter);
+}
+
+static void pack_proof(struct pack *pack, const struct peer_proof *proof)
+{
+    assert(proof->mac.length == 0 || proof->mac.length == HMAC_LENGTH);
+    pack_bin(pack, proof->mac);
+}
+
 static void pack_elements(struct pack *pack, const struct peer_message *message)
 {
     switch (message->kind) {
@@ -184,8 +204,7 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         pack_hello(pack, &message->hello);
         return;
     case PEER_PROOF:
-        assert(message->proof.mac.length == 0 || message->proof.mac.length == HMAC_LENGTH);
-        pack_bin(pack, message->proof.mac);
+        pack_proof(pack, &message->proof);
         return;
     case PEER_NOTE:
         pack_note(pack, &message->note);
@@ -197,17 +216,13 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         pack_members(pack, &message->members);
         return;
     case PEER_PULL:
-        pack_uint(pack, message->pull.actor);
-        pack_uint(pack, message->pull.from);
-        pack_hash(pack, &message->pull.hash);
+        pack_pull(pack, &message->pull);
         return;
     case PEER_UNPULL:
         pack_uint(pack, message->unpull.actor);
         return;
     case PEER_CREDIT:
-        pack_uint(pack, message->credit.bytes);
-        pack_uint(pack, message->credit.actor);
-        pack_uint(pack, message->credit.counter);
+        pack_credit(pack, &message->credit);
         return;
     case PEER_CHUNKS:
         pack_uint(pack, message->chunks.actor);

@@ -137,6 +137,20 @@ static void assert_same_judged(const struct peer_judged *a, const struct peer_ju
     assert_same_verdict(&a->verdict, &b->verdict);
 }
 
+static void assert_same_pull(const struct peer_pull *a, const struct peer_pull *b)
+{
+    ck_assert_uint_eq(a->actor, b->actor);
+    ck_assert_uint_eq(a->from, b->from);
+    ck_assert(hash128_equal(&a->hash, &b->hash));
+}
+
+static void assert_same_credit(const struct peer_credit *a, const struct peer_credit *b)
+{
+    ck_assert_uint_eq(a->bytes, b->bytes);
+    ck_assert_uint_eq(a->actor, b->actor);
+    ck_assert_uint_eq(a->counter, b->counter);
+}
+
 void assert_same_peer(const struct peer_message *a, const struct peer_message *b)
 {
     ck_assert_int_eq(a->kind, b->kind);
@@ -160,17 +174,13 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
         assert_same_members(&a->members, &b->members);
         return;
     case PEER_PULL:
-        ck_assert_uint_eq(a->pull.actor, b->pull.actor);
-        ck_assert_uint_eq(a->pull.from, b->pull.from);
-        ck_assert(hash128_equal(&a->pull.hash, &b->pull.hash));
+        assert_same_pull(&a->pull, &b->pull);
         return;
     case PEER_UNPULL:
         ck_assert_uint_eq(a->unpull.actor, b->unpull.actor);
         return;
     case PEER_CREDIT:
-        ck_assert_uint_eq(a->credit.bytes, b->credit.bytes);
-        ck_assert_uint_eq(a->credit.actor, b->credit.actor);
-        ck_assert_uint_eq(a->credit.counter, b->credit.counter);
+        assert_same_credit(&a->credit, &b->credit);
         return;
     case PEER_CHUNKS:
         ck_assert_uint_eq(a->chunks.actor, b->chunks.actor);
@@ -201,7 +211,7 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
         assert_same_numbered(&a->numbered, &b->numbered);
         return;
     case PEER_REMOVALS:
-        ck_assert(bytes_equal(a->removals.vector, b->removals.vector));
+        assert_same_text(a->removals.vector, b->removals.vector);
         return;
     case PEER_JUDGED:
         assert_same_judged(&a->judged, &b->judged);

@@ -233,6 +233,13 @@ static void sample_judged(struct sample *sample, struct peer_judged *judged)
     sample_verdict(sample, &judged->verdict);
 }
 
+static void sample_credit(struct sample *sample, struct peer_credit *credit)
+{
+    *credit = (struct peer_credit){.bytes = number(sample, 30),
+                                   .actor = (uint16_t)number(sample, 16),
+                                   .counter = number(sample, 63)};
+}
+
 void sample_peer(struct sample *sample, enum peer_message_kind kind,
                  struct peer_message *message_out)
 {
@@ -264,9 +271,7 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
         message_out->unpull.actor = actor(sample);
         return;
     case PEER_CREDIT:
-        message_out->credit = (struct peer_credit){.bytes = number(sample, 30),
-                                                   .actor = (uint16_t)number(sample, 16),
-                                                   .counter = number(sample, 63)};
+        sample_credit(sample, &message_out->credit);
         return;
     case PEER_CHUNKS:
         message_out->chunks =
@@ -294,7 +299,7 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
         sample_numbered(sample, &message_out->numbered);
         return;
     case PEER_REMOVALS:
-        message_out->removals.vector = bytes_of("\x81\x02\x07", 3);
+        message_out->removals.vector = text(sample, 1000);
         return;
     case PEER_JUDGED:
         sample_judged(sample, &message_out->judged);
