@@ -247,6 +247,7 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
     *message_out = (struct peer_message){.kind = kind};
     switch (kind) {
     case PEER_HEARTBEAT:
+        message_out->heartbeat.wall_ms = 1 + number(sample, 50);
         return;
     case PEER_HELLO:
         sample_hello(sample, &message_out->hello);
