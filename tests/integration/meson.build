@@ -62,6 +62,7 @@ integration_tests = {
   'readiness': 120,
   'released_tests': 300,
   'released_upgrade': 120,
+  'removal_copies': 120,
   'renewal': 120,
   'replication': 300,
   'restart': 180,
