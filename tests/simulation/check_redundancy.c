@@ -4,6 +4,7 @@
 #include "server/cluster/cluster_state.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
+#include "tests/simulation/producer.h"
 
 enum { EVENTS_MIN = 200 }; // fewer say nothing
 
@@ -26,8 +27,8 @@ void check_redundancy(struct world *world, struct copies before)
     struct copies now = check_copies(world);
     uint64_t applied = now.applied - before.applied;
     uint64_t duplicate = now.duplicate - before.duplicate;
-    // One chunk may be on its way while a better source is chosen.
-    if (applied >= EVENTS_MIN && duplicate > CHUNK_EVENTS_MAX && duplicate * 100 > applied) {
+    // All chunks of one produce may be on their way while a better source is chosen.
+    if (applied >= EVENTS_MIN && duplicate > PRODUCER_EVENTS_MAX && duplicate * 100 > applied) {
         world_violation(world, "redundancy",
                         "%" PRIu64 " events came once, %" PRIu64 " more came for nothing", applied,
                         duplicate);

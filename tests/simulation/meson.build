@@ -101,6 +101,7 @@ simulated_seeds = {
   'seeds 2': '101..149',
   'numbered produce after a refusal': '58..58',
   'leader with a broken clock': '315..315',
+  'new source during a large produce': '826..826',
 }
 foreach name, seeds : simulated_seeds
   test(name, simulation, args: ['--seeds', seeds], suite: 'simulation', timeout: 900)

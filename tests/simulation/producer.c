@@ -301,7 +301,9 @@ static void produce(struct producer *producer)
     uint32_t count = 1 + (uint32_t)random_below(&world->random, world->options.batch_max);
     uint8_t name = (uint8_t)random_below(&world->random, NAMES_PLAIN);
     if (world_chance(world, 2)) {
-        count = 65 + (uint32_t)random_below(&world->random, 200); // several chunks
+        // Several chunks.
+        count = CHUNK_EVENTS_MAX + 1 +
+                (uint32_t)random_below(&world->random, PRODUCER_EVENTS_MAX - CHUNK_EVENTS_MAX);
     }
     uint32_t number =
         history_new_produce(&world->history, producer->machine, producer->life, name, count);

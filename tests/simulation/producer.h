@@ -4,6 +4,8 @@
 
 #include "tests/simulation/world.h"
 
+enum { PRODUCER_EVENTS_MAX = 264 }; // in one produce
+
 struct producer *producer_new(struct world *world, unsigned index);
 void producer_free(struct producer *producer);
 void producer_start(struct producer *producer);
