@@ -34,7 +34,7 @@ void sweep_close(struct store *store)
     free(sweep);
 }
 
-static uint64_t subtract(uint64_t total, uint64_t part)
+static uint64_t subtract_or_0(uint64_t total, uint64_t part)
 {
     return total > part ? total - part : 0;
 }
@@ -43,13 +43,13 @@ void sweep_status(struct store *store, struct store_status *status)
 {
     struct sweep *sweep = store->sweep;
     pthread_mutex_lock(&sweep->lock);
-    status->events = subtract(status->events, sweep->ledger.swept.events);
-    status->bytes = subtract(status->bytes, sweep->ledger.swept.bytes);
-    status->chunks = subtract(status->chunks, sweep->ledger.swept.chunks);
+    status->events = subtract_or_0(status->events, sweep->ledger.swept.events);
+    status->bytes = subtract_or_0(status->bytes, sweep->ledger.swept.bytes);
+    status->chunks = subtract_or_0(status->chunks, sweep->ledger.swept.chunks);
     status->uncompacted_bytes = sweep->ledger.garbage_bytes;
     pthread_mutex_unlock(&sweep->lock);
     status->removals_waiting =
-        subtract(atomic_load(&store->gone.pending_count), atomic_load(&sweep->removals_idle));
+        subtract_or_0(atomic_load(&store->gone.pending_count), atomic_load(&sweep->removals_idle));
 }
 
 // --- The commit ----------------------------------------------------------------------------------

@@ -24,8 +24,7 @@ static bool is_erasure_due(struct sweep *sweep)
     bool is_wanted = sweep->erased_serial < sweep->wanted_serial && sweep->job.serial < swept &&
                      swept >= sweep->wanted_serial;
     pthread_mutex_unlock(&sweep->lock);
-    return is_wanted || (sweep->ledger.needs_erasure && sweep->now_ms >= sweep->erase_ms &&
-                         !sweep->job.is_leaving);
+    return is_wanted || (sweep->ledger.needs_erasure && sweep->now_ms >= sweep->erase_ms);
 }
 
 // A thin chunk takes space until its original is compacted away. On a nearly full disk the sweep

@@ -123,7 +123,8 @@ int sweep_edit_find(struct sweep_edit *edit, struct event_id id, struct chunk_pl
     return result == 0 && place_out->record.last < id.counter ? STRAND_NONE : result;
 }
 
-static int load(struct store *store, const struct chunk_place *place, struct loaded_chunk *chunk)
+static int load_chunk(struct store *store, const struct chunk_place *place,
+                      struct loaded_chunk *chunk)
 {
     struct buffer *buffer = &store->sweep->edit.chunk;
     struct reason ignored;
@@ -145,7 +146,7 @@ static int load_range(struct store *store, const struct chunk_place *place,
     if (!place->record.is_empty || place->record.last > version_vector_get(held, place->actor)) {
         return STRAND_NONE;
     }
-    int err = load(store, place, chunk);
+    int err = load_chunk(store, place, chunk);
     return err == ERR_CORRUPT || (err == 0 && !chunk_is_empty(&chunk->header)) ? STRAND_NONE : err;
 }
 
@@ -341,7 +342,7 @@ static int edit_chunk(struct store *store, struct open_ranges *ranges,
     struct reason ignored;
     uint64_t gone;
     uint64_t stubs;
-    int err = load(store, place, &chunk);
+    int err = load_chunk(store, place, &chunk);
     if (err == 0) {
         err = chunk_hidden(store, UINT64_MAX, &chunk.header, chunk.bytes, &edit->plain, &gone,
                            &ignored);

@@ -214,8 +214,8 @@ int sweep_choose_stubs(struct store *store, const struct chunk_header *header, s
 // --- Revisits ------------------------------------------------------------------------------------
 
 // The entry of a chunk that is not published yet stays in the list.
-static int revisit(struct store *store, const struct due_entry *entries, size_t count,
-                   uint64_t now_ms)
+static int revisit_chunks(struct store *store, const struct due_entry *entries, size_t count,
+                          uint64_t now_ms)
 {
     struct sweep_edit *edit = &store->sweep->edit;
     struct sweep_targets targets = {0};
@@ -276,7 +276,7 @@ int sweep_step_revisits(struct store *store)
     }
     result = sweep_edit_begin(store);
     if (result == 0) {
-        result = revisit(store, entries, due, now_ms);
+        result = revisit_chunks(store, entries, due, now_ms);
     }
     sweep_edit_end(store);
     if (result == 0) {

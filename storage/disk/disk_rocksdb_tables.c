@@ -245,7 +245,7 @@ int tables_compact_begin(struct disk *base, struct disk_compaction *compaction)
     return disk_flush(base);
 }
 
-static bool overlaps(struct table table, struct bytes first, struct bytes last)
+static bool table_overlaps(struct table table, struct bytes first, struct bytes last)
 {
     return key_compare(table.last, first) >= 0 && key_compare(table.first, last) <= 0;
 }
@@ -266,7 +266,7 @@ static struct overlap overlap_of(struct rocksdb_disk *disk, unsigned column, str
     for (int at = 0; at < rocksdb_livefiles_count(files); at++) {
         struct table table = table_at(files, at);
         overlap.newest = table.number > overlap.newest ? table.number : overlap.newest;
-        if (overlaps(table, first, last) && is_of_column(files, at, disk->columns[column])) {
+        if (table_overlaps(table, first, last) && is_of_column(files, at, disk->columns[column])) {
             overlap.bytes += rocksdb_livefiles_size(files, at);
             overlap.oldest = table.number < overlap.oldest ? table.number : overlap.oldest;
             if (table.number < overlap.oldest_inside &&
@@ -291,7 +291,7 @@ static int choose_end(struct rocksdb_disk *disk, unsigned column, struct bytes f
         struct table table = table_at(files, at);
         if (table.level > 0 && key_compare(table.last, first) >= 0 &&
             is_of_column(files, at, disk->columns[column])) {
-            has_overlap |= overlaps(table, first, last);
+            has_overlap |= table_overlaps(table, first, last);
             end = !end.data || key_compare(table.last, end) < 0 ? table.last : end;
         }
     }

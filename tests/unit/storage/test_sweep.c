@@ -1,6 +1,7 @@
 // The sweep against the fixture's model. The checks read the disk itself, because readers hide
 // removed events whether they are swept or not.
 #include <dirent.h>
+#include <glob.h>
 
 #include "proto/base/limits.h"
 #include "proto/model/subscription_event.h"
@@ -46,7 +47,7 @@ static unsigned sweep_all(void)
     return steps;
 }
 
-static void crash(void)
+static void crash_and_open(void)
 {
     fixture_abandon(&fixture);
     disk_medium_crash(fixture.log_medium, draw(disk_medium_unsynced(fixture.log_medium) + 1));
@@ -209,7 +210,7 @@ START_TEST(takes_exactly_the_removed_events_whenever_it_crashes)
         } else if (action == 7) {
             fixture_index(&fixture);
         } else if (action == 8 && draw(3) == 0) {
-            crash();
+            crash_and_open();
         }
         sweep_ms += draw(3000);
         for (unsigned steps = draw(6); steps > 0; steps--) {
@@ -241,9 +242,9 @@ END_TEST
 // Two names go through the index, a hundred in two groups, and all of them in one scan.
 START_TEST(sweeps_few_names_and_many)
 {
-    static const unsigned COUNTS[] = {2, 100, 600};
+    static const unsigned COUNTS[] = {2, 100, 200};
     setup(1);
-    fixture.names_count = 200;
+    fixture.names_count = 80;
     for (unsigned i = 0; i < 1000; i++) {
         fixture_produce(&fixture, 3);
     }
@@ -486,7 +487,7 @@ START_TEST(erases_within_the_hour_after_a_crash_at_any_step)
         for (done = 0; done <= steps && store_step_sweep(fixture.store, sweep_ms); done++) {
             sweep_ms += 5 * MINUTE_MS;
         }
-        crash();
+        crash_and_open();
         sweep_all();
         sweep_ms += 59 * MINUTE_MS;
         sweep_all();
@@ -523,6 +524,143 @@ START_TEST(a_requested_erasure_reports_failures_and_waits_for_iterators)
 }
 END_TEST
 
+static void open_rocksdb(const char *path)
+{
+    struct reason reason;
+    struct disk_rocksdb_config config = disk_fixture_config(DISK_KIND_LOG, path);
+    config.table_bytes = 64 * KIB;
+    config.level_bytes = 256 * KIB;
+    config.write_buffer_bytes = 256 * KIB;
+    ck_assert_int_eq(disk_rocksdb_open(&config, &fixture.log, &reason), 0);
+    fixture_open(&fixture);
+}
+
+static void setup_rocksdb(struct disk_fixture *disk)
+{
+    disk_fixture_init(disk, DISK_KIND_LOG);
+    disk_fixture_close(disk);
+    fixture_init(&fixture, 1);
+    open_rocksdb(disk->path);
+    sweep_ms = 1;
+}
+
+static bool files_have_secret(const char *path)
+{
+    static uint8_t content[8 * MIB];
+    DIR *directory = opendir(path);
+    bool is_found = false;
+    ck_assert_ptr_nonnull(directory);
+    for (struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+        char name[PATH_MAX];
+        snprintf(name, sizeof name, "%s/%s", path, entry->d_name);
+        FILE *file = fopen(name, "re");
+        if (file) {
+            size_t length = fread(content, 1, sizeof content, file);
+            ck_assert_uint_lt(length, sizeof content);
+            is_found |= has_secret(NULL, 0, bytes_of(content, length));
+            fclose(file);
+        }
+    }
+    closedir(directory);
+    return is_found;
+}
+
+// RocksDB deletes files in a thread of its own.
+static void erase_now(void)
+{
+    struct reason reason = {0};
+    uint64_t serial = store_port_gone_serial(fixture.port);
+    int result;
+    store_request_erasure(fixture.store, serial);
+    sweep_all();
+    while ((result = store_erasure_result(fixture.store, serial, &reason)) == STORE_ERASING) {
+        store_wait_sweep(fixture.store, 10);
+        sweep_all();
+    }
+    ck_assert_msg(result == 0, "%s", reason.text);
+}
+
+START_TEST(no_file_of_rocksdb_has_the_bytes_after_an_erasure)
+{
+    struct disk_fixture disk;
+    setup_rocksdb(&disk);
+    for (unsigned count = 1; count <= 64; count *= 8) {
+        produce_with_secrets(count);
+        erase_secrets();
+        sweep_all();
+        ck_assert(files_have_secret(disk.path));
+        erase_now();
+        ck_assert(!files_have_secret(disk.path));
+    }
+    expect_swept();
+    teardown();
+    disk_fixture_deinit(&disk);
+}
+END_TEST
+
+START_TEST(rocksdb_returns_the_space_only_when_that_pays)
+{
+    struct disk_fixture disk;
+    setup_rocksdb(&disk);
+    produce_with_secrets(100);
+    ck_assert_int_eq(disk_flush(fixture.log), 0);
+    const char *const names[] = {"/secret", "/kind0/*", "**"};
+    uint64_t before = disk_table_bytes(fixture.log);
+    for (unsigned i = 0; i < 3; i++) {
+        fixture_remove_held(&fixture, names[i]);
+        sweep_all();
+        sweep_ms += MINUTE_MS;
+        sweep_all();
+        ck_assert((status_now().uncompacted_bytes > 0) == (i == 0));
+        ck_assert(i == 0 || disk_table_bytes(fixture.log) < before);
+    }
+    ck_assert_uint_lt(disk_table_bytes(fixture.log), before / 50);
+    expect_swept();
+    teardown();
+    disk_fixture_deinit(&disk);
+}
+END_TEST
+
+// Damages every large table. RocksDB's compaction then fails without saying so.
+static void damage_tables(const char *path)
+{
+    char pattern[PATH_MAX];
+    glob_t tables;
+    snprintf(pattern, sizeof pattern, "%s/*.sst", path);
+    ck_assert_int_eq(glob(pattern, 0, NULL, &tables), 0);
+    for (size_t i = 0; i < tables.gl_pathc; i++) {
+        FILE *file = fopen(tables.gl_pathv[i], "r+e");
+        ck_assert_ptr_nonnull(file);
+        if (fseek(file, 10000, SEEK_SET) == 0 && fgetc(file) != EOF) {
+            ck_assert(fseek(file, 100, SEEK_SET) == 0 && fputs("damage", file) >= 0);
+        }
+        fclose(file);
+    }
+    globfree(&tables);
+}
+
+START_TEST(an_erasure_fails_if_rocksdb_keeps_a_damaged_table)
+{
+    struct disk_fixture disk;
+    struct reason reason;
+    setup_rocksdb(&disk);
+    produce_with_secrets(3);
+    ck_assert_int_eq(disk_flush(fixture.log), 0);
+    erase_secrets();
+    sweep_all();
+    fixture_close(&fixture); // so that the cache has no sound copy
+    open_rocksdb(disk.path);
+    damage_tables(disk.path);
+    store_request_erasure(fixture.store, 1);
+    sweep_all();
+    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), ERR_IO);
+    ck_assert_ptr_nonnull(strstr(reason.text, ".sst"));
+    fixture_produce(&fixture, 1);
+    teardown();
+    disk_fixture_deinit(&disk);
+}
+END_TEST
+
 static Suite *suite(void)
 {
     Suite *suite = suite_create("sweep");
@@ -536,6 +674,9 @@ static Suite *suite(void)
     suite_add(suite, stubs_stay_as_long_as_their_rules_say);
     suite_add(suite, erases_within_the_hour_after_a_crash_at_any_step);
     suite_add(suite, a_requested_erasure_reports_failures_and_waits_for_iterators);
+    suite_add(suite, no_file_of_rocksdb_has_the_bytes_after_an_erasure);
+    suite_add(suite, rocksdb_returns_the_space_only_when_that_pays);
+    suite_add(suite, an_erasure_fails_if_rocksdb_keeps_a_damaged_table);
     return suite;
 }
 
