@@ -74,6 +74,10 @@ int commit_add_removals(struct store *store, const struct chunk_header *header,
 // Notes that the append brought a chunk that lacks events, and ends at `last`.
 int commit_add_hole(struct store *store, const struct append *append,
                     struct event_id last) MUST_CHECK;
+// Records a range that was given up as lost, unless it has a record already.
+int commit_add_lost(struct store *store, struct done_range range) MUST_CHECK;
+// Records the ranges that versions without such records gave up. Call it at a start. ERR_*.
+int commit_record_old_losses(struct store *store) MUST_CHECK;
 // Writes the state, if it has changed. The commit's vector must be set.
 int commit_put_gone(struct store *store) MUST_CHECK;
 void commit_undo_gone(struct store *store);

@@ -3,6 +3,7 @@
 // of recent blocks, so that the code that follows that cache never has to hide anything.
 
 #include "proto/base/planted.h"
+#include "proto/model/member_event.h"
 #include "storage/commit.h"
 #include "storage/gone_records.h"
 
@@ -69,6 +70,19 @@ int commit_add_hole(struct store *store, const struct append *append, struct eve
         return ERR_MEMORY;
     }
     state->unexplained_serial = ++state->serial;
+    return 0;
+}
+
+int commit_add_lost(struct store *store, struct done_range range)
+{
+    if (gone_find_lost(store, range) == 0) {
+        return 0;
+    }
+    struct gone_state *state = commit_change_gone(store);
+    if (!state || version_vector_raise(&state->bound, range.actor, range.last)) {
+        return ERR_MEMORY;
+    }
+    gone_put_lost(store->commit.batch, range, ++state->serial);
     return 0;
 }
 
@@ -151,4 +165,65 @@ bool commit_may_cache(struct store *store, const struct block *block)
         at += CHUNK_HEADER_LENGTH + (size_t)header.encoded_length;
     }
     return true;
+}
+
+// --- Ranges that an older version gave up --------------------------------------------------------
+
+#define META_LOST_RECORDED "lost recorded"
+
+static int member_event_found(void *context, struct bytes space, struct event_id id,
+                              struct bytes data)
+{
+    struct member_event event;
+    if (member_event_decode(data, &event) || event.kind != MEMBER_LOST) {
+        return 0;
+    }
+    struct store *store = context;
+    struct disk_iterator *strands;
+    struct chunk_place place;
+    int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
+    if (result != 0) {
+        return result;
+    }
+    result = strand_find(strands, event.actor, event.last, &place);
+    disk_iterator_close(strands);
+    if (result != 0 || !place.record.is_hollow || place.record.last < event.last) {
+        return result < 0 ? result : 0;
+    }
+    return commit_add_lost(store, (struct done_range){event.actor, event.first, event.last});
+}
+
+static int write_old_losses(struct store *store)
+{
+    int err = store_system_events(store, MEMBERS_NAMESPACE, member_event_found, store);
+    if (err == 0 && store->commit.has_changed_gone) {
+        err = gone_put_state(store->commit.batch, &store->commit.gone);
+    }
+    if (err) {
+        return err;
+    }
+    disk_batch_put(store->commit.batch, LOG_META, bytes_of_text(META_LOST_RECORDED),
+                   bytes_of_text("1"));
+    return disk_write(store->log, store->commit.batch);
+}
+
+int commit_record_old_losses(struct store *store)
+{
+    if (store->config.is_read_only || store->commit.ordinal == 0) {
+        return 0;
+    }
+    struct buffer value = {0};
+    int result = disk_get(store->log, LOG_META, bytes_of_text(META_LOST_RECORDED), &value);
+    buffer_deinit(&value);
+    if (result == DISK_NOT_FOUND) {
+        result = write_old_losses(store);
+        disk_batch_clear(store->commit.batch);
+    }
+    if (result != 0) {
+        commit_undo_gone(store);
+        return result == ERR_CORRUPT ? 0 : result; // a damaged table must not prevent a start
+    }
+    commit_publish_gone(store);
+    store->published.gone_serial = store->gone.state.serial;
+    return 0;
 }

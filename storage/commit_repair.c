@@ -604,7 +604,12 @@ int builder_add_hollow(struct builder *builder, struct append *append)
                append->last - store->commit.clock > COUNTER_JUMP_MAX) {
         append->result = ERR_LIMIT;
     }
-    return append->result == 0 && !is_inside ? hollow_at_head(builder, append) : 0;
+    if (append->result != 0) {
+        return 0;
+    }
+    result = is_inside ? 0 : hollow_at_head(builder, append);
+    const struct done_range range = {append->actor, append->first, append->last};
+    return result != 0 ? result : commit_add_lost(store, range);
 }
 
 bool commit_note_repairs(struct store *store)

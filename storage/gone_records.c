@@ -9,6 +9,8 @@
 #define META_GONE "gone"
 #define META_PENDING "pending/"
 #define META_SETTLED "removal/"
+#define META_BY_SERIAL "settled/"
+#define META_LOST "lost/"
 
 enum {
     PREFIX_LENGTH = 8,
@@ -40,11 +42,27 @@ static struct bytes key_end(struct key *key, uint64_t serial)
     return bytes_of(key->bytes, key->length);
 }
 
-static struct bytes pending_key(struct key *key, uint64_t serial)
+static struct bytes serial_key(struct key *key, const char *prefix, uint64_t serial)
 {
     key->length = 0;
-    key_add(key, bytes_of_text(META_PENDING));
+    key_add(key, bytes_of_text(prefix));
     return key_end(key, serial);
+}
+
+static struct bytes pending_key(struct key *key, uint64_t serial)
+{
+    return serial_key(key, META_PENDING, serial);
+}
+
+static struct bytes lost_key(struct key *key, struct done_range range)
+{
+    uint8_t actor[2];
+    store_be16(actor, range.actor);
+    key->length = 0;
+    key_add(key, bytes_of_text(META_LOST));
+    key_add(key, bytes_of(actor, sizeof actor));
+    (void)key_end(key, range.first);
+    return key_end(key, range.last);
 }
 
 static struct bytes settled_prefix(struct key *key, const struct filter_entry *names,
@@ -111,6 +129,9 @@ int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pen
     struct key key;
     int err = put_removal(batch, settled_key(&key, pending), pending);
     if (err == 0) {
+        err = put_removal(batch, serial_key(&key, META_BY_SERIAL, pending->serial), pending);
+    }
+    if (err == 0) {
         disk_batch_delete(batch, LOG_META, pending_key(&key, pending->serial));
     }
     return err;
@@ -120,6 +141,15 @@ void gone_delete_settled(struct disk_batch *batch, const struct pending_removal 
 {
     struct key key;
     disk_batch_delete(batch, LOG_META, settled_key(&key, settled));
+    disk_batch_delete(batch, LOG_META, serial_key(&key, META_BY_SERIAL, settled->serial));
+}
+
+void gone_put_lost(struct disk_batch *batch, struct done_range range, uint64_t serial)
+{
+    struct key key;
+    uint8_t value[SERIAL_LENGTH];
+    store_be64(value, serial);
+    disk_batch_put(batch, LOG_META, lost_key(&key, range), bytes_of(value, sizeof value));
 }
 
 // --- Reading -------------------------------------------------------------------------------------
@@ -127,8 +157,14 @@ void gone_delete_settled(struct disk_batch *batch, const struct pending_removal 
 // Takes over the removal.
 typedef int record_found(void *context, struct pending_removal *removal);
 
-static int record_visit(struct bytes key, struct bytes value, record_found *found, void *context)
+struct record_visitor {
+    record_found *found;
+    void *context;
+};
+
+static int record_visit(void *context, struct bytes key, struct bytes value)
 {
+    const struct record_visitor *visitor = context;
     struct pending_removal *removal;
     if (key.length < PREFIX_LENGTH + SERIAL_LENGTH || value.length < EVENT_ID_KEY_LENGTH) {
         return ERR_CORRUPT;
@@ -140,29 +176,37 @@ static int record_visit(struct bytes key, struct bytes value, record_found *foun
     if (err) {
         return err == ERR_INVALID ? ERR_CORRUPT : err;
     }
-    return found(context, removal);
+    return visitor->found(visitor->context, removal);
 }
 
-static int each_record(struct store *store, struct bytes prefix, record_found *found, void *context)
+// Visits the keys with this prefix, beginning at `from`.
+static int each_key(struct store *store, struct bytes prefix, struct bytes from,
+                    store_record_found *found, void *context)
 {
     struct disk_iterator *iterator;
     int result = disk_iterator_open(store->log, LOG_META, DISK_READ_POINT, &iterator);
     if (result != 0) {
         return result;
     }
-    for (disk_iterator_seek(iterator, prefix); result == 0 && disk_iterator_is_valid(iterator);
+    for (disk_iterator_seek(iterator, from); result == 0 && disk_iterator_is_valid(iterator);
          disk_iterator_next(iterator)) {
         struct bytes key = disk_iterator_key(iterator);
         if (key.length < prefix.length || memcmp(key.data, prefix.data, prefix.length) != 0) {
             break;
         }
-        result = record_visit(key, disk_iterator_value(iterator), found, context);
+        result = found(context, key, disk_iterator_value(iterator));
     }
     if (result == 0) {
         result = disk_iterator_status(iterator);
     }
     disk_iterator_close(iterator);
     return result;
+}
+
+static int each_record(struct store *store, struct bytes prefix, record_found *found, void *context)
+{
+    struct record_visitor visitor = {.found = found, .context = context};
+    return each_key(store, prefix, prefix, record_visit, &visitor);
 }
 
 struct visitor {
@@ -184,6 +228,48 @@ int gone_each_settled(struct store *store, const struct filter_entry *names, boo
     struct key key;
     struct visitor visitor = {.found = found, .context = context};
     return each_record(store, settled_prefix(&key, names, is_whole_name), lend_removal, &visitor);
+}
+
+int gone_each_settled_after(struct store *store, uint64_t after, removal_found *found,
+                            void *context)
+{
+    struct key key;
+    struct visitor visitor = {.found = found, .context = context};
+    struct record_visitor lender = {.found = lend_removal, .context = &visitor};
+    return each_key(store, bytes_of_text(META_BY_SERIAL),
+                    serial_key(&key, META_BY_SERIAL, after + 1), record_visit, &lender);
+}
+
+int gone_find_lost(struct store *store, struct done_range range)
+{
+    struct key key;
+    struct buffer value = {0};
+    int result = disk_get(store->log, LOG_META, lost_key(&key, range), &value);
+    buffer_deinit(&value);
+    return result;
+}
+
+struct lost_visitor {
+    lost_range_found *found;
+    void *context;
+};
+
+static int lost_visit(void *context, struct bytes key, struct bytes value)
+{
+    const struct lost_visitor *visitor = context;
+    struct bytes rest = bytes_of(key.data + strlen(META_LOST), key.length - strlen(META_LOST));
+    struct done_range range;
+    if (value.length != SERIAL_LENGTH || done_range_next(&rest, &range)) {
+        return ERR_CORRUPT;
+    }
+    return visitor->found(visitor->context, load_be64(value.data), range);
+}
+
+int gone_each_lost(struct store *store, lost_range_found *found, void *context)
+{
+    struct lost_visitor visitor = {.found = found, .context = context};
+    struct bytes prefix = bytes_of_text(META_LOST);
+    return each_key(store, prefix, prefix, lost_visit, &visitor);
 }
 
 struct unsettling {

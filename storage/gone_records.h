@@ -2,6 +2,8 @@
 //   "gone"                                     -> struct gone_state
 //   "pending/", serial                         -> the id of the removal's event, and its data
 //   "removal/", kind, name, a zero byte, serial -> the same, for a settled removal
+//   "settled/", serial                         -> the same once more, in order of serials
+//   "lost/", actor, first, last                -> the serial of a range that was given up
 // The kind is 'n' for an exact name and 'p' for a pattern.
 #pragma once
 
@@ -22,6 +24,16 @@ void gone_delete_settled(struct disk_batch *batch, const struct pending_removal 
 // `is_whole_name`. Those of one name come in order of their serials. ERR_*.
 int gone_each_settled(struct store *store, const struct filter_entry *names, bool is_whole_name,
                       removal_found *found, void *context) MUST_CHECK;
+
+// Visits the settled removals with a serial above `after`, in order. ERR_*.
+int gone_each_settled_after(struct store *store, uint64_t after, removal_found *found,
+                            void *context) MUST_CHECK;
+
+// Ranges that were given up as lost. gone_find_lost returns 0, DISK_NOT_FOUND or ERR_*.
+void gone_put_lost(struct disk_batch *batch, struct done_range range, uint64_t serial);
+int gone_find_lost(struct store *store, struct done_range range) MUST_CHECK;
+typedef int lost_range_found(void *context, uint64_t serial, struct done_range range);
+int gone_each_lost(struct store *store, lost_range_found *found, void *context) MUST_CHECK;
 
 // Makes every settled removal pending again, because the chunks that a loss has cut off may come
 // back whole. Call it before gone_load, and before the loss is written: a later start would not

@@ -13,6 +13,7 @@ storage_sources = files(
   'damage.c',
   'due_list.c',
   'gone.c',
+  'gone_notice.c',
   'gone_records.c',
   'heads.c',
   'identity.c',

@@ -4,7 +4,10 @@
 
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
+#include "storage/gone_notice.h"
 #include "storage/store_state.h"
+
+enum { READ_REPORTED = READ_AGAIN + 1 };
 
 void read_init(struct read *read, enum read_kind kind)
 {
@@ -119,20 +122,48 @@ static void read_outdate(struct read *read)
     }
 }
 
+// Returns 0 if the step may go on, READ_REPORTED if it ends with the report, or ERR_*.
+static int read_check_gone(struct store *store, struct read *read)
+{
+    if (!read->tells_gone) {
+        return 0;
+    }
+    int err = gone_notice_find(store, read);
+    if (err || (read->gone.names.length == 0 && !read->is_gone_check)) {
+        return err;
+    }
+    version_vector_clear(&read->vector);
+    read->done = read->is_gone_check;
+    return READ_REPORTED;
+}
+
 // Iterators and open chunks from before a removal or a sweep would show events that are gone.
 static int read_step_locked(struct store *store, struct read *read)
 {
-    store_begin_reading(store);
-    uint64_t serial = gone_serial(&store->gone);
+    int result = read_check_gone(store, read);
+    if (result != 0) {
+        return result;
+    }
+    uint64_t serial = read->tells_gone ? read->gone_checked : gone_serial(&store->gone);
     bool is_swept = read->sweep_writes != store->sweep_writes;
     if (read->hides_by != serial || (is_swept && !IS_PLANTED(PLANTED_SWEPT_IS_DAMAGE))) {
         read_outdate(read);
     }
     read->hides_by = serial;
     read->sweep_writes = store->sweep_writes;
-    int result = read_step(store, read);
-    store_end_reading(store);
-    return result;
+    return read_step(store, read);
+}
+
+// The first check may read many records, so it runs before the lock holds up the sweep.
+static int read_step_checked(struct store *store, struct read *read)
+{
+    int result = read_check_gone(store, read);
+    if (result == 0) {
+        store_begin_reading(store);
+        result = read_step_locked(store, read);
+        store_end_reading(store);
+    }
+    return result == READ_REPORTED ? 0 : result;
 }
 
 bool store_step_read(struct store *store)
@@ -148,7 +179,7 @@ bool store_step_read(struct store *store)
             return true;
         }
         read->reason.text[0] = '\0';
-        read->result = read_step_locked(store, read);
+        read->result = read_step_checked(store, read);
     } while (read->result == READ_AGAIN);
     if (read->result < 0 && read_waits_for_index(store, read)) {
         return true; // it was damaged, and is built again

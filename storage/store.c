@@ -140,7 +140,10 @@ int store_open(const struct store_config *config, struct disk *log, struct disk 
         }
     }
     if (result == 0) {
-        result = sweep_open(store);
+        result = commit_record_old_losses(store);
+        if (result == 0) {
+            result = sweep_open(store);
+        }
         if (result != 0) {
             reason_set(reason, result, "cannot read the log's records of removals: %s",
                        err_text(result));

@@ -94,6 +94,13 @@ uint64_t store_port_ordinal(const struct store_port *port);
 // When it changes, blocks that were taken from the store earlier may contain removed events.
 uint64_t store_port_gone_serial(const struct store_port *port);
 
+// Returns false if no removal or loss with a serial above *serial takes an event that matches the
+// filter (NULL means everything), lies above `lower` and inside `upper`. Raises *serial to the
+// newest. Does not read the disk, so it may return true needlessly.
+bool store_port_may_be_gone(struct store_port *port, const struct filter *filter,
+                            const struct version_vector *lower, const struct version_vector *upper,
+                            uint64_t *serial);
+
 // 0, or the error (ERR_IO, ERR_CORRUPT) after which this store commits nothing any more: the
 // outcome of what was in flight is unknown, the process must end.
 int store_port_fatal(const struct store_port *port);
@@ -289,6 +296,14 @@ enum read_start {
     START_STABLE,   // -> as START_AFTER_ID, lowered until no produce is cut in two
 };
 
+// Says that events which a read has not passed yet may be removed or lost.
+struct gone_report {
+    struct buffer names; // a name or pattern; empty if there is nothing to report
+    struct version_vector up_to;
+    uint32_t flags;     // enum gone_flag
+    bool covers_filter; // every event up to `up_to` that the filter matches is gone
+};
+
 // One read, or a sequence of reads that go on from where the last one ended. The submitter owns
 // the memory and leaves it alone from store_read until store_port_take_read returns it. Results
 // are the submitter's to release; read_deinit releases everything.
@@ -297,6 +312,7 @@ struct read {
     struct store_port *port; // the store's
     void *state;             // the store's: open iterators; see read_park
     uint64_t hides_by;       // the store's: the step hides by removals up to this serial
+    uint64_t gone_checked;   // the store's: with tells_gone, serials up to it were looked at
     uint64_t sweep_writes;   // the store's: the number of them when the last step ran
     enum read_kind kind;
     uint32_t owner; // the submitter's: whose it is
@@ -333,6 +349,7 @@ struct read {
     struct row_lookup *lookups; // ROWS: the submitter's array, which also takes the answers
     uint32_t lookups_count;     // ROWS: may be 0
     bool tells_gone;            // CANONICAL, ARRIVAL: report events above `lower` that may be gone
+    bool is_gone_check;         // with tells_gone: the step ends after the report, and is done
     uint64_t gone_serial; // with tells_gone: those up to it need no report (advanced by reads)
 
     // results
@@ -354,11 +371,7 @@ struct read {
         struct hash128 hash; // that the next chunk names
     } hollow;                // STRAND
     struct version_vector removals; // STRAND, CHUNK: see struct append; empty without thin chunks
-    struct {
-        struct buffer names; // a name or pattern; if it is not empty, the step brings nothing else
-        struct version_vector up_to;
-        uint32_t flags; // enum gone_flag
-    } gone;             // with tells_gone
+    struct gone_report gone; // with tells_gone; if it has names, the step brings nothing else
 };
 // A step of LAST or NEIGHBOR, too, ends after a bounded amount of work: then it has found nothing
 // yet, and is not done.

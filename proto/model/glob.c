@@ -570,3 +570,92 @@ struct bytes glob_prefix(const struct glob *glob, bool *is_exact_out)
     *is_exact_out = glob->is_exact;
     return bytes_of(glob->literals, glob->is_everything ? 0 : glob->prefix_length);
 }
+
+// --- Comparing patterns --------------------------------------------------------------------------
+
+static struct bytes prefix_of(const struct glob *glob)
+{
+    bool ignored;
+    return glob_prefix(glob, &ignored);
+}
+
+static bool begins_with(struct bytes text, struct bytes prefix)
+{
+    return text.length >= prefix.length && memcmp(text.data, prefix.data, prefix.length) == 0;
+}
+
+// Whether `literal` has no wildcard, and `other` does not match its text.
+static bool component_excludes(const struct glob *glob, const struct component *literal,
+                               const struct glob *other_glob, const struct component *other)
+{
+    const struct token *token = &glob->tokens[literal->token_first];
+    return literal->tokens_count == 1 && token->kind == TOKEN_LITERAL &&
+           !component_matches(other_glob, other,
+                              bytes_of(glob->literals + token->offset, token->length));
+}
+
+// Compares the components from one end of the patterns, up to the first "**".
+static bool ends_may_overlap(const struct glob *a, const struct glob *b, bool is_from_back)
+{
+    for (size_t i = 0; i < a->components_count && i < b->components_count; i++) {
+        const struct component *x = &a->components[is_from_back ? a->components_count - 1 - i : i];
+        const struct component *y = &b->components[is_from_back ? b->components_count - 1 - i : i];
+        if (x->is_double_star || y->is_double_star) {
+            return true;
+        }
+        if (component_excludes(a, x, b, y) || component_excludes(b, y, a, x)) {
+            return false;
+        }
+    }
+    return a->components_count == b->components_count;
+}
+
+bool glob_may_overlap(const struct glob *a, const struct glob *b)
+{
+    if (a->is_exact || b->is_exact) {
+        return a->is_exact ? glob_matches(b, prefix_of(a)) : glob_matches(a, prefix_of(b));
+    }
+    if (a->is_system != b->is_system) {
+        return false;
+    }
+    if (a->is_everything || b->is_everything) {
+        return true;
+    }
+    return (begins_with(prefix_of(a), prefix_of(b)) || begins_with(prefix_of(b), prefix_of(a))) &&
+           ends_may_overlap(a, b, false) && ends_may_overlap(a, b, true);
+}
+
+static bool is_same_pattern(const struct glob *a, const struct glob *b)
+{
+    return a->components_count == b->components_count && a->tokens_count == b->tokens_count &&
+           a->ranges_count == b->ranges_count &&
+           bytes_equal(bytes_of(a->literals, a->literals_length),
+                       bytes_of(b->literals, b->literals_length)) &&
+           memcmp(a->components, b->components, a->components_count * sizeof *a->components) == 0 &&
+           memcmp(a->tokens, b->tokens, a->tokens_count * sizeof *a->tokens) == 0 &&
+           memcmp(a->ranges, b->ranges, a->ranges_count * sizeof *a->ranges) == 0;
+}
+
+bool glob_covers(const struct glob *outer, const struct glob *inner)
+{
+    if (inner->is_exact) {
+        return glob_matches(outer, prefix_of(inner));
+    }
+    if (outer->is_exact || outer->is_system != inner->is_system) {
+        return false;
+    }
+    if (outer->is_everything || is_same_pattern(outer, inner)) {
+        return true;
+    }
+    size_t last = outer->components_count - 1u;
+    bool is_subtree = outer->prefix_component == last && outer->components[last].is_double_star;
+    if (!is_subtree || !begins_with(prefix_of(inner), prefix_of(outer))) {
+        return false;
+    }
+    for (size_t i = last; i < inner->components_count; i++) {
+        if (inner->components[i].accepts_dot) {
+            return false; // "**" does not match a component with a leading dot
+        }
+    }
+    return true;
+}

@@ -28,3 +28,9 @@ bool glob_is_everything(const struct glob *glob);
 // The literal bytes with which every match begins (possibly empty), and whether the pattern is
 // wholly literal, so that the prefix is the only match. Valid as long as the glob.
 struct bytes glob_prefix(const struct glob *glob, bool *is_exact_out);
+
+// Returns false if it is certain that no name matches both.
+bool glob_may_overlap(const struct glob *a, const struct glob *b);
+
+// Returns true if it is certain that `outer` matches every name that `inner` matches.
+bool glob_covers(const struct glob *outer, const struct glob *inner);

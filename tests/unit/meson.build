@@ -138,6 +138,7 @@ unit_tests += {
       'disk/disk_rocksdb',
       'disk/disk_tables',
       'disk/write_log',
+      'gone_notice',
       'identity',
       'index_rebuild',
       'log_cluster',

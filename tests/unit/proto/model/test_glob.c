@@ -456,6 +456,59 @@ START_TEST(matches_as_a_slow_and_simple_matcher_does)
 }
 END_TEST
 
+START_TEST(patterns_are_compared_without_names)
+{
+    static const struct {
+        const char *a;
+        const char *b;
+        bool may_overlap;
+        bool covers;
+    } cases[] = {
+        {"**", "/a/*", true, true},         {"/a/**", "/a/b/*", true, true},
+        {"/a/*", "/a/*", true, true},       {"/a/*", "/a/b", true, true},
+        {"/a/**", "/a/.*", true, false},    {"/a/b/*", "/a/**", true, false},
+        {"/a/**", "/b/**", false, false},   {"/a/*/x", "/a/*/y", false, false},
+        {"/**/x", "/a/**/y", false, false}, {"/a/*", "/a/*/*", false, false},
+        {"**", "/$weir/*", false, false},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct glob *a = compile(bytes_of_text(cases[i].a));
+        struct glob *b = compile(bytes_of_text(cases[i].b));
+        ck_assert_msg(glob_may_overlap(a, b) == cases[i].may_overlap &&
+                          glob_covers(a, b) == cases[i].covers,
+                      "%s %s", cases[i].a, cases[i].b);
+        glob_free(a);
+        glob_free(b);
+    }
+}
+END_TEST
+
+START_TEST(no_name_contradicts_a_comparison)
+{
+    struct random random;
+    random_init(&random, test_seed());
+    for (unsigned i = 0; i < test_rounds(20000); i++) {
+        char patterns[2][128];
+        char name[128];
+        random_pattern(&random, patterns[0]);
+        random_pattern(&random, patterns[1]);
+        struct glob *a = compile(bytes_of_text(patterns[0]));
+        struct glob *b = compile(bytes_of_text(patterns[1]));
+        bool may_overlap = glob_may_overlap(a, b);
+        bool covers = glob_covers(a, b);
+        for (unsigned k = 0; k < 40; k++) {
+            random_name(&random, name);
+            if (glob_matches(b, bytes_of_text(name)) &&
+                (glob_matches(a, bytes_of_text(name)) ? !may_overlap : covers)) {
+                ck_abort_msg("%s %s %s", patterns[0], patterns[1], name);
+            }
+        }
+        glob_free(a);
+        glob_free(b);
+    }
+}
+END_TEST
+
 static void repeat(struct buffer *out, const char *text, size_t length_max)
 {
     struct bytes piece = bytes_of_text(text);
@@ -507,6 +560,8 @@ int main(void)
     suite_add(suite, prefix_is_what_stands_before_the_first_wildcard);
     suite_add(suite, a_name_as_a_glob_matches_itself_alone);
     suite_add(suite, matches_as_a_slow_and_simple_matcher_does);
+    suite_add(suite, patterns_are_compared_without_names);
+    suite_add(suite, no_name_contradicts_a_comparison);
     suite_add(suite, no_pattern_is_slow);
     return check_main(suite);
 }

@@ -1,0 +1,221 @@
+// A read reports the removals and lost ranges that it would pass, before it passes them.
+
+#include "proto/model/gone_notice.h"
+#include "proto/model/member_event.h"
+#include "storage/gone_records.h"
+#include "storage/store_state.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/storage/log_fixture.h"
+
+static struct log_fixture fixture;
+static struct read step;
+
+// The log has the events 1 to 100 of actor 1.
+static void begin(void)
+{
+    fixture_init(&fixture, 3);
+    fixture_open(&fixture);
+    fixture_produce(&fixture, 100);
+    step = (struct read){0};
+}
+
+static void end(void)
+{
+    read_deinit(&step);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+
+static void remove_range(const char *names, uint64_t first, uint64_t last)
+{
+    struct removal removal = {.names = {bytes_of_text(names), !strchr(names, '*')}};
+    ck_assert_int_eq(position_add(&removal.position, 1, first, last), 0);
+    fixture_remove(&fixture, &removal);
+    removal_deinit(&removal);
+}
+
+// Moves the records of all removals as the sweep does, but leaves the chunks alone.
+static void settle_records(void)
+{
+    struct gone *gone = &fixture.store->gone;
+    struct disk_batch *batch = disk_batch_new(fixture.log);
+    LIST_FOR_EACH(&gone->pending, link)
+    {
+        struct pending_removal *pending = container_of(link, struct pending_removal, link);
+        ck_assert_int_eq(gone_put_settled(batch, pending), 0);
+        gone_drop(gone, &pending, 1);
+    }
+    ck_assert_int_eq(disk_write(fixture.log, batch), 0);
+    disk_batch_free(batch);
+}
+
+static const char *next_report(void)
+{
+    static char names[64];
+    block_unref(step.block);
+    step.block = NULL;
+    fixture_read(&fixture, &step);
+    ck_assert_int_eq(step.result, 0);
+    ck_assert(step.gone.names.length == 0 || (!step.block && !step.done));
+    snprintf(names, sizeof names, "%.*s", (int)step.gone.names.length,
+             step.gone.names.length > 0 ? (const char *)step.gone.names.data : "");
+    return names;
+}
+
+// Returns the names that the first step of a new read reports.
+static const char *report(const char *pattern, uint64_t lower, uint64_t upper, uint64_t serial)
+{
+    read_deinit(&step);
+    read_init(&step, READ_CANONICAL);
+    step.filter = pattern ? fixture_filter(pattern) : NULL;
+    step.tells_gone = true;
+    step.gone_serial = serial;
+    ck_assert_int_eq(version_vector_set(&step.lower, 1, lower), 0);
+    ck_assert_int_eq(version_vector_set(&step.upper, 1, upper), 0);
+    return next_report();
+}
+
+static void check_who_is_told(const char *pattern, const char *names, bool covers_filter)
+{
+    const char *told = report(pattern, 0, 100, 0);
+    ck_assert_str_eq(told, names);
+    ck_assert_int_eq(step.gone.covers_filter, covers_filter);
+}
+
+static void check_reports(void)
+{
+    check_who_is_told("/kind0/*", "/kind0/**", true);
+    check_who_is_told("/kind1/name1", "/kind1/name1", true);
+    check_who_is_told("/kind1/*", "/kind1/name1", false);
+    check_who_is_told("/kind1/name10", "", false);
+    check_who_is_told("/kind2/**", "", false);
+    ck_assert_str_ne(report(NULL, 0, 100, 0), "");
+    ck_assert_uint_eq(step.gone.flags, GONE_SEVERAL | GONE_PARTLY);
+    ck_assert_uint_eq(version_vector_get(&step.gone.up_to, 1), 70);
+    const char *told = next_report();
+    ck_assert_str_eq(told, "");
+    ck_assert_ptr_nonnull(step.block);
+    ck_assert_str_eq(report(NULL, 50, 100, 0), "/kind1/name1");
+    ck_assert_str_eq(report(NULL, 70, 100, 0), "");
+    ck_assert_str_eq(report("/kind0/*", 0, 100, 1), "");
+}
+
+START_TEST(pending_and_settled_removals_are_told_to_the_filters_that_they_overlap)
+{
+    begin();
+    remove_range("/kind0/**", 1, 50);
+    remove_range("/kind1/name1", 1, 70);
+    check_reports();
+    settle_records();
+    check_reports();
+    fixture.store->gone.state.serial += 5000; // the search now goes by name
+    check_reports();
+    end();
+}
+END_TEST
+
+START_TEST(a_removal_beyond_the_bound_is_told_by_a_later_read)
+{
+    begin();
+    remove_range("/kind0/**", 1, 10);
+    remove_range("/kind1/**", 80, 80);
+    ck_assert_str_eq(report(NULL, 10, 79, 0), "");
+    ck_assert_uint_eq(step.gone_serial, 1);
+    ck_assert_str_eq(report(NULL, 79, 100, step.gone_serial), "/kind1/**");
+    ck_assert_uint_eq(step.gone.flags, GONE_PARTLY);
+    ck_assert_uint_eq(step.gone_serial, 2);
+    end();
+}
+END_TEST
+
+START_TEST(a_notice_that_is_cut_short_includes_all_removals)
+{
+    begin();
+    for (unsigned i = 0; i < 90; i++) {
+        remove_range(i % 2 ? "/a" : "/b", 100 - i, 100 - i);
+    }
+    ck_assert_str_ne(report(NULL, 0, 100, 0), "");
+    ck_assert_uint_eq(version_vector_get(&step.gone.up_to, 1), 100);
+    end();
+}
+END_TEST
+
+// Gives up the ten counters after the log's end, with the member event that says so.
+static void give_up(void)
+{
+    const struct hash128 hash = {{1}};
+    const struct member_event lost = {.kind = MEMBER_LOST, .actor = 2, .first = 1, .last = 10};
+    struct append hollow = {.kind = APPEND_HOLLOW, .actor = 2, .first = 1, .last = 10};
+    hollow.bytes = bytes_of(hash.bytes, sizeof hash.bytes);
+    ck_assert_int_eq(fixture_submit(&fixture, &hollow), 0);
+    ck_assert_int_eq(fixture_submit(&fixture, &hollow), 0);
+    struct buffer data = {0};
+    struct buffer event = {0};
+    ck_assert_int_eq(member_event_encode(&lost, &data), 0);
+    ck_assert_int_eq(event_append(&event, bytes_of_text(MEMBERS_NAMESPACE), buffer_bytes(&data),
+                                  (struct bytes){0}),
+                     0);
+    const struct append_run run = {.length = (uint32_t)event.length, .count = 1};
+    struct append append = {.kind = APPEND_SYSTEM, .bytes = buffer_bytes(&event), .runs = &run};
+    append.runs_count = append.events = 1;
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    buffer_deinit(&data);
+    buffer_deinit(&event);
+}
+
+static void check_loss_is_told(void)
+{
+    ck_assert_uint_eq(store_port_gone_serial(fixture.port), 1);
+    ck_assert_str_eq(report("/a", 0, 100, 0), ""); // actor 2 is outside its bound
+    ck_assert_int_eq(version_vector_set(&step.upper, 2, 10), 0);
+    step.gone_checked = 0;
+    read_park(&step);
+    const char *told = next_report();
+    ck_assert_str_eq(told, "**");
+    ck_assert_uint_eq(step.gone.flags, GONE_LOST | GONE_PARTLY);
+    read_deinit(&step);
+}
+
+START_TEST(a_lost_range_is_told_even_if_an_older_version_gave_it_up)
+{
+    static const char key[] = "lost/\0\2\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0\12";
+    begin();
+    give_up();
+    check_loss_is_told();
+    struct disk_batch *batch = disk_batch_new(fixture.log);
+    disk_batch_delete(batch, LOG_META, bytes_of(key, sizeof key - 1));
+    disk_batch_delete(batch, LOG_META, bytes_of_text("gone"));
+    ck_assert_int_eq(disk_write(fixture.log, batch), 0);
+    disk_batch_free(batch);
+    for (unsigned i = 0; i < 2; i++) {
+        fixture_close(&fixture);
+        fixture_open(&fixture);
+        check_loss_is_told();
+    }
+    end();
+}
+END_TEST
+
+START_TEST(holes_without_their_removals_are_told_to_every_filter)
+{
+    begin();
+    struct gone_state *state = &fixture.store->gone.state;
+    state->serial = state->unexplained_serial = 1;
+    ck_assert_int_eq(version_vector_set(&state->unexplained, 1, 40), 0);
+    ck_assert_int_eq(version_vector_set(&state->bound, 1, 40), 0);
+    ck_assert_str_eq(report("/a", 39, 100, 0), "**");
+    ck_assert_str_eq(report("/a", 40, 100, 0), "");
+    end();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("gone_notice");
+    suite_add(suite, pending_and_settled_removals_are_told_to_the_filters_that_they_overlap);
+    suite_add(suite, a_removal_beyond_the_bound_is_told_by_a_later_read);
+    suite_add(suite, a_notice_that_is_cut_short_includes_all_removals);
+    suite_add(suite, a_lost_range_is_told_even_if_an_older_version_gave_it_up);
+    suite_add(suite, holes_without_their_removals_are_told_to_every_filter);
+    return check_main(suite);
+}
