@@ -29,6 +29,7 @@ model_sources = files(
   'model/event_id.c',
   'model/filter.c',
   'model/glob.c',
+  'model/kept_notice.c',
   'model/member_event.c',
   'model/namespace.c',
   'model/namespace_row.c',

@@ -145,6 +145,7 @@ node_sources = files(
   'session/stripping.c',
   'session/subscription.c',
   'session/subscription_check.c',
+  'session/subscription_gone.c',
   'session/subscription_live.c',
   'session/subscription_replay.c',
   'session/subscription_stable.c',

@@ -165,7 +165,8 @@ static int search_removal(void *context, const struct pending_removal *found)
 {
     struct search *search = context;
     const struct removal *removal = &found->removal;
-    if (!names_may_overlap(search->filter, found)) {
+    // Events behind a seal are not part of the cluster's log, so no cursor has to pass them.
+    if (removal->is_behind_seals || !names_may_overlap(search->filter, found)) {
         return 0;
     }
     bool is_partly = removal->due_ms != 0 || removal->position.ranges_count > 0;

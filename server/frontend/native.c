@@ -30,7 +30,8 @@ enum {
     ENVELOPE_BYTES_MAX = 32,      // of a message up to its id
     HEAD_BYTES_MAX = 512,         // of a message without its views: numbers, names, uuids
     OUTPUT_BYTES_LOW = 64 * 1024, // less than this waits: more is asked for
-    SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS,
+    SERVER_FEATURES =
+        FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS | FEATURE_GONE,
 };
 
 static const char NOT_WEIR[] = "not the weir protocol";

@@ -44,9 +44,14 @@ static void drop_joined(struct live_blocks *live, uint64_t sequence)
     }
 }
 
+static struct live_block *oldest_of(struct live_blocks *live)
+{
+    return &live->ring[(live->sequence - live->count + 1) % LIVE_BLOCKS_MAX];
+}
+
 static void drop_oldest(struct live_blocks *live)
 {
-    struct live_block *oldest = &live->ring[(live->sequence - live->count + 1) % LIVE_BLOCKS_MAX];
+    struct live_block *oldest = oldest_of(live);
     drop_joined(live, oldest->sequence);
     LIST_FOR_EACH(&oldest->results, link)
     {
@@ -127,6 +132,19 @@ void live_blocks_update(struct live_blocks *live, struct store_port *port, uint6
         }
         live->ordinal_next = block->ordinal_first + block->chunks;
         add(live, block);
+    }
+}
+
+// The store drops its oldest blocks first.
+void live_blocks_drop_uncached(struct live_blocks *live, struct store_port *port)
+{
+    while (live->count > 0) {
+        struct block *cached = store_recent(port, oldest_of(live)->ordinal_first);
+        if (cached) {
+            block_unref(cached);
+            return;
+        }
+        drop_oldest(live);
     }
 }
 

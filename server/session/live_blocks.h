@@ -45,6 +45,9 @@ void live_blocks_clear(struct live_blocks *live);
 // caches, or for which there is no memory, are left out.
 void live_blocks_update(struct live_blocks *live, struct store_port *port, uint64_t ordinal);
 
+// Drops the blocks that have left the store's cache, because a removal may take their events.
+void live_blocks_drop_uncached(struct live_blocks *live, struct store_port *port);
+
 // Goes on behind `ordinal` without what was before: nobody needed it.
 void live_blocks_skip(struct live_blocks *live, uint64_t ordinal);
 

@@ -43,3 +43,9 @@ struct event_id number_lookup_last_id(const struct number_lookup *lookup)
     const struct row_lookup *last = &lookup->rows[LOOKUP_VERSION];
     return last->is_found ? last->row.id : (struct event_id){0};
 }
+
+bool number_lookup_is_gone(const struct number_lookup *lookup)
+{
+    const struct row_lookup *wanted = &lookup->rows[LOOKUP_NUMBER];
+    return wanted->is_found && wanted->row.number > wanted->number;
+}

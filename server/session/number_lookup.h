@@ -26,8 +26,10 @@ void number_lookup_prepare(struct number_lookup *lookup, struct read *read,
 uint64_t number_lookup_version(const struct number_lookup *lookup);
 
 // Returns the id of the event with the requested number, or a zero id if the number is above the
-// version. If that event was given up as lost, returns the id of the next numbered event.
+// version. If that event is removed or lost, returns the id of the next numbered event.
 struct event_id number_lookup_id(const struct number_lookup *lookup);
 
 // Returns the id of the last numbered event, or a zero id if the namespace has no numbered events.
 struct event_id number_lookup_last_id(const struct number_lookup *lookup);
+// Whether the rows lack the number although it is not above the version.
+bool number_lookup_is_gone(const struct number_lookup *lookup);

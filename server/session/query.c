@@ -40,17 +40,19 @@ struct query {
     bool is_running;
     struct waiter waiter;
     struct read read;
-    struct filter *filter;  // NULL for GET, STRAND and VERSION
-    struct buffer gathered; // LAST: slices
-    size_t gathered_start;  // LAST: what is before it was left out
-    struct buffer name;     // VERSION, PAGE: the namespace
-    struct buffer producer; // VERSION
+    struct filter *filter;        // NULL for GET, STRAND and VERSION
+    struct buffer gathered;       // LAST: slices
+    size_t gathered_start;        // LAST: what is before it was left out
+    struct version_vector before; // PAGE: everything before its first number
+    struct buffer name;           // VERSION, PAGE: the namespace
+    struct buffer producer;       // VERSION
     union {
         struct row_lookup lookups[2]; // VERSION: of the namespace, and of the producer
         struct {
             struct number_lookup first;
             uint64_t last; // 0: not known yet
             uint32_t events_max;
+            bool has_skipped; // it looks before its numbers, because they are all gone
         } page;
     };
 };
@@ -63,6 +65,7 @@ static void query_free(struct query *query)
     read_deinit(&query->read);
     filter_unref(query->filter);
     buffer_deinit(&query->gathered);
+    version_vector_deinit(&query->before);
     buffer_deinit(&query->name);
     buffer_deinit(&query->producer);
     free(query);
@@ -250,6 +253,37 @@ static void page_prepare_lookup(struct query *query)
                           buffer_bytes(&query->name), page_first_number(query));
 }
 
+// Makes the filter select the numbers from `first` to the page's last. ERR_MEMORY.
+static int page_set_filter(struct query *query, uint64_t first)
+{
+    const struct filter_entry entry = {.text = buffer_bytes(&query->name), .is_exact = true};
+    const struct filter_conditions numbers = {.number_min = first, .number_max = query->page.last};
+    struct filter *filter;
+    struct reason reason;
+    int err = filter_new_with(&entry, 1, &numbers, &filter, &reason);
+    if (err) {
+        return err;
+    }
+    filter_unref(query->filter);
+    query->filter = filter;
+    return 0;
+}
+
+// All numbers of the page are gone, so it takes the last events before them. ERR_MEMORY.
+static int page_skip_gone(struct query *query)
+{
+    int err = page_set_filter(query, 1);
+    if (err) {
+        return err;
+    }
+    query->page.has_skipped = true;
+    read_deinit(&query->read);
+    read_init(&query->read, READ_LAST);
+    query->read.filter = filter_ref(query->filter);
+    query->read.events_max = query->page.events_max;
+    return version_vector_copy(&query->read.upper, &query->before);
+}
+
 // The rows have answered. Positive: the page is empty. ERR_MEMORY.
 static int page_begin_reading(struct query *query)
 {
@@ -262,17 +296,10 @@ static int page_begin_reading(struct query *query)
         page_prepare_lookup(query);
         return 0;
     }
-    const struct filter_entry entry = {.text = buffer_bytes(&query->name), .is_exact = true};
-    const struct filter_conditions numbers = {.number_min = page_first_number(query),
-                                              .number_max = query->page.last};
-    struct filter *filter;
-    struct reason reason;
-    int err = filter_new_with(&entry, 1, &numbers, &filter, &reason);
+    int err = page_set_filter(query, page_first_number(query));
     if (err) {
         return err;
     }
-    filter_unref(query->filter);
-    query->filter = filter;
     err = version_vector_copy(&query->read.upper, store_port_vector(query->session->service->port));
     return err ? err : last_begin_reading(query, number_lookup_id(&query->page.first));
 }
@@ -292,7 +319,7 @@ static int last_begin_gathering(struct query *query)
     }
     query->read.filter = filter_ref(query->filter);
     query->read.slices_only = true;
-    return 0;
+    return query->kind == REQUEST_PAGE ? version_vector_copy(&query->before, &lower) : 0;
 }
 
 // Leaves out the oldest slices while there is too much; the newest stays, however large.
@@ -347,7 +374,12 @@ static int last_advance(struct query *query)
     }
     assert(query->read.kind == READ_CANONICAL);
     int err = last_gather(query);
-    return err == 0 && query->read.done ? 1 : err;
+    if (err || !query->read.done) {
+        return err;
+    }
+    bool is_all_gone = query->kind == REQUEST_PAGE && query->gathered.length == 0 &&
+                       !query->page.has_skipped && page_first_number(query) > 1;
+    return is_all_gone ? page_skip_gone(query) : 1;
 }
 
 static void last_completed(struct query *query)

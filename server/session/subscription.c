@@ -37,6 +37,7 @@ void subscription_free(struct subscription *subscription)
     block_unref(subscription->step.block);
     version_vector_deinit(&subscription->step.passed);
     read_deinit(&subscription->read);
+    kept_notice_deinit(&subscription->notice);
     shared_filter_put(subscription->filter);
     free(subscription);
 }
@@ -321,7 +322,11 @@ static void fill_last(struct subscription *subscription, struct session_item *it
         return;
     }
     head->kind = REPLY_ERROR;
-    head->cursor = session_cursor(session);
+    if (subscription->error != WIRE_GONE) {
+        head->cursor = session_cursor(session);
+    } else if (subscription->read.gone.covers_filter) {
+        head->cursor = encode_cursor(subscription);
+    }
     head->error.code = subscription->error;
     buffer_clear(&session->item_text);
     if (buffer_append(&session->item_text, bytes_of_text(subscription->error_text.text)) == 0) {
@@ -351,6 +356,14 @@ static bool take_item(struct subscription *subscription, struct session_item *it
     if (subscription->is_caught_up_due) {
         subscription->is_caught_up_due = false;
         fill_mark(subscription, MARK_CAUGHT_UP, item_out);
+        return true;
+    }
+    if (subscription->is_gone_due) {
+        fill_mark(subscription, MARK_GONE, item_out);
+        if (subscription_fill_gone(subscription, &item_out->head.mark.gone)) {
+            subscription_fail(subscription, WIRE_BUSY, "out of memory");
+            return false;
+        }
         return true;
     }
     if (take_events(subscription, item_out)) {
@@ -398,7 +411,7 @@ bool subscription_take(struct subscription *subscription, struct session_item *i
 static bool has_item(const struct subscription *subscription)
 {
     if (subscription->state == SUBSCRIPTION_OVER || subscription->is_subscribed_due ||
-        subscription->is_caught_up_due) {
+        subscription->is_caught_up_due || subscription->is_gone_due) {
         return true;
     }
     if (subscription->is_frontier_due || subscription->is_waiting_due) {

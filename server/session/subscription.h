@@ -5,6 +5,7 @@
 
 #include "proto/base/list.h"
 #include "proto/model/event_id.h"
+#include "proto/model/kept_notice.h"
 #include "proto/model/reply.h"
 #include "proto/model/request.h"
 #include "server/session/number_lookup.h"
@@ -29,6 +30,7 @@ struct subscription_step {
     struct block *block;          // NULL if there is none
     struct version_vector passed; // the cursor rises by it
     uint64_t ordinal_next;        // LIVE
+    uint64_t gone_serial;         // the block has no event that a removal up to this serial takes
     struct instant since;         // when it came
 };
 
@@ -62,6 +64,7 @@ struct subscription {
     struct version_vector upper;  // REPLAY, and LIVE where it reads: up to here
     struct version_vector ahead;  // a start beyond what is here: what it covers is not delivered
     uint64_t ordinal_next;        // LIVE
+    uint64_t gone_serial;         // removals and losses up to this serial need no notice
     uint64_t delivered;
     uint64_t passed;
     uint64_t passed_told;
@@ -92,12 +95,14 @@ struct subscription {
     // due
     bool is_subscribed_due;
     bool is_caught_up_due;
+    bool is_gone_due; // the notice is in `read.gone`, and nothing is read until it is taken
     bool is_heartbeat_due;
     bool is_progress_due;
     bool is_frontier_due;
     bool is_waiting_due;
-    bool is_live_due;       // the next chunk may hold something
-    bool is_recent_missing; // it is not cached: to be read
+    bool is_live_due;          // the next chunk may hold something
+    bool is_recent_missing;    // it is not cached: to be read
+    struct kept_notice notice; // the last MARK_GONE points into it
     struct duration heartbeat_every;
     struct timer heartbeat;
     struct instant last_sent;
@@ -185,6 +190,18 @@ int start_read(struct read *read, enum start_kind kind, struct event_id id, uint
                const struct version_vector *upper) MUST_CHECK;
 void subscription_begin(struct subscription *subscription);   // once `after` is covered
 void subscription_started(struct subscription *subscription); // a read of the start is back
+
+// removed events
+// Returns true if it has launched a check that must come back before the replay begins.
+bool subscription_check_gone_first(struct subscription *subscription);
+// Takes the report of a read that is back. Returns true if it says that events are gone: then the
+// mark is due, or the subscription has failed.
+bool subscription_note_gone(struct subscription *subscription);
+// Fills the notice of a MARK_GONE. ERR_MEMORY.
+int subscription_fill_gone(struct subscription *subscription,
+                           struct gone_notice *notice_out) MUST_CHECK;
+// Whether a removal that came after the waiting step was read may take one of its events.
+bool subscription_step_is_stale(struct subscription *subscription);
 
 // replay
 void subscription_begin_replay(struct subscription *subscription);

@@ -143,7 +143,8 @@ void subscription_idle_expired(struct timer *timer)
 
 void subscription_read_next(struct subscription *subscription)
 {
-    if (subscription->is_reading || subscription->is_read_done || subscription->step.block) {
+    if (subscription->is_reading || subscription->is_read_done || subscription->step.block ||
+        subscription->is_gone_due) {
         return;
     }
     if (!wants_step(subscription)) {
@@ -155,6 +156,8 @@ void subscription_read_next(struct subscription *subscription)
     }
     if (take_place(subscription)) {
         subscription->place_steps++;
+        subscription->read.tells_gone = true;
+        subscription->read.gone_serial = subscription->gone_serial;
         subscription_launch(subscription);
     }
 }
@@ -171,6 +174,7 @@ static void keep_step(struct subscription *subscription)
         step->block = read->block;
         step->passed = read->vector;
         step->ordinal_next = ordinal_next;
+        step->gone_serial = read->gone_checked;
         read->block = NULL;
         read->vector = passed;
         version_vector_clear(&read->vector);
@@ -189,6 +193,9 @@ static void step_completed(struct subscription *subscription)
     struct read *read = &subscription->read;
     if (read->result < 0) {
         subscription_fail(subscription, wire_error_of(read->result), read->reason.text);
+        return;
+    }
+    if (subscription_note_gone(subscription)) {
         return;
     }
     subscription->is_read_done = read->done;
@@ -236,6 +243,11 @@ void subscription_drop_step(struct subscription *subscription)
 
 bool subscription_take_step(struct subscription *subscription, struct session_item *item_out)
 {
+    if (subscription_step_is_stale(subscription)) {
+        rewind_step(subscription);
+        subscription->is_rewound = false; // the session is asking now, so it is read again at once
+        return false;
+    }
     struct subscription_step *step = &subscription->step;
     struct block *block = step->block;
     bool has_system = subscription->is_everything && block_has_system(block, 0);
@@ -323,6 +335,9 @@ int subscription_prepare_replay(struct subscription *subscription)
 
 void subscription_begin_replay(struct subscription *subscription)
 {
+    if (subscription_check_gone_first(subscription)) {
+        return;
+    }
     subscription->is_subscribed_due = true;
     if (subscription->is_stable) {
         if (subscription_bound_upper(subscription) ||

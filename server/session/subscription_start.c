@@ -77,6 +77,8 @@ static void number_found(struct subscription *subscription)
     struct event_id id = number_lookup_id(&subscription->start_rows);
     if (subscription->read.result < 0) {
         subscription_begin_replay(subscription); // without rows, the filter reads all of the log
+    } else if (number_lookup_is_gone(&subscription->start_rows)) {
+        subscription_begin_replay(subscription); // it must meet the removal, to tell of it
     } else if (event_id_is_none(id)) {
         begin_at_end(subscription);
     } else {
@@ -84,11 +86,20 @@ static void number_found(struct subscription *subscription)
     }
 }
 
+// Whether the start names no place that the client may have seen before.
+static bool is_fresh(const struct subscription *subscription)
+{
+    enum start_kind start = subscription->start;
+    return start == START_END || start == START_AT_TIME || start == START_LAST ||
+           (start == START_BEGINNING && subscription->number_min == 0);
+}
+
 void subscription_begin(struct subscription *subscription)
 {
     const struct service *service = subscription->session->service;
     subscription->state = SUBSCRIPTION_STARTING;
     subscription->ordinal_next = service->ordinal + 1;
+    subscription->gone_serial = is_fresh(subscription) ? store_port_gone_serial(service->port) : 0;
     if (version_vector_copy(&subscription->upper, store_port_vector(service->port))) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return;
@@ -136,6 +147,12 @@ void subscription_started(struct subscription *subscription)
     }
     if (read->result < 0) {
         subscription_fail(subscription, wire_error_of(read->result), read->reason.text);
+        return;
+    }
+    if (read->is_gone_check) {
+        if (!subscription_note_gone(subscription)) {
+            subscription_begin_replay(subscription);
+        }
         return;
     }
     if (read->kind == READ_LAST && !read->done) {

@@ -101,6 +101,7 @@ unit_tests += {
       'session/service_access',
       'session/service_conditions',
       'session/service_interleaving',
+      'session/service_gone',
       'session/service_numbers',
       'session/service_produce',
       'session/service_query',

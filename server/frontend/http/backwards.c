@@ -88,9 +88,9 @@ int http_backwards_take_page(struct http_backwards *backwards, struct bytes slic
     if (oldest == 0 || backwards->count > asked) {
         return ERR_INVALID;
     }
-    // An empty page means that the cluster has given up these events as lost.
+    // A page skips numbers that are gone, so it is empty only if no older event is left.
     bool is_empty = slices.length == 0;
-    backwards->next = is_empty ? backwards->next - lesser_of(asked, backwards->next) : oldest - 1;
+    backwards->next = is_empty ? 0 : oldest - 1;
     backwards->left -= backwards->count;
     uint64_t fitting = is_empty ? asked : backwards->count * PAGE_BYTES_WANTED / slices.length;
     backwards->page_events =

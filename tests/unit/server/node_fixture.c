@@ -226,6 +226,15 @@ static void merge_cursor(struct stream *stream, struct bytes encoded)
     version_vector_deinit(&cursor);
 }
 
+static void record_gone(struct stream *stream, const struct gone_notice *gone)
+{
+    stream->gone_count++;
+    stream->gone_at = stream->count;
+    stream->gone_flags = gone->flags;
+    snprintf(stream->gone_names, sizeof stream->gone_names, "%.*s", (int)gone->names.length,
+             (const char *)gone->names.data);
+}
+
 static void record_mark(struct stream *stream, const struct reply *head)
 {
     merge_cursor(stream, head->cursor);
@@ -248,7 +257,8 @@ static void record_mark(struct stream *stream, const struct reply *head)
         stream->waiting_for = head->mark.at.actor;
         break;
     case MARK_GONE:
-        ck_abort_msg("the client did not announce FEATURE_GONE");
+        record_gone(stream, &head->mark.gone);
+        break;
     case MARK_MOVED:
         ck_abort_msg("a subscription does not move");
     }
@@ -305,6 +315,9 @@ static void record_stream(struct stream *stream, const struct session_item *item
     case REPLY_ERROR:
         stream->is_over = true;
         stream->error = head->error.code;
+        if (stream->error == WIRE_GONE && head->cursor.length > 0) {
+            merge_cursor(stream, head->cursor);
+        }
         return;
     case REPLY_HELLO:
     case REPLY_PONG:

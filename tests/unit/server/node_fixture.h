@@ -65,6 +65,10 @@ struct stream {
     unsigned slice_deliveries;
     unsigned heartbeats;
     unsigned progresses;
+    unsigned gone_count; // marks; the next three fields describe the last of them
+    size_t gone_at;      // events before it
+    uint32_t gone_flags;
+    char gone_names[48];
     uint64_t frontier;    // of the last mark of it
     uint16_t waiting_for; // actor, of the last mark that says so
 };

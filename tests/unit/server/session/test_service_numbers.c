@@ -25,6 +25,7 @@ static struct {
     size_t with_attributes;
     uint64_t bytes;
     uint64_t start; // the first series' entry in the cursor of SUBSCRIBED
+    unsigned gone_marks;
     struct reply last;
 } seen;
 
@@ -131,6 +132,7 @@ static void receive(void)
     struct session_item item;
     for (node_settle(&fixture); session_take(session, &item); node_settle(&fixture)) {
         seen.last = item.head;
+        seen.gone_marks += item.head.kind == DELIVERY_MARK && item.head.mark.kind == MARK_GONE;
         if (item.block) {
             note_events(&item);
         } else if (item.head.kind == REPLY_SUBSCRIBED) {
@@ -256,6 +258,37 @@ START_TEST(a_page_ends_at_its_number_or_at_the_version)
 }
 END_TEST
 
+// Removes the numbers 11 to 40 of /a, which are in three chunks of 21 events.
+static void remove_11_to_40(void)
+{
+    struct removal removal = {.names = {bytes_of_text("/a"), true}};
+    ck_assert_int_eq(position_add(&removal.position, FIRST_SERIES, 1022, 1084), 0);
+    fixture_remove(&fixture.log, &removal);
+    removal_deinit(&removal);
+    node_settle(&fixture);
+}
+
+START_TEST(numbers_that_are_gone_cause_a_mark_and_pages_skip_them)
+{
+    begin(FEATURE_NUMBERS | FEATURE_GONE);
+    fill();
+    remove_11_to_40();
+    ask(from_number("/a", 20, END_NOW));
+    expect_numbers(41, 60);
+    ck_assert_uint_eq(seen.gone_marks, 1);
+    ask(from_number("/a", 41, END_NOW));
+    expect_numbers(41, 60);
+    ck_assert_uint_eq(seen.gone_marks, 0);
+    ask_page("/a", 42, 5);
+    expect_numbers(41, 42);
+    ask_page("/a", 40, 5);
+    expect_numbers(6, 10);
+    ask_page("/a", 40, 20);
+    expect_numbers(1, 10);
+    end();
+}
+END_TEST
+
 START_TEST(version_tells_the_last_number_and_the_producer)
 {
     begin(FEATURE_NUMBERS);
@@ -358,6 +391,7 @@ int main(void)
     suite_add(suite, a_tail_waits_for_its_first_number);
     suite_add(suite, numbers_need_exactly_one_namespace);
     suite_add(suite, a_page_ends_at_its_number_or_at_the_version);
+    suite_add(suite, numbers_that_are_gone_cause_a_mark_and_pages_skip_them);
     suite_add(suite, version_tells_the_last_number_and_the_producer);
     suite_add(suite, namespaces_come_with_their_versions);
     suite_add(suite, attribute_filters_do_not_see_numbers);

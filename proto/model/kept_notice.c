@@ -1,0 +1,79 @@
+#include "proto/model/kept_notice.h"
+
+void kept_notice_deinit(struct kept_notice *kept)
+{
+    buffer_deinit(&kept->storage);
+    *kept = (struct kept_notice){0};
+}
+
+// Takes over `storage`, which holds the names and then the cursor.
+static void replace(struct kept_notice *kept, struct buffer storage, size_t names_length,
+                    uint32_t flags)
+{
+    buffer_deinit(&kept->storage);
+    kept->storage = storage;
+    kept->notice = (struct gone_notice){
+        .names = bytes_of(storage.data, names_length),
+        .up_to = bytes_of(storage.data + names_length, storage.length - names_length),
+        .flags = flags,
+    };
+}
+
+int kept_notice_set(struct kept_notice *kept, const struct gone_notice *notice)
+{
+    if (notice->names.length == 0) {
+        kept_notice_deinit(kept);
+        return 0;
+    }
+    struct buffer storage = {0};
+    if (buffer_append(&storage, notice->names) || buffer_append(&storage, notice->up_to)) {
+        buffer_deinit(&storage);
+        return ERR_MEMORY;
+    }
+    replace(kept, storage, notice->names.length, notice->flags);
+    return 0;
+}
+
+int kept_notice_make(struct kept_notice *kept, struct bytes names,
+                     const struct version_vector *up_to, uint32_t flags)
+{
+    struct buffer storage = {0};
+    if (buffer_append(&storage, names) || version_vector_encode(up_to, &storage)) {
+        buffer_deinit(&storage);
+        return ERR_MEMORY;
+    }
+    replace(kept, storage, names.length, flags);
+    return 0;
+}
+
+static int merge_encoded(struct version_vector *vector, struct bytes encoded)
+{
+    struct version_vector decoded = {0};
+    int err = version_vector_decode(&encoded, &decoded);
+    if (err == 0) {
+        err = version_vector_merge(vector, &decoded);
+    }
+    version_vector_deinit(&decoded);
+    return err;
+}
+
+int kept_notice_merge(struct kept_notice *kept, const struct gone_notice *other)
+{
+    if (kept->notice.names.length == 0) {
+        return kept_notice_set(kept, other);
+    }
+    uint32_t flags = kept->notice.flags | other->flags;
+    if (!bytes_equal(kept->notice.names, other->names)) {
+        flags |= GONE_SEVERAL | GONE_PARTLY;
+    }
+    struct version_vector up_to = {0};
+    int err = merge_encoded(&up_to, kept->notice.up_to);
+    if (err == 0) {
+        err = merge_encoded(&up_to, other->up_to);
+    }
+    if (err == 0) {
+        err = kept_notice_make(kept, kept->notice.names, &up_to, flags);
+    }
+    version_vector_deinit(&up_to);
+    return err;
+}

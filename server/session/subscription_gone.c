@@ -1,0 +1,113 @@
+// Tells a subscription's client of removed and lost events. The cache of recent blocks never holds
+// a removed event, so a subscription can pass one only by a read, and the read reports it first.
+// A client with FEATURE_GONE then gets a mark. Other clients would ignore the mark, so they get an
+// error.
+
+#include "proto/base/planted.h"
+#include "proto/base/utf8.h"
+#include "server/session/session.h"
+#include "server/session/subscription.h"
+
+enum { NAMES_SHOWN_MAX = 64, CURSOR_SHOWN_MAX = 48 }; // so that the remedy fits into the text
+
+static bool takes_marks(const struct subscription *subscription)
+{
+    return (subscription->session->features & FEATURE_GONE) != 0;
+}
+
+// The error should come in place of SUBSCRIBED, because an HTTP answer has no other way to a
+// status.
+bool subscription_check_gone_first(struct subscription *subscription)
+{
+    struct read *read = &subscription->read;
+    struct store_port *port = subscription->session->service->port;
+    uint64_t serial = subscription->gone_serial;
+    if (takes_marks(subscription) || read->is_gone_check ||
+        serial >= store_port_gone_serial(port) ||
+        !store_port_may_be_gone(port, subscription->filter->filter, &subscription->cursor,
+                                &subscription->upper, &serial)) {
+        return false;
+    }
+    read_deinit(read);
+    read_init(read, READ_CANONICAL);
+    read->filter = filter_ref(subscription->filter->filter);
+    read->tells_gone = true;
+    read->is_gone_check = true;
+    read->gone_serial = subscription->gone_serial;
+    if (subscription_bound_upper(subscription) ||
+        version_vector_copy(&read->lower, &subscription->cursor) ||
+        version_vector_copy(&read->upper, &subscription->upper)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else {
+        subscription_launch(subscription);
+    }
+    return true;
+}
+
+// Says which events are gone, as in "events of /a up to @9.1 are gone".
+static void describe(const struct gone_report *report, struct reason *text_out)
+{
+    struct buffer cursor = {0};
+    bool has_cursor =
+        version_vector_format(&report->up_to, &cursor) == 0 && cursor.length <= CURSOR_SHOWN_MAX;
+    bool is_cut = report->names.length > NAMES_SHOWN_MAX;
+    reason_set(
+        text_out, 0, "%sevents of %.*s%s%s%s%.*s are %s",
+        report->flags & GONE_PARTLY ? "some " : "",
+        is_cut ? NAMES_SHOWN_MAX : (int)report->names.length, (const char *)report->names.data,
+        is_cut ? "..." : "", report->flags & GONE_SEVERAL ? " and other namespaces" : "",
+        has_cursor ? " up to " : "", has_cursor ? (int)cursor.length : 0,
+        has_cursor ? (const char *)cursor.data : "", report->flags & GONE_LOST ? "lost" : "gone");
+    utf8_clean(text_out->text);
+    buffer_deinit(&cursor);
+}
+
+// The error's cursor passes the removal only if that skips no surviving event.
+static void fail_with_gone(struct subscription *subscription)
+{
+    const struct gone_report *report = &subscription->read.gone;
+    struct reason events;
+    struct reason text;
+    if (report->covers_filter) {
+        subscription_pass(subscription, &report->up_to);
+    }
+    describe(report, &events);
+    reason_set(&text, 0, "%s: to read the remaining events, use on-gone=continue%s", events.text,
+               report->covers_filter ? " or start after them" : "");
+    subscription_fail(subscription, WIRE_GONE, text.text);
+}
+
+bool subscription_note_gone(struct subscription *subscription)
+{
+    subscription->gone_serial = subscription->read.gone_serial;
+    if (subscription->read.gone.names.length == 0) {
+        return false;
+    }
+    if (takes_marks(subscription)) {
+        subscription->is_gone_due = true;
+        subscription_advance(subscription);
+    } else {
+        fail_with_gone(subscription);
+    }
+    return true;
+}
+
+int subscription_fill_gone(struct subscription *subscription, struct gone_notice *notice_out)
+{
+    const struct gone_report *report = &subscription->read.gone;
+    subscription->is_gone_due = false;
+    int err = kept_notice_make(&subscription->notice, buffer_bytes(&report->names), &report->up_to,
+                               report->flags);
+    *notice_out = subscription->notice.notice;
+    return err;
+}
+
+bool subscription_step_is_stale(struct subscription *subscription)
+{
+    struct store_port *port = subscription->session->service->port;
+    struct subscription_step *step = &subscription->step;
+    return step->gone_serial < store_port_gone_serial(port) &&
+           !IS_PLANTED(PLANTED_CACHE_KEEPS_GONE) &&
+           store_port_may_be_gone(port, subscription->filter->filter, &subscription->cursor,
+                                  &step->passed, &step->gone_serial);
+}

@@ -1,0 +1,158 @@
+// A subscription never passes removed events in silence, and never delivers them.
+
+#include "server/session/session.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/server/node_fixture.h"
+
+static struct node_fixture fixture;
+static struct client client;
+
+static const char *const PATTERNS[] = {NULL, "/kind0/*", "/kind1/*"};
+enum { PATTERNS_COUNT = 3, UNTOUCHED = 2 }; // the tests remove "/kind0/**"
+
+static void begin(uint32_t features)
+{
+    node_fixture_init(&fixture, test_seed());
+    client_open(&client, &fixture);
+    session_set_features(client.session, FEATURE_CHUNKS | FEATURE_LZ4 | features);
+    fixture_produce(&fixture.log, 100);
+    node_settle(&fixture);
+}
+
+static void end(void)
+{
+    client_close(&client);
+    node_fixture_deinit(&fixture);
+}
+
+static void remove_kind0(void)
+{
+    fixture_remove_held(&fixture.log, "/kind0/**");
+    node_settle(&fixture);
+}
+
+static struct stream *subscribe_at_empty_cursor(uint64_t id, const char *pattern)
+{
+    struct request request = subscribe_request(id, pattern);
+    request.subscribe.start = START_AT_CURSOR;
+    request.subscribe.start_cursor = bytes_of_text("\x80");
+    return client_subscribe(&client, &request);
+}
+
+static void subscribe_all(void)
+{
+    for (unsigned i = 0; i < PATTERNS_COUNT; i++) {
+        struct request request = subscribe_request(1 + i, PATTERNS[i]);
+        client_subscribe(&client, &request);
+    }
+}
+
+// Each has had a mark if the removal concerns it, and no removed event from `seen` on.
+static void check_all(const size_t *seen)
+{
+    for (unsigned i = 0; i < PATTERNS_COUNT; i++) {
+        const struct stream *stream = client_stream(&client, 1 + i);
+        ck_assert_uint_eq(stream->error, 0);
+        ck_assert_uint_eq(stream->gone_count, i != UNTOUCHED);
+        ck_assert_uint_eq(stream->gone_at, i != UNTOUCHED ? seen[i] : 0);
+        for (size_t k = seen[i]; k < stream->count; k++) {
+            ck_assert_ptr_null(strstr(stream->events[k].name, "/kind0/"));
+        }
+    }
+    stream_check(client_stream(&client, 1 + UNTOUCHED), &fixture.log, PATTERNS[UNTOUCHED], NULL, 0);
+}
+
+START_TEST(a_cursor_gets_a_mark_and_a_fresh_start_does_not)
+{
+    begin(FEATURE_GONE);
+    remove_kind0();
+    struct request request = subscribe_request(9, NULL);
+    const struct stream *fresh = client_subscribe(&client, &request);
+    for (unsigned i = 0; i < PATTERNS_COUNT; i++) {
+        subscribe_at_empty_cursor(1 + i, PATTERNS[i]);
+    }
+    client_run(&client);
+    check_all((size_t[PATTERNS_COUNT]){0});
+    ck_assert_str_eq(client_stream(&client, 1)->gone_names, "/kind0/**");
+    stream_check(client_stream(&client, 1), &fixture.log, NULL, NULL, 0);
+    ck_assert_uint_eq(fresh->gone_count, 0);
+    stream_check(fresh, &fixture.log, NULL, NULL, 0);
+    end();
+}
+END_TEST
+
+START_TEST(a_step_that_waits_is_read_again)
+{
+    begin(FEATURE_GONE);
+    subscribe_all();
+    client_receive(&client, PATTERNS_COUNT); // SUBSCRIBED
+    node_settle(&fixture);
+    remove_kind0();
+    client_run(&client);
+    check_all((size_t[PATTERNS_COUNT]){0});
+    stream_check(client_stream(&client, 1), &fixture.log, NULL, NULL, 0);
+    end();
+}
+END_TEST
+
+START_TEST(live_blocks_that_wait_are_dropped)
+{
+    size_t seen[PATTERNS_COUNT];
+    begin(FEATURE_GONE);
+    subscribe_all();
+    client_run(&client);
+    for (unsigned i = 0; i < PATTERNS_COUNT; i++) {
+        seen[i] = client_stream(&client, 1 + i)->count;
+    }
+    for (unsigned i = 0; i < 5; i++) {
+        fixture_produce(&fixture.log, 20);
+        node_settle(&fixture);
+    }
+    remove_kind0();
+    client_run(&client);
+    check_all(seen);
+    end();
+}
+END_TEST
+
+START_TEST(a_subscription_that_has_caught_up_is_not_disturbed)
+{
+    begin(0);
+    struct request request = subscribe_request(1, NULL);
+    const struct stream *stream = client_subscribe(&client, &request);
+    client_run(&client);
+    remove_kind0();
+    fixture_produce(&fixture.log, 20);
+    client_run(&client);
+    ck_assert(!stream->is_over);
+    ck_assert_uint_eq(stream->count, 120);
+    end();
+}
+END_TEST
+
+START_TEST(an_older_client_gets_an_error_whose_cursor_skips_no_survivor)
+{
+    begin(0);
+    remove_kind0();
+    for (unsigned i = 0; i < PATTERNS_COUNT; i++) {
+        const struct stream *stream = subscribe_at_empty_cursor(1 + i, PATTERNS[i]);
+        client_run(&client);
+        ck_assert_uint_eq(stream->error, i == UNTOUCHED ? 0 : WIRE_GONE);
+        ck_assert_int_eq(stream->is_subscribed, i == UNTOUCHED);
+    }
+    ck_assert_uint_eq(client_stream(&client, 1)->cursor.count, 0);
+    ck_assert_uint_eq(version_vector_get(&client_stream(&client, 2)->cursor, 1), 100);
+    end();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("service_gone");
+    suite_add(suite, a_cursor_gets_a_mark_and_a_fresh_start_does_not);
+    suite_add(suite, a_step_that_waits_is_read_again);
+    suite_add(suite, live_blocks_that_wait_are_dropped);
+    suite_add(suite, a_subscription_that_has_caught_up_is_not_disturbed);
+    suite_add(suite, an_older_client_gets_an_error_whose_cursor_skips_no_survivor);
+    return check_main(suite);
+}
