@@ -39,6 +39,7 @@ static const char *status_text(unsigned status)
         {405, "Method Not Allowed"},
         {408, "Request Timeout"},
         {409, "Conflict"},
+        {410, "Gone"},
         {412, "Precondition Failed"},
         {413, "Content Too Large"},
         {415, "Unsupported Media Type"},
@@ -197,7 +198,7 @@ struct http_problem http_problem_of(enum wire_error code)
         [WIRE_SHUTTING_DOWN] = 503,    [WIRE_BUSY] = 503,
         [WIRE_UNSUPPORTED] = 501,      [WIRE_NOT_MEMBER] = 503,
         [WIRE_DENIED] = 403,           [WIRE_NO_LEADER] = 503,
-        [WIRE_NEEDS_UPGRADE] = 501,
+        [WIRE_NEEDS_UPGRADE] = 501,    [WIRE_GONE] = 410,
     };
     unsigned status = code < sizeof statuses / sizeof *statuses ? statuses[code] : 0;
     return (struct http_problem){.status = status != 0 ? status : 500,

@@ -93,6 +93,18 @@ static int read_order(struct reading *reading)
                : refuse_read(reading, "order: it is arrival or stable");
 }
 
+// The session's features decide whether removed events cause a mark or an error.
+static int read_on_gone(struct reading *reading)
+{
+    const struct http_parameter *on_gone = http_parameter_find(reading->target, "on-gone");
+    bool continues = on_gone != NULL && bytes_are(on_gone->value, "continue");
+    if (on_gone != NULL && !continues && !bytes_are(on_gone->value, "fail")) {
+        return refuse_read(reading, "on-gone: it is continue or fail");
+    }
+    session_set_features(reading->http->session, FEATURE_NUMBERS | (continues ? FEATURE_GONE : 0));
+    return 0;
+}
+
 // --- Where it starts and ends ------------------------------------------------------------------
 
 // Takes the cursor off the front of a server-sent event's id, which may have more behind a dot; so
@@ -297,6 +309,9 @@ int http_read(struct http *http, struct http_request *asked)
         .subscribe = &request.subscribe,
     };
     int err = read_numbers(&reading, &asked->head);
+    if (err == 0) {
+        err = read_on_gone(&reading);
+    }
     if (err == 0) {
         err = read_request(&reading, asked);
     }

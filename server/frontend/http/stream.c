@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
+#include "proto/model/kept_notice.h"
 #include "proto/model/slice.h"
 #include "proto/text/event_text.h"
 #include "server/frontend/http/answer.h"
@@ -35,6 +36,7 @@ struct http_stream {
     uint64_t events_since_cursor; // written since the last cursor line
     uint64_t bytes_since_cursor;
     bool has_events;
+    struct kept_notice gone;          // a JSON document tells all its notices as one, at its end
     struct http_backwards *backwards; // NULL: the events come from a subscription
 
     // What is being written.
@@ -88,6 +90,7 @@ void http_stream_end(struct http *http)
         version_vector_deinit(&stream->cursor);
         buffer_deinit(&stream->end);
         block_unref(stream->block);
+        kept_notice_deinit(&stream->gone);
         http_backwards_free(stream->backwards);
         free(stream);
     }
@@ -133,6 +136,48 @@ static void put_id(const struct http_stream *stream, struct json_writer *to)
     }
 }
 
+// Writes the keys of a notice, without braces.
+static void put_notice(const struct http_stream *stream, const struct gone_notice *notice,
+                       struct json_writer *to)
+{
+    struct version_vector up_to = {0};
+    struct bytes encoded = notice->up_to;
+    json_write_field(to, "\"names\":", notice->names);
+    json_write(to, ",\"up_to\":\"");
+    if (to->err == 0) {
+        to->err = version_vector_decode(&encoded, &up_to);
+    }
+    if (to->err == 0) {
+        to->err = cursor_format(stream->mark, &up_to, to->out);
+    }
+    json_write_format(to, "\",\"partial\":%s,\"lost\":%s,\"others\":%s",
+                      notice->flags & GONE_PARTLY ? "true" : "false",
+                      notice->flags & GONE_LOST ? "true" : "false",
+                      notice->flags & GONE_SEVERAL ? "true" : "false");
+    version_vector_deinit(&up_to);
+}
+
+static void put_gone(struct http_stream *stream, const struct gone_notice *notice,
+                     struct json_writer *to)
+{
+    if (to->err != 0) {
+        return;
+    }
+    if (stream->options.format == HTTP_JSON) {
+        to->err = kept_notice_merge(&stream->gone, notice);
+        return;
+    }
+    bool is_sse = stream->options.format == HTTP_SSE;
+    if (is_sse) {
+        put_id(stream, to);
+    }
+    json_write(to, is_sse ? "\nevent: gone\ndata: {" : "{\"mark\":\"gone\",");
+    put_notice(stream, notice, to);
+    json_write(to, ",");
+    put_cursor_key(stream, to);
+    json_write(to, is_sse ? "\n" : "");
+}
+
 enum place { PLACE_ON_THE_WAY, PLACE_CAUGHT_UP, PLACE_END };
 
 static void put_place(struct http_stream *stream, enum place place, struct json_writer *to)
@@ -147,6 +192,11 @@ static void put_place(struct http_stream *stream, enum place place, struct json_
         put_cursor_key(stream, to);
     } else if (stream->options.format == HTTP_JSON) {
         json_write(to, place == PLACE_END ? "]," : "\n"); // white space means nothing there
+        if (place == PLACE_END && stream->gone.notice.names.length > 0) {
+            json_write(to, "\"gone\":{");
+            put_notice(stream, &stream->gone.notice, to);
+            json_write(to, "},");
+        }
         if (place == PLACE_END) {
             put_cursor_key(stream, to);
         }
@@ -380,8 +430,25 @@ static void take_mark(struct http *http, const struct reply *reply)
         put_place(stream, PLACE_CAUGHT_UP, &to);
     } else if (kind == MARK_HEARTBEAT || kind == MARK_PROGRESS) {
         put_place(stream, PLACE_ON_THE_WAY, &to);
+    } else if (kind == MARK_GONE) {
+        put_gone(stream, &reply->mark.gone, &to);
     }
     http_piece_end(http, &to);
+}
+
+// Answers 410, with the cursor that is past the removed events.
+static void answer_gone(struct http *http, const struct reply *error)
+{
+    struct buffer member = {0};
+    struct http_problem problem = http_problem_of(WIRE_GONE);
+    if (buffer_append(&member, bytes_of_text(",\"cursor\":\"")) == 0 &&
+        http_cursor_append(http, error->cursor, &member) == 0 &&
+        buffer_append(&member, bytes_of("\"", sizeof "\"")) == 0) {
+        problem.members = (const char *)member.data;
+    }
+    http_answer_problem(http, &problem, "%.*s", (int)error->error.text.length,
+                        (const char *)error->error.text.data);
+    buffer_deinit(&member);
 }
 
 static void end_badly(struct http *http, enum wire_error code, struct bytes text)
@@ -463,6 +530,8 @@ void http_stream_take(struct http *http, struct session_item *item)
         take_mark(http, head);
     } else if (head->kind == DELIVERY_END) {
         take_end(http, head);
+    } else if (head->error.code == WIRE_GONE && head->cursor.length > 0 && !http->has_begun) {
+        answer_gone(http, head);
     } else {
         end_badly(http, (enum wire_error)head->error.code, head->error.text);
     }

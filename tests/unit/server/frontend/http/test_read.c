@@ -134,6 +134,37 @@ START_TEST(the_answer_is_the_same_however_it_is_cut)
 }
 END_TEST
 
+START_TEST(a_cursor_before_removed_events_gets_410_or_a_notice)
+{
+    static const char *const notices[][2] = {
+        {"*/*", "{\"mark\":\"gone\",\"names\":\"/a\",\"up_to\":\"c"},
+        {"application/json", "],\"gone\":{\"names\":\"/a\",\"up_to\":\"c"},
+        {"text/event-stream", "\nevent: gone\ndata: {\"names\":\"/a\",\"up_to\":\"c"},
+    };
+    begin();
+    produce(10, 1);
+    store_port_refresh(fixture.log.port);
+    fixture_remove_held(&fixture.log, "/a");
+    node_settle(&fixture);
+    for (unsigned i = 0; i < 3; i++) {
+        char *body = read_whole(NULL, "/events?from=@&on-gone=continue", notices[i][0]);
+        ck_assert_uint_eq(count_of(body, notices[i][1]), 1);
+        ck_assert_uint_eq(count_of(body, "\"namespace\":"), 5);
+        free(body);
+        connect_client(NULL);
+        ask("GET /events%s?from=@ HTTP/1.1\r\nHost: localhost\r\nAccept: %s\r\n\r\n",
+            i == 0 ? "/a" : "", notices[i][0]);
+        ck_assert_int_eq(buffer_append(&client.received, bytes_of("", 1)), 0);
+        const char *answer = (const char *)client.received.data;
+        ck_assert_uint_eq(count_of(answer, "HTTP/1.1 410 Gone"), 1);
+        ck_assert_uint_eq(count_of(answer, "events of /a up to @10.1 are gone"), 1);
+        ck_assert_uint_eq(count_of(answer, "\"cursor\":\"c"), i == 0);
+        native_client_close(&client);
+    }
+    end();
+}
+END_TEST
+
 // More than the first credit of a subscription, and never much of it at a time.
 START_TEST(a_long_read_comes_to_its_end)
 {
@@ -335,6 +366,7 @@ int main(void)
 {
     Suite *suite = suite_create("http_read");
     suite_add(suite, the_answer_is_the_same_however_it_is_cut);
+    suite_add(suite, a_cursor_before_removed_events_gets_410_or_a_notice);
     suite_add(suite, a_long_read_comes_to_its_end);
     suite_add(suite, a_browser_that_is_cut_off_gets_each_event_once);
     suite_add(suite, a_node_that_is_behind_waits_for_the_rest);
