@@ -100,6 +100,7 @@ node_sources = files(
   'durable/coordinators.c',
   'durable/forwards.c',
   'durable/group_deliver.c',
+  'durable/group_gone.c',
   'durable/group_host.c',
   'durable/group_lag.c',
   'durable/group_reader.c',

@@ -80,6 +80,14 @@ void ask_hear_lag(void *context, int err, uint64_t events)
     if (err == 0 || events > 0) {
         subscription_row_set_lag(&letter->rows, events);
     }
+    const struct gone_notice *notice =
+        err == ERR_CLOSED
+            ? NULL
+            : groups_last_notice(letter->attachments->groups, letter->request.subscriptions.name);
+    if (notice && kept_notice_set(&letter->gone, notice)) {
+        letter->error = WIRE_BUSY;
+        reason_set(&letter->reason, 0, TEXT_NO_MEMORY);
+    }
     list_append(&letter->attachments->shown, &letter->link);
     service_wake(letter->attachments->service);
 }

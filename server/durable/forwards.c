@@ -209,7 +209,8 @@ static void take_ask_reply(struct peer_forwards *peer, struct letter *letter,
 {
     bool is_answer = reply->kind == REPLY_SUBSCRIPTIONS &&
                      buffer_append(&letter->rows, reply->subscriptions.rows) == 0 &&
-                     buffer_append(&letter->consumers, reply->subscriptions.consumers) == 0;
+                     buffer_append(&letter->consumers, reply->subscriptions.consumers) == 0 &&
+                     kept_notice_set(&letter->gone, &reply->subscriptions.gone) == 0;
     if (!is_answer) { // it does not know it yet, or cannot say
         buffer_clear(&letter->rows);
         attachments_show(peer->attachments, letter, 0);
@@ -375,6 +376,8 @@ static int take(struct peer_forwards *peer, struct attachment *attachment,
         attachment_say_mark(attachment, LETTER_CAUGHT_UP);
     } else if (reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_MOVED) {
         attachment_say_mark(attachment, LETTER_MOVED);
+    } else if (reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_GONE) {
+        recipient_tell_gone(&attachment->recipient, &reply->mark.gone);
     } else if (reply->kind == DELIVERY_END && reply->end.reason == END_DELETED) {
         end(attachment, END_DELETED, 0, "");
     } else if (reply->kind == DELIVERY_END) {

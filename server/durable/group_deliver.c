@@ -21,7 +21,8 @@ struct redelivery {
     consumer_id consumer;
     uint32_t attempt;
     struct group_run run;
-    struct piece piece; // the run, if it is not to be read
+    struct piece piece;    // the run, if it is not to be read
+    uint64_t piece_serial; // the piece has no event that a removal up to this serial takes
     struct read read;
 };
 
@@ -263,6 +264,35 @@ static void take_back_in_order(struct redelivery *failed)
     }
 }
 
+// Counts the events of the run that its finished read did not find as done.
+static void pass_missing(struct redelivery *redelivery)
+{
+    const struct read *read = &redelivery->read;
+    struct done_range left = range_of(&redelivery->run);
+    struct bytes rest = read->block ? block_bytes(read->block) : (struct bytes){0};
+    while (rest.length > 0) {
+        struct block_run found;
+        block_run_next(read->block->kind, &rest, &found);
+        if (found.first > left.first) {
+            const struct done_range missing = {left.actor, left.first, found.first - 1};
+            host_pass_gone(redelivery->hosting, missing, read->hides_by);
+        }
+        left.first = found.first + found.count;
+    }
+    if (left.first <= left.last) {
+        host_pass_gone(redelivery->hosting, left, read->hides_by);
+    }
+}
+
+static bool has_read_whole_run(const struct redelivery *redelivery)
+{
+    const struct read *read = &redelivery->read;
+    const struct done_range range = range_of(&redelivery->run);
+    return read->result == 0 &&
+           (read->done || version_vector_get(&read->vector, range.actor) >= range.last ||
+            (read->block && read->block->events == redelivery->run.count));
+}
+
 static void redelivered(struct redelivery *redelivery)
 {
     struct hosting *hosting = redelivery->hosting;
@@ -275,6 +305,12 @@ static void redelivered(struct redelivery *redelivery)
     if (redelivery->is_behind || recipient->is_short) {
         return;
     }
+    uint64_t serial =
+        redelivery->piece.block ? redelivery->piece_serial : redelivery->read.hides_by;
+    if (host_may_be_gone(hosting, range_of(&redelivery->run), serial)) {
+        take_back_in_order(redelivery);
+        return;
+    }
     if (redelivery->piece.block) {
         settle(hosting, recipient, redelivery->run.bytes, redelivery->piece.length);
         deliver_piece(hosting, recipient, &redelivery->piece);
@@ -282,13 +318,13 @@ static void redelivered(struct redelivery *redelivery)
         deliver_flush(hosting);
         return;
     }
-    if (redelivery->read.result == 0 && !block && redelivery->read.done) {
-        host_lost(hosting, range_of(&redelivery->run));
-        group_credit(hosting->group, redelivery->consumer, redelivery->run.bytes);
+    if (!has_read_whole_run(redelivery)) {
+        take_back_in_order(redelivery);
         return;
     }
-    if (redelivery->read.result != 0 || !block || block->events != redelivery->run.count) {
-        take_back_in_order(redelivery);
+    pass_missing(redelivery);
+    if (!block) {
+        group_credit(hosting->group, redelivery->consumer, redelivery->run.bytes);
         return;
     }
     settle(hosting, recipient, redelivery->run.bytes, block->length);
@@ -341,7 +377,8 @@ static int prepare(struct redelivery *redelivery)
     if (run->first > 1) {
         err = version_vector_set(&read->lower, run->actor, run->first - 1);
     }
-    read->filter = hosting->system_filter ? filter_ref(hosting->system_filter) : NULL;
+    // Without a filter a read brings no events of the system.
+    read->filter = filter_wants_system(hosting->filter) ? filter_ref(hosting->filter) : NULL;
     read->bytes_max = BLOCK_BYTES_MAX;
     read->slices_only = true;
     return err ? err : version_vector_set(&read->upper, run->actor, run->first + run->count - 1);
@@ -408,6 +445,7 @@ static bool queue(struct hosting *hosting, struct recipient *recipient,
         return false;
     }
     redelivery->piece = *piece;
+    redelivery->piece_serial = hosting->gone_serial;
     redelivery->is_reading = true;
     redelivery->is_read = true;
     list_append(&hosting->redeliveries, &redelivery->link);

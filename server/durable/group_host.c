@@ -21,7 +21,7 @@ static void free_if_idle(struct hosting *hosting)
     }
     list_remove(&hosting->link);
     list_remove(&hosting->ready_link);
-    filter_unref(hosting->system_filter);
+    filter_unref(hosting->filter);
     buffer_deinit(&hosting->definition_text);
     free(hosting);
 }
@@ -69,20 +69,13 @@ static int copy_definition(struct hosting *hosting)
     return err ? err : subscription_definition_decode(&rest, &hosting->definition);
 }
 
-// Without a filter a read brings no events of the system.
 static int make_filter(struct hosting *hosting)
 {
     const struct subscription_definition *definition = &hosting->definition;
-    struct filter *filter;
     struct reason reason;
-    filter_unref(hosting->system_filter);
-    hosting->system_filter = NULL;
-    int err = filter_new(definition->entries, definition->entries_count, &filter, &reason);
-    if (err == 0 && filter_wants_system(filter)) {
-        hosting->system_filter = filter;
-    } else if (err == 0) {
-        filter_unref(filter);
-    }
+    filter_unref(hosting->filter);
+    hosting->filter = NULL;
+    int err = filter_new(definition->entries, definition->entries_count, &hosting->filter, &reason);
     return err;
 }
 
@@ -103,6 +96,7 @@ static int make_group(struct hosting *hosting)
     if (err == 0) {
         hosting->generation = subscription_fold_generation(fold);
         hosting->group = group;
+        hosting->gone_serial = store_port_gone_serial(hosting->groups->service->port);
     }
     return err;
 }
@@ -127,7 +121,7 @@ int host_open(struct durable *durable)
     list_init(&hosting->parkings);
     int err = make_group(hosting);
     if (err) {
-        filter_unref(hosting->system_filter);
+        filter_unref(hosting->filter);
         buffer_deinit(&hosting->definition_text);
         free(hosting);
         return err;
@@ -279,20 +273,6 @@ void host_changed(struct hosting *hosting, const struct position *done)
 }
 
 // --- Consumers ---------------------------------------------------------------------------------
-
-void host_lost(struct hosting *hosting, struct done_range range)
-{
-    struct service *service = hosting->groups->service;
-    uint64_t counted;
-    if (group_ack(hosting->group, 0, &range, service->now, &counted) == GROUP_ACKED) {
-        service_log(service, LOG_WARNING,
-                    "subscription \"%.*s\" skips events %llu to %llu of actor %u, which are lost "
-                    "everywhere",
-                    (int)hosting->durable->name_length, hosting->durable->name,
-                    (unsigned long long)range.first, (unsigned long long)range.last,
-                    (unsigned)range.actor);
-    }
-}
 
 struct recipient *host_recipient(struct hosting *hosting, consumer_id id)
 {
@@ -561,6 +541,7 @@ static void host_turn(struct hosting *hosting)
         return;
     }
     detach_short(hosting);
+    host_watch_gone(hosting);
     run_actions(hosting); // what was said since may make room
     for (int i = 0; i == 0 || reader_has_room(hosting); i++) {
         if (i == HOST_ROUNDS_PER_TURN_MAX) {

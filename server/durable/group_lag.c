@@ -15,6 +15,8 @@ struct lag_count {
     groups_counted *counted;
     void *context;
     struct read read;
+    uint32_t name_length;
+    char name[SUBSCRIPTION_NAME_BYTES_MAX];
 };
 
 static void answer(struct lag_count *count, int err)
@@ -48,12 +50,25 @@ static void count_block(struct lag_count *count, const struct block *block)
     }
 }
 
+// A subscription without consumers has no reader, so `subscriptions show` gets its notice here.
+static void keep_report(struct lag_count *count)
+{
+    struct durable *durable =
+        durable_find(count->groups, bytes_of(count->name, count->name_length));
+    if (durable) {
+        durable_keep_report(durable, &count->read.gone);
+    }
+}
+
 void groups_lag_read(struct read *read)
 {
     struct lag_count *count = container_of(read, struct lag_count, read);
     int err = read->result;
     if (err == 0 && read->block) {
         count_block(count, read->block);
+    }
+    if (read->gone.names.length > 0 && !list_is_empty(&count->link)) {
+        keep_report(count);
     }
     block_unref(read->block);
     read->block = NULL;
@@ -89,6 +104,7 @@ static int prepare(struct lag_count *count, const struct durable *durable)
         int err = subscription_fold_position(durable->fold, &count->done);
         return err ? err : version_vector_copy(&read->lower, &count->done.vector);
     }
+    host_watch_gone(durable->hosting);
     reader_note(durable->hosting);
     int err = group_position(hosting->group, &count->done);
     if (err || hosting->offering.held) {
@@ -116,6 +132,9 @@ void groups_count_lag(struct groups *groups, struct bytes name, groups_counted *
     list_append(&groups->lag_counts, &count->link);
     read_init(&count->read, READ_CANONICAL);
     count->read.bytes_max = BLOCK_BYTES_MAX;
+    count->read.tells_gone = true;
+    count->name_length = durable->name_length;
+    memcpy(count->name, durable->name, durable->name_length);
     int err = prepare(count, durable);
     if (err == 0 && !version_vector_includes(&count->read.lower, held)) {
         err = version_vector_copy(&count->read.upper, held);

@@ -79,9 +79,8 @@ static void reader_open(struct hosting *hosting)
         return;
     }
     session_set_inside(hosting->session);
-    if (all_take_chunks(hosting)) {
-        session_set_features(hosting->session, FEATURE_CHUNKS | FEATURE_LZ4);
-    }
+    uint32_t chunks = all_take_chunks(hosting) ? FEATURE_CHUNKS | FEATURE_LZ4 : 0;
+    session_set_features(hosting->session, FEATURE_GONE | chunks);
     if (subscribe(hosting) != 0) {
         try_again(hosting, "out of memory");
     }
@@ -138,6 +137,31 @@ static void sweep(struct hosting *hosting)
     }
     hosting->sweep_bytes =
         hosting->held_bytes < HELD_BYTES_MAX / 2 ? 2 * hosting->held_bytes : HELD_BYTES_MAX;
+}
+
+const struct version_vector *reader_reach(const struct hosting *hosting)
+{
+    // The group has not passed the block that is being offered.
+    const struct subscription *subscription =
+        hosting->offering.held ? session_subscription(hosting->session, READER_ID) : NULL;
+    if (subscription) {
+        return &subscription->cursor;
+    }
+    return hosting->offering.held ? store_port_vector(hosting->groups->service->port)
+                                  : group_read(hosting->group);
+}
+
+void reader_distrust_held(struct hosting *hosting)
+{
+    hosting->find_held = NULL;
+    LIST_FOR_EACH(&hosting->held, link)
+    {
+        struct held *held = container_of(link, struct held, link);
+        held->is_stale = true;
+        if (held != hosting->offering.held) {
+            drop(hosting, held);
+        }
+    }
 }
 
 void reader_drop_held(struct hosting *hosting)
@@ -322,6 +346,8 @@ static bool take_item(struct hosting *hosting, const struct session_item *item)
         if (item->head.mark.kind == MARK_CAUGHT_UP) {
             hosting->has_caught_up = true;
             go_live(hosting);
+        } else if (item->head.mark.kind == MARK_GONE) {
+            host_tell_gone(hosting, &item->head.mark.gone);
         }
         break;
     case REPLY_ERROR: {
@@ -404,7 +430,7 @@ static bool find_in(struct hosting *hosting, struct held *held, size_t offset,
     struct held_run *found = &hosting->found;
     struct bytes rest = bytes_of(held->block->data + offset, held->end - offset);
     // of a replay blocks hardly overlap, and most are passed over
-    if (event.counter < held->first || event.counter > held->last) {
+    if (held->is_stale || event.counter < held->first || event.counter > held->last) {
         return false;
     }
     while (rest.length > 0) {

@@ -271,12 +271,13 @@ void groups_parking_read(struct read *read)
 {
     struct parking *parking = container_of(read, struct parking, read);
     struct groups *groups = parking->hosting->groups;
-    bool is_read = parking->read.result == 0 && parking->read.block;
-    if (!parking->is_dropped && parking->read.result == STORE_NOT_FOUND) {
-        const struct event_id id = parking->id;
-        host_lost(parking->hosting, (struct done_range){id.actor, id.counter, id.counter});
+    const struct done_range range = {parking->id.actor, parking->id.counter, parking->id.counter};
+    bool is_read = !parking->is_dropped && read->result == 0 && read->block &&
+                   !host_may_be_gone(parking->hosting, range, read->hides_by);
+    if (!parking->is_dropped && read->result == STORE_NOT_FOUND) {
+        host_pass_gone(parking->hosting, range, read->hides_by);
     }
-    if (parking->is_dropped || !is_read || !writer_may_write(groups) || build_parked(parking)) {
+    if (!is_read || !writer_may_write(groups) || build_parked(parking)) {
         block_unref(parking->read.block);
         parking->read.block = NULL;
         parking_end(parking, false);

@@ -627,6 +627,7 @@ static void durable_free(struct durable *durable)
     if (durable) {
         assert(!durable->hosting);
         subscription_fold_free(durable->fold);
+        kept_notice_deinit(&durable->gone);
         free(durable);
     }
 }

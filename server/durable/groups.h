@@ -30,6 +30,7 @@ void groups_turn(struct groups *groups);
 void groups_redelivery_read(struct read *read);
 void groups_parking_read(struct read *read);
 void groups_lag_read(struct read *read);
+void groups_gone_check_read(struct read *read);
 void groups_checkpoint_appended(struct append *append);
 void groups_parking_appended(struct append *append);
 void groups_change_read(struct read *read);
@@ -140,6 +141,13 @@ int groups_look(struct groups *groups, struct bytes name, bool after,
 typedef void groups_counted(void *context, int err, uint64_t events);
 void groups_count_lag(struct groups *groups, struct bytes name, groups_counted *counted,
                       void *context);
+
+// Returns the last notice of removed events that this node has for the subscription, or NULL if
+// there is no such subscription. The notice's names are empty if it has had none.
+const struct gone_notice *groups_last_notice(struct groups *groups, struct bytes name);
+
+// Sends a notice to one consumer. Without memory it is not sent.
+void recipient_tell_gone(struct recipient *recipient, const struct gone_notice *notice);
 
 // Appends the rows of the consumers of a group that is coordinated here (subscription_row.h), in
 // the order in which they came; else none. ERR_MEMORY: a part of them.

@@ -3,7 +3,7 @@
 // groups.c: which subscriptions there are, and changes to them; group_host.c: the life of a group
 // that is coordinated here, its turns and consumers; group_reader.c: what is read for it;
 // group_deliver.c: what goes out; group_writer.c: checkpoints and parked events; group_lag.c: how
-// far it is behind.
+// far it is behind; group_gone.c: removed and lost events.
 #pragma once
 
 #include "proto/base/list.h"
@@ -39,7 +39,9 @@ enum {
 struct durable {
     struct groups *groups;
     struct subscription_fold *fold;
-    struct hosting *hosting; // NULL: not coordinated here
+    struct hosting *hosting;         // NULL: not coordinated here
+    struct kept_notice gone;         // the last notice of removed events
+    struct event_id gone_generation; // that had it
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];
 };
@@ -50,7 +52,8 @@ struct held {
     struct block *block;
     size_t offset; // nothing before it waits any more
     size_t end;
-    size_t bytes; // memory that it is counted with
+    size_t bytes;  // memory that it is counted with
+    bool is_stale; // it may have removed events, so its events are read again when they go out
     // of what was offered of it, the lowest and the highest counter of any actor
     uint64_t first;
     uint64_t last;
@@ -80,7 +83,7 @@ struct hosting {
     struct event_id generation;
     struct subscription_definition definition;
     struct buffer definition_text; // what it points into
-    struct filter *system_filter;  // to read events of the system again; NULL: it wants none
+    struct filter *filter;         // the definition's names, without its conditions
     struct group *group;
     struct list_node recipients;
     struct tree recipients_by_id;
@@ -93,6 +96,7 @@ struct hosting {
 
     // reading
     struct session *session; // NULL: to be opened
+    uint64_t gone_serial;    // the events that were read are checked against removals up to it
     struct instant open_at;  // not before
     uint64_t reader_at_ms;   // timestamp of what it brought last; 0: nothing
     bool has_caught_up;      // the reader; what it brought may wait yet
@@ -159,9 +163,6 @@ void host_mark(struct hosting *hosting);
 void host_close(struct hosting *hosting, uint32_t reason, enum wire_error error, const char *text);
 void host_landed(struct hosting *hosting); // a read or append is back; may free it
 
-// These events are lost everywhere: they are done, nobody can get them.
-void host_lost(struct hosting *hosting, struct done_range range);
-
 struct recipient *host_recipient(struct hosting *hosting, consumer_id id); // NULL: it is gone
 
 // --- group_reader.c ----------------------------------------------------------------------------
@@ -170,6 +171,10 @@ void reader_run(struct hosting *hosting); // takes what there is, as far as the 
 bool reader_has_room(const struct hosting *hosting); // again, for what it had to leave
 void reader_close(struct hosting *hosting);
 void reader_note(struct hosting *hosting); // how far it has come, for whoever asks now
+// Returns a vector that includes every event that the reader has brought.
+const struct version_vector *reader_reach(const struct hosting *hosting);
+// Makes the events that wait go out from the log, and not from the blocks that are held now.
+void reader_distrust_held(struct hosting *hosting);
 // Lets go of blocks of which nothing waits any more.
 void reader_drop_held(struct hosting *hosting);
 
@@ -196,6 +201,24 @@ void writer_close(struct hosting *hosting);
 int writer_event(struct buffer *out, const char *prefix, struct bytes name, struct bytes data,
                  struct bytes attributes) MUST_CHECK;
 bool writer_may_write(const struct groups *groups);
+
+// --- group_gone.c ------------------------------------------------------------------------------
+
+// Looks whether new removals may take events that were read and are not done. Call it before any
+// of them goes out.
+void host_watch_gone(struct hosting *hosting);
+
+// A read that hid by the removals up to `serial` did not find these events. They count as done.
+void host_pass_gone(struct hosting *hosting, struct done_range range, uint64_t serial);
+
+// Whether a removal with a serial above `serial` may take one of these events.
+bool host_may_be_gone(const struct hosting *hosting, struct done_range range, uint64_t serial);
+
+// Keeps the notice for `subscriptions show`, and sends it to the attached consumers.
+void host_tell_gone(struct hosting *hosting, const struct gone_notice *notice);
+
+// Keeps a read's report for `subscriptions show`. Without memory the older notice stays.
+void durable_keep_report(struct durable *durable, const struct gone_report *report);
 
 // --- group_lag.c -------------------------------------------------------------------------------
 

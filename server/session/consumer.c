@@ -639,6 +639,21 @@ static void take_gone(struct consumer *consumer, struct letter *letter)
     free_if_done(consumer);
 }
 
+// Notices cost no credit, so those that wait for a slow client are merged.
+static void take_notice(struct consumer *consumer, struct letter *letter)
+{
+    struct list_node *link = list_last(&consumer->inbox);
+    struct letter *last = link ? container_of(link, struct letter, link) : NULL;
+    if (!(consumer->session->features & FEATURE_GONE) ||
+        (last && last->kind == LETTER_NOTICE &&
+         kept_notice_merge(&last->gone, &letter->gone.notice) == 0)) {
+        letter_free(letter);
+        return;
+    }
+    list_append(&consumer->inbox, &letter->link);
+    make_ready(consumer);
+}
+
 void letters_deliver(struct service *service)
 {
     struct letter *letter;
@@ -659,6 +674,8 @@ void letters_deliver(struct service *service)
             }
         } else if (consumer->is_closed) {
             letter_free(letter);
+        } else if (letter->kind == LETTER_NOTICE) {
+            take_notice(consumer, letter);
         } else {
             list_append(&consumer->inbox, &letter->link);
             make_ready(consumer);

@@ -21,6 +21,7 @@ static size_t letter_bytes(enum letter_kind kind)
     case LETTER_ASSIGNED:
     case LETTER_CAUGHT_UP:
     case LETTER_MOVED:
+    case LETTER_NOTICE:
     case LETTER_ENDED:
     case LETTER_GONE:
         return offsetof(struct letter, request.attach); // behind kind and id
@@ -45,6 +46,7 @@ void letter_free(struct letter *letter)
         buffer_deinit(&letter->text);
         buffer_deinit(&letter->rows);
         buffer_deinit(&letter->consumers);
+        kept_notice_deinit(&letter->gone);
         free(letter);
     }
 }
@@ -212,6 +214,7 @@ static void fill_answer(const struct letter *letter, struct reply *head)
         head->subscriptions.more = letter->more;
         head->subscriptions.rows = buffer_bytes(&letter->rows);
         head->subscriptions.consumers = buffer_bytes(&letter->consumers);
+        head->subscriptions.gone = letter->gone.notice;
     }
 }
 
@@ -232,6 +235,10 @@ void letter_fill(const struct letter *letter, uint64_t delivered, struct reply *
     } else if (letter->kind == LETTER_CAUGHT_UP || letter->kind == LETTER_MOVED) {
         head->kind = DELIVERY_MARK;
         head->mark.kind = letter->kind == LETTER_MOVED ? MARK_MOVED : MARK_CAUGHT_UP;
+    } else if (letter->kind == LETTER_NOTICE) {
+        head->kind = DELIVERY_MARK;
+        head->mark.kind = MARK_GONE;
+        head->mark.gone = letter->gone.notice;
     } else if (letter->kind == LETTER_ENDED) {
         fill_ended(letter, delivered, head);
     } else {

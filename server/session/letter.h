@@ -5,6 +5,7 @@
 #include "proto/base/list.h"
 #include "proto/model/block.h"
 #include "proto/model/farewell.h"
+#include "proto/model/kept_notice.h"
 #include "proto/model/reply.h"
 #include "proto/model/request.h"
 #include "proto/model/uuid.h"
@@ -28,6 +29,7 @@ enum letter_kind {
     LETTER_ASSIGNED,
     LETTER_CAUGHT_UP,
     LETTER_MOVED,
+    LETTER_NOTICE, // of removed or lost events
     LETTER_ENDED,
     LETTER_GONE, // the last: nothing in the first loop knows the consumer any more
     LETTER_ACKED,
@@ -63,6 +65,7 @@ struct letter {
     bool more;
     struct buffer rows; // ANSWERED: what its views point into; ATTACHED: a cursor, the position
     struct buffer consumers; // ANSWERED; to ACCESS: its text
+    struct kept_notice gone; // NOTICE; ANSWERED, to SHOW
 
     // A copy; its views point into `text`. Letters that are made without one (DETACH, and those to
     // the consumer) end behind its id: there is one for each delivery.

@@ -232,6 +232,7 @@ unit_tests += {
       'durable_rights',
       'group_chunks',
       'group_definition',
+      'group_gone',
       'group_order',
       'groups',
     ],

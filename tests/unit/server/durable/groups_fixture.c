@@ -149,6 +149,7 @@ static void taker_say(struct recipient *recipient, struct letter *letter)
         take_events(taker, letter);
     }
     taker->caught_up += letter->kind == LETTER_CAUGHT_UP;
+    taker->notices += letter->kind == LETTER_NOTICE;
     taker->renewed += letter->kind == LETTER_MOVED;
     letter_free(letter);
 }

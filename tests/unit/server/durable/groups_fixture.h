@@ -21,6 +21,7 @@ struct taker {
     uint32_t count;
     uint32_t caught_up;
     uint32_t renewed;
+    uint32_t notices;
     bool is_ended;
     uint32_t end_reason;
     enum wire_error error;

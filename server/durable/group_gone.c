@@ -1,0 +1,159 @@
+// Removed and lost events in a group. The group's reader reports those that it has not brought yet.
+// Events that it has brought stay open until their turn comes. They are then read from the log
+// again, and count as done if the log lacks them. A consumer that has one in flight can therefore
+// still acknowledge it. A read of its own finds the notice for these events.
+
+#include <stdlib.h>
+
+#include "proto/base/planted.h"
+#include "server/durable/groups_state.h"
+
+struct gone_check {
+    struct hosting *hosting;
+    struct event_id generation;
+    struct read read;
+};
+
+// --- Notices -----------------------------------------------------------------------------------
+
+const struct gone_notice *groups_last_notice(struct groups *groups, struct bytes name)
+{
+    struct durable *durable = durable_find(groups, name);
+    if (!durable) {
+        return NULL;
+    }
+    struct event_id generation = subscription_fold_generation(durable->fold);
+    if (event_id_compare(generation, durable->gone_generation) != 0) {
+        kept_notice_deinit(&durable->gone);
+    }
+    return &durable->gone.notice;
+}
+
+void durable_keep_report(struct durable *durable, const struct gone_report *report)
+{
+    if (kept_notice_make(&durable->gone, buffer_bytes(&report->names), &report->up_to,
+                         report->flags) == 0) {
+        durable->gone_generation = subscription_fold_generation(durable->fold);
+    }
+}
+
+void recipient_tell_gone(struct recipient *recipient, const struct gone_notice *notice)
+{
+    struct letter *letter = letter_new(LETTER_NOTICE);
+    if (!letter || kept_notice_set(&letter->gone, notice)) {
+        letter_free(letter);
+        return;
+    }
+    recipient_say(recipient, letter, LETTER_NOTICE);
+}
+
+void host_tell_gone(struct hosting *hosting, const struct gone_notice *notice)
+{
+    struct durable *durable = hosting->durable;
+    if (kept_notice_set(&durable->gone, notice) == 0) {
+        durable->gone_generation = hosting->generation;
+    }
+    if (notice->flags & GONE_LOST) {
+        service_log(hosting->groups->service, LOG_WARNING,
+                    "subscription \"%.*s\" skips events that are lost everywhere",
+                    (int)durable->name_length, durable->name);
+    }
+    LIST_FOR_EACH(&hosting->recipients, link)
+    {
+        recipient_tell_gone(container_of(link, struct recipient, link), notice);
+    }
+}
+
+// --- Events that were read ---------------------------------------------------------------------
+
+static void check_free(struct gone_check *check)
+{
+    read_deinit(&check->read);
+    free(check);
+}
+
+void groups_gone_check_read(struct read *read)
+{
+    struct gone_check *check = container_of(read, struct gone_check, read);
+    struct hosting *hosting = check->hosting;
+    const struct gone_report *report = &read->gone;
+    struct kept_notice kept = {0};
+    if (hosting->durable && event_id_compare(check->generation, hosting->generation) == 0 &&
+        report->names.length > 0 &&
+        kept_notice_make(&kept, buffer_bytes(&report->names), &report->up_to, report->flags) == 0) {
+        host_tell_gone(hosting, &kept.notice);
+    }
+    kept_notice_deinit(&kept);
+    check_free(check);
+    host_landed(hosting);
+}
+
+// Looks for the notice of removals above `serial`. Without memory there is no notice.
+static void check_launch(struct hosting *hosting, const struct version_vector *done,
+                         uint64_t serial)
+{
+    struct gone_check *check = malloc(sizeof *check);
+    if (!check) {
+        return;
+    }
+    check->hosting = hosting;
+    check->generation = hosting->generation;
+    read_init(&check->read, READ_CANONICAL);
+    check->read.filter = filter_ref(hosting->filter);
+    check->read.tells_gone = true;
+    check->read.is_gone_check = true;
+    check->read.gone_serial = serial;
+    if (version_vector_copy(&check->read.lower, done) ||
+        version_vector_copy(&check->read.upper, reader_reach(hosting))) {
+        check_free(check);
+        return;
+    }
+    hosting->in_flight++;
+    service_read(hosting->groups->service, &check->read, READ_OF_GONE_CHECK);
+}
+
+static void check_open_events(struct hosting *hosting)
+{
+    struct store_port *port = hosting->groups->service->port;
+    uint64_t serial = hosting->gone_serial;
+    struct position done = {0};
+    if (group_position(hosting->group, &done)) {
+        position_clear(&done); // without memory, all events count as open
+    }
+    if (store_port_may_be_gone(port, hosting->filter, &done.vector, reader_reach(hosting),
+                               &serial)) {
+        reader_distrust_held(hosting);
+        check_launch(hosting, &done.vector, hosting->gone_serial);
+    }
+    // The store may be ahead of the port, but the reader's next block is checked only up to here.
+    hosting->gone_serial = store_port_gone_serial(port);
+    position_deinit(&done);
+}
+
+void host_watch_gone(struct hosting *hosting)
+{
+    if (hosting->gone_serial < store_port_gone_serial(hosting->groups->service->port) &&
+        !IS_PLANTED(PLANTED_CACHE_KEEPS_GONE)) {
+        check_open_events(hosting);
+    }
+}
+
+void host_pass_gone(struct hosting *hosting, struct done_range range, uint64_t serial)
+{
+    uint64_t counted;
+    if (hosting->gone_serial < serial) {
+        check_open_events(hosting); // before the position passes the removal
+    }
+    (void)group_ack(hosting->group, 0, &range, hosting->groups->service->now, &counted);
+}
+
+bool host_may_be_gone(const struct hosting *hosting, struct done_range range, uint64_t serial)
+{
+    struct store_port *port = hosting->groups->service->port;
+    struct version_entry before = {.actor = range.actor, .counter = range.first - 1};
+    struct version_entry last = {.actor = range.actor, .counter = range.last};
+    const struct version_vector lower = {.entries = &before, .count = range.first > 1};
+    const struct version_vector upper = {.entries = &last, .count = 1};
+    return serial < store_port_gone_serial(port) &&
+           store_port_may_be_gone(port, hosting->filter, &lower, &upper, &serial);
+}

@@ -1,0 +1,134 @@
+// Removed events of a durable subscription count as done, wherever they are, and never come again.
+
+#include "proto/model/removal.h"
+#include "server/durable/groups_state.h"
+#include "tests/unit/server/durable/groups_fixture.h"
+
+static struct cluster_fixture fixture;
+static struct taker taker;
+static uint64_t base; // event n has the counter base + n
+
+static void no_wake(void *context)
+{
+}
+
+// The subscription has ten events, in one chunk.
+static void begin(uint32_t attempts, enum group_key_kind key)
+{
+    struct subscription_definition definition;
+    definition_begin(&definition);
+    definition.attempts = attempts;
+    definition.key = key;
+    groups_open(&fixture);
+    create(&fixture, &definition);
+    produce(&fixture, 10);
+    base = version_vector_get(store_port_vector(fixture.nodes[0].service->port), 1) - 10;
+}
+
+static void remove_events(uint64_t first, uint64_t last)
+{
+    struct removal removal = {.names = {bytes_of_text(EVENTS_SPACE), true}};
+    struct buffer data = {0};
+    struct buffer event = {0};
+    struct store_port *port;
+    ck_assert_int_eq(position_add(&removal.position, 1, base + first, base + last), 0);
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    ck_assert_int_eq(event_append(&event, bytes_of_text(REMOVALS_NAMESPACE), buffer_bytes(&data),
+                                  (struct bytes){0}),
+                     0);
+    const struct append_run run = {.length = (uint32_t)event.length, .count = 1};
+    struct append append = {.kind = APPEND_SYSTEM, .bytes = buffer_bytes(&event), .runs = &run};
+    append.runs_count = append.events = 1;
+    ck_assert_int_eq(store_port_open(fixture.nodes[0].store, no_wake, NULL, &port), 0);
+    store_append(port, &append);
+    store_port_flush(port);
+    cluster_settle(&fixture);
+    store_port_refresh(port);
+    ck_assert_ptr_eq(store_port_take_append(port), &append);
+    store_port_close(port);
+    buffer_deinit(&data);
+    buffer_deinit(&event);
+    removal_deinit(&removal);
+}
+
+// Acknowledges all that comes after the first `skipped` deliveries, and compares their numbers.
+static void expect_rest_and_end(uint32_t skipped, const char *expected)
+{
+    char numbers[64] = "";
+    cluster_pass_ms(&fixture, 10);
+    for (uint32_t i = skipped; i < taker.count; i++) {
+        size_t length = strlen(numbers);
+        snprintf(numbers + length, sizeof numbers - length, "%u ",
+                 (unsigned)(taker.events[i].id.counter - base));
+        ck_assert_uint_eq(taker_ack(&taker, i, 1), 1);
+        cluster_pass_ms(&fixture, 10);
+    }
+    ck_assert_str_eq(numbers, expected);
+    ck_assert_uint_eq(count_lag(&fixture), 0);
+    ck_assert_uint_eq(taker.notices, 1);
+    const struct gone_notice *notice =
+        groups_last_notice(groups_of(&fixture), bytes_of_text(GROUP_NAME));
+    ck_assert(bytes_equal(notice->names, bytes_of_text(EVENTS_SPACE)));
+    struct group_row row = look(&fixture);
+    ck_assert_uint_ge(version_vector_get(&row.position.vector, 1), base + 10);
+    ck_assert_uint_eq(row.counts.parked, 0);
+    position_deinit(&row.position);
+    taker_deinit(&taker);
+    groups_close(&fixture);
+}
+
+START_TEST(events_that_were_not_read_yet_are_passed)
+{
+    begin(0, GROUP_KEY_NONE);
+    remove_events(1, 7);
+    ck_assert_uint_eq(count_lag(&fixture), 3);
+    ck_assert_uint_gt(
+        groups_last_notice(groups_of(&fixture), bytes_of_text(GROUP_NAME))->names.length, 0);
+    taker_attach(&fixture, &taker, 100);
+    expect_rest_and_end(0, "8 9 10 ");
+}
+END_TEST
+
+START_TEST(events_that_wait_do_not_go_out)
+{
+    for (unsigned has_key = 0; has_key < 2; has_key++) {
+        begin(0, has_key ? GROUP_KEY_NAMESPACE : GROUP_KEY_NONE);
+        taker_attach(&fixture, &taker, 2);
+        remove_events(4, 8);
+        expect_rest_and_end(0, "1 2 3 9 10 ");
+    }
+}
+END_TEST
+
+START_TEST(events_in_flight_do_not_come_again)
+{
+    begin(0, GROUP_KEY_NONE);
+    taker_attach(&fixture, &taker, 100);
+    remove_events(3, 8);
+    taker_detach(&taker);
+    taker_deinit(&taker);
+    taker_attach(&fixture, &taker, 100);
+    expect_rest_and_end(0, "1 2 9 10 ");
+}
+END_TEST
+
+START_TEST(a_removed_event_is_not_parked)
+{
+    begin(1, GROUP_KEY_NONE);
+    taker_attach(&fixture, &taker, 100);
+    remove_events(1, 2);
+    ck_assert_uint_eq(taker_ack(&taker, 1, 9), 9);
+    taker_nack(&taker, 0, 0, "no");
+    expect_rest_and_end(10, "");
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("group_gone");
+    suite_add(suite, events_that_were_not_read_yet_are_passed);
+    suite_add(suite, events_that_wait_do_not_go_out);
+    suite_add(suite, events_in_flight_do_not_come_again);
+    suite_add(suite, a_removed_event_is_not_parked);
+    return check_main(suite);
+}
