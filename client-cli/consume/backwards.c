@@ -84,9 +84,9 @@ static int print_page(struct backwards *backwards, const struct weir_result *pag
     if (err != 0) {
         return err;
     }
-    backwards->next = count > 0 ? backwards->expected : backwards->next - asked;
+    backwards->next = count > 0 ? backwards->expected : 0; // a page skips numbers that are gone
     backwards->left -= count;
-    uint32_t more = 2 * (count > 0 ? count : asked);
+    uint32_t more = 2 * count;
     backwards->page_events = more < PAGE_EVENTS_MAX ? more : PAGE_EVENTS_MAX;
     if (backwards->next == 0) {
         (void)pass_gap(backwards, 0);

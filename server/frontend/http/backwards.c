@@ -3,16 +3,19 @@
 
 #include "server/frontend/http/backwards.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 enum { PAGE_EVENTS_MAX = 512, PAGE_BYTES_WANTED = 256 * 1024 };
 
 struct http_backwards {
-    uint64_t next; // the highest number of the next page; 0: no page follows
-    uint64_t left; // events until the limit is reached
+    uint64_t next;     // the highest number of the next page; 0: no page follows
+    uint64_t expected; // the number of the next event, unless it is gone
+    uint64_t left;     // events until the limit is reached
     uint32_t page_events;
     uint32_t count; // entries of `events` that are not taken yet
     struct slice events[PAGE_EVENTS_MAX];
+    uint64_t numbers[PAGE_EVENTS_MAX];
     size_t name_length;
     uint8_t name[];
 };
@@ -44,12 +47,13 @@ void http_backwards_free(struct http_backwards *backwards)
 void http_backwards_set_version(struct http_backwards *backwards, uint64_t version)
 {
     backwards->next = lesser_of(backwards->next, version);
+    backwards->expected = backwards->next;
 }
 
 struct request_page http_backwards_request(const struct http_backwards *backwards)
 {
     return (struct request_page){
-        .name = bytes_of(backwards->name, backwards->name_length),
+        .name = http_backwards_name(backwards),
         .last = backwards->next,
         .events_max = (uint32_t)lesser_of(backwards->page_events, backwards->left),
     };
@@ -64,7 +68,8 @@ static int split_slice(struct http_backwards *backwards, struct slice slice, uin
             return ERR_INVALID;
         }
         const struct event_id id = {.counter = slice.first, .actor = slice.actor};
-        *oldest = lesser_of(*oldest, event_number_or_0(id, &event));
+        backwards->numbers[backwards->count] = event_number_or_0(id, &event);
+        *oldest = lesser_of(*oldest, backwards->numbers[backwards->count]);
         slice.count = 1;
         slice.events = event.encoded;
         backwards->events[backwards->count++] = slice;
@@ -98,12 +103,35 @@ int http_backwards_take_page(struct http_backwards *backwards, struct bytes slic
     return 0;
 }
 
+struct number_gap http_backwards_gap(const struct http_backwards *backwards)
+{
+    if (backwards->count == 0 && (backwards->next > 0 || backwards->left == 0)) {
+        return (struct number_gap){0};
+    }
+    uint64_t number = backwards->count > 0 ? backwards->numbers[backwards->count - 1] : 0;
+    return number < backwards->expected ? (struct number_gap){number + 1, backwards->expected}
+                                        : (struct number_gap){0};
+}
+
+void http_backwards_pass_gap(struct http_backwards *backwards)
+{
+    struct number_gap gap = http_backwards_gap(backwards);
+    assert(gap.last > 0);
+    backwards->expected = gap.first - 1;
+}
+
+struct bytes http_backwards_name(const struct http_backwards *backwards)
+{
+    return bytes_of(backwards->name, backwards->name_length);
+}
+
 bool http_backwards_next(struct http_backwards *backwards, struct slice *slice_out)
 {
-    if (backwards->count == 0) {
+    if (backwards->count == 0 || http_backwards_gap(backwards).last > 0) {
         return false;
     }
     *slice_out = backwards->events[--backwards->count];
+    backwards->expected = backwards->numbers[backwards->count] - 1;
     return true;
 }
 

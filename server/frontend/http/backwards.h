@@ -20,7 +20,20 @@ struct request_page http_backwards_request(const struct http_backwards *backward
 // Takes the slices of that page, which must stay until its last event was taken. ERR_INVALID.
 int http_backwards_take_page(struct http_backwards *backwards, struct bytes slices) MUST_CHECK;
 
-// Takes the newest remaining event of the page, as a slice of its own. False: none remains.
+// Numbers whose events are removed or lost. `last` is 0 if there is no such number.
+struct number_gap {
+    uint64_t first;
+    uint64_t last;
+};
+
+// Returns the numbers that are missing before the next event, or before the end.
+struct number_gap http_backwards_gap(const struct http_backwards *backwards);
+void http_backwards_pass_gap(struct http_backwards *backwards);
+
+struct bytes http_backwards_name(const struct http_backwards *backwards);
+
+// Takes the newest remaining event of the page, as a slice of its own. Returns false if no
+// event remains, or if a gap comes first.
 bool http_backwards_next(struct http_backwards *backwards, struct slice *slice_out);
 
 bool http_backwards_has_events(const struct http_backwards *backwards); // in the current page

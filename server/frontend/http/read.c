@@ -101,6 +101,7 @@ static int read_on_gone(struct reading *reading)
     if (on_gone != NULL && !continues && !bytes_are(on_gone->value, "fail")) {
         return refuse_read(reading, "on-gone: it is continue or fail");
     }
+    reading->options.continues_on_gone = continues;
     session_set_features(reading->http->session, FEATURE_NUMBERS | (continues ? FEATURE_GONE : 0));
     return 0;
 }

@@ -38,6 +38,7 @@ struct http_stream {
     bool has_events;
     struct kept_notice gone;          // a JSON document tells all its notices as one, at its end
     struct http_backwards *backwards; // NULL: the events come from a subscription
+    struct number_gap gaps; // backwards, in a JSON document: from the lowest gap to the highest
 
     // What is being written.
     struct block *block; // NULL: nothing
@@ -338,16 +339,101 @@ static void ask_page(struct http *http)
     }
 }
 
+static void end_badly(struct http *http, enum wire_error code, struct bytes text)
+{
+    const struct http_stream *stream = http->kept;
+    if (!http->has_begun) {
+        http_answer_error(http, code, text);
+        return;
+    }
+    struct json_writer to = http_piece(http);
+    if (stream->options.format == HTTP_SSE) {
+        put_retry(http, &to);
+    } else if (stream->options.format == HTTP_NDJSON) {
+        json_write_format(
+            &to, "{\"mark\":\"error\",\"type\":\"%s\",\"detail\":", http_problem_of(code).type);
+        json_write_string(&to, text);
+        json_write(&to, stream->backwards == NULL ? "," : "}\n");
+        if (stream->backwards == NULL) {
+            put_cursor_key(stream, &to);
+        }
+    }
+    http_piece_end(http, &to);
+    if (stream->options.format == HTTP_SSE) {
+        http_end(http);
+    } else {
+        http_cut(http);
+    }
+}
+
+// Writes the keys of a notice about numbers, without braces.
+static void put_gap_keys(const struct http_stream *stream, struct number_gap gap,
+                         struct json_writer *to)
+{
+    json_write_field(to, "\"names\":", http_backwards_name(stream->backwards));
+    json_write_format(to, ",\"first_number\":%" PRIu64 ",\"last_number\":%" PRIu64, gap.first,
+                      gap.last);
+}
+
+static void put_gap(struct http_stream *stream, struct json_writer *to)
+{
+    struct number_gap gap = http_backwards_gap(stream->backwards);
+    http_backwards_pass_gap(stream->backwards);
+    stream->gaps.first = gap.first;
+    stream->gaps.last = stream->gaps.last > 0 ? stream->gaps.last : gap.last;
+    if (stream->options.format == HTTP_NDJSON) {
+        json_write(to, "{\"mark\":\"gone\",");
+        put_gap_keys(stream, gap, to);
+        json_write(to, "}\n");
+    }
+}
+
+static void put_pages_end(const struct http_stream *stream, struct json_writer *to)
+{
+    if (stream->options.format == HTTP_JSON && stream->gaps.last > 0) {
+        json_write(to, "],\"gone\":{");
+        put_gap_keys(stream, stream->gaps, to);
+        json_write(to, "}}\n");
+    } else {
+        json_write(to, stream->options.format == HTTP_JSON ? "]}\n" : "{\"mark\":\"end\"}\n");
+    }
+}
+
+static bool is_at_gap(const struct http_stream *stream)
+{
+    return !stream->is_within && http_backwards_gap(stream->backwards).last > 0;
+}
+
+static void fail_at_gap(struct http *http)
+{
+    const struct http_stream *stream = http->kept;
+    struct number_gap gap = http_backwards_gap(stream->backwards);
+    struct reason text;
+    reason_set(&text, 0,
+               "the events with the numbers %" PRIu64 " to %" PRIu64
+               " are gone: to read the remaining events, use on-gone=continue",
+               gap.first, gap.last);
+    end_badly(http, WIRE_GONE, bytes_of_text(text.text));
+}
+
 // Writes a piece of the page. After its last event, asks for the next page or ends the answer.
 static void continue_page(struct http *http)
 {
     struct http_stream *stream = http->kept;
     struct json_writer to = http_piece(http);
     put_events(stream, &to);
+    if (is_at_gap(stream) && !stream->options.continues_on_gone) {
+        http_piece_end(http, &to);
+        fail_at_gap(http);
+        return;
+    }
+    if (is_at_gap(stream)) {
+        put_gap(stream, &to);
+    }
     bool is_written = !stream->is_within && !http_backwards_has_events(stream->backwards);
     bool is_last = is_written && !http_backwards_has_pages(stream->backwards);
     if (is_last) {
-        json_write(&to, stream->options.format == HTTP_JSON ? "]}\n" : "{\"mark\":\"end\"}\n");
+        put_pages_end(stream, &to);
     }
     http_piece_end(http, &to);
     if (is_last) {
@@ -451,33 +537,6 @@ static void answer_gone(struct http *http, const struct reply *error)
     buffer_deinit(&member);
 }
 
-static void end_badly(struct http *http, enum wire_error code, struct bytes text)
-{
-    const struct http_stream *stream = http->kept;
-    if (!http->has_begun) {
-        http_answer_error(http, code, text);
-        return;
-    }
-    struct json_writer to = http_piece(http);
-    if (stream->options.format == HTTP_SSE) {
-        put_retry(http, &to);
-    } else if (stream->options.format == HTTP_NDJSON) {
-        json_write_format(
-            &to, "{\"mark\":\"error\",\"type\":\"%s\",\"detail\":", http_problem_of(code).type);
-        json_write_string(&to, text);
-        json_write(&to, stream->backwards == NULL ? "," : "}\n");
-        if (stream->backwards == NULL) {
-            put_cursor_key(stream, &to);
-        }
-    }
-    http_piece_end(http, &to);
-    if (stream->options.format == HTTP_SSE) {
-        http_end(http);
-    } else {
-        http_cut(http);
-    }
-}
-
 static void take_end(struct http *http, const struct reply *end)
 {
     struct http_stream *stream = http->kept;
@@ -501,6 +560,10 @@ static void take_page(struct http *http, struct block *block)
     if (http_backwards_take_page(stream->backwards, slices) != 0) {
         end_badly(http, WIRE_CORRUPT,
                   bytes_of_text("this node cannot read the events: use another one"));
+        return;
+    }
+    if (is_at_gap(stream) && !stream->options.continues_on_gone) {
+        fail_at_gap(http);
         return;
     }
     if (!http->has_begun) {
