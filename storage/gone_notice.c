@@ -317,3 +317,15 @@ bool store_port_may_be_gone(struct store_port *port, const struct filter *filter
     *serial = search.newest;
     return may_be_gone;
 }
+
+uint64_t store_port_gone_before(struct store_port *port, uint64_t counter)
+{
+    struct gone *gone = &port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    uint64_t serial = gone->state.serial;
+    for (uint32_t i = 0; i < gone->state.ids.count; i++) {
+        serial = gone->state.ids.entries[i].counter < counter ? serial : 0;
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    return serial;
+}

@@ -101,6 +101,9 @@ bool store_port_may_be_gone(struct store_port *port, const struct filter *filter
                             const struct version_vector *lower, const struct version_vector *upper,
                             uint64_t *serial);
 
+// Returns the newest serial if the event of every removal has a lower counter, and otherwise 0.
+uint64_t store_port_gone_before(struct store_port *port, uint64_t counter);
+
 // 0, or the error (ERR_IO, ERR_CORRUPT) after which this store commits nothing any more: the
 // outcome of what was in flight is unknown, the process must end.
 int store_port_fatal(const struct store_port *port);

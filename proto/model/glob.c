@@ -607,7 +607,10 @@ static bool ends_may_overlap(const struct glob *a, const struct glob *b, bool is
             return false;
         }
     }
-    return a->components_count == b->components_count;
+    const struct glob *longer = a->components_count > b->components_count ? a : b;
+    size_t common = (longer == a ? b : a)->components_count;
+    size_t left = longer->components_count - common;
+    return left == 0 || longer->components[is_from_back ? left - 1 : common].is_double_star;
 }
 
 bool glob_may_overlap(const struct glob *a, const struct glob *b)
@@ -644,7 +647,10 @@ bool glob_covers(const struct glob *outer, const struct glob *inner)
     if (outer->is_exact || outer->is_system != inner->is_system) {
         return false;
     }
-    if (outer->is_everything || is_same_pattern(outer, inner)) {
+    if (outer->is_everything || inner->is_everything) {
+        return outer->is_everything;
+    }
+    if (is_same_pattern(outer, inner)) {
         return true;
     }
     size_t last = outer->components_count - 1u;

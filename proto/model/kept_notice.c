@@ -7,8 +7,8 @@ void kept_notice_deinit(struct kept_notice *kept)
 }
 
 // Takes over `storage`, which holds the names and then the cursor.
-static void replace(struct kept_notice *kept, struct buffer storage, size_t names_length,
-                    uint32_t flags)
+static void take_storage(struct kept_notice *kept, struct buffer storage, size_t names_length,
+                         uint32_t flags)
 {
     buffer_deinit(&kept->storage);
     kept->storage = storage;
@@ -30,7 +30,7 @@ int kept_notice_set(struct kept_notice *kept, const struct gone_notice *notice)
         buffer_deinit(&storage);
         return ERR_MEMORY;
     }
-    replace(kept, storage, notice->names.length, notice->flags);
+    take_storage(kept, storage, notice->names.length, notice->flags);
     return 0;
 }
 
@@ -42,7 +42,7 @@ int kept_notice_make(struct kept_notice *kept, struct bytes names,
         buffer_deinit(&storage);
         return ERR_MEMORY;
     }
-    replace(kept, storage, names.length, flags);
+    take_storage(kept, storage, names.length, flags);
     return 0;
 }
 

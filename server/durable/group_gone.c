@@ -19,22 +19,28 @@ struct gone_check {
 const struct gone_notice *groups_last_notice(struct groups *groups, struct bytes name)
 {
     struct durable *durable = durable_find(groups, name);
-    if (!durable) {
-        return NULL;
-    }
+    return durable ? &durable->gone.notice : NULL;
+}
+
+// A new generation that starts at the beginning needs no notice of earlier removals. While a start
+// reads the old events, nobody knows which losses were earlier.
+void durable_reset_gone(struct durable *durable)
+{
+    struct store_port *port = durable->groups->service->port;
     struct event_id generation = subscription_fold_generation(durable->fold);
-    if (event_id_compare(generation, durable->gone_generation) != 0) {
-        kept_notice_deinit(&durable->gone);
-    }
-    return &durable->gone.notice;
+    struct position start = {0};
+    bool is_fresh = store_port_ordinal(port) > durable->groups->start_ordinal &&
+                    subscription_fold_position(durable->fold, &start) == 0 &&
+                    start.vector.count == 0;
+    position_deinit(&start);
+    kept_notice_deinit(&durable->gone);
+    durable->told_serial = is_fresh ? store_port_gone_before(port, generation.counter) : 0;
 }
 
 void durable_keep_report(struct durable *durable, const struct gone_report *report)
 {
-    if (kept_notice_make(&durable->gone, buffer_bytes(&report->names), &report->up_to,
-                         report->flags) == 0) {
-        durable->gone_generation = subscription_fold_generation(durable->fold);
-    }
+    (void)!kept_notice_make(&durable->gone, buffer_bytes(&report->names), &report->up_to,
+                            report->flags);
 }
 
 void recipient_tell_gone(struct recipient *recipient, const struct gone_notice *notice)
@@ -50,9 +56,7 @@ void recipient_tell_gone(struct recipient *recipient, const struct gone_notice *
 void host_tell_gone(struct hosting *hosting, const struct gone_notice *notice)
 {
     struct durable *durable = hosting->durable;
-    if (kept_notice_set(&durable->gone, notice) == 0) {
-        durable->gone_generation = hosting->generation;
-    }
+    (void)!kept_notice_set(&durable->gone, notice); // without memory the older notice stays
     if (notice->flags & GONE_LOST) {
         service_log(hosting->groups->service, LOG_WARNING,
                     "subscription \"%.*s\" skips events that are lost everywhere",

@@ -133,6 +133,7 @@ void groups_count_lag(struct groups *groups, struct bytes name, groups_counted *
     read_init(&count->read, READ_CANONICAL);
     count->read.bytes_max = BLOCK_BYTES_MAX;
     count->read.tells_gone = true;
+    count->read.gone_serial = durable->told_serial;
     count->name_length = durable->name_length;
     memcpy(count->name, durable->name, durable->name_length);
     int err = prepare(count, durable);

@@ -83,6 +83,11 @@ static void reader_open(struct hosting *hosting)
     session_set_features(hosting->session, FEATURE_GONE | chunks);
     if (subscribe(hosting) != 0) {
         try_again(hosting, "out of memory");
+        return;
+    }
+    struct subscription *subscription = session_subscription(hosting->session, READER_ID);
+    if (subscription) {
+        subscription->gone_serial = hosting->durable->told_serial; // it has not read yet
     }
 }
 
@@ -331,6 +336,18 @@ static void go_live(struct hosting *hosting)
     }
 }
 
+// A later reader does not repeat the notice, so a consumer that it has ended can attach again.
+static void take_gone(struct hosting *hosting, const struct gone_notice *notice)
+{
+    const struct subscription *subscription = session_subscription(hosting->session, READER_ID);
+    if (subscription) {
+        hosting->durable->told_serial = subscription->gone_serial < hosting->gone_serial
+                                            ? subscription->gone_serial
+                                            : hosting->gone_serial;
+    }
+    host_tell_gone(hosting, notice);
+}
+
 // False: the reader is gone.
 static bool take_item(struct hosting *hosting, const struct session_item *item)
 {
@@ -347,7 +364,7 @@ static bool take_item(struct hosting *hosting, const struct session_item *item)
             hosting->has_caught_up = true;
             go_live(hosting);
         } else if (item->head.mark.kind == MARK_GONE) {
-            host_tell_gone(hosting, &item->head.mark.gone);
+            take_gone(hosting, &item->head.mark.gone);
         }
         break;
     case REPLY_ERROR: {

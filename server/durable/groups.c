@@ -17,6 +17,7 @@ int groups_new(struct service *service, struct groups **groups_out)
         return ERR_MEMORY;
     }
     groups->service = service;
+    groups->start_ordinal = store_port_ordinal(service->port);
     list_init(&groups->hostings);
     list_init(&groups->ready);
     list_init(&groups->changes);
@@ -142,6 +143,9 @@ static int take(struct groups *groups, struct durable *durable,
         bool has_come_second = event_id_compare(holds, event->id) != 0;
         complain(groups, durable_name(durable), has_come_second ? event->id : before,
                  "it creates a subscription that already exists");
+    }
+    if (event_id_compare(subscription_fold_generation(durable->fold), before) != 0) {
+        durable_reset_gone(durable);
     }
     if (!durable->hosting) {
         return 0;

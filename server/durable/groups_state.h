@@ -39,9 +39,9 @@ enum {
 struct durable {
     struct groups *groups;
     struct subscription_fold *fold;
-    struct hosting *hosting;         // NULL: not coordinated here
-    struct kept_notice gone;         // the last notice of removed events
-    struct event_id gone_generation; // that had it
+    struct hosting *hosting; // NULL: not coordinated here
+    struct kept_notice gone; // the last notice of removed events
+    uint64_t told_serial;    // removals up to this serial need no further notice
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];
 };
@@ -137,6 +137,7 @@ struct groups {
     struct list_node lag_counts; // group_lag.c
     uint32_t resting_count;      // of the hostings
     consumer_id consumer_last;
+    uint64_t start_ordinal; // of the log when the node started
     bool is_over;
 };
 
@@ -216,6 +217,9 @@ bool host_may_be_gone(const struct hosting *hosting, struct done_range range, ui
 
 // Keeps the notice for `subscriptions show`, and sends it to the attached consumers.
 void host_tell_gone(struct hosting *hosting, const struct gone_notice *notice);
+
+// Forgets the notices of the generation before. Call it when the generation has changed.
+void durable_reset_gone(struct durable *durable);
 
 // Keeps a read's report for `subscriptions show`. Without memory the older notice stays.
 void durable_keep_report(struct durable *durable, const struct gone_report *report);

@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/base/utf8.h"
 #include "proto/model/format.h"
 #include "proto/model/request_type.h"
 #include "proto/model/rights.h"
@@ -639,19 +640,41 @@ static void take_gone(struct consumer *consumer, struct letter *letter)
     free_if_done(consumer);
 }
 
+// A client without FEATURE_GONE would ignore the mark.
+static void end_with_gone(struct consumer *consumer, const struct gone_notice *notice)
+{
+    enum { NAMES_SHOWN_MAX = 100 };
+    struct reason text;
+    if (consumer->is_stopped || consumer->is_over) {
+        return;
+    }
+    reason_set(&text, 0,
+               "events of %.*s are gone, and the subscription skips them: attach again, or use "
+               "on-gone=continue",
+               notice->names.length < NAMES_SHOWN_MAX ? (int)notice->names.length : NAMES_SHOWN_MAX,
+               (const char *)notice->names.data);
+    utf8_clean(text.text);
+    consumer->is_stopped = true;
+    consumer->farewell = GROUP_MOVED;
+    give_back(consumer);
+    end_here(consumer, 0, WIRE_GONE, text.text);
+}
+
 // Notices cost no credit, so those that wait for a slow client are merged.
 static void take_notice(struct consumer *consumer, struct letter *letter)
 {
     struct list_node *link = list_last(&consumer->inbox);
     struct letter *last = link ? container_of(link, struct letter, link) : NULL;
-    if (!(consumer->session->features & FEATURE_GONE) ||
-        (last && last->kind == LETTER_NOTICE &&
-         kept_notice_merge(&last->gone, &letter->gone.notice) == 0)) {
+    if (!(consumer->session->features & FEATURE_GONE)) {
+        end_with_gone(consumer, &letter->gone.notice);
         letter_free(letter);
-        return;
+    } else if (last && last->kind == LETTER_NOTICE &&
+               kept_notice_merge(&last->gone, &letter->gone.notice) == 0) {
+        letter_free(letter);
+    } else {
+        list_append(&consumer->inbox, &letter->link);
+        make_ready(consumer);
     }
-    list_append(&consumer->inbox, &letter->link);
-    make_ready(consumer);
 }
 
 void letters_deliver(struct service *service)

@@ -45,7 +45,7 @@ bool subscription_check_gone_first(struct subscription *subscription)
 }
 
 // Says which events are gone, as in "events of /a up to @9.1 are gone".
-static void describe(const struct gone_report *report, struct reason *text_out)
+static void describe_report(const struct gone_report *report, struct reason *text_out)
 {
     struct buffer cursor = {0};
     bool has_cursor =
@@ -71,7 +71,7 @@ static void fail_with_gone(struct subscription *subscription)
     if (report->covers_filter) {
         subscription_pass(subscription, &report->up_to);
     }
-    describe(report, &events);
+    describe_report(report, &events);
     reason_set(&text, 0, "%s: to read the remaining events, use on-gone=continue%s", events.text,
                report->covers_filter ? " or start after them" : "");
     subscription_fail(subscription, WIRE_GONE, text.text);

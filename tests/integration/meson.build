@@ -31,6 +31,7 @@ integration_tests = {
   'full_disk': 180,
   'group_kills': 240,
   'groups_cluster': 240,
+  'gone': 120,
   'hand_over': 120,
   'http_bad_days': 180,
   'http_clients': 180,

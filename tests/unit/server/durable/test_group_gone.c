@@ -123,6 +123,21 @@ START_TEST(a_removed_event_is_not_parked)
 }
 END_TEST
 
+START_TEST(a_new_subscription_gets_no_notice_of_earlier_removals)
+{
+    struct subscription_definition definition;
+    begin(0, GROUP_KEY_NONE);
+    remove_events(1, 7);
+    definition_begin(&definition);
+    create_named(&fixture, "later", &definition);
+    taker_attach_named(&fixture, "later", &taker, 100);
+    ck_assert_uint_eq(taker.count, 3);
+    ck_assert_uint_eq(taker.notices, 0);
+    taker_deinit(&taker);
+    groups_close(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("group_gone");
@@ -130,5 +145,6 @@ int main(void)
     suite_add(suite, events_that_wait_do_not_go_out);
     suite_add(suite, events_in_flight_do_not_come_again);
     suite_add(suite, a_removed_event_is_not_parked);
+    suite_add(suite, a_new_subscription_gets_no_notice_of_earlier_removals);
     return check_main(suite);
 }

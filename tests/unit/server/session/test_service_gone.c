@@ -7,7 +7,7 @@
 static struct node_fixture fixture;
 static struct client client;
 
-static const char *const PATTERNS[] = {NULL, "/kind0/*", "/kind1/*"};
+static const char *const PATTERNS[] = {"**", "/kind0/*", "/kind1/*"};
 enum { PATTERNS_COUNT = 3, UNTOUCHED = 2 }; // the tests remove "/kind0/**"
 
 static void begin(uint32_t features)
@@ -74,9 +74,9 @@ START_TEST(a_cursor_gets_a_mark_and_a_fresh_start_does_not)
     client_run(&client);
     check_all((size_t[PATTERNS_COUNT]){0});
     ck_assert_str_eq(client_stream(&client, 1)->gone_names, "/kind0/**");
-    stream_check(client_stream(&client, 1), &fixture.log, NULL, NULL, 0);
+    stream_check(client_stream(&client, 1), &fixture.log, "**", NULL, 0);
     ck_assert_uint_eq(fresh->gone_count, 0);
-    stream_check(fresh, &fixture.log, NULL, NULL, 0);
+    stream_check(fresh, &fixture.log, "**", NULL, 0);
     end();
 }
 END_TEST
@@ -90,7 +90,7 @@ START_TEST(a_step_that_waits_is_read_again)
     remove_kind0();
     client_run(&client);
     check_all((size_t[PATTERNS_COUNT]){0});
-    stream_check(client_stream(&client, 1), &fixture.log, NULL, NULL, 0);
+    stream_check(client_stream(&client, 1), &fixture.log, "**", NULL, 0);
     end();
 }
 END_TEST
