@@ -132,9 +132,15 @@ int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pen
         err = put_removal(batch, serial_key(&key, META_BY_SERIAL, pending->serial), pending);
     }
     if (err == 0) {
-        disk_batch_delete(batch, LOG_META, pending_key(&key, pending->serial));
+        gone_delete_pending(batch, pending);
     }
     return err;
+}
+
+void gone_delete_pending(struct disk_batch *batch, const struct pending_removal *pending)
+{
+    struct key key;
+    disk_batch_delete(batch, LOG_META, pending_key(&key, pending->serial));
 }
 
 void gone_delete_settled(struct disk_batch *batch, const struct pending_removal *settled)
@@ -179,6 +185,23 @@ static int record_visit(void *context, struct bytes key, struct bytes value)
     return visitor->found(visitor->context, removal);
 }
 
+// Visits the keys with this prefix from the iterator's place on.
+static int visit_keys(struct disk_iterator *iterator, struct bytes prefix,
+                      store_record_found *found, void *context)
+{
+    for (; disk_iterator_is_valid(iterator); disk_iterator_next(iterator)) {
+        struct bytes key = disk_iterator_key(iterator);
+        if (key.length < prefix.length || memcmp(key.data, prefix.data, prefix.length) != 0) {
+            break;
+        }
+        int result = found(context, key, disk_iterator_value(iterator));
+        if (result != 0) {
+            return result;
+        }
+    }
+    return disk_iterator_status(iterator);
+}
+
 // Visits the keys with this prefix, beginning at `from`.
 static int each_key(struct store *store, struct bytes prefix, struct bytes from,
                     store_record_found *found, void *context)
@@ -188,17 +211,8 @@ static int each_key(struct store *store, struct bytes prefix, struct bytes from,
     if (result != 0) {
         return result;
     }
-    for (disk_iterator_seek(iterator, from); result == 0 && disk_iterator_is_valid(iterator);
-         disk_iterator_next(iterator)) {
-        struct bytes key = disk_iterator_key(iterator);
-        if (key.length < prefix.length || memcmp(key.data, prefix.data, prefix.length) != 0) {
-            break;
-        }
-        result = found(context, key, disk_iterator_value(iterator));
-    }
-    if (result == 0) {
-        result = disk_iterator_status(iterator);
-    }
+    disk_iterator_seek(iterator, from);
+    result = visit_keys(iterator, prefix, found, context);
     disk_iterator_close(iterator);
     return result;
 }
@@ -228,6 +242,35 @@ int gone_each_settled(struct store *store, const struct filter_entry *names, boo
     struct key key;
     struct visitor visitor = {.found = found, .context = context};
     return each_record(store, settled_prefix(&key, names, is_whole_name), lend_removal, &visitor);
+}
+
+void settled_reader_deinit(struct settled_reader *reader)
+{
+    disk_iterator_close(reader->iterator);
+    buffer_deinit(&reader->passed);
+}
+
+int settled_reader_visit(struct settled_reader *reader, struct disk *log,
+                         const struct filter_entry *names, removal_found *found, void *context)
+{
+    struct key key;
+    struct bytes prefix = settled_prefix(&key, names, true);
+    struct visitor visitor = {.found = found, .context = context};
+    struct record_visitor lender = {.found = lend_removal, .context = &visitor};
+    int result = reader->iterator
+                     ? 0
+                     : disk_iterator_open(log, LOG_META, DISK_READ_POINT, &reader->iterator);
+    if (result != 0) {
+        return result;
+    }
+    if (reader->passed.length == 0 || bytes_compare(prefix, buffer_bytes(&reader->passed)) <= 0 ||
+        (disk_iterator_is_valid(reader->iterator) &&
+         bytes_compare(disk_iterator_key(reader->iterator), prefix) < 0)) {
+        disk_iterator_seek(reader->iterator, prefix);
+    }
+    buffer_clear(&reader->passed);
+    result = visit_keys(reader->iterator, prefix, record_visit, &lender);
+    return result != 0 ? result : buffer_append(&reader->passed, prefix);
 }
 
 int gone_each_settled_after(struct store *store, uint64_t after, removal_found *found,

@@ -18,12 +18,25 @@ int gone_put_pending(struct disk_batch *batch, const struct pending_removal *pen
 // Replaces the record of a pending removal with that of a settled one.
 int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pending) MUST_CHECK;
 
+void gone_delete_pending(struct disk_batch *batch, const struct pending_removal *pending);
 void gone_delete_settled(struct disk_batch *batch, const struct pending_removal *settled);
 
 // Visits the settled removals of one kind whose name begins with `names->text`, or equals it if
 // `is_whole_name`. Those of one name come in order of their serials. ERR_*.
 int gone_each_settled(struct store *store, const struct filter_entry *names, bool is_whole_name,
                       removal_found *found, void *context) MUST_CHECK;
+
+// Looks up many whole names with one iterator, and with few seeks if they come in order. It sees
+// the records as they were at its first use. Zero-initialised is ready for use.
+struct settled_reader {
+    struct disk_iterator *iterator;
+    struct buffer passed; // the iterator stands at the first key after those with this prefix
+};
+
+void settled_reader_deinit(struct settled_reader *reader);
+int settled_reader_visit(struct settled_reader *reader, struct disk *log,
+                         const struct filter_entry *names, removal_found *found,
+                         void *context) MUST_CHECK; // as gone_each_settled
 
 // Visits the settled removals with a serial above `after`, in order. ERR_*.
 int gone_each_settled_after(struct store *store, uint64_t after, removal_found *found,

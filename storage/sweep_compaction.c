@@ -1,6 +1,6 @@
 // Returns the space of swept events, and erases their bytes. Both are the same job: it flushes
 // every family, compacts the ledger's regions one table at a time, and waits until the old files
-// have left. `meta` is compacted too, because a voter's record holds events.
+// have left. An erasure also compacts `meta`, because a voter's record holds events.
 //
 // Nothing is swept while the job compacts. Each step shrinks the regions on the disk, so a job that
 // a crash has cut short does not repeat its work.
@@ -56,11 +56,11 @@ static void job_fail(struct store *store, int error, const struct reason *reason
     sweep_report_failure(store, error, reason);
 }
 
-static int job_begin(struct store *store, bool skips_chunks)
+static int job_begin(struct store *store, enum sweep_purpose purpose)
 {
     struct sweep *sweep = store->sweep;
-    sweep->job = (struct sweep_job){.is_running = true, .skips_chunks = skips_chunks};
-    sweep->job.serial = skips_chunks ? 0 : sweep->round.swept_serial;
+    sweep->job = (struct sweep_job){.is_running = true, .purpose = purpose};
+    sweep->job.serial = purpose == SWEEP_FOR_ERASURE ? sweep->round.swept_serial : 0;
     if (IS_PLANTED(PLANTED_ERASURE_UNFLUSHED)) {
         return 0;
     }
@@ -92,7 +92,7 @@ static const struct sweep_region *next_region(const struct sweep *sweep)
     const struct sweep_region *lowest = NULL;
     for (uint32_t i = 0; i < sweep->ledger.regions_count; i++) {
         const struct sweep_region *region = &sweep->ledger.regions[i];
-        if ((region->family != LOG_CHUNKS || !sweep->job.skips_chunks) &&
+        if ((region->family != LOG_CHUNKS || sweep->job.purpose != SWEEP_FOR_SEEKS) &&
             memcmp(region, &sweep->job.failed, sizeof *region) > 0 &&
             (!lowest || memcmp(region, lowest, sizeof *region) < 0)) {
             lowest = region;
@@ -124,18 +124,19 @@ static int compact_region(struct store *store, const struct sweep_region *region
 }
 
 // All keys of `meta` begin with a letter.
-static void compact_meta(struct store *store, struct buffer *end)
+static void compact_meta(struct store *store)
 {
     const struct bytes last = bytes_of_text("~");
     struct buffer first = {0};
+    struct buffer end = {0};
     struct reason reason = {"out of memory"};
     int err = buffer_append(&first, bytes_of_text("!"));
     while (err == 0 && bytes_compare(buffer_bytes(&first), last) <= 0) {
         err = disk_compact(store->log, &store->sweep->job.compaction, LOG_META,
-                           buffer_bytes(&first), last, end, &reason);
+                           buffer_bytes(&first), last, &end, &reason);
         buffer_clear(&first);
         if (err == 0 &&
-            (buffer_append(&first, buffer_bytes(end)) || buffer_append(&first, bytes_of("", 1)))) {
+            (buffer_append(&first, buffer_bytes(&end)) || buffer_append(&first, bytes_of("", 1)))) {
             err = reason_set(&reason, ERR_MEMORY, "out of memory");
         }
     }
@@ -143,6 +144,7 @@ static void compact_meta(struct store *store, struct buffer *end)
         job_fail(store, err, &reason);
     }
     buffer_deinit(&first);
+    buffer_deinit(&end);
 }
 
 // A start deletes the files that were only kept open, so the ledger need not wait for them.
@@ -151,19 +153,19 @@ static int job_end(struct store *store)
     struct sweep *sweep = store->sweep;
     struct sweep_job *job = &sweep->job;
     struct sweep_ledger ledger = sweep->ledger;
-    struct buffer end = {0};
-    compact_meta(store, &end);
-    buffer_deinit(&end);
+    if (job->purpose == SWEEP_FOR_ERASURE || sweep->now_ms - sweep->changed_ms >= REST_MS) {
+        compact_meta(store);
+    }
     job->is_running = false;
     job->ended_ms = sweep->now_ms;
     ledger.tombstones = 0;
-    if (!job->has_failed && !job->skips_chunks) {
+    if (!job->has_failed && job->purpose != SWEEP_FOR_SEEKS) {
         ledger.garbage_bytes = 0;
-        ledger.needs_erasure = false;
+        ledger.needs_erasure &= job->purpose != SWEEP_FOR_ERASURE;
     }
     int err = write_ledger(store, &ledger);
     job->is_resting = job->has_failed || err != 0;
-    job->is_leaving = !job->is_resting && !job->skips_chunks;
+    job->is_leaving = !job->is_resting && job->purpose == SWEEP_FOR_ERASURE;
     job->serial = job->is_leaving ? job->serial : 0;
     return err;
 }
@@ -203,8 +205,12 @@ int sweep_step_compaction(struct store *store)
     if (job->is_resting && sweep->now_ms - job->ended_ms < SWEEP_RETRY_MS) {
         return SWEEP_IDLE;
     }
-    if (is_erasure_due(sweep) || is_worthwhile(store)) {
-        return job_begin(store, false);
+    if (is_erasure_due(sweep)) {
+        return job_begin(store, SWEEP_FOR_ERASURE);
     }
-    return sweep->ledger.tombstones >= TOMBSTONES_MAX ? job_begin(store, true) : SWEEP_IDLE;
+    if (is_worthwhile(store)) {
+        return job_begin(store, SWEEP_FOR_SPACE);
+    }
+    return sweep->ledger.tombstones >= TOMBSTONES_MAX ? job_begin(store, SWEEP_FOR_SEEKS)
+                                                      : SWEEP_IDLE;
 }

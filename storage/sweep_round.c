@@ -105,7 +105,11 @@ static int member_compare(const void *a, const void *b)
     const struct pending_removal *first = *(struct pending_removal *const *)a;
     const struct pending_removal *second = *(struct pending_removal *const *)b;
     int order = names_compare(first, second);
-    return order != 0 ? order : (first->serial > second->serial) - (first->serial < second->serial);
+    if (order != 0) {
+        return order;
+    }
+    return first->id.actor != second->id.actor ? first->id.actor - second->id.actor
+                                               : event_id_compare(first->id, second->id);
 }
 
 static bool is_retry_due(const struct sweep *sweep)
@@ -199,16 +203,16 @@ static int skip_settled(void *context, const struct pending_removal *settled)
 static int prepare_members(struct store *store)
 {
     struct sweep_round *round = &store->sweep->round;
-    for (unsigned i = 0; i < MEMBERS_PER_STEP && round->prepared < round->count; i++) {
+    struct settled_reader reader = {0};
+    int err = 0;
+    for (unsigned i = 0; err == 0 && i < MEMBERS_PER_STEP && round->prepared < round->count; i++) {
         struct preparation preparation = {&store->gone, round->members[round->prepared]};
-        int err = gone_each_settled(store, &preparation.pending->removal.names, true, skip_settled,
-                                    &preparation);
-        if (err) {
-            return err;
-        }
-        round->prepared++;
+        err = settled_reader_visit(&reader, store->log, &preparation.pending->removal.names,
+                                   skip_settled, &preparation);
+        round->prepared += err == 0;
     }
-    return 0;
+    settled_reader_deinit(&reader);
+    return err;
 }
 
 // --- Groups --------------------------------------------------------------------------------------
@@ -329,17 +333,23 @@ static int raise_swept(struct store *store, struct pending_removal *pending)
 
 struct settling {
     struct disk_batch *batch;
+    struct settled_reader reader;
     const struct pending_removal *pending;
     struct sweep_targets targets;
 };
 
 // A node that has the earlier removal's hole gets the later one through the same strand.
+static bool is_superseded(const struct pending_removal *earlier,
+                          const struct pending_removal *later)
+{
+    return earlier->id.actor == later->id.actor && earlier->id.counter < later->id.counter &&
+           removal_covers(&later->removal, &earlier->removal);
+}
+
 static int drop_superseded(void *context, const struct pending_removal *settled)
 {
     struct settling *settling = context;
-    const struct pending_removal *later = settling->pending;
-    if (settled->id.actor != later->id.actor || settled->id.counter >= later->id.counter ||
-        !removal_covers(&later->removal, &settled->removal)) {
+    if (!is_superseded(settled, settling->pending)) {
         return 0;
     }
     if (settling->targets.count == SWEEP_STEP_CHUNKS) {
@@ -350,39 +360,51 @@ static int drop_superseded(void *context, const struct pending_removal *settled)
     return 0;
 }
 
-// Builds the batch for some members, and sets *end_out to the first member that is left. A second
-// removal of a name waits for the next batch, in which it can find the record of the first.
+// Reads do not see the batch, so the next member would not find this one's record. Returns 0,
+// SWEEP_AGAIN if the batch is full, or ERR_*.
+static int settle_member(struct store *store, struct settling *settling, size_t at)
+{
+    const struct sweep_round *round = &store->sweep->round;
+    const struct pending_removal *pending = round->members[at];
+    const struct pending_removal *next = at + 1 < round->group_end ? round->members[at + 1] : NULL;
+    settling->pending = pending;
+    int result = settled_reader_visit(&settling->reader, store->log, &pending->removal.names,
+                                      drop_superseded, settling);
+    if (result != 0) {
+        return result;
+    }
+    if (!next || names_compare(pending, next) != 0 || !is_superseded(pending, next)) {
+        return gone_put_settled(settling->batch, pending);
+    }
+    if (settling->targets.count == SWEEP_STEP_CHUNKS) {
+        return SWEEP_AGAIN;
+    }
+    gone_delete_pending(settling->batch, pending);
+    sweep_targets_add(&settling->targets, pending->id, true);
+    return 0;
+}
+
+// Builds the batch for some members, and sets *end_out to the first member that is left.
 static int settle_members(struct store *store, size_t *end_out)
 {
     struct sweep_round *round = &store->sweep->round;
     struct sweep_edit *edit = &store->sweep->edit;
     struct settling settling = {.batch = edit->batch};
     size_t at = round->finished;
-    for (; at < round->group_end && at - round->finished < MEMBERS_PER_STEP; at++) {
+    int result = 0;
+    edit->is_empty = false;
+    while (result == 0 && at < round->group_end && at - round->finished < MEMBERS_PER_STEP) {
         struct pending_removal *pending = round->members[at];
-        if (at > round->finished && names_compare(round->members[at - 1], pending) == 0) {
-            break;
-        }
-        settling.pending = pending;
-        edit->is_empty = false;
         edit->ledger.needs_erasure |= pending->removal.is_erasure;
-        int result = raise_swept(store, pending);
+        result = raise_swept(store, pending);
         if (result == 0 && is_swept(pending, &round->held)) {
-            result =
-                gone_each_settled(store, &pending->removal.names, true, drop_superseded, &settling);
-            if (result == 0) {
-                result = gone_put_settled(edit->batch, pending);
-            }
+            result = settle_member(store, &settling, at);
         }
-        if (result == SWEEP_AGAIN) {
-            break;
-        }
-        if (result != 0) {
-            return result;
-        }
+        at += result == 0;
     }
+    settled_reader_deinit(&settling.reader);
     *end_out = at;
-    return sweep_edit_chunks(store, &settling.targets);
+    return result < 0 ? result : sweep_edit_chunks(store, &settling.targets);
 }
 
 static void note_blocked(struct store *store, const struct pending_removal *pending)

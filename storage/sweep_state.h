@@ -108,10 +108,16 @@ struct sweep_round {
     uint64_t swept_serial;    // no removal up to it takes an event that the log still has
 };
 
-// One compaction of all regions.
+enum sweep_purpose {
+    SWEEP_FOR_SPACE,
+    SWEEP_FOR_ERASURE,
+    SWEEP_FOR_SEEKS, // drops the tombstones of strands and arrivals only
+};
+
+// One compaction of the regions.
 struct sweep_job {
     bool is_running;
-    bool skips_chunks;
+    enum sweep_purpose purpose;
     bool has_failed;
     struct sweep_region failed; // the job skips the regions up to this one
     uint64_t serial;            // swept_serial at the beginning; 0 if the job erases nothing
