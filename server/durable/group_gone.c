@@ -29,7 +29,8 @@ void durable_reset_gone(struct durable *durable)
     struct store_port *port = durable->groups->service->port;
     struct event_id generation = subscription_fold_generation(durable->fold);
     struct position start = {0};
-    bool is_fresh = store_port_ordinal(port) > durable->groups->start_ordinal &&
+    bool is_fresh = !event_id_is_none(generation) &&
+                    store_port_ordinal(port) > durable->groups->start_ordinal &&
                     subscription_fold_position(durable->fold, &start) == 0 &&
                     start.vector.count == 0;
     position_deinit(&start);
