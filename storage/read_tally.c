@@ -62,7 +62,8 @@ static int append_decoded(struct read *read, struct tally tally, struct bytes bo
                                      .timestamp_ms = tally.timestamp_ms,
                                      .bytes = (uint32_t)event.encoded.length,
                                      .actor = tally.actor,
-                                     .name_length = (uint16_t)event.name.length};
+                                     .name_length = (uint16_t)event.name.length,
+                                     .has_ttl = read->tells_events && event_due_ms(&event, 1) != 0};
         if (read->tells_events && tally_append(&read->names, &single, event.name)) {
             return ERR_MEMORY;
         }

@@ -290,6 +290,7 @@ struct tally {
     uint32_t bytes; // plain; 0 for a chunk that begins at or below `lower`, so none counts twice
     uint16_t actor;
     uint16_t name_length;
+    bool has_ttl; // with `tells_events`
 };
 
 enum read_start {

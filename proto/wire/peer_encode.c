@@ -197,6 +197,13 @@ static void pack_proof(struct pack *pack, const struct peer_proof *proof)
     pack_bin(pack, proof->mac);
 }
 
+static void pack_heartbeat(struct pack *pack, const struct peer_heartbeat *heartbeat)
+{
+    if (heartbeat->wall_ms != 0) {
+        pack_uint(pack, heartbeat->wall_ms);
+    }
+}
+
 static void pack_elements(struct pack *pack, const struct peer_message *message)
 {
     switch (message->kind) {
@@ -229,9 +236,7 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         pack_bin(pack, message->chunks.chunks);
         return;
     case PEER_HEARTBEAT:
-        if (message->heartbeat.wall_ms != 0) {
-            pack_uint(pack, message->heartbeat.wall_ms);
-        }
+        pack_heartbeat(pack, &message->heartbeat);
         return;
     case PEER_ASK:
         pack_ask(pack, &message->ask);

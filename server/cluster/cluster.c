@@ -367,6 +367,7 @@ void cluster_turn(struct cluster *cluster)
         struct peer *peer = container_of(link, struct peer, link);
         peer_must_check_tokens(peer);
         peer_return_credit(peer);
+        peer_tell_clock(peer);
     }
     if (!cluster->is_over) {
         publish_catching_up(cluster);
@@ -499,7 +500,8 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
     if (err == 0 && config->admin_token_hash) {
         err = cluster_access_seed(&cluster->access, config->admin_token_hash);
     }
-    err = err ? err : retention_new(service, cluster->replica, &cluster->retention);
+    err = err ? err
+              : retention_new(service, cluster->replica, &cluster->scan.seen, &cluster->retention);
     err = err ? err : groups_new(service, &cluster->groups);
     err = err ? err : attachments_new(service, cluster->groups, &cluster->attachments);
     err = err ? err : mailbox_new(service->node); // the last: cluster_free closes it
@@ -522,6 +524,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
         return reason_set(reason, ERR_MEMORY, "out of memory: cannot read who may do what");
     }
     cluster_access_warn_of_seed(&cluster->access);
+    retention_start_clock(cluster->retention);
     cluster_check_series(cluster);
     struct replica_event event = {.kind = REPLICA_START};
     cluster_tell_surely(cluster, &event);

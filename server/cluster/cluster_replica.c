@@ -139,6 +139,7 @@ static void scan_begin(struct cluster *cluster, uint64_t ordinal)
         {.text = bytes_of_text(ACCESS_NAMESPACE), .is_exact = true},
         {.text = bytes_of_text(TERMS_NAMESPACE), .is_exact = true},
         {.text = bytes_of_text(REMOVALS_NAMESPACE), .is_exact = true},
+        {.text = bytes_of_text(RETENTION_NAMESPACE), .is_exact = true},
         {.text = bytes_of_text(SUBSCRIPTIONS_NAMESPACE "*")},
         {.text = bytes_of_text(PARKED_NAMESPACE "*")},
     };
@@ -309,7 +310,7 @@ int cluster_read_log(struct cluster *cluster, struct reason *reason)
     struct store *store = cluster->node->store;
     int err = store_records(store, record_found, cluster);
     const char *names[] = {MEMBERS_NAMESPACE, TERMS_NAMESPACE, SUBSCRIPTIONS_NAMESPACE,
-                           ACCESS_NAMESPACE};
+                           ACCESS_NAMESPACE, RETENTION_NAMESPACE};
     for (size_t i = 0; err == 0 && i < sizeof names / sizeof *names; i++) {
         err = store_system_events(store, names[i], tell_event, cluster);
     }

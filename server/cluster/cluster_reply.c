@@ -6,6 +6,7 @@
 #include "proto/model/cluster_row.h"
 #include "server/cluster/cluster_series.h"
 #include "server/cluster/cluster_state.h"
+#include "server/retention/retention.h"
 #include "server/session/alarms.h"
 
 // --- The state as an answer --------------------------------------------------------------------
@@ -142,6 +143,7 @@ void cluster_publish_alarms(struct cluster *cluster)
     }
     cluster_access_raise_alarms(cluster, &set);
     check_damage(cluster, &set);
+    retention_raise_alarms(cluster->retention, &set);
     buffer_clear(&cluster->alarms);
     if (alarm_append_lines(&set, &cluster->alarms) != 0) {
         return; // the old ones are better than half of the new

@@ -12,6 +12,7 @@
 #include "proto/base/hmac.h"
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/router.h"
+#include "server/retention/retention.h"
 #include "server/session/service.h"
 
 static const char OTHER_SECRET[] = "the cluster secrets differ, or one node has none: give every "
@@ -51,10 +52,27 @@ static void clear_queue(struct peer *peer)
     peer->slots_bytes = 0;
 }
 
+void peer_tell_clock(struct peer *peer)
+{
+    if (peer->state == PEER_LINKED &&
+        instant_reached(peer->clock_due, peer->cluster->service->now) &&
+        atomic_load(&peer->cluster->node->view.format) >= FORMAT_NUMBERED) {
+        peer_send(peer, &(struct peer_message){.kind = PEER_HEARTBEAT});
+    }
+}
+
 void peer_send(struct peer *peer, const struct peer_message *message)
 {
+    const struct service *service = peer->cluster->service;
+    struct peer_message heartbeat;
     if (peer->state == PEER_ENDED) {
         return;
+    }
+    if (message->kind == PEER_HEARTBEAT) {
+        heartbeat = (struct peer_message){
+            .kind = PEER_HEARTBEAT, .heartbeat = {service->env.wall_ms(service->env.context)}};
+        message = &heartbeat;
+        peer->clock_due = instant_add(service->now, duration_ms(PEER_CLOCK_MS));
     }
     if (!queue(peer, message)) {
         peer_end(peer, 0, "out of memory");
@@ -406,6 +424,7 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     buffer_deinit(&peer->own_hello);
     buffer_deinit(&peer->other_hello);
     peer->state = PEER_LINKED;
+    peer->clock_due = instant_add(peer->cluster->service->now, duration_ms(PEER_CLOCK_MS));
     peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor);
     peer->is_up = true;
     if (cluster_tell(peer->cluster, &event)) {
@@ -474,10 +493,14 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
     case PEER_VOTING:
         err = peer_check_slot(peer, &message->voting);
         break;
+    case PEER_HEARTBEAT:
+        if (message->heartbeat.wall_ms != 0) {
+            retention_take_clock(peer->cluster->retention, peer->id, message->heartbeat.wall_ms);
+        }
+        break;
     case PEER_NOTE:
     case PEER_PROMISES:
     case PEER_MEMBERS:
-    case PEER_HEARTBEAT:
     case PEER_LOST:
         break;
     case PEER_FORWARD_END:

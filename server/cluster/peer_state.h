@@ -18,6 +18,7 @@ enum {
     PEER_QUEUE_BYTES_MAX = 8 * 1024 * 1024, // messages that wait: a link that is slower ends
     PEER_HANDSHAKE_MS = 5000,
     PEER_HEARD_MS = 500,   // at this pace a message on its way counts as a sign of life
+    PEER_CLOCK_MS = 1000,  // a link that is too busy for heartbeats gets the clock at this pace
     PEER_DURABLE_MAX = 16, // actors whose durable counters are told in one turn
     PEER_NAME_BYTES_MAX = 127,
 };
@@ -106,6 +107,7 @@ struct peer {
     char name[PEER_NAME_BYTES_MAX + 1];
     struct timer timer; // of the handshake
     struct instant heard;
+    struct instant clock_due; // of the next HEARTBEAT with this node's clock
 
     struct list_node parcels;
     size_t parcels_bytes;      // without their slots
@@ -133,6 +135,9 @@ struct peer {
 
 // Queues a message. Without memory, or beyond what may wait, the link ends.
 void peer_send(struct peer *peer, const struct peer_message *message);
+
+// Sends a HEARTBEAT if the other side needs this node's clock again.
+void peer_tell_clock(struct peer *peer);
 
 // Ends the link from inside: says why, if `refusal` is not 0.
 void peer_end(struct peer *peer, uint32_t refusal, const char *text);

@@ -48,6 +48,14 @@ int event_writer_add_removal(struct event_writer *writer, const struct removal *
     return err ? err : event_writer_add(writer, REMOVALS_NAMESPACE, buffer_bytes(&writer->data));
 }
 
+void event_writer_clear(struct event_writer *writer)
+{
+    assert(!writer->is_writing);
+    writer->count = 0;
+    buffer_clear(&writer->events);
+    buffer_clear(&writer->runs);
+}
+
 bool event_writer_is_full(const struct event_writer *writer)
 {
     return writer->count >= WRITER_EVENTS_MAX || writer->events.length >= WRITER_BYTES_MAX;
@@ -75,8 +83,6 @@ void retention_append_done(struct append *append)
             (struct event_id){.counter = append->first + writer->count - 1, .actor = append->actor};
     }
     writer->is_writing = false;
-    writer->count = 0;
-    buffer_clear(&writer->events);
-    buffer_clear(&writer->runs);
+    event_writer_clear(writer);
     writer->done(writer, append->result);
 }

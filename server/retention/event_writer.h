@@ -27,6 +27,9 @@ int event_writer_add(struct event_writer *writer, const char *name, struct bytes
 // The same, and ERR_LIMIT as removal_encode.
 int event_writer_add_removal(struct event_writer *writer, const struct removal *removal) MUST_CHECK;
 
+// Drops the events that it has collected. It must not be writing.
+void event_writer_clear(struct event_writer *writer);
+
 // Whether it must be submitted before more is added.
 bool event_writer_is_full(const struct event_writer *writer);
 

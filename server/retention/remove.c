@@ -10,7 +10,6 @@
 
 enum {
     REMOVES_MAX = 256,
-    MEMBERS_WAIT_MS = 2000,
     COUNTED_EVENTS_MAX = 1000000,
 };
 
@@ -78,20 +77,16 @@ static void fail_late(struct removing *removing, const char *what, const char *w
 
 static int list_unreached(struct removing *removing)
 {
-    const struct replica *replica = removing->retention->replica;
-    int err = 0;
-    for (uint32_t i = 0; err == 0 && i < replica_members_count(replica); i++) {
-        struct replica_member member;
-        uint8_t actor[2];
-        replica_member_at(replica, i, &member);
-        if (member.is_self || member.is_series || member.state == MEMBER_GONE ||
-            (member.holds && version_vector_covers(member.holds, removing->writer.last))) {
-            continue;
+    uint32_t next = 0;
+    uint16_t actor;
+    while ((actor = retention_next_unreached(removing->retention, removing->writer.last, &next))) {
+        uint8_t bytes[2];
+        store_be16(bytes, actor);
+        if (buffer_append(&removing->letter->rows, bytes_of(bytes, sizeof bytes))) {
+            return ERR_MEMORY;
         }
-        store_be16(actor, member.actor);
-        err = buffer_append(&removing->letter->rows, bytes_of(actor, sizeof actor));
     }
-    return err;
+    return 0;
 }
 
 static void answer_written(struct removing *removing)

@@ -3,11 +3,12 @@
 
 #include <stdlib.h>
 
+#include "proto/model/policy.h"
 #include "proto/model/subscription_event.h"
 #include "server/retention/retention_state.h"
 
 int retention_new(struct service *service, const struct replica *replica,
-                  struct retention **retention_out)
+                  const struct version_vector *heard, struct retention **retention_out)
 {
     struct retention *retention = calloc(1, sizeof *retention);
     if (!retention) {
@@ -15,7 +16,12 @@ int retention_new(struct service *service, const struct replica *replica,
     }
     retention->service = service;
     retention->replica = replica;
+    retention->heard = heard;
     list_init(&retention->removes);
+    list_init(&retention->policies.entries);
+    list_init(&retention->enforcements);
+    list_init(&retention->policy_requests);
+    keeper_init(retention);
     parked_copies_init(retention);
     *retention_out = retention;
     return 0;
@@ -26,7 +32,9 @@ void retention_free(struct retention *retention)
     if (!retention) {
         return;
     }
-    assert(list_is_empty(&retention->removes));
+    assert(list_is_empty(&retention->removes) && list_is_empty(&retention->policy_requests));
+    policies_deinit(retention);
+    keeper_deinit(retention);
     parked_copies_deinit(retention);
     free(retention);
 }
@@ -36,8 +44,13 @@ int retention_take_event(struct retention *retention, struct bytes name, struct 
 {
     if (namespace_is_parked(name)) {
         parked_copies_note_parking(retention);
-    } else if (bytes_equal(name, bytes_of_text(REMOVALS_NAMESPACE)) && removal_is_erasure(data)) {
-        parked_copies_note_erasure(retention);
+    } else if (bytes_equal(name, bytes_of_text(RETENTION_NAMESPACE))) {
+        return policies_take_event(retention, id, data);
+    } else if (bytes_equal(name, bytes_of_text(REMOVALS_NAMESPACE))) {
+        if (removal_is_erasure(data)) {
+            parked_copies_note_erasure(retention);
+        }
+        return policies_take_removal(retention, data);
     }
     return 0;
 }
@@ -47,7 +60,7 @@ void retention_take_request(struct retention *retention, struct letter *letter)
     if (letter->request.kind == REQUEST_REMOVE) {
         removes_take_request(retention, letter);
     } else {
-        retention_refuse(retention, letter, WIRE_UNSUPPORTED, "this node has no policies");
+        policy_requests_take(retention, letter);
     }
 }
 
@@ -55,6 +68,9 @@ void retention_turn(struct retention *retention)
 {
     parked_copies_turn(retention);
     removes_turn(retention);
+    keeper_clock_turn(retention);
+    policy_requests_turn(retention);
+    keeper_turn(retention);
 }
 
 void retention_shut_down(struct retention *retention)
@@ -115,4 +131,18 @@ bool retention_is_spread(const struct retention *retention, struct event_id id)
         }
     }
     return true;
+}
+
+uint16_t retention_next_unreached(const struct retention *retention, struct event_id id,
+                                  uint32_t *next)
+{
+    while (*next < replica_members_count(retention->replica)) {
+        struct replica_member member;
+        replica_member_at(retention->replica, (*next)++, &member);
+        if (!member.is_self && !member.is_series && member.state != MEMBER_GONE &&
+            !(member.holds && version_vector_covers(member.holds, id))) {
+            return member.actor;
+        }
+    }
+    return 0;
 }

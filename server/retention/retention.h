@@ -5,22 +5,33 @@
 #include "proto/base/bytes.h"
 #include "proto/model/event_id.h"
 
+struct alarm_set;
 struct append;
 struct letter;
 struct read;
 struct replica;
 struct retention;
 struct service;
+struct version_vector;
 
-// The replica must outlive it. ERR_MEMORY.
+// The caller raises `heard` to the events that it has passed to retention_take_event. That vector
+// and the replica must outlive the result. ERR_MEMORY.
 int retention_new(struct service *service, const struct replica *replica,
-                  struct retention **retention_out) MUST_CHECK;
+                  const struct version_vector *heard, struct retention **retention_out) MUST_CHECK;
 void retention_free(struct retention *retention); // NULL is fine; nothing may be in the store
 
 // Takes any event of the system that the log has brought, and ignores those that do not concern it.
 // ERR_MEMORY.
 int retention_take_event(struct retention *retention, struct bytes name, struct event_id id,
                          struct bytes data) MUST_CHECK;
+
+// Call it once, after the replica has read the members from the log.
+void retention_start_clock(struct retention *retention);
+
+// Takes the clock, in ms since 1970, that a HEARTBEAT has brought over a link.
+void retention_take_clock(struct retention *retention, uint64_t link, uint64_t wall_ms);
+
+void retention_raise_alarms(const struct retention *retention, struct alarm_set *set);
 
 // Takes over a letter with REMOVE or RETENTION, and answers it, now or later.
 void retention_take_request(struct retention *retention, struct letter *letter);

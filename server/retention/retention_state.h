@@ -4,14 +4,18 @@
 #include "replication/replica.h"
 #include "server/retention/event_writer.h"
 #include "server/retention/retention.h"
+#include "server/retention/retention_read.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 
-// A read whose completion goes to a function of this folder.
-struct retention_read {
-    struct read read;
-    void (*done)(struct retention_read *read);
+struct enforcement;
+
+enum {
+    MEMBERS_WAIT_MS = 2000, // an answer waits this long for the linked members to hold the change
+    POLICIES_MAX = 64,
+    LINK_CLOCKS_MAX = 2 * LINKS_MAX,
+    CLOCK_JITTER_MS = 1000, // a late heartbeat can set the keeper's time back by about this much
 };
 
 // The search for parked copies of erased events (parked_copies.c).
@@ -28,19 +32,65 @@ struct parked_copies {
     int error;                 // of the last search
 };
 
+// The fold of the policies' events (policies.c).
+struct policies {
+    struct list_node entries; // also of deleted policies
+    uint32_t entries_count;
+    uint32_t count;            // of the policies in force
+    struct event_id forgotten; // the newest deletion that has no entry any more
+};
+
+struct keeper {
+    enum { KEEPER_RESTING, KEEPER_CATCHING_UP, KEEPER_WORKING } stage;
+    struct instant due; // of the next round, or of the end of catching up
+    struct timer timer;
+    uint64_t round;
+    struct version_vector awaited; // the events that the round waits for
+    uint64_t lag;
+    size_t duty;
+    size_t writing_duty;         // the duty that filled the writer
+    struct enforcement *current; // of the policy that made the last step; may be NULL
+    struct event_writer writer;
+    int write_error; // of the last append
+};
+
+enum duty_outcome {
+    DUTY_DONE,    // for this round
+    DUTY_GOES_ON, // with the next step
+    DUTY_WAITS,   // for a read
+};
+
+struct clock_reading {
+    uint64_t wall_ms; // 0 if there was no reading
+    struct instant at;
+};
+
+struct keeper_clock {
+    struct link_clock {
+        link_id link;
+        struct clock_reading reading;
+    } links[LINK_CLOCKS_MAX];
+    struct clock_reading trusted; // the keeper's last time
+    struct clock_reading doubted; // the first after a jump that nobody has confirmed
+    struct instant next_look;
+};
+
 struct retention {
     struct service *service;
     const struct replica *replica;
+    const struct version_vector *heard; // retention_take_event was called for these events
     bool is_over;
     struct list_node removes; // requests under way (remove.c)
     uint32_t removes_count;
     struct parked_copies parked;
+    struct policies policies;
+    struct list_node enforcements;    // one for each policy in force
+    struct list_node policy_requests; // under way
+    struct keeper keeper;
+    struct keeper_clock clock;
 };
 
 // --- retention.c ---------------------------------------------------------------------------------
-
-// Submits the next step of the read.
-void retention_read_step(struct retention *retention, struct retention_read *read);
 
 // Returns 0 if this node may write removals and policies now, or else the error, with a reason.
 enum wire_error retention_check_node(const struct retention *retention, struct reason *why_not);
@@ -51,6 +101,44 @@ void retention_refuse(struct retention *retention, struct letter *letter, enum w
 
 // Whether every linked member holds the event.
 bool retention_is_spread(const struct retention *retention, struct event_id id);
+
+// Returns the next member, from the index *next on, that may lack the event, or 0 after the last.
+uint16_t retention_next_unreached(const struct retention *retention, struct event_id id,
+                                  uint32_t *next);
+
+// --- policies.c ----------------------------------------------------------------------------------
+
+// Both take the data of an event, and ignore it if it is malformed. ERR_MEMORY.
+int policies_take_event(struct retention *retention, struct event_id id,
+                        struct bytes data) MUST_CHECK;
+int policies_take_removal(struct retention *retention, struct bytes data) MUST_CHECK;
+
+bool policies_have(const struct retention *retention, struct bytes glob);
+// Appends the policies in force, sorted by glob. ERR_MEMORY.
+int policies_list(const struct retention *retention, struct buffer *rows) MUST_CHECK;
+void policies_deinit(struct retention *retention);
+
+// --- policy_requests.c ---------------------------------------------------------------------------
+
+void policy_requests_take(struct retention *retention, struct letter *letter);
+void policy_requests_turn(struct retention *retention);
+
+// --- keeper.c ------------------------------------------------------------------------------------
+
+void keeper_init(struct retention *retention);
+void keeper_deinit(struct retention *retention);
+void keeper_turn(struct retention *retention);
+// Schedules a round. If it is urgent, the round begins at once and not in this node's turn.
+void keeper_wake(struct retention *retention, bool is_urgent);
+// Drops the removals of a policy that is changed or deleted, unless they are in the store already.
+void keeper_note_ended(struct retention *retention, const struct enforcement *enforcement);
+bool keeper_needs_clock(const struct retention *retention);
+
+// --- keeper_clock.c ------------------------------------------------------------------------------
+
+// Returns the time by which events expire, in ms since 1970, or 0 while none may expire.
+uint64_t keeper_clock_now(struct retention *retention);
+void keeper_clock_turn(struct retention *retention);
 
 // --- remove.c ------------------------------------------------------------------------------------
 

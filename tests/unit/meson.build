@@ -180,6 +180,11 @@ unit_tests += {
     'names': ['access_members', 'cluster'],
     'sources': files('server/cluster_fixture.c'),
   },
+  'server/retention': {
+    'dependencies': [frontend, node, storage, replication, wire, model, base],
+    'names': ['histogram', 'keeper', 'policies'],
+    'sources': files('server/cluster_fixture.c', 'server/retention/keeper_fixture.c'),
+  },
   'server/cluster/failing': {
     'dependencies': [
       frontend,

@@ -27,7 +27,7 @@ static struct instant env_now(void *context)
 static uint64_t env_wall_ms(void *context)
 {
     const struct cluster_node *node = context;
-    return node->fixture->wall_ms;
+    return node->fixture->wall_ms + (uint64_t)node->clock_ahead_ms;
 }
 
 static void env_wake(void *context)
@@ -271,10 +271,12 @@ static bool node_step(struct cluster_node *node)
     if (!node->is_open || node->is_frozen) {
         return false;
     }
-    bool has_moved =
-        !node->is_store_frozen && store_step_commit(node->store, node->fixture->wall_ms);
+    bool has_moved = !node->is_store_frozen && store_step_commit(node->store, env_wall_ms(node));
     has_moved |= store_step_read(node->store);
     has_moved |= store_step_index(node->store);
+    if (node->fixture->sweeps && !node->is_store_frozen) {
+        has_moved |= store_step_sweep(node->store, (uint64_t)node->fixture->now.ns / 1000000);
+    }
     if (instant_reached(service_deadline(node->service), node->fixture->now)) {
         service_tick(node->service, node->fixture->now);
         node->is_woken = true;
@@ -362,6 +364,7 @@ static void store_begin(struct cluster_node *node)
         .actor = node->identity.actor,
         .compress = true,
         .has_peers = true,
+        .reserve_bytes = node->reserve_bytes,
         .recent_bytes_max = 256 * KIB,
         .index_bytes_max = 4 * MIB,
         .walk_bytes = 1 * MIB,

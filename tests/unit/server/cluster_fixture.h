@@ -42,8 +42,10 @@ struct cluster_node {
     bool only_reads;      // it has no cluster; likewise
     bool may_fail;        // to get its cluster; `has_failed`: it did
     bool has_failed;
-    bool is_restored;    // its stamp is foreign, until the node renews it
-    char log_text[1024]; // of warnings: the last
+    bool is_restored;       // its stamp is foreign, until the node renews it
+    int64_t clock_ahead_ms; // of the fixture's wall clock
+    uint64_t reserve_bytes; // of its disk; set before it is opened
+    char log_text[1024];    // of warnings: the last
 };
 
 // Bytes from one side to the other.
@@ -69,6 +71,7 @@ struct cluster_fixture {
     unsigned nodes_count;
     struct cluster_pipe pipes[CLUSTER_PIPES_MAX];
     bool are_parted[CLUSTER_NODES_MAX][CLUSTER_NODES_MAX];
+    bool sweeps;          // the stores sweep removed events
     bool is_local;        // peers are said to be on this machine
     uint64_t cut_after;   // bytes over all pipes until one is cut; 0: never
     uint64_t bytes_moved; // over all pipes

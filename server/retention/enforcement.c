@@ -1,0 +1,194 @@
+// A pass first finds the position that `events`, `bytes` and `age` take, and writes one removal of
+// the glob. That position only grows, so each such removal covers the one before, which the sweep
+// can then drop. `last` follows, with removals of single namespaces.
+
+#include "server/retention/enforcement.h"
+
+#include <stdlib.h>
+
+#include "server/retention/retention_state.h"
+
+// A dry run reads this long to find the position, and as long again to count the events.
+enum { DRY_RUN_MS = 10000 };
+
+static void set_deadline(struct enforcement *enforcement)
+{
+    enforcement->scan.deadline =
+        instant_add(enforcement->retention->service->now, duration_ms(DRY_RUN_MS));
+}
+
+int enforcement_new(struct retention *retention, const struct policy *policy, bool is_dry_run,
+                    struct enforcement **enforcement_out)
+{
+    assert(policy_has_limit(policy));
+    struct enforcement *enforcement = calloc(1, sizeof *enforcement + policy->glob.length);
+    struct reason ignored;
+    if (!enforcement || glob_compile(policy->glob, &enforcement->glob, &ignored)) {
+        free(enforcement);
+        return ERR_MEMORY;
+    }
+    list_init(&enforcement->link);
+    enforcement->retention = retention;
+    enforcement->scan.retention = retention;
+    enforcement->policy = *policy;
+    memcpy(enforcement->glob_text, policy->glob.data, policy->glob.length);
+    enforcement->policy.glob = bytes_of(enforcement->glob_text, policy->glob.length);
+    enforcement->is_dry_run = is_dry_run;
+    last_limit_init(enforcement);
+    if (is_dry_run) {
+        set_deadline(enforcement);
+    }
+    *enforcement_out = enforcement;
+    return 0;
+}
+
+void enforcement_reset(struct enforcement *enforcement)
+{
+    tally_scan_end(&enforcement->scan);
+    size_limit_deinit(&enforcement->size);
+    age_limit_deinit(&enforcement->age);
+    last_limit_deinit(&enforcement->last);
+    last_limit_init(enforcement);
+    enforcement->stage = STAGE_SIZE;
+    enforcement->is_removal_due = false;
+    position_clear(&enforcement->taken);
+}
+
+static void free_returned(struct tally_scan *scan)
+{
+    struct enforcement *enforcement = container_of(scan, struct enforcement, scan);
+    enforcement_reset(enforcement);
+    position_deinit(&enforcement->taken);
+    position_deinit(&enforcement->removed);
+    version_vector_deinit(&enforcement->counted);
+    glob_free(enforcement->glob);
+    free(enforcement);
+}
+
+void enforcement_free(struct enforcement *enforcement)
+{
+    if (!enforcement) {
+        return;
+    }
+    list_remove(&enforcement->link);
+    if (enforcement->scan.state == SCAN_IN_STORE) {
+        enforcement->scan.abandoned = free_returned;
+    } else {
+        free_returned(&enforcement->scan);
+    }
+}
+
+int enforcement_begin_scan(struct enforcement *enforcement, bool tells_events,
+                           struct version_vector *lower)
+{
+    const struct filter_entry names = {.text = enforcement->policy.glob};
+    return tally_scan_begin(&enforcement->scan, &names, tells_events, lower,
+                            enforcement->retention->heard);
+}
+
+// --- A pass --------------------------------------------------------------------------------------
+
+static int add_removal(struct enforcement *enforcement, struct event_writer *writer)
+{
+    const struct removal removal = {.names.text = enforcement->policy.glob,
+                                    .position = enforcement->taken};
+    enforcement->is_removal_due = false;
+    int err = event_writer_add_removal(writer, &removal);
+    return err ? err : ENFORCEMENT_AGAIN;
+}
+
+// Counts the events inside `taken`. The scan ends at its bound, where it counts bytes exactly.
+static int count_taken(struct enforcement *enforcement)
+{
+    const struct removal removal = {.names.text = enforcement->policy.glob,
+                                    .position = enforcement->taken};
+    struct tally tally;
+    struct bytes name;
+    int result = 0;
+    if (enforcement->scan.state == SCAN_IDLE) {
+        struct version_vector bound = {0};
+        result = removal_raise_bound(&removal, &bound);
+        if (result == 0) {
+            result = tally_scan_begin(&enforcement->scan, &removal.names, false,
+                                      &enforcement->counted, &bound);
+        }
+        version_vector_deinit(&bound);
+    }
+    while (result == 0 && (result = tally_scan_next(&enforcement->scan, &tally, &name)) == 0) {
+        struct event_id first = {.counter = tally.first, .actor = tally.actor};
+        uint64_t inside = tally.positions & removal_positions(&removal, first, CHUNK_EVENTS_MAX);
+        enforcement->count.events += (unsigned)__builtin_popcountll(inside);
+        enforcement->count.bytes += inside == tally.positions ? tally.bytes : 0;
+    }
+    return result == SCAN_END ? 0 : result;
+}
+
+static int step_per_namespace(struct enforcement *enforcement, struct event_writer *writer)
+{
+    if (!enforcement->is_dry_run) {
+        return enforcement->policy.last != 0 ? last_limit_step(enforcement, writer) : 0;
+    }
+    int result =
+        enforcement->policy.last != 0 ? last_limit_count(enforcement) : count_taken(enforcement);
+    enforcement->count.is_at_least |= enforcement->scan.is_cut_short;
+    return result;
+}
+
+static int step_stages(struct enforcement *enforcement, struct event_writer *writer)
+{
+    const struct policy *policy = &enforcement->policy;
+    if (enforcement->stage == STAGE_SIZE) {
+        int result = policy->events != 0 || policy->bytes != 0 ? size_limit_step(enforcement) : 0;
+        if (result != 0) {
+            return result;
+        }
+        enforcement->stage = STAGE_AGE;
+    }
+    if (enforcement->stage == STAGE_AGE) {
+        int result = policy->age_ms != 0 ? age_limit_step(enforcement) : 0;
+        if (result != 0) {
+            return result;
+        }
+        enforcement->stage = STAGE_PER_NAMESPACE;
+        if (enforcement->is_dry_run) {
+            set_deadline(enforcement);
+        } else if (enforcement->is_removal_due) {
+            return add_removal(enforcement, writer);
+        }
+    }
+    return step_per_namespace(enforcement, writer);
+}
+
+int enforcement_step(struct enforcement *enforcement, struct event_writer *writer)
+{
+    assert((writer == NULL) == enforcement->is_dry_run);
+    int result = step_stages(enforcement, writer);
+    if (result == 0) {
+        enforcement->stage = STAGE_SIZE;
+    } else if (result == ERR_MEMORY) {
+        enforcement_reset(enforcement); // a step may be counted in part
+    }
+    return result;
+}
+
+// --- Other removals ------------------------------------------------------------------------------
+
+static bool may_overlap(const struct glob *a, const struct glob *b)
+{
+    bool is_exact;
+    struct bytes first = glob_prefix(a, &is_exact);
+    struct bytes second = glob_prefix(b, &is_exact);
+    size_t length = first.length < second.length ? first.length : second.length;
+    return length == 0 || memcmp(first.data, second.data, length) == 0;
+}
+
+void enforcement_note_removal(struct enforcement *enforcement, const struct removal *removal,
+                              const struct glob *glob, const struct position *known)
+{
+    if (glob ? !may_overlap(glob, enforcement->glob)
+             : !glob_matches(enforcement->glob, removal->names.text)) {
+        return;
+    }
+    size_limit_note_removal(&enforcement->size, &removal->position, known);
+    newest_events_note_removal(&enforcement->last.table, removal, glob);
+}

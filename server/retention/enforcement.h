@@ -1,0 +1,108 @@
+// Finds the events that one policy removes. It keeps what it has read from pass to pass, so each
+// pass reads little more than the new events. The keeper and dry runs both use it.
+#pragma once
+
+#include "proto/model/policy.h"
+#include "server/retention/event_writer.h"
+#include "server/retention/histogram.h"
+#include "server/retention/newest_events.h"
+#include "server/retention/tally_scan.h"
+
+enum { ENFORCEMENT_AGAIN = 3 }; // the writer must be submitted before the next step
+
+// The limits `events` and `bytes` (size_limit.c).
+struct size_limit {
+    struct histogram *histogram;
+    struct version_vector counted;
+    enum { SIZE_FOLLOWING, SIZE_RECOUNTING } stage;
+    struct version_vector recounted;
+    uint64_t recount_from; // the next run of stale buckets begins here or later
+    struct instant recount_began;
+    struct instant rest_until;
+};
+
+// The progress of the limit `age` along the strands.
+struct age_walk {
+    struct position expired;
+    struct version_vector walked;
+    struct version_vector joined; // the next range of `expired` begins after these counters
+    uint64_t skipped_ms;          // the lowest timestamp of a chunk that was skipped, or 0
+};
+
+// The limit `age` (age_limit.c).
+struct age_limit {
+    struct age_walk kept;
+    struct age_walk trial; // replaces `kept`, unless it has found too little to write
+    uint64_t now_ms;       // when the trial began
+    uint64_t oldest_ms;    // the lowest timestamp of the chunks that it has met and not skipped
+    uint64_t next_ms;      // the next walk is due then
+};
+
+// The limit `last` (last_limit.c).
+struct last_limit {
+    struct newest_events table;
+    struct version_vector followed;
+    enum { LAST_BEGINNING, LAST_FOLLOWING, LAST_REMOVING } stage;
+    struct version_vector reloaded;
+    uint32_t budget; // removals and reads that this pass may still make
+};
+
+struct enforcement {
+    struct list_node link; // in retention.enforcements, unless it is a dry run
+    struct retention *retention;
+    struct policy policy;
+    struct glob *glob;
+    bool is_dry_run;
+    uint64_t round; // the keeper's, in which the last pass ended
+    int error;      // of that pass
+    enum { STAGE_SIZE, STAGE_AGE, STAGE_PER_NAMESPACE } stage;
+    struct tally_scan scan;
+    struct position taken;   // by the limits that need one removal for the whole glob
+    bool is_removal_due;     // `taken` has grown enough
+    struct position removed; // by the removals of this glob that were heard of, from any node
+    struct size_limit size;
+    struct age_limit age;
+    struct last_limit last;
+    struct removal_count count;    // the result of a dry run
+    struct version_vector counted; // the events that `count` has considered
+    uint8_t glob_text[];
+};
+
+// The policy must have a limit. ERR_MEMORY.
+int enforcement_new(struct retention *retention, const struct policy *policy, bool is_dry_run,
+                    struct enforcement **enforcement_out) MUST_CHECK;
+// Also while its read is in the store. NULL is fine.
+void enforcement_free(struct enforcement *enforcement);
+
+// Forgets what it has read, because its removals were not stored. No read may be in the store.
+void enforcement_reset(struct enforcement *enforcement);
+
+// Goes on with a pass, or begins one. A dry run has no writer. Returns 0 at the end of the pass,
+// SCAN_WAITS or ENFORCEMENT_AGAIN. After an error the next call tries again.
+int enforcement_step(struct enforcement *enforcement, struct event_writer *writer) MUST_CHECK;
+
+// Tells it of a new removal. `glob` is as for removal_matches. `known` has events that earlier
+// removals of the same pattern took; it may be NULL.
+void enforcement_note_removal(struct enforcement *enforcement, const struct removal *removal,
+                              const struct glob *glob, const struct position *known);
+
+// --- For the files of the limits. Steps have the outcomes of enforcement_step.
+// ---------------------
+
+// Begins a scan of the policy's glob, up to the events that the first loop has heard of.
+int enforcement_begin_scan(struct enforcement *enforcement, bool tells_events,
+                           struct version_vector *lower) MUST_CHECK;
+
+int size_limit_step(struct enforcement *enforcement) MUST_CHECK;
+void size_limit_note_removal(struct size_limit *size, const struct position *position,
+                             const struct position *known);
+void size_limit_deinit(struct size_limit *size);
+
+int age_limit_step(struct enforcement *enforcement) MUST_CHECK;
+void age_limit_deinit(struct age_limit *age);
+
+void last_limit_init(struct enforcement *enforcement);
+int last_limit_step(struct enforcement *enforcement, struct event_writer *writer) MUST_CHECK;
+// Counts the events that all limits of a dry run take together.
+int last_limit_count(struct enforcement *enforcement) MUST_CHECK;
+void last_limit_deinit(struct last_limit *last);

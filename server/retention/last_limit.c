@@ -1,0 +1,189 @@
+// The limit `last`. The table keeps one event more of each namespace than the limit, and a removal
+// takes that event and all before it. Namespaces wait their turn, and a pass writes only so many
+// removals as the sweep has room for. So under load each removal takes more events.
+
+#include "server/retention/enforcement.h"
+#include "server/retention/retention_state.h"
+
+enum {
+    TABLES_BYTES_MAX = 32 * MIB, // of all policies together, and of each dry run
+    PASS_REMOVALS_MAX = 4096,    // less those that wait for the sweep, from any node
+    PASS_REMOVALS_MIN = 64,
+    REMOVALS_PER_LIMIT = 100,
+};
+
+void last_limit_init(struct enforcement *enforcement)
+{
+    uint32_t limit = (uint32_t)enforcement->policy.last;
+    uint32_t share = limit / REMOVALS_PER_LIMIT;
+    uint64_t seed = enforcement->retention->service->node->seed;
+    enforcement->last = (struct last_limit){0};
+    if (enforcement->is_dry_run) {
+        newest_events_init(&enforcement->last.table, limit, UINT32_MAX, seed);
+    } else {
+        newest_events_init(&enforcement->last.table, limit + 1, share > 0 ? share - 1 : 0, seed);
+    }
+}
+
+void last_limit_deinit(struct last_limit *last)
+{
+    newest_events_deinit(&last->table);
+    version_vector_deinit(&last->followed);
+    version_vector_deinit(&last->reloaded);
+}
+
+static bool shrink_table(struct enforcement *enforcement)
+{
+    size_t tables = 0;
+    LIST_FOR_EACH(&enforcement->retention->enforcements, link)
+    {
+        tables += container_of(link, struct enforcement, link)->policy.last != 0;
+    }
+    assert(tables > 0);
+    return newest_events_shrink(&enforcement->last.table, TABLES_BYTES_MAX / tables);
+}
+
+// While it follows the log, the scan stops as soon as the due namespaces alone fill the table.
+static int add_scanned(struct enforcement *enforcement)
+{
+    struct tally_scan *scan = &enforcement->scan;
+    struct tally tally;
+    struct bytes name;
+    int result;
+    if (!shrink_table(enforcement) && enforcement->last.stage == LAST_FOLLOWING) {
+        tally_scan_stop(scan);
+    }
+    while ((result = tally_scan_next(scan, &tally, &name)) == 0) {
+        if (newest_events_add(&enforcement->last.table, &tally, name)) {
+            return ERR_MEMORY;
+        }
+    }
+    return result == SCAN_END ? 0 : result;
+}
+
+static uint32_t find_budget(const struct enforcement *enforcement)
+{
+    struct store_status status;
+    if (list_is_empty(&enforcement->last.table.due)) {
+        return 0;
+    }
+    store_status(enforcement->retention->service->node->store, &status);
+    return status.removals_waiting < PASS_REMOVALS_MAX - PASS_REMOVALS_MIN
+               ? PASS_REMOVALS_MAX - (uint32_t)status.removals_waiting
+               : PASS_REMOVALS_MIN;
+}
+
+static struct filter_entry names_of(const struct newest_entry *entry)
+{
+    return (struct filter_entry){bytes_of(entry->name, entry->name_length), .is_exact = true};
+}
+
+static int add_removal(const struct last_limit *last, const struct newest_entry *entry,
+                       struct event_writer *writer)
+{
+    struct removal removal = {.names = names_of(entry)};
+    struct event_id cut = newest_entry_oldest(entry);
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < last->followed.count; i++) {
+        const struct version_entry *held = &last->followed.entries[i];
+        uint64_t counter = cut.counter - (held->actor > cut.actor);
+        err = version_vector_set(&removal.position.vector, held->actor,
+                                 counter < held->counter ? counter : held->counter);
+    }
+    if (err == 0) {
+        err = event_writer_add_removal(writer, &removal);
+    }
+    removal_deinit(&removal);
+    return err;
+}
+
+// The entry stays first among the due ones while its events are read again.
+static int begin_reload(struct enforcement *enforcement, struct newest_entry *entry)
+{
+    struct last_limit *last = &enforcement->last;
+    const struct filter_entry names = names_of(entry);
+    newest_entry_clear(entry);
+    version_vector_clear(&last->reloaded);
+    return tally_scan_begin(&enforcement->scan, &names, true, &last->reloaded, &last->followed);
+}
+
+static int remove_due(struct enforcement *enforcement, struct event_writer *writer)
+{
+    struct last_limit *last = &enforcement->last;
+    for (;; last->budget--) {
+        int result = enforcement->scan.state == SCAN_IDLE ? 0 : add_scanned(enforcement);
+        if (result != 0 || last->budget == 0 || list_is_empty(&last->table.due)) {
+            return result;
+        }
+        if (event_writer_is_full(writer)) {
+            return ENFORCEMENT_AGAIN;
+        }
+        struct newest_entry *entry = container_of(last->table.due.next, struct newest_entry, link);
+        if (entry->is_partial) {
+            result = begin_reload(enforcement, entry);
+        } else {
+            result =
+                newest_entry_is_over(&last->table, entry) ? add_removal(last, entry, writer) : 0;
+            newest_entry_set_idle(&last->table, entry);
+        }
+        if (result != 0) {
+            return result;
+        }
+    }
+}
+
+int last_limit_step(struct enforcement *enforcement, struct event_writer *writer)
+{
+    struct last_limit *last = &enforcement->last;
+    if (last->stage == LAST_BEGINNING) {
+        if (enforcement_begin_scan(enforcement, true, &last->followed)) {
+            return ERR_MEMORY;
+        }
+        last->stage = LAST_FOLLOWING;
+    }
+    if (last->stage == LAST_FOLLOWING) {
+        int result = add_scanned(enforcement);
+        if (result != 0) {
+            return result;
+        }
+        last->stage = LAST_REMOVING;
+        last->budget = find_budget(enforcement);
+    }
+    int result = remove_due(enforcement, writer);
+    if (result == 0) {
+        last->stage = LAST_BEGINNING;
+    }
+    return result;
+}
+
+int last_limit_count(struct enforcement *enforcement)
+{
+    struct last_limit *last = &enforcement->last;
+    struct removal_count *count = &enforcement->count;
+    struct tally tally;
+    struct bytes name;
+    int result = 0;
+    if (enforcement->scan.state == SCAN_IDLE) {
+        result = enforcement_begin_scan(enforcement, true, &enforcement->counted);
+    }
+    if (result == 0 && !newest_events_shrink(&last->table, TABLES_BYTES_MAX)) {
+        tally_scan_stop(&enforcement->scan);
+        count->is_at_least = true;
+    }
+    while (result == 0 && (result = tally_scan_next(&enforcement->scan, &tally, &name)) == 0) {
+        struct event_id id = {.counter = tally.first, .actor = tally.actor};
+        if (position_is_done(&enforcement->taken, id)) {
+            count->events++;
+            count->bytes += tally.bytes;
+        } else {
+            result = newest_events_add(&last->table, &tally, name);
+        }
+    }
+    if (result != SCAN_END) {
+        return result;
+    }
+    count->events += last->table.dropped.events;
+    count->bytes += last->table.dropped.bytes;
+    count->is_at_least |= last->table.forgotten_counter != 0;
+    return 0;
+}

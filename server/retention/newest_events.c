@@ -1,0 +1,286 @@
+// A hash table by name. An array grows up to a quarter more than the depth, and is moved to its
+// front when it reaches its end, so that a new event costs a few moves at any depth.
+
+#include "server/retention/newest_events.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+enum {
+    BUCKETS_FIRST = 64,
+    ENTRY_OVERHEAD_BYTES = 48, // of the allocator, and the entry's bucket
+};
+
+void newest_events_init(struct newest_events *table, uint32_t depth, uint32_t due_excess,
+                        uint64_t seed)
+{
+    *table = (struct newest_events){.depth = depth, .due_excess = due_excess, .seed = seed};
+    list_init(&table->due);
+    list_init(&table->idle);
+}
+
+void newest_events_deinit(struct newest_events *table)
+{
+    for (size_t i = 0; i < table->buckets_count; i++) {
+        while (table->buckets[i]) {
+            struct newest_entry *entry = table->buckets[i];
+            table->buckets[i] = entry->next;
+            free(entry->events);
+            free(entry);
+        }
+    }
+    free(table->buckets);
+}
+
+// --- Entries -------------------------------------------------------------------------------------
+
+static struct bytes name_of(const struct newest_entry *entry)
+{
+    return bytes_of(entry->name, entry->name_length);
+}
+
+static struct event_id id_of(const struct newest_event *event)
+{
+    return (struct event_id){.counter = event->counter, .actor = event->actor};
+}
+
+static size_t memory_of(const struct newest_entry *entry)
+{
+    return sizeof *entry + entry->name_length + entry->capacity * sizeof *entry->events +
+           ENTRY_OVERHEAD_BYTES;
+}
+
+// Returns the pointer to the name's entry, or to NULL at the end of its chain.
+static struct newest_entry **find_slot(const struct newest_events *table, struct bytes name)
+{
+    struct newest_entry **at =
+        &table->buckets[hash64_keyed(name, table->seed) & (table->buckets_count - 1)];
+    while (*at && !bytes_equal(name_of(*at), name)) {
+        at = &(*at)->next;
+    }
+    return at;
+}
+
+static int grow_buckets(struct newest_events *table)
+{
+    struct newest_entry **old = table->buckets;
+    size_t old_count = table->buckets_count;
+    size_t count = old_count > 0 ? 2 * old_count : BUCKETS_FIRST;
+    struct newest_entry **buckets = calloc(count, sizeof(struct newest_entry *));
+    if (!buckets) {
+        return ERR_MEMORY;
+    }
+    table->buckets = buckets;
+    table->buckets_count = count;
+    for (size_t i = 0; i < old_count; i++) {
+        while (old[i]) {
+            struct newest_entry *entry = old[i];
+            old[i] = entry->next;
+            entry->next = NULL;
+            *find_slot(table, name_of(entry)) = entry;
+        }
+    }
+    free(old);
+    return 0;
+}
+
+// Returns NULL if there is no memory.
+static struct newest_entry *find_or_add(struct newest_events *table, struct bytes name)
+{
+    if (table->count == table->buckets_count && grow_buckets(table)) {
+        return NULL;
+    }
+    struct newest_entry **at = find_slot(table, name);
+    if (*at) {
+        return *at;
+    }
+    struct newest_entry *entry = malloc(sizeof *entry + name.length);
+    if (!entry) {
+        return NULL;
+    }
+    *entry = (struct newest_entry){.is_partial = table->forgotten_counter != 0,
+                                   .name_length = (uint16_t)name.length};
+    memcpy(entry->name, name.data, name.length);
+    list_init(&entry->link);
+    table->count++;
+    table->memory_bytes += memory_of(entry);
+    *at = entry;
+    return entry;
+}
+
+void newest_entry_set_idle(struct newest_events *table, struct newest_entry *entry)
+{
+    entry->is_due = false;
+    list_remove(&entry->link);
+    list_append(&table->idle, &entry->link);
+}
+
+static void set_due(struct newest_events *table, struct newest_entry *entry)
+{
+    if (!entry->is_due) {
+        entry->is_due = true;
+        list_remove(&entry->link);
+        list_append(&table->due, &entry->link);
+    }
+}
+
+void newest_entry_clear(struct newest_entry *entry)
+{
+    entry->start = 0;
+    entry->count = 0;
+    entry->excess = 0;
+    entry->is_partial = false;
+}
+
+bool newest_entry_is_over(const struct newest_events *table, const struct newest_entry *entry)
+{
+    return entry->count == table->depth && entry->excess >= table->due_excess;
+}
+
+struct event_id newest_entry_oldest(const struct newest_entry *entry)
+{
+    assert(entry->count > 0);
+    return id_of(&entry->events[entry->start]);
+}
+
+// --- Adding --------------------------------------------------------------------------------------
+
+static int make_room(struct newest_events *table, struct newest_entry *entry)
+{
+    uint32_t capacity_max = table->depth + table->depth / 4 + 1;
+    if (entry->start + entry->count < entry->capacity) {
+        return 0;
+    }
+    if (entry->capacity == capacity_max || entry->start > entry->count / 4) {
+        memmove(entry->events, entry->events + entry->start, entry->count * sizeof *entry->events);
+        entry->start = 0;
+        return 0;
+    }
+    uint32_t capacity = 2 * entry->capacity + 1;
+    capacity = capacity < capacity_max ? capacity : capacity_max;
+    struct newest_event *events = realloc(entry->events, capacity * sizeof *events);
+    if (!events) {
+        return ERR_MEMORY;
+    }
+    table->memory_bytes += (capacity - entry->capacity) * sizeof *events;
+    entry->events = events;
+    entry->capacity = capacity;
+    return 0;
+}
+
+static void insert_event(struct newest_events *table, struct newest_entry *entry,
+                         struct newest_event event)
+{
+    struct newest_event *events = entry->events + entry->start;
+    uint32_t at = entry->count;
+    for (; at > 0 && event_id_compare(id_of(&events[at - 1]), id_of(&event)) > 0; at--) {
+        events[at] = events[at - 1];
+    }
+    events[at] = event;
+    if (entry->count < table->depth) {
+        entry->count++;
+        return;
+    }
+    table->dropped.events++;
+    table->dropped.bytes += events[0].bytes;
+    entry->start++;
+    entry->excess += entry->excess < UINT32_MAX;
+}
+
+int newest_events_add(struct newest_events *table, const struct tally *tally, struct bytes name)
+{
+    struct newest_entry *entry = find_or_add(table, name);
+    if (!entry || make_room(table, entry)) {
+        return ERR_MEMORY;
+    }
+    insert_event(table, entry,
+                 (struct newest_event){.counter = tally->first,
+                                       .bytes = tally->bytes,
+                                       .actor = tally->actor,
+                                       .has_ttl = tally->has_ttl});
+    if (newest_entry_is_over(table, entry) &&
+        newest_entry_oldest(entry).counter > table->forgotten_counter) {
+        entry->is_partial = false; // all events that it lacks are older
+    }
+    if (entry->is_partial || newest_entry_is_over(table, entry)) {
+        set_due(table, entry);
+    } else if (!entry->is_due) {
+        newest_entry_set_idle(table, entry);
+    }
+    return 0;
+}
+
+// --- Dropping ------------------------------------------------------------------------------------
+
+static void drop_removed(struct newest_events *table, struct newest_entry *entry,
+                         const struct removal *removal)
+{
+    if (entry->count == 0) {
+        return;
+    }
+    struct newest_event *events = entry->events + entry->start;
+    const struct position *position = &removal->position;
+    bool is_prefix = removal->due_ms == 0 && position->ranges_count == 0 &&
+                     position_is_done(position, id_of(&events[0]));
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < entry->count; i++) {
+        if ((removal->due_ms != 0 && !events[i].has_ttl) ||
+            !position_is_done(position, id_of(&events[i]))) {
+            events[kept++] = events[i];
+        }
+    }
+    if (kept == entry->count) {
+        return;
+    }
+    entry->count = kept;
+    if (is_prefix) {
+        entry->excess = 0;
+    } else if (entry->excess > 0 || removal->due_ms != 0) {
+        // Older events move up, or an event was dropped although its time to live may go on.
+        entry->is_partial = true;
+        set_due(table, entry);
+    }
+}
+
+void newest_events_note_removal(struct newest_events *table, const struct removal *removal,
+                                const struct glob *glob)
+{
+    if (!glob) {
+        struct newest_entry *entry =
+            table->count > 0 ? *find_slot(table, removal->names.text) : NULL;
+        if (entry) {
+            drop_removed(table, entry, removal);
+        }
+        return;
+    }
+    for (size_t i = 0; i < table->buckets_count; i++) {
+        for (struct newest_entry *entry = table->buckets[i]; entry; entry = entry->next) {
+            if (glob_matches(glob, name_of(entry))) {
+                drop_removed(table, entry, removal);
+            }
+        }
+    }
+}
+
+bool newest_events_shrink(struct newest_events *table, size_t bytes_max)
+{
+    LIST_FOR_EACH(&table->idle, link)
+    {
+        if (table->memory_bytes <= bytes_max) {
+            break;
+        }
+        struct newest_entry *entry = container_of(link, struct newest_entry, link);
+        uint64_t newest =
+            entry->count > 0 ? entry->events[entry->start + entry->count - 1].counter : 0;
+        if (newest > table->forgotten_counter) {
+            table->forgotten_counter = newest;
+        }
+        *find_slot(table, name_of(entry)) = entry->next;
+        list_remove(&entry->link);
+        table->count--;
+        table->memory_bytes -= memory_of(entry);
+        free(entry->events);
+        free(entry);
+    }
+    return table->memory_bytes <= bytes_max;
+}

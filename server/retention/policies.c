@@ -1,0 +1,208 @@
+// Folds the events of policies: for each glob, the one with the highest id wins. A deleted policy
+// keeps its entry, so that an older event that arrives late does not bring it back.
+
+#include <stdlib.h>
+
+#include "server/retention/enforcement.h"
+#include "server/retention/retention_state.h"
+
+// More than POLICIES_MAX, because members that are cut off can each set that many.
+enum { POLICY_ENTRIES_MAX = 1024 };
+
+struct policy_entry {
+    struct list_node link; // sorted by glob
+    struct event_id id;
+    struct enforcement *enforcement; // NULL if the policy is deleted
+    size_t glob_length;
+    uint8_t glob[];
+};
+
+static struct policy_entry *entry_of(struct list_node *link)
+{
+    return container_of(link, struct policy_entry, link);
+}
+
+static int compare_glob(const struct policy_entry *entry, struct bytes glob)
+{
+    int order = memcmp(entry->glob, glob.data,
+                       entry->glob_length < glob.length ? entry->glob_length : glob.length);
+    return order != 0 ? order
+                      : (entry->glob_length > glob.length) - (entry->glob_length < glob.length);
+}
+
+static struct policy_entry *find_entry(const struct retention *retention, struct bytes glob)
+{
+    LIST_FOR_EACH(&retention->policies.entries, link)
+    {
+        if (compare_glob(entry_of(link), glob) == 0) {
+            return entry_of(link);
+        }
+    }
+    return NULL;
+}
+
+static void end_enforcement(struct retention *retention, struct policy_entry *entry)
+{
+    if (entry->enforcement) {
+        keeper_note_ended(retention, entry->enforcement);
+        enforcement_free(entry->enforcement);
+        entry->enforcement = NULL;
+        retention->policies.count--;
+    }
+}
+
+static void entry_free(struct retention *retention, struct policy_entry *entry)
+{
+    end_enforcement(retention, entry);
+    list_remove(&entry->link);
+    retention->policies.entries_count--;
+    free(entry);
+}
+
+void policies_deinit(struct retention *retention)
+{
+    LIST_FOR_EACH(&retention->policies.entries, link)
+    {
+        entry_free(retention, entry_of(link));
+    }
+}
+
+// Forgets the oldest deletion. Returns false if no policy is deleted.
+static bool make_room(struct retention *retention)
+{
+    struct policy_entry *oldest = NULL;
+    LIST_FOR_EACH(&retention->policies.entries, link)
+    {
+        struct policy_entry *entry = entry_of(link);
+        if (!entry->enforcement && (!oldest || event_id_compare(entry->id, oldest->id) < 0)) {
+            oldest = entry;
+        }
+    }
+    if (!oldest) {
+        return false;
+    }
+    if (event_id_compare(oldest->id, retention->policies.forgotten) > 0) {
+        retention->policies.forgotten = oldest->id;
+    }
+    entry_free(retention, oldest);
+    return true;
+}
+
+// ERR_LIMIT if there is no room, or if a forgotten deletion may be newer than the event.
+// ERR_MEMORY.
+static int add_entry(struct retention *retention, struct bytes glob, struct event_id id,
+                     struct policy_entry **entry_out)
+{
+    struct policies *policies = &retention->policies;
+    if (event_id_compare(id, policies->forgotten) < 0 ||
+        (policies->entries_count == POLICY_ENTRIES_MAX && !make_room(retention))) {
+        return ERR_LIMIT;
+    }
+    struct policy_entry *entry = calloc(1, sizeof *entry + glob.length);
+    if (!entry) {
+        return ERR_MEMORY;
+    }
+    entry->glob_length = glob.length;
+    memcpy(entry->glob, glob.data, glob.length);
+    list_init(&entry->link);
+    struct list_node *after = policies->entries.next;
+    while (after != &policies->entries && compare_glob(entry_of(after), glob) < 0) {
+        after = after->next;
+    }
+    list_insert_before(after, &entry->link);
+    policies->entries_count++;
+    *entry_out = entry;
+    return 0;
+}
+
+static int fold_policy(struct retention *retention, struct event_id id, const struct policy *policy)
+{
+    struct policy_entry *entry = find_entry(retention, policy->glob);
+    struct enforcement *enforcement = NULL;
+    int err = entry ? 0 : add_entry(retention, policy->glob, id, &entry);
+    if (err || event_id_compare(id, entry->id) <= 0) {
+        return err;
+    }
+    if (policy_has_limit(policy) && enforcement_new(retention, policy, false, &enforcement)) {
+        return ERR_MEMORY;
+    }
+    end_enforcement(retention, entry);
+    entry->id = id;
+    entry->enforcement = enforcement;
+    if (enforcement) {
+        list_append(&retention->enforcements, &enforcement->link);
+        retention->policies.count++;
+        keeper_wake(retention, id.actor == node_actor(retention->service->node));
+    }
+    return 0;
+}
+
+int policies_take_event(struct retention *retention, struct event_id id, struct bytes data)
+{
+    struct policy policy;
+    int err = policy_next(&data, &policy);
+    if (err == 0) {
+        err = fold_policy(retention, id, &policy);
+    }
+    if (err == 0 || err == ERR_MEMORY) {
+        return err;
+    }
+    char text[EVENT_ID_SHORT_LENGTH_MAX + 1];
+    event_id_format_short(id, text);
+    service_log(retention->service, LOG_WARNING, "ignoring the retention policy in event %s: %s",
+                text,
+                err == ERR_LIMIT ? "there are too many policies; delete some and set it again"
+                                 : "this version of weir cannot read it");
+    return 0;
+}
+
+int policies_take_removal(struct retention *retention, struct bytes data)
+{
+    struct removal removal;
+    struct glob *glob = NULL;
+    struct reason ignored;
+    if (retention->policies.count == 0) {
+        return 0;
+    }
+    int err = removal_decode(data, &removal);
+    if (err) {
+        return err == ERR_MEMORY ? err : 0; // the store ignores it too
+    }
+    struct position *known = NULL;
+    if (!removal.names.is_exact) {
+        struct policy_entry *entry = find_entry(retention, removal.names.text);
+        known = entry && entry->enforcement ? &entry->enforcement->removed : NULL;
+        err = glob_compile(removal.names.text, &glob, &ignored);
+    }
+    if (err == 0 && !removal.is_behind_seals) {
+        LIST_FOR_EACH(&retention->enforcements, link)
+        {
+            enforcement_note_removal(container_of(link, struct enforcement, link), &removal, glob,
+                                     known);
+        }
+        err = known && removal.due_ms == 0 && !removal.is_erasure
+                  ? position_merge(known, &removal.position)
+                  : 0;
+    }
+    glob_free(glob);
+    removal_deinit(&removal);
+    return err;
+}
+
+bool policies_have(const struct retention *retention, struct bytes glob)
+{
+    const struct policy_entry *entry = find_entry(retention, glob);
+    return entry && entry->enforcement;
+}
+
+int policies_list(const struct retention *retention, struct buffer *rows)
+{
+    LIST_FOR_EACH(&retention->policies.entries, link)
+    {
+        const struct enforcement *enforcement = entry_of(link)->enforcement;
+        if (enforcement && policy_encode(&enforcement->policy, rows)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}

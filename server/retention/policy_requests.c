@@ -1,0 +1,260 @@
+// RETENTION: lists the policies, writes a policy's event, or makes a dry run. The answer to a
+// change waits until this node has folded it, and until the linked members hold it or two seconds
+// pass.
+
+#include <stdlib.h>
+
+#include "server/retention/enforcement.h"
+#include "server/retention/retention_state.h"
+
+enum { POLICY_REQUESTS_MAX = 64, DRY_RUNS_MAX = 4 };
+
+struct policy_request {
+    struct list_node link;
+    struct retention *retention;
+    struct letter *letter;
+    struct enforcement *dry_run; // NULL for a change
+    struct event_writer writer;
+    struct timer timer; // is set while the answer waits for the members
+};
+
+static void request_free(struct policy_request *request)
+{
+    list_remove(&request->link);
+    timer_clear(&request->retention->service->timers, &request->timer);
+    enforcement_free(request->dry_run);
+    event_writer_deinit(&request->writer);
+    free(request);
+}
+
+static void refuse_request(struct policy_request *request, enum wire_error error, const char *text)
+{
+    retention_refuse(request->retention, request->letter, error, text);
+    request_free(request);
+}
+
+// The letter's reason has the remark.
+static void send_reply(struct retention *retention, struct letter *letter)
+{
+    letter->kind = LETTER_ANSWERED;
+    letter->retention.text = bytes_of_text(letter->reason.text);
+    letter->retention.rows = buffer_bytes(&letter->rows);
+    letter_reply(retention->service->node, letter);
+}
+
+// --- Changes -------------------------------------------------------------------------------------
+
+static void answer_change(struct policy_request *request)
+{
+    uint32_t next = 0;
+    uint16_t actor = retention_next_unreached(request->retention, request->writer.last, &next);
+    if (actor != 0) {
+        bool has_more = retention_next_unreached(request->retention, request->writer.last, &next);
+        reason_set(&request->letter->reason, 0,
+                   "the change has not reached actor %u%s yet. A member follows its old policies "
+                   "until it is linked again; if its disk is full, run this command there too",
+                   actor, has_more ? " and other members" : "");
+    }
+    send_reply(request->retention, request->letter);
+    request_free(request);
+}
+
+static void check_change(struct policy_request *request)
+{
+    struct retention *retention = request->retention;
+    struct event_id id = request->writer.last;
+    if (request->writer.is_writing) {
+        return;
+    }
+    bool has_spread =
+        version_vector_covers(retention->heard, id) && retention_is_spread(retention, id);
+    if (has_spread || retention->is_over || !timer_is_set(&request->timer)) {
+        answer_change(request);
+    }
+}
+
+static void waited_enough(struct timer *timer)
+{
+    service_wake(container_of(timer, struct policy_request, timer)->retention->service);
+}
+
+static void change_written(struct event_writer *writer, int err)
+{
+    struct policy_request *request = container_of(writer, struct policy_request, writer);
+    struct service *service = request->retention->service;
+    if (err) {
+        struct reason text;
+        reason_set(&text, 0, "the change may not be stored (%s): run the command again",
+                   err_text(err));
+        refuse_request(request, WIRE_UNKNOWN_OUTCOME, text.text);
+    } else if (request->retention->is_over ||
+               timer_set(&service->timers, &request->timer,
+                         instant_add(service->now, duration_ms(MEMBERS_WAIT_MS)))) {
+        answer_change(request);
+    }
+}
+
+static void begin_change(struct policy_request *request)
+{
+    const struct request_retention *asked = &request->letter->request.retention;
+    const struct policy deletion = {.glob = asked->policy.glob};
+    struct buffer data = {0};
+    if (policy_encode(asked->which == RETENTION_SET ? &asked->policy : &deletion, &data) ||
+        event_writer_add(&request->writer, RETENTION_NAMESPACE, buffer_bytes(&data))) {
+        refuse_request(request, WIRE_BUSY, TEXT_NO_MEMORY);
+    } else {
+        event_writer_submit(&request->writer, request->retention->service);
+    }
+    buffer_deinit(&data);
+}
+
+// --- Dry runs ------------------------------------------------------------------------------------
+
+static void step_dry_run(struct policy_request *request)
+{
+    struct enforcement *dry_run = request->dry_run;
+    struct letter *letter = request->letter;
+    if (request->retention->is_over) {
+        refuse_request(request, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+        return;
+    }
+    int result = enforcement_step(dry_run, NULL);
+    if (result == SCAN_WAITS) {
+        return;
+    }
+    if (result == ERR_MEMORY) {
+        refuse_request(request, WIRE_BUSY, TEXT_NO_MEMORY);
+        return;
+    }
+    letter->retention.count = dry_run->count;
+    // A log that cannot be counted must not keep an administrator from setting the policy.
+    if (result != 0) {
+        letter->retention.count.is_at_least = true;
+        reason_set(&letter->reason, 0, "the count has ended early: %s", dry_run->scan.reason.text);
+    } else if (dry_run->policy.age_ms != 0 && dry_run->age.now_ms == 0) {
+        reason_set(&letter->reason, 0,
+                   "the count leaves out the age, because this node does not trust its clock yet: "
+                   "see `weir status`");
+    }
+    send_reply(request->retention, letter);
+    request_free(request);
+}
+
+void policy_requests_turn(struct retention *retention)
+{
+    LIST_FOR_EACH(&retention->policy_requests, link)
+    {
+        struct policy_request *request = container_of(link, struct policy_request, link);
+        if (request->dry_run) {
+            step_dry_run(request);
+        } else {
+            check_change(request);
+        }
+    }
+}
+
+// --- Requests ------------------------------------------------------------------------------------
+
+static enum wire_error check_policy(const struct retention *retention,
+                                    const struct request_retention *asked, struct reason *why_not)
+{
+    const struct policy *policy = &asked->policy;
+    int err = policy_check(policy, why_not);
+    if (err) {
+        return err == ERR_MEMORY ? WIRE_BUSY : WIRE_INVALID_ARGUMENT;
+    }
+    bool exists = policies_have(retention, policy->glob);
+    if (asked->which == RETENTION_DELETE && asked->is_dry_run) {
+        reason_set(why_not, 0, "only setting a policy has a dry run");
+        return WIRE_INVALID_ARGUMENT;
+    }
+    if (asked->which == RETENTION_DELETE && !exists) {
+        reason_set(why_not, 0, "no policy has this pattern: `weir retention list` shows them");
+        return WIRE_NOT_FOUND;
+    }
+    if (asked->which == RETENTION_SET && !policy_has_limit(policy)) {
+        reason_set(why_not, 0, "a policy needs a limit: age, events, bytes or last");
+        return WIRE_INVALID_ARGUMENT;
+    }
+    if (!exists && retention->policies.count >= POLICIES_MAX) {
+        reason_set(why_not, 0,
+                   "a cluster can have at most %d policies: delete one, or use wider patterns",
+                   POLICIES_MAX);
+        return WIRE_INVALID_ARGUMENT;
+    }
+    return 0;
+}
+
+static enum wire_error check_room(const struct retention *retention, bool is_dry_run,
+                                  struct reason *why_not)
+{
+    uint32_t requests = 0;
+    uint32_t dry_runs = 0;
+    LIST_FOR_EACH(&retention->policy_requests, link)
+    {
+        requests++;
+        dry_runs += container_of(link, struct policy_request, link)->dry_run != NULL;
+    }
+    if (requests < POLICY_REQUESTS_MAX && (!is_dry_run || dry_runs < DRY_RUNS_MAX)) {
+        return 0;
+    }
+    reason_set(why_not, 0,
+               "too many requests about policies are under way at this node: try again");
+    return WIRE_BUSY;
+}
+
+static void begin_request(struct retention *retention, struct letter *letter)
+{
+    const struct request_retention *asked = &letter->request.retention;
+    struct policy_request *request = malloc(sizeof *request);
+    if (!request) {
+        retention_refuse(retention, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        return;
+    }
+    *request = (struct policy_request){
+        .retention = retention,
+        .letter = letter,
+        .writer.done = change_written,
+        .timer.expired = waited_enough,
+    };
+    list_init(&request->link);
+    list_append(&retention->policy_requests, &request->link);
+    if (!asked->is_dry_run) {
+        begin_change(request);
+    } else if (enforcement_new(retention, &asked->policy, true, &request->dry_run)) {
+        refuse_request(request, WIRE_BUSY, TEXT_NO_MEMORY);
+    }
+}
+
+static void answer_list(struct retention *retention, struct letter *letter)
+{
+    if (policies_list(retention, &letter->rows)) {
+        retention_refuse(retention, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+    } else {
+        send_reply(retention, letter);
+    }
+}
+
+void policy_requests_take(struct retention *retention, struct letter *letter)
+{
+    const struct request_retention *asked = &letter->request.retention;
+    struct reason why_not;
+    enum wire_error error = retention_check_node(retention, &why_not);
+    letter->retention = (struct reply_retention){0};
+    reason_clear(&letter->reason);
+    if (asked->which == RETENTION_LIST && (!error || retention->policies.count > 0)) {
+        answer_list(retention, letter);
+        return;
+    }
+    if (!error) {
+        error = check_policy(retention, asked, &why_not);
+    }
+    if (!error) {
+        error = check_room(retention, asked->is_dry_run, &why_not);
+    }
+    if (error) {
+        retention_refuse(retention, letter, error, why_not.text);
+    } else {
+        begin_request(retention, letter);
+    }
+}

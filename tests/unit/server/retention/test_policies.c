@@ -1,0 +1,150 @@
+// Setting, listing and deleting policies, and dry runs.
+
+#include <stdio.h>
+
+#include "tests/unit/check_main.h"
+#include "tests/unit/server/retention/keeper_fixture.h"
+
+static const struct policy NO_LIMIT;
+
+static struct retention_answer list(unsigned index)
+{
+    return ask_retention(index, RETENTION_LIST, "", NO_LIMIT, false);
+}
+
+static uint32_t delete_policy(unsigned index, const char *glob)
+{
+    return ask_retention(index, RETENTION_DELETE, glob, NO_LIMIT, false).error;
+}
+
+START_TEST(policies_reach_every_member_and_survive_a_restart)
+{
+    keeper_cluster_open(2);
+    set_policy(0, "/b/**", (struct policy){.events = 5});
+    set_policy(1, "/a/*", (struct policy){.last = 1});
+    set_policy(1, "/c", (struct policy){.bytes = 1});
+    ck_assert_str_eq(list(0).globs, "/a/* /b/** /c ");
+    ck_assert_uint_eq(delete_policy(0, "/c"), 0);
+    ck_assert_str_eq(list(1).globs, "/a/* /b/** ");
+    ck_assert_uint_eq(delete_policy(1, "/c"), WIRE_NOT_FOUND);
+    cluster_node_close(&cluster, 1);
+    keeper_node_open(1);
+    ck_assert_str_eq(list(1).globs, "/a/* /b/** ");
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(an_older_policy_that_arrives_late_does_not_undo_a_deletion)
+{
+    keeper_cluster_open(2);
+    set_policy(0, "/a", (struct policy){.events = 5});
+    cluster_part(&cluster, 0, 1, true);
+    struct retention_answer answer =
+        ask_retention(1, RETENTION_SET, "/a", (struct policy){.events = 6}, false);
+    ck_assert_ptr_nonnull(strstr(answer.text, "has not reached actor"));
+    produce_to(0, "/b", 1, 100); // raises its counter
+    ck_assert_uint_eq(delete_policy(0, "/a"), 0);
+    cluster_part(&cluster, 0, 1, false);
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert(cluster_is_equal(&cluster));
+    ck_assert_str_eq(list(0).globs, "");
+    ck_assert_str_eq(list(1).globs, "");
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(wrong_and_surplus_policies_are_refused)
+{
+    const struct policy one = {.events = 1};
+    keeper_cluster_open(1);
+    ck_assert_uint_eq(ask_retention(0, RETENTION_SET, "/a", NO_LIMIT, false).error,
+                      WIRE_INVALID_ARGUMENT);
+    ck_assert_uint_eq(ask_retention(0, RETENTION_SET, "/$weir/**", one, false).error,
+                      WIRE_INVALID_ARGUMENT);
+    for (unsigned i = 0; i <= 64; i++) {
+        char glob[16];
+        snprintf(glob, sizeof glob, "/%u", i);
+        ck_assert_uint_eq(ask_retention(0, RETENTION_SET, glob, one, false).error,
+                          i < 64 ? 0 : WIRE_INVALID_ARGUMENT);
+    }
+    set_policy(0, "/7", (struct policy){.events = 2});
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_dry_run_counts_the_events_that_the_policy_then_takes)
+{
+    static const struct {
+        struct policy limits;
+        uint64_t going;
+    } cases[] = {
+        {{.events = 130}, 170},
+        {{.bytes = 50 * KEPT_EVENT_BYTES}, 250},
+        {{.age_ms = 5000}, 200},
+        {{.last = 10}, 280},
+        {{.age_ms = 5000, .events = 150}, 200},
+        {{.events = 150, .last = 80}, 170},
+    };
+    keeper_cluster_open(1);
+    produce_to(0, "/a", 1, 200);
+    produce_to(0, "/z", 1, 30);
+    cluster_pass_ms(&cluster, 10000);
+    produce_to(0, "/b", 1, 100);
+    struct removal_count count =
+        ask_retention(0, RETENTION_SET, "/[ab]", cases[_i].limits, true).count;
+    ck_assert_uint_eq(count.events, cases[_i].going);
+    ck_assert_uint_eq(count.bytes, cases[_i].going * KEPT_EVENT_BYTES);
+    ck_assert(!count.is_at_least);
+    ck_assert_str_eq(list(0).globs, "");
+    ck_assert_uint_eq(removals_of(0), 0);
+    set_policy(0, "/[ab]", cases[_i].limits);
+    ck_assert_uint_eq(count_of(0, "**"), 330 - cases[_i].going);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_member_that_was_away_does_not_enforce_a_deleted_policy)
+{
+    keeper_cluster_open(2);
+    set_policy(0, "/a", (struct policy){.age_ms = 20000});
+    produce_to(0, "/a", 1, 10);
+    cluster_node_close(&cluster, 1);
+    produce_to(0, "/b", 1, 20000);
+    ck_assert_uint_eq(delete_policy(0, "/a"), 0);
+    cluster_pass_ms(&cluster, 30000);
+    cluster.nodes[1].is_store_frozen = true;
+    keeper_node_open(1);
+    cluster_pass_ms(&cluster, 4000);
+    cluster.nodes[1].is_store_frozen = false;
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert(cluster_is_equal(&cluster));
+    ck_assert_uint_eq(count_of(0, "/a"), 10);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_full_node_frees_itself_at_once)
+{
+    keeper_cluster_open(2);
+    produce_to(1, "/a", 1, 100);
+    disk_medium_set_free(cluster.nodes[1].log_medium, 1 << 19);
+    cluster_pass_ms(&cluster, 2000);
+    produce_to(0, "/a", 1, 100);
+    ck_assert_uint_eq(count_of(1, "/a"), 100);
+    set_policy(1, "**", (struct policy){.events = 10});
+    ck_assert_uint_le(count_of(1, "/a"), 10);
+    keeper_cluster_close();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("policies");
+    suite_add(suite, policies_reach_every_member_and_survive_a_restart);
+    suite_add(suite, an_older_policy_that_arrives_late_does_not_undo_a_deletion);
+    suite_add(suite, wrong_and_surplus_policies_are_refused);
+    suite_add_loop(suite, a_dry_run_counts_the_events_that_the_policy_then_takes, 0, 6);
+    suite_add(suite, a_member_that_was_away_does_not_enforce_a_deleted_policy);
+    suite_add(suite, a_full_node_frees_itself_at_once);
+    return check_main(suite);
+}
