@@ -192,6 +192,7 @@ static void on_ask(struct replica *replica, struct link *link, const struct peer
         series_ask_consent(replica, link, ask);
         break;
     case ASK_CHUNK: // the driver's
+    case ASK_COUNTS:
         break;
     }
 }
@@ -228,6 +229,7 @@ static void on_answer(struct replica *replica, struct link *link, const struct p
     case ASK_RETIRE: // the event decides
     case ASK_HOLDS:
     case ASK_CHUNK:
+    case ASK_COUNTS:
         break;
     }
     if (found->token == ask.token) {

@@ -67,6 +67,7 @@ node_sources = files(
   'cluster/access_requests.c',
   'cluster/access_seed.c',
   'cluster/cluster.c',
+  'cluster/cluster_counts.c',
   'cluster/cluster_hollow.c',
   'cluster/cluster_leader.c',
   'cluster/cluster_look_up.c',

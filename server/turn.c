@@ -123,6 +123,9 @@ static void give_back_read(struct service *service, struct read *read)
     case READ_OF_PEER_ASK:
         peer_ask_read(read);
         break;
+    case READ_OF_COUNTS:
+        cluster_counts_read(service->cluster, read);
+        break;
     case READ_OF_LOOK_UP:
         cluster_look_up_read(read);
         break;

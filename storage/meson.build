@@ -25,6 +25,7 @@ storage_sources = files(
   'port.c',
   'read_arrival.c',
   'read_canonical.c',
+  'read_counts.c',
   'read_erased_copies.c',
   'read_last.c',
   'read_namespaces.c',

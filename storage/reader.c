@@ -104,6 +104,8 @@ static int read_step(struct store *store, struct read *read)
         return read_step_chunk(store, read);
     case READ_ERASED_COPIES:
         return read_step_erased_copies(store, read);
+    case READ_COUNTS:
+        return read_step_counts(store, read);
     case READ_TALLY:
         return read_step_tally(store, read);
     case READ_ROWS:

@@ -278,7 +278,10 @@ enum read_kind {
                         // those whose original was erased
     READ_TALLY,         // `names` gets a struct tally for each chunk with matching events above
                         // `lower` and inside `upper`; `vector` is the `lower` of the next step
-    READ_ROWS,          // answers `lookups` (row_lookup.h); see below
+    READ_COUNTS, // `vector` gets 1 + the number of users' events of each strand in `upper` that has
+                 // no lost range; submit it until it is done. STORE_NOT_FOUND if a removal is
+                 // pending or missing, or if `gone_serial` is not the newest
+    READ_ROWS,   // answers `lookups` (row_lookup.h); see below
 };
 
 // The matching events of one chunk. Tallies come in the order of their chunks' first ids, and are

@@ -441,6 +441,7 @@ int read_step_namespaces(struct store *store, struct read *read) MUST_CHECK;
 int read_step_strand(struct store *store, struct read *read) MUST_CHECK;
 int read_step_chunk(struct store *store, struct read *read) MUST_CHECK;
 int read_step_erased_copies(struct store *store, struct read *read) MUST_CHECK;
+int read_step_counts(struct store *store, struct read *read) MUST_CHECK;
 int read_step_tally(struct store *store, struct read *read) MUST_CHECK;
 int read_step_stable(struct store *store, struct read *read) MUST_CHECK;
 // Answers READ_ROWS, or adds the versions to a page of namespaces. READ_AGAIN: the index is being

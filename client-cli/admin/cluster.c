@@ -69,6 +69,8 @@ static int verify(const struct cli *cli, const struct cluster_options *options, 
         int err = cluster_table_read(&table, result);
         bool equal = err == 0 && cluster_are_equal(&table);
         if (err != 0 || equal || !options->waits || instant_reached(until, clock_now())) {
+            struct weir_bytes text = result->cluster->text;
+            cli_say_verbose(cli, "%.*s", (int)text.length, (const char *)text.data);
             err = err != 0                         ? err
                   : options->format == FORMAT_JSON ? cluster_print_verdicts_json(output, &table)
                                                    : cluster_print_verdicts(output, &table);

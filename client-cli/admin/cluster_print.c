@@ -304,6 +304,10 @@ static int print_verdict(struct output *output, const struct weir_member *row)
     }
     switch (row->verdict) {
     case WEIR_VERDICT_DIVERGED:
+        if (row->diverged_since == 0) {
+            return output_text(output, "DIVERGED in the number of events of actor %u\n",
+                               row->diverged_actor);
+        }
         return output_text(output, "DIVERGED since %" PRIu64 " of actor %u\n", row->diverged_since,
                            row->diverged_actor);
     case WEIR_VERDICT_EQUAL:

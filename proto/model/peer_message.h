@@ -234,6 +234,7 @@ enum peer_ask_kind {
     ASK_RETIRE = 8,  // a member that leaves: retire me
     ASK_HOLDS = 9,   // do you hold `actor` up to `counter`? Answered when it does
     ASK_SERIES = 10, // may `actor` become the next series? The answer's counter is an incarnation
+    ASK_COUNTS = 11, // how many users' events has each strand left?
 };
 
 struct peer_ask {
@@ -260,7 +261,7 @@ struct peer_answer {
     uint64_t promised;   // HEAD: the highest promise of the actor that is remembered
     struct uuid cluster; // ADMIT
     struct bytes text;   // why it is refused; ADMIT: the cluster's name
-    struct bytes chunk;  // CHUNK; HEAD of a chunk that is not complete: empty
+    struct bytes chunk;  // CHUNK: it; COUNTS: two vectors, the heads and the counts
 };
 
 // One channel is one consumer, from its ATTACH on. Its number is chosen by the side that forwards

@@ -228,6 +228,7 @@ static bool asks_about_an_actor(enum peer_ask_kind kind)
     case ASK_ADMIT:
     case ASK_NOTE:
     case ASK_RETIRE:
+    case ASK_COUNTS:
         return false;
     }
     return false;

@@ -277,6 +277,9 @@ static void arm(struct cluster *cluster)
     struct instant due = instant_earlier(cluster->due, cluster_repair_deadline(cluster));
     due = instant_earlier(due, cluster->retry_at);
     due = instant_earlier(due, cluster->upgrade_until);
+    if (cluster->comparison.phase == COMPARISON_ASKING) {
+        due = instant_earlier(due, cluster->comparison.until);
+    }
     due = cluster->reissue.is_running ? instant_earlier(due, cluster->reissue.retry_at) : due;
     if (due.ns == INSTANT_NEVER.ns) {
         return;
@@ -347,6 +350,7 @@ void cluster_turn(struct cluster *cluster)
     retention_turn(cluster->retention);
     tell_wants(cluster);
     cluster_repair(cluster);
+    cluster_answer_verifies(cluster);
     cluster_reissue_retry(cluster);
     for (int i = 0; i < STEPS_PER_TURN_MAX && !cluster->is_over &&
                     instant_reached(cluster->due, cluster->service->now);
@@ -586,6 +590,7 @@ void cluster_free(struct service *service)
     cluster_news_deinit(cluster);
     cluster_access_deinit(&cluster->access);
     cluster_reissue_deinit(cluster);
+    cluster_counts_end(cluster);
     buffer_deinit(&cluster->repair.chunk);
     version_vector_deinit(&cluster->repair.removals);
     buffer_deinit(&cluster->alarms);

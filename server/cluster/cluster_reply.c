@@ -68,6 +68,12 @@ static int row_append(struct cluster *cluster, uint32_t index, struct buffer *ou
     if (member.is_series) {
         return 0; // clients take every row for a node
     }
+    uint16_t differs_in = cluster_counts_differ_in(cluster, member.actor);
+    if (differs_in != 0) {
+        member.verified = VERIFIED_DIVERGED;
+        member.diverged_actor = differs_in;
+        member.diverged_since = 0; // the counts do not say where
+    }
     uint16_t source = source_actor(cluster, member.source);
     int64_t behind_ns = member.behind_since.ns == INSTANT_NEVER.ns
                             ? 0
@@ -361,11 +367,36 @@ void cluster_answer(struct cluster *cluster, uint64_t token, int result, const c
     LIST_FOR_EACH(&cluster->letters, link)
     {
         struct letter *letter = container_of(link, struct letter, link);
-        if (letter->token == token) {
+        if (letter->token != token) {
+            continue;
+        }
+        if (result == 0 && letter->request.cluster.which == CLUSTER_VERIFY &&
+            cluster_counts_begin(cluster)) {
+            letter->token = 0; // it waits for cluster_answer_verifies
+            reason_set(&letter->reason, 0, "%s", text);
+        } else {
             letter_answer(cluster, letter, result ? WIRE_REFUSED : 0, text);
-            return;
+        }
+        return;
+    }
+}
+
+void cluster_answer_verifies(struct cluster *cluster)
+{
+    if (!cluster_counts_are_ready(cluster)) {
+        return;
+    }
+    LIST_FOR_EACH(&cluster->letters, link)
+    {
+        struct letter *letter = container_of(link, struct letter, link);
+        if (letter->request.cluster.which == CLUSTER_VERIFY && letter->token == 0) {
+            struct reason text;
+            reason_set(&text, 0, "%s; the counts of events were compared with %u",
+                       letter->reason.text, cluster->comparison.compared_count);
+            letter_answer(cluster, letter, 0, text.text);
         }
     }
+    cluster_counts_end(cluster);
 }
 
 void cluster_refuse_letters(struct cluster *cluster)

@@ -87,6 +87,22 @@ struct repair {
     struct version_vector removals; // that explain the holes in it
 };
 
+struct compared_member {
+    link_id link; // 0 once it has answered
+    uint16_t actor;
+    uint16_t differs_in; // the actor of a strand with another count, or 0
+};
+
+struct comparison {
+    enum { COMPARISON_NOT, COMPARISON_COUNTING, COMPARISON_ASKING } phase;
+    struct read read; // this node's counts
+    struct instant until;
+    uint64_t token;
+    struct compared_member members[LINKS_MAX];
+    uint32_t members_count;
+    uint32_t compared_count;
+};
+
 struct series_driver {
     struct append append; // of a vote
     struct append_record record;
@@ -159,6 +175,7 @@ struct cluster {
     struct member_scan scan;
     struct reissue reissue;
     struct repair repair;
+    struct comparison comparison;
     struct series_driver series;
     struct damaged_chunk hollows[HOLLOWS_MAX]; // ranges that are lost everywhere
     uint32_t hollows_next;
@@ -280,6 +297,18 @@ struct instant cluster_repair_deadline(const struct cluster *cluster);
 
 int cluster_make_leader(struct cluster *cluster) MUST_CHECK; // ERR_MEMORY
 
+// --- cluster_counts.c --------------------------------------------------------------------------
+
+// Starts to compare counts of events, unless that is running. False if there is no need.
+bool cluster_counts_begin(struct cluster *cluster);
+void peer_ask_counts(struct peer *peer, const struct peer_ask *ask);
+void cluster_counts_answer(struct cluster *cluster, const struct peer *peer,
+                           const struct peer_answer *answer); // ignores other answers
+bool cluster_counts_are_ready(const struct cluster *cluster);
+// Returns the actor of a strand of which that member has another count, or 0.
+uint16_t cluster_counts_differ_in(const struct cluster *cluster, uint16_t member);
+void cluster_counts_end(struct cluster *cluster);
+
 // --- cluster_look_up.c -------------------------------------------------------------------------
 
 void cluster_look_up(struct cluster *cluster, uint64_t token, struct event_id at);
@@ -328,6 +357,7 @@ void cluster_upgrade_describe(const struct cluster *cluster, struct reason *text
 // Answers a CLUSTER request, or gives it to the replica. Takes over the letter.
 void cluster_take_request(struct cluster *cluster, struct letter *letter);
 void cluster_answer(struct cluster *cluster, uint64_t token, int result, const char *text);
+void cluster_answer_verifies(struct cluster *cluster); // once the counts are compared
 void cluster_answer_upgrades(struct cluster *cluster); // once the members have followed
 void cluster_refuse_letters(struct cluster *cluster);  // those that the replica has, at the end
 void cluster_publish_alarms(struct cluster *cluster);  // in the node, for alarms_list

@@ -483,9 +483,14 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
             peer_ask_chunk(peer, &message->ask);
             return 0;
         }
+        if (message->ask.kind == ASK_COUNTS) {
+            peer_ask_counts(peer, &message->ask);
+            return 0;
+        }
         break;
     case PEER_ANSWER:
         if (message->answer.token & TOKEN_OF_DRIVER) {
+            cluster_counts_answer(peer->cluster, peer, &message->answer);
             cluster_repair_answer(peer->cluster, peer, &message->answer);
             return 0;
         }

@@ -73,6 +73,11 @@ struct peer_out {
     struct read chunk_read; // for ASK_CHUNK
     bool is_chunk_reading;
     uint64_t chunk_token;
+
+    // cluster_counts.c
+    struct read counts_read; // for ASK_COUNTS
+    bool is_counting;
+    uint64_t counts_token;
 };
 
 struct peer_durable {

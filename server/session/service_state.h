@@ -103,6 +103,7 @@ enum read_owner {
     READ_OF_PEER,
     READ_OF_PEER_ASK,
     READ_OF_LOOK_UP,
+    READ_OF_COUNTS,
     READ_OF_NEWS,
     READ_OF_REISSUE,
     READ_OF_ROWS,

@@ -61,6 +61,8 @@ def a_member_that_was_away_and_a_new_member_end_equal(folder):
         cluster.wait_equal()
         data = [event["data"] for event in cluster.check_same_events()]
         expect_equal(data, ["one", "three", "four"], "events")
+        verify = ("-v", "cluster", "verify")
+        wait_until(lambda: "compared with 2" in first.weir(*verify).stderr, "equal counts")
         for node in cluster.running():
             expect_equal(node.alarms(), [], f"alarms of node {node.number}")
 

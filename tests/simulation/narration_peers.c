@@ -17,6 +17,7 @@ static const char *const ASKS[] = {
     [ASK_NOTE] = "all that you hold",
     [ASK_RETIRE] = "retire me",
     [ASK_HOLDS] = "tell me when you hold it",
+    [ASK_COUNTS] = "how many events are left?",
     [ASK_SERIES] = "may it become the series?",
 };
 #define ASKS_COUNT (sizeof ASKS / sizeof ASKS[0])

@@ -270,6 +270,41 @@ START_TEST(a_read_is_stale_only_after_a_removal_that_reaches_it)
 }
 END_TEST
 
+// Returns the count of the origin's strand, or -1 if the log cannot count now.
+static int count_events(struct log_fixture *log)
+{
+    struct read read;
+    read_init(&read, READ_COUNTS);
+    read.gone_serial = store_port_gone_serial(log->port);
+    ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(log->port)), 0);
+    while (read.result == 0 && !read.done) {
+        fixture_read(log, &read);
+    }
+    int count = read.result == 0 ? (int)version_vector_get(&read.vector, ORIGIN) - 1 : -1;
+    read_deinit(&read);
+    return count;
+}
+
+START_TEST(only_the_events_of_users_are_counted_and_only_after_the_sweep)
+{
+    struct pair pair;
+    setup(&pair);
+    produce_chunks(&pair.origin, 5);
+    fixture_produce_system(&pair.origin, 3);
+    produce_chunks(&pair.origin, 1);
+    ck_assert_int_eq(count_events(&pair.origin), 60);
+    remove_counters(&pair.origin, 8, 42);
+    ck_assert_int_eq(count_events(&pair.origin), -1);
+    pull(&pair.origin, 50, &pair.copy);
+    ck_assert_int_eq(count_events(&pair.copy), -1);
+    fixture_index(&pair.origin);
+    while (store_step_sweep(pair.origin.store, 1)) {
+    }
+    ck_assert_int_eq(count_events(&pair.origin), 25);
+    teardown(&pair);
+}
+END_TEST
+
 // --- Repairs -------------------------------------------------------------------------------------
 
 static void lose_chunk(struct log_fixture *log, uint64_t first)
@@ -394,6 +429,7 @@ static Suite *suite(void)
     suite_add(suite, an_empty_range_is_cut_at_a_seal);
     suite_add(suite, empty_ranges_do_not_hide_the_ends_of_produces);
     suite_add(suite, a_read_is_stale_only_after_a_removal_that_reaches_it);
+    suite_add(suite, only_the_events_of_users_are_counted_and_only_after_the_sweep);
     suite_add(suite, a_repair_keeps_the_holes_of_both_sides);
     suite_add(suite, damaged_chunks_inside_the_range_of_a_peer_become_one_range);
     suite_add(suite, a_damaged_range_is_rebuilt_after_the_damaged_chunk_before_it);
