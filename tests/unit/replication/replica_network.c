@@ -412,6 +412,10 @@ static void look_up(struct network *network, int node, const struct replica_acti
             event.found.hash = hash_at(self, actor, counter);
         }
     }
+    if (action->look_up.counter >= self->swept_first && action->look_up.counter < self->swept_end) {
+        event.found.counter = action->look_up.counter;
+        event.found.hash = (struct hash128){{0}};
+    }
     network_step(network, node, &event);
 }
 

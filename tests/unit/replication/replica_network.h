@@ -44,6 +44,8 @@ struct network_node {
     uint32_t held[NETWORK_NODES_MAX + 1];   // chunks of each actor's strand
     uint8_t branch[NETWORK_NODES_MAX + 1];  // other than 0: its copy has other hashes
     uint64_t common[NETWORK_NODES_MAX + 1]; // behind this counter
+    uint64_t swept_first;                   // look-ups from here
+    uint64_t swept_end;                     // to before here find no hash
     bool is_frozen;                         // takes nothing in, sends nothing
     bool cannot_dial;                       // others can dial it
     int other;                              // that answers at its address; 0: itself

@@ -73,7 +73,9 @@ static bool is_quarantined_everywhere(struct network *network)
     return true;
 }
 
-static struct network *forked(uint32_t length, uint32_t common)
+// The other nodes have the chunks after `swept_after`, up to `swept_last`, as one empty range.
+static struct network *forked_and_swept(uint32_t length, uint32_t common, uint32_t swept_after,
+                                        uint32_t swept_last)
 {
     struct network *network = network_of(3);
     for (uint32_t i = 0; i < length; i++) {
@@ -84,10 +86,32 @@ static struct network *forked(uint32_t length, uint32_t common)
     network_stop(network, 2);
     network->nodes[2].branch[3] = 1;
     network->nodes[2].common[3] = common > 0 ? network->strands[3].counters[common - 1] : 0;
+    for (int i = 0; i < 2 && swept_last > 0; i++) {
+        network->nodes[i].swept_first = network->strands[3].counters[swept_after];
+        network->nodes[i].swept_end = network->strands[3].counters[swept_last - 1];
+    }
     network_start(network, 2);
     ck_assert(network_run_until(network, is_quarantined_everywhere, 20000));
     return network;
 }
+
+static struct network *forked(uint32_t length, uint32_t common)
+{
+    return forked_and_swept(length, common, 0, 0);
+}
+
+START_TEST(the_search_for_a_fork_passes_an_empty_range_on_either_side)
+{
+    for (uint32_t common = 4; common < 20; common += 14) {
+        struct network *network = forked_and_swept(20, common, 5, 17);
+        for (int i = 0; i < 3; i++) {
+            ck_assert_uint_eq(replica_send_limit(network->nodes[i].replica, 3),
+                              network->nodes[2].common[3]);
+        }
+        network_free(network);
+    }
+}
+END_TEST
 
 START_TEST(last_common_chunk_is_found)
 {
@@ -424,6 +448,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("forking");
+    suite_add(suite, the_search_for_a_fork_passes_an_empty_range_on_either_side);
     suite_add(suite, last_common_chunk_is_found);
     suite_add(suite, owner_that_went_on_alone_finds_others_behind_it);
     suite_add(suite, quarantine_survives_a_restart);

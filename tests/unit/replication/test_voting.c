@@ -117,6 +117,23 @@ START_TEST(another_slot_with_the_same_counters_is_not_appended)
 }
 END_TEST
 
+START_TEST(a_slot_that_arrives_by_a_pull_leaves_the_record)
+{
+    struct proposal slot = open_with_accepted_slot();
+    size_t length = fixture.record.length;
+    fixture.head = (struct strand_head){.actor = SERIES, .last = slot.last, .hash = slot.hash};
+    fixture_step((struct replica_event){
+        .kind = REPLICA_COMMITTED,
+        .committed = {.heads = &fixture.head, .count = 1, .clock = slot.last}});
+    fixture_finish_write(0);
+    ck_assert_uint_eq(fixture.record.length, length - proposal_bytes(&slot).length);
+    ck_assert(!fixture.is_writing);
+    ck_assert_uint_eq(fixture.votes_count[2], 1);
+    proposal_clear(&slot);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(a_longer_log_refuses_a_candidate)
 {
     struct proposal slot = open_with_accepted_slot();
@@ -205,6 +222,7 @@ int main(void)
     suite_add(suite, an_accept_is_also_a_promise);
     suite_add(suite, a_failed_write_keeps_the_earlier_slot);
     suite_add(suite, another_slot_with_the_same_counters_is_not_appended);
+    suite_add(suite, a_slot_that_arrives_by_a_pull_leaves_the_record);
     suite_add(suite, a_longer_log_refuses_a_candidate);
     suite_add(suite, candidates_are_ignored_until_the_leader_is_silent);
     suite_add_loop(suite, a_node_that_may_have_forgotten_becomes_another_voter, 0, 2);

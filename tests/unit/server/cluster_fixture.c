@@ -9,6 +9,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/model/event.h"
+#include "proto/model/removal.h"
 #include "proto/wire/frame.h"
 #include "server/cluster/access.h"
 #include "server/turn.h"
@@ -505,6 +506,41 @@ void cluster_produce(struct cluster_fixture *fixture, unsigned index, unsigned c
     node->is_woken = true;
     buffer_deinit(&events);
     free(data);
+}
+
+static void ignore_wake(void *context)
+{
+}
+
+void cluster_remove(struct cluster_fixture *fixture, unsigned index, uint16_t actor, uint64_t first,
+                    uint64_t last)
+{
+    struct removal removal = {.names = {.text = bytes_of_text("/**")}};
+    struct buffer data = {0};
+    struct buffer event = {0};
+    struct store_port *port;
+    ck_assert_int_eq(position_add(&removal.position, actor, first, last), 0);
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    ck_assert_int_eq(
+        event_append_plain(&event, bytes_of_text(REMOVALS_NAMESPACE), buffer_bytes(&data)), 0);
+    struct append append = {
+        .kind = APPEND_SYSTEM,
+        .bytes = buffer_bytes(&event),
+        .runs = &(struct append_run){.length = (uint32_t)event.length, .count = 1},
+        .runs_count = 1,
+        .events = 1,
+    };
+    ck_assert_int_eq(store_port_open(fixture->nodes[index].store, ignore_wake, NULL, &port), 0);
+    store_append(port, &append);
+    store_port_flush(port);
+    cluster_settle(fixture);
+    store_port_refresh(port);
+    ck_assert_ptr_eq(store_port_take_append(port), &append);
+    ck_assert_int_eq(append.result, 0);
+    store_port_close(port);
+    buffer_deinit(&event);
+    buffer_deinit(&data);
+    removal_deinit(&removal);
 }
 
 void cluster_cut(struct cluster_fixture *fixture, unsigned a, unsigned b)

@@ -98,6 +98,10 @@ void cluster_pass_ms(struct cluster_fixture *fixture, unsigned ms);
 void cluster_produce(struct cluster_fixture *fixture, unsigned index, unsigned count,
                      size_t length);
 
+// Stores a removal of that actor's events from `first` to `last` on this node.
+void cluster_remove(struct cluster_fixture *fixture, unsigned index, uint16_t actor, uint64_t first,
+                    uint64_t last);
+
 // Ends both sides of every pipe between two nodes (of all nodes: UINT_MAX), unsent bytes are lost.
 void cluster_cut(struct cluster_fixture *fixture, unsigned a, unsigned b);
 void cluster_part(struct cluster_fixture *fixture, unsigned a, unsigned b, bool is_parted);

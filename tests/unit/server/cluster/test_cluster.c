@@ -2,6 +2,7 @@
 
 #include "proto/base/limits.h"
 #include "server/turn.h"
+#include "storage/keys.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
 
@@ -40,6 +41,45 @@ static void await_equal(struct cluster_fixture *fixture)
         cluster_pass_ms(fixture, 100);
     }
 }
+
+static void verify_on_first(struct cluster_fixture *fixture)
+{
+    struct cluster_node *node = &fixture->nodes[0];
+    const struct request request = {
+        .kind = REQUEST_CLUSTER, .id = ++node->request_id, .cluster = {.which = CLUSTER_VERIFY}};
+    ck_assert_int_eq(session_submit(node->session, &request, fixture->now), 0);
+    node->is_woken = true;
+    cluster_pass_ms(fixture, 500);
+}
+
+START_TEST(verify_finds_a_member_with_equal_heads_and_fewer_events)
+{
+    static struct cluster_fixture fixture;
+    open_all(&fixture, 2);
+    await_members(&fixture);
+    uint16_t actor = fixture.nodes[0].identity.actor;
+    cluster_produce(&fixture, 0, 10, 10);
+    await_equal(&fixture);
+    uint64_t last = cluster_held(&fixture, 0, actor);
+    cluster_remove(&fixture, 0, actor, last, last);
+    await_equal(&fixture);
+    for (unsigned i = 0; i < 2; i++) {
+        while (store_step_sweep(fixture.nodes[i].store, 1)) {
+        }
+    }
+    verify_on_first(&fixture);
+    ck_assert_ptr_null(strstr(fixture.nodes[0].log_text, "missed a removal"));
+    uint8_t key[STRAND_KEY_LENGTH];
+    strand_key_encode(actor, last - 9, key);
+    size_t gone_bit = (STRAND_VALUE_LENGTH + 7) * 8; // of the chunk's first events
+    ck_assert_int_eq(disk_medium_flip(fixture.nodes[1].log_medium, LOG_STRANDS,
+                                      bytes_of(key, sizeof key), gone_bit),
+                     0);
+    verify_on_first(&fixture);
+    ck_assert_ptr_nonnull(strstr(fixture.nodes[0].log_text, "this node has 9 events"));
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
 
 START_TEST(one_node_founds_its_cluster_at_once)
 {
@@ -397,6 +437,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("cluster");
+    suite_add(suite, verify_finds_a_member_with_equal_heads_and_fewer_events);
     suite_add(suite, one_node_founds_its_cluster_at_once);
     suite_add(suite, three_fresh_nodes_become_one_cluster);
     suite_add(suite, a_founder_with_a_produce_on_its_way_does_not_give_way);

@@ -8,6 +8,7 @@
 #include "proto/model/numbered.h"
 #include "proto/model/series_event.h"
 #include "server/cluster/cluster_state.h"
+#include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
 #include "tests/unit/server/scripted_replica.h"
@@ -154,6 +155,35 @@ START_TEST(what_was_stored_again_before_is_left_out)
 }
 END_TEST
 
+// The removal must reach the nodes that never get the branch, but their ids name other events.
+START_TEST(a_removal_of_a_branch_is_stored_again_without_the_ids_of_the_branch)
+{
+    static struct cluster_fixture fixture;
+    begin(&fixture);
+    cluster_produce(&fixture, 0, 10, 10);
+    cluster_settle(&fixture);
+    uint64_t common = cluster_held(&fixture, 0, 1);
+    cluster_produce(&fixture, 0, 10, 10);
+    cluster_settle(&fixture);
+    cluster_remove(&fixture, 0, 1, common, common + 4);
+    uint64_t before = cluster_held(&fixture, 0, 1);
+    const struct replica_action action = {.kind = REPLICA_REISSUE,
+                                          .reissue = {.actor = 1, .above = common}};
+    cluster_cut(&fixture, 0, 1); // so that there is a step
+    scripted_do(0, &action, 1);
+    fixture.nodes[0].is_woken = true;
+    cluster_pass_ms(&fixture, 300);
+    ck_assert_uint_eq(cluster_held(&fixture, 0, 1), before + 6 + 1);
+    const struct gone *gone = &fixture.nodes[0].store->gone;
+    ck_assert_uint_eq(gone->pending_count, 2);
+    const struct position *position =
+        &container_of(gone->pending.previous, struct pending_removal, link)->removal.position;
+    ck_assert(position_is_done(position, (struct event_id){.counter = common, .actor = 1}));
+    ck_assert(!position_is_done(position, (struct event_id){.counter = common + 1, .actor = 1}));
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 // A slot of a series with one TERM and one numbered event.
 static struct block *numbered_block(void)
 {
@@ -204,6 +234,7 @@ int main(void)
     suite_add(suite, many_small_events_of_a_branch_are_stored_again);
     suite_add(suite, an_event_without_room_for_its_old_id_is_stored_again);
     suite_add(suite, what_was_stored_again_before_is_left_out);
+    suite_add(suite, a_removal_of_a_branch_is_stored_again_without_the_ids_of_the_branch);
     suite_add(suite, copies_of_a_series_are_plain_and_have_no_terms);
     return check_main(suite);
 }
