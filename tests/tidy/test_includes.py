@@ -83,6 +83,7 @@ TABLE = {
     "client-cli/transfer": COMMAND
     + ["client-cli/produce/", "client-cli/consume/", "client-cli/admin/cluster_print.h"]
     + ["proto/model/chunk.h", "proto/model/version_vector.h"]  # what backups are made of
+    + ["proto/model/thin_chunk.h"]  # a backup may end inside an empty range
     + ["proto/model/glob.h"],  # an import checks that its token may read what it stores
     "examples": [],  # they use the library as it is installed: <weir.h>
     "tests": [""],

@@ -233,6 +233,12 @@ static void sample_judged(struct sample *sample, struct peer_judged *judged)
     sample_verdict(sample, &judged->verdict);
 }
 
+static void sample_refuse(struct sample *sample, struct peer_refuse *refuse)
+{
+    refuse->code = (uint32_t)number(sample, 32);
+    refuse->text = text(sample, PEER_TEXT_BYTES_MAX);
+}
+
 static void sample_credit(struct sample *sample, struct peer_credit *credit)
 {
     *credit = (struct peer_credit){.bytes = number(sample, 30),
@@ -285,8 +291,7 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
         sample_answer(sample, &message_out->answer);
         return;
     case PEER_REFUSE:
-        message_out->refuse.code = (uint32_t)number(sample, 32);
-        message_out->refuse.text = text(sample, PEER_TEXT_BYTES_MAX);
+        sample_refuse(sample, &message_out->refuse);
         return;
     case PEER_FORWARD:
     case PEER_FORWARDED:
