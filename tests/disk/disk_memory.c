@@ -11,17 +11,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "tests/disk/garbage_list.h"
 #include "tests/disk/versioned_map.h"
-
-// A copy of a value that was replaced or deleted, and is not compacted yet.
-struct garbage {
-    struct garbage *next;
-    uint64_t number; // of the batch that replaced it
-    unsigned family;
-    size_t key_length;
-    size_t value_length;
-    uint8_t bytes[]; // the key, then the value
-};
 
 struct disk_medium {
     pthread_mutex_t mutex;
@@ -32,8 +23,7 @@ struct disk_medium {
     uint64_t free_bytes;
     struct version *removed; // by damage, perhaps still in an iterator's view
     bool keeps_garbage;
-    struct garbage *garbage;
-    uint64_t garbage_bytes;
+    struct garbage_list garbage;
     uint64_t faults_in[DISK_FAULTS];
     bool fault_survives[DISK_FAULTS];
     struct memory_disk *disk; // open over it
@@ -94,34 +84,6 @@ static void medium_unlock(struct disk_medium *medium)
 
 // --- Garbage
 
-static void garbage_add(struct disk_medium *medium, unsigned family,
-                        const struct versioned_key *key)
-{
-    const struct version *old = key->newest;
-    if (!medium->keeps_garbage || !old || old->is_deletion) {
-        return;
-    }
-    struct garbage *garbage = malloc(sizeof *garbage + key->length + old->length);
-    assert(garbage);
-    *garbage = (struct garbage){.next = medium->garbage,
-                                .number = medium->written,
-                                .family = family,
-                                .key_length = key->length,
-                                .value_length = old->length};
-    memcpy(garbage->bytes, key->data, key->length);
-    memcpy(garbage->bytes + key->length, old->value, old->length);
-    medium->garbage = garbage;
-    medium->garbage_bytes += key->length + old->length;
-}
-
-static void garbage_free(struct disk_medium *medium, struct garbage **link)
-{
-    struct garbage *garbage = *link;
-    *link = garbage->next;
-    medium->garbage_bytes -= garbage->key_length + garbage->value_length;
-    free(garbage);
-}
-
 void disk_medium_keep_garbage(struct disk_medium *medium)
 {
     medium->keeps_garbage = true;
@@ -132,9 +94,8 @@ bool disk_medium_search(struct disk_medium *medium, disk_value_test *test, void 
     bool is_found = false;
     medium_lock(medium);
     assert(medium->keeps_garbage);
-    for (struct garbage *old = medium->garbage; old && !is_found; old = old->next) {
-        is_found =
-            test(context, old->family, bytes_of(old->bytes + old->key_length, old->value_length));
+    for (struct garbage *old = medium->garbage.newest; old && !is_found; old = old->next) {
+        is_found = test(context, old->family, old->value);
     }
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
         for (struct versioned_key *key = medium->families[family].head[0]; key && !is_found;
@@ -168,9 +129,7 @@ static void medium_go_back(struct disk_medium *medium, uint64_t number)
     assert(!medium->disk);
     versions_free(medium->removed);
     medium->removed = NULL;
-    while (medium->garbage && medium->garbage->number > number) {
-        garbage_free(medium, &medium->garbage);
-    }
+    garbage_go_back(&medium->garbage, number);
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
         struct versioned_map *map = &medium->families[family];
         for (struct versioned_key *key = map->head[0]; key; key = key->next[0]) {
@@ -189,9 +148,7 @@ void disk_medium_free(struct disk_medium *medium)
     }
     assert(!medium->disk);
     versions_free(medium->removed);
-    while (medium->garbage) {
-        garbage_free(medium, &medium->garbage);
-    }
+    garbage_go_back(&medium->garbage, 0);
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
         versioned_map_deinit(&medium->families[family]);
     }
@@ -404,7 +361,11 @@ static void batch_apply(struct memory_disk *disk, struct version *prepared)
         struct versioned_map *map = &medium->families[version->family];
         in_order = version->older;
         version->number = medium->written;
-        garbage_add(medium, version->family, version->key);
+        const struct version *old = version->key->newest;
+        if (medium->keeps_garbage && old && !old->is_deletion) {
+            garbage_add(&medium->garbage, medium->written, version->family,
+                        versioned_key_bytes(version->key), bytes_of(old->value, old->length));
+        }
         versioned_map_take(map, version);
         versioned_map_forget_old(map, version->key, oldest);
     }
@@ -686,7 +647,7 @@ static uint64_t memory_used_bytes(struct disk *disk)
 {
     struct disk_medium *medium = disk_of(disk)->medium;
     medium_lock(medium);
-    uint64_t bytes = medium->garbage_bytes;
+    uint64_t bytes = medium->garbage.used_bytes;
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
         bytes += medium->families[family].used_bytes;
     }
@@ -728,14 +689,9 @@ static int memory_compact(struct disk *base, struct disk_compaction *compaction,
     int err = medium_fails_now(medium, DISK_FAULT_COMPACT)
                   ? ERR_IO
                   : buffer_append(end_out, key ? versioned_key_bytes(key) : last);
-    for (struct garbage **link = &medium->garbage; err == 0 && *link;) {
-        struct bytes old = bytes_of((*link)->bytes, (*link)->key_length);
-        if ((*link)->family == family && (*link)->number <= compaction->write_log &&
-            bytes_compare(old, first) >= 0 && bytes_compare(old, buffer_bytes(end_out)) <= 0) {
-            garbage_free(medium, link);
-        } else {
-            link = &(*link)->next;
-        }
+    if (err == 0) {
+        garbage_compact(&medium->garbage, compaction->write_log, family, first,
+                        buffer_bytes(end_out));
     }
     medium_unlock(medium);
     return err ? reason_set(reason, err, "cannot compact the disk") : 0;
