@@ -376,44 +376,52 @@ END_TEST
 
 // --- Long searches -------------------------------------------------------------------------------
 
-static void remove_nothing(struct log_fixture *fixture)
+static void sweep_others(struct log_fixture *fixture)
 {
-    remove_range(fixture, "/none", (struct done_range){.actor = 1, .first = 1, .last = 1});
+    uint64_t first = 1 + pick_below(fixture, 15000);
+    remove_range(fixture, "/kind1/*",
+                 (struct done_range){.actor = 1, .first = first, .last = first + 999});
+    sweep_all(fixture);
+}
+
+static void check_long_reads(struct log_fixture *fixture)
+{
+    enum { WANTED = 5000 };
+    struct read read;
+    read_begin(fixture, &read, READ_LAST, "/kind0/name0");
+    read.events_max = WANTED;
+    struct expected expected = expected_of(fixture, &read);
+    for (unsigned steps = 0; !read.done; steps++) {
+        ck_assert_uint_lt(steps, 30);
+        sweep_others(fixture);
+        fixture_read(fixture, &read);
+        ck_assert_msg(read.result == 0, "%s", read.reason.text);
+    }
+    ck_assert_int_eq(event_id_compare(read.found, expected.events[expected.count - WANTED].id), 0);
+    free(expected.events);
+    read_deinit(&read);
+    read_begin(fixture, &read, READ_CANONICAL, "/kind0/name0");
+    read.bytes_max = 50000;
+    check_stream(fixture, &read, sweep_others);
 }
 
 // The peer's strand has no hit, so its lower bound never rises.
-START_TEST(long_reads_finish_although_every_step_follows_a_removal)
+START_TEST(long_reads_finish_although_every_step_follows_a_sweep)
 {
     struct log_fixture fixture;
-    struct read read;
     log_start(&fixture, 1);
     fixture.names_count = 1000;
     fixture_replicate(&fixture, 0, 1);
+    show_in_index(&fixture);
     fixture.names_count = 1;
     for (unsigned i = 0; i < 16000; i++) {
         fixture_produce(&fixture, 1);
     }
-    for (unsigned is_indexed = 0; is_indexed < 2; is_indexed++) {
-        for (unsigned i = 0; i < 2; i++) {
-            read_begin(&fixture, &read, READ_LAST, i == 0 ? "**" : "/kind0/name0");
-            read.events_max = 5000;
-            struct expected expected = expected_of(&fixture, &read);
-            for (unsigned steps = 0; !read.done; steps++) {
-                ck_assert_uint_lt(steps, 30);
-                remove_nothing(&fixture);
-                fixture_read(&fixture, &read);
-                ck_assert_int_eq(read.result, 0);
-            }
-            ck_assert_int_eq(
-                event_id_compare(read.found, expected.events[expected.count - 5000].id), 0);
-            free(expected.events);
-            read_deinit(&read);
-        }
-        read_begin(&fixture, &read, READ_CANONICAL, "/kind0/name0");
-        read.bytes_max = 20000;
-        check_stream(&fixture, &read, remove_nothing);
-        show_in_index(&fixture);
-    }
+    check_long_reads(&fixture); // above the index's watermark
+    show_in_index(&fixture);
+    check_long_reads(&fixture);
+    store_lose_index(fixture.store, INDEX_KNOWS_LOST);
+    check_long_reads(&fixture);
     log_stop(&fixture);
 }
 END_TEST
@@ -719,7 +727,7 @@ int main(void)
 {
     Suite *suite = suite_create("log_read_removed");
     suite_add(suite, every_read_agrees_with_the_model_while_events_are_removed);
-    suite_add(suite, long_reads_finish_although_every_step_follows_a_removal);
+    suite_add(suite, long_reads_finish_although_every_step_follows_a_sweep);
     suite_add(suite, a_neighbor_that_is_removed_during_the_search_gives_way_to_the_next);
     suite_add(suite, a_stable_start_falls_back_only_to_survivors_of_its_produce);
     suite_add(suite, a_swept_log_keeps_its_first_timestamp_and_its_last_removal);
