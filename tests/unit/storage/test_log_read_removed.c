@@ -10,8 +10,11 @@
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
 
-static const char *const PATTERNS[] = {"**",           "/kind1/*", "/kind2/name7",
-                                       "/kind0/name1", "/*/name3", "/$weir/1"};
+// Reads use the index only for rare names. With NAMES_MANY, RARE and the single names are rare.
+#define RARE "/kind2/name1?"
+static const char *const PATTERNS[] = {"**",           "/kind1/*",     RARE,
+                                       "/kind2/name7", "/kind0/name?", "/$weir/1"};
+enum { NAMES_MANY = 900 };
 enum { PATTERNS_COUNT = sizeof PATTERNS / sizeof *PATTERNS };
 
 static unsigned pick_below(struct log_fixture *fixture, size_t limit)
@@ -22,6 +25,7 @@ static unsigned pick_below(struct log_fixture *fixture, size_t limit)
 static void log_start(struct log_fixture *fixture, uint64_t seed)
 {
     fixture_init(fixture, seed);
+    fixture->names_count = NAMES_MANY;
     fixture_open(fixture);
 }
 
@@ -341,6 +345,7 @@ START_TEST(every_read_agrees_with_the_model_while_events_are_removed)
         struct moment moments[MOMENTS] = {0};
         log_start(&fixture, seed + round);
         fixture.has_thin_peers = round % 2 == 0;
+        fixture.names_count = round == 0 ? 20 : NAMES_MANY;
         for (unsigned i = 1; i < MOMENTS; i++) {
             work_at_random(&fixture, 6);
             moment_take(&fixture, &moments[i]);
@@ -378,7 +383,7 @@ END_TEST
 
 static void sweep_others(struct log_fixture *fixture)
 {
-    uint64_t first = 1 + pick_below(fixture, 15000);
+    uint64_t first = store_clock(fixture->store) - pick_below(fixture, 16000);
     remove_range(fixture, "/kind1/*",
                  (struct done_range){.actor = 1, .first = first, .last = first + 999});
     sweep_all(fixture);
@@ -410,8 +415,11 @@ START_TEST(long_reads_finish_although_every_step_follows_a_sweep)
 {
     struct log_fixture fixture;
     log_start(&fixture, 1);
-    fixture.names_count = 1000;
     fixture_replicate(&fixture, 0, 1);
+    for (unsigned i = 0; i < 400; i++) { // so many other events make the index worth its use
+        fixture_produce_system(&fixture, 2000);
+        fixture.events_count -= 2000;
+    }
     show_in_index(&fixture);
     fixture.names_count = 1;
     for (unsigned i = 0; i < 16000; i++) {
@@ -438,7 +446,7 @@ START_TEST(a_neighbor_that_is_removed_during_the_search_gives_way_to_the_next)
     for (unsigned i = 0; i < 2500; i++) {
         fixture_produce(&fixture, 1);
     }
-    read_begin(&fixture, &read, READ_NEIGHBOR, "/kind2/name7");
+    read_begin(&fixture, &read, READ_NEIGHBOR, RARE);
     read.position = (struct event_id){.counter = COUNTER_MAX, .actor = 1};
     read.direction = -1;
     fixture_read(&fixture, &read);
@@ -515,7 +523,8 @@ START_TEST(a_swept_log_keeps_its_first_timestamp_and_its_last_removal)
         fixture_remove_held(&fixture, "**");
         sweep_all(&fixture);
     }
-    restart_somehow(&fixture);
+    fixture_close(&fixture);
+    fixture_open(&fixture);
     ck_assert_uint_eq(store_first_timestamp(fixture.store), first_ms);
     ck_assert_int_eq(store_system_events(fixture.store, REMOVALS_NAMESPACE, count_event, &removals),
                      0);
@@ -531,11 +540,34 @@ START_TEST(names_are_not_confused_when_the_sweep_changes_their_order)
 {
     struct log_fixture fixture;
     log_start(&fixture, 1);
-    fixture_produce(&fixture, 1000);
+    fixture_produce(&fixture, 6000);
     show_in_index(&fixture);
-    sweep_range(&fixture, 1, 500);
+    sweep_range(&fixture, 1, 3000);
     fixture_close(&fixture);
     fixture_open(&fixture);
+    show_in_index(&fixture);
+    check_everything(&fixture);
+    log_stop(&fixture);
+}
+END_TEST
+
+START_TEST(the_index_and_the_scrub_go_on_from_inside_an_empty_range)
+{
+    struct log_fixture fixture;
+    log_start(&fixture, 1);
+    fixture_close(&fixture);
+    fixture.config.index_bytes_max = 256 * KIB; // parts of about a thousand events
+    fixture_open(&fixture);
+    fixture_produce(&fixture, 5000);
+    show_in_index(&fixture);
+    ck_assert(store_step_scrub(fixture.store));
+    fixture_produce(&fixture, 1000);
+    sweep_range(&fixture, 1, 5500);
+    ck_assert_int_eq(disk_sync(fixture.log), 0);
+    while (store_step_scrub(fixture.store)) {
+    }
+    restart_somehow(&fixture);
+    ck_assert_uint_gt(index_ordinal(fixture.store->index), 0);
     show_in_index(&fixture);
     check_everything(&fixture);
     log_stop(&fixture);
@@ -634,7 +666,7 @@ START_TEST(the_index_passes_a_damaged_empty_range_and_lists_all_of_it)
     show_in_index(&fixture);
     ck_assert(store_next_damage(fixture.store, (struct damaged_chunk){0}, &damage));
     ck_assert_uint_eq(damage.last, 320);
-    ck_assert_int_eq(fixture_read_matching(&fixture, "/kind2/name7"), 0);
+    ck_assert_int_eq(fixture_read_matching(&fixture, RARE), 0);
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }
@@ -732,6 +764,7 @@ int main(void)
     suite_add(suite, a_stable_start_falls_back_only_to_survivors_of_its_produce);
     suite_add(suite, a_swept_log_keeps_its_first_timestamp_and_its_last_removal);
     suite_add(suite, names_are_not_confused_when_the_sweep_changes_their_order);
+    suite_add(suite, the_index_and_the_scrub_go_on_from_inside_an_empty_range);
     suite_add(suite, events_that_are_swept_before_they_are_indexed_do_not_hold_up_producers);
     suite_add(suite, a_stub_gives_a_version_and_no_namespace);
     suite_add(suite, a_missing_chunk_after_an_empty_range_is_damage);
