@@ -383,7 +383,8 @@ END_TEST
 
 static void sweep_others(struct log_fixture *fixture)
 {
-    uint64_t first = store_clock(fixture->store) - pick_below(fixture, 16000);
+    uint64_t first =
+        version_vector_get(store_port_vector(fixture->port), 1) - pick_below(fixture, 16000);
     remove_range(fixture, "/kind1/*",
                  (struct done_range){.actor = 1, .first = first, .last = first + 999});
     sweep_all(fixture);
@@ -430,6 +431,22 @@ START_TEST(long_reads_finish_although_every_step_follows_a_sweep)
     check_long_reads(&fixture);
     store_lose_index(fixture.store, INDEX_KNOWS_LOST);
     check_long_reads(&fixture);
+    log_stop(&fixture);
+}
+END_TEST
+
+START_TEST(overlapping_hits_are_read_again_after_a_removal)
+{
+    struct log_fixture fixture;
+    struct read read;
+    log_start(&fixture, 1);
+    for (unsigned i = 0; i < 100 * FIXTURE_PEERS; i++) {
+        fixture_replicate(&fixture, i % FIXTURE_PEERS, 2);
+    }
+    show_in_index(&fixture);
+    read_begin(&fixture, &read, READ_CANONICAL, RARE);
+    read.bytes_max = 1;
+    check_stream(&fixture, &read, remove_some);
     log_stop(&fixture);
 }
 END_TEST
@@ -562,7 +579,7 @@ START_TEST(the_index_and_the_scrub_go_on_from_inside_an_empty_range)
     show_in_index(&fixture);
     ck_assert(store_step_scrub(fixture.store));
     fixture_produce(&fixture, 1000);
-    sweep_range(&fixture, 1, 5500);
+    sweep_range(&fixture, 1, 6000);
     ck_assert_int_eq(disk_sync(fixture.log), 0);
     while (store_step_scrub(fixture.store)) {
     }
@@ -760,6 +777,7 @@ int main(void)
     Suite *suite = suite_create("log_read_removed");
     suite_add(suite, every_read_agrees_with_the_model_while_events_are_removed);
     suite_add(suite, long_reads_finish_although_every_step_follows_a_sweep);
+    suite_add(suite, overlapping_hits_are_read_again_after_a_removal);
     suite_add(suite, a_neighbor_that_is_removed_during_the_search_gives_way_to_the_next);
     suite_add(suite, a_stable_start_falls_back_only_to_survivors_of_its_produce);
     suite_add(suite, a_swept_log_keeps_its_first_timestamp_and_its_last_removal);
