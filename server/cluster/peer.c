@@ -499,9 +499,7 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
         err = peer_check_slot(peer, &message->voting);
         break;
     case PEER_HEARTBEAT:
-        if (message->heartbeat.wall_ms != 0) {
-            retention_take_clock(peer->cluster->retention, peer->id, message->heartbeat.wall_ms);
-        }
+        retention_take_clock(peer->cluster->retention, peer->id, message->heartbeat.wall_ms);
         break;
     case PEER_NOTE:
     case PEER_PROMISES:

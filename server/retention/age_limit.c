@@ -85,7 +85,7 @@ static int end_walk(struct enforcement *enforcement)
         }
         enforcement->is_removal_due = true;
     }
-    age->next_ms = age->now_ms + slack_ms;
+    age->next_ms = age->now_ms + (enforcement->scan.is_cut_short ? 0 : slack_ms);
     walk_deinit(&age->kept);
     age->kept = age->trial;
     age->trial = (struct age_walk){0};

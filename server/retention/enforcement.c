@@ -8,13 +8,14 @@
 
 #include "server/retention/retention_state.h"
 
-// A dry run reads this long to find the position, and as long again to count the events.
-enum { DRY_RUN_MS = 10000 };
+// A scan of the glob ends after this time. A part of the log never shows too much excess, so the
+// keeper removes what it has found, lets the other policies have their turn, and goes on later.
+enum { KEEPER_SCAN_MS = 2000, DRY_RUN_SCAN_MS = 7000 };
 
 static void set_deadline(struct enforcement *enforcement)
 {
-    enforcement->scan.deadline =
-        instant_add(enforcement->retention->service->now, duration_ms(DRY_RUN_MS));
+    struct duration limit = duration_ms(enforcement->is_dry_run ? DRY_RUN_SCAN_MS : KEEPER_SCAN_MS);
+    enforcement->scan.deadline = instant_add(enforcement->retention->service->now, limit);
 }
 
 int enforcement_new(struct retention *retention, const struct policy *policy, bool is_dry_run,
@@ -35,9 +36,6 @@ int enforcement_new(struct retention *retention, const struct policy *policy, bo
     enforcement->policy.glob = bytes_of(enforcement->glob_text, policy->glob.length);
     enforcement->is_dry_run = is_dry_run;
     last_limit_init(enforcement);
-    if (is_dry_run) {
-        set_deadline(enforcement);
-    }
     *enforcement_out = enforcement;
     return 0;
 }
@@ -82,8 +80,10 @@ int enforcement_begin_scan(struct enforcement *enforcement, bool tells_events,
                            struct version_vector *lower)
 {
     const struct filter_entry names = {.text = enforcement->policy.glob};
-    return tally_scan_begin(&enforcement->scan, &names, tells_events, lower,
-                            enforcement->retention->heard);
+    int err = tally_scan_begin(&enforcement->scan, &names, tells_events, lower,
+                               enforcement->retention->heard);
+    set_deadline(enforcement);
+    return err;
 }
 
 // --- A pass --------------------------------------------------------------------------------------
@@ -113,6 +113,7 @@ static int count_taken(struct enforcement *enforcement)
                                       &enforcement->counted, &bound);
         }
         version_vector_deinit(&bound);
+        set_deadline(enforcement);
     }
     while (result == 0 && (result = tally_scan_next(&enforcement->scan, &tally, &name)) == 0) {
         struct event_id first = {.counter = tally.first, .actor = tally.actor};
@@ -128,10 +129,7 @@ static int step_per_namespace(struct enforcement *enforcement, struct event_writ
     if (!enforcement->is_dry_run) {
         return enforcement->policy.last != 0 ? last_limit_step(enforcement, writer) : 0;
     }
-    int result =
-        enforcement->policy.last != 0 ? last_limit_count(enforcement) : count_taken(enforcement);
-    enforcement->count.is_at_least |= enforcement->scan.is_cut_short;
-    return result;
+    return enforcement->policy.last != 0 ? last_limit_count(enforcement) : count_taken(enforcement);
 }
 
 static int step_stages(struct enforcement *enforcement, struct event_writer *writer)
@@ -150,9 +148,7 @@ static int step_stages(struct enforcement *enforcement, struct event_writer *wri
             return result;
         }
         enforcement->stage = STAGE_PER_NAMESPACE;
-        if (enforcement->is_dry_run) {
-            set_deadline(enforcement);
-        } else if (enforcement->is_removal_due) {
+        if (enforcement->is_removal_due && !enforcement->is_dry_run) {
             return add_removal(enforcement, writer);
         }
     }

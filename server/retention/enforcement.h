@@ -53,8 +53,8 @@ struct enforcement {
     struct policy policy;
     struct glob *glob;
     bool is_dry_run;
-    uint64_t round; // the keeper's, in which the last pass ended
-    int error;      // of that pass
+    uint64_t round;              // the keeper's, in which the last pass ended
+    struct instant next_warning; // no failed pass is logged before then
     enum { STAGE_SIZE, STAGE_AGE, STAGE_PER_NAMESPACE } stage;
     struct tally_scan scan;
     struct position taken;   // by the limits that need one removal for the whole glob

@@ -11,6 +11,7 @@
 
 enum {
     ROUND_MS = 500,
+    WARNING_MS = 60000,
     CATCH_UP_STALL_MS = 5000, // a round waits no longer for events that have stopped coming
 };
 
@@ -47,13 +48,14 @@ static struct enforcement *next_enforcement(const struct retention *retention)
 static void end_pass(struct retention *retention, struct enforcement *enforcement, int err)
 {
     const struct bytes glob = enforcement->policy.glob;
-    if (err && err != enforcement->error) {
+    struct instant now = retention->service->now;
+    if (err && instant_reached(enforcement->next_warning, now)) {
+        enforcement->next_warning = instant_add(now, duration_ms(WARNING_MS));
         service_log(retention->service, LOG_WARNING,
                     "cannot enforce the retention policy of %.*s (%s): trying again",
                     (int)glob.length, (const char *)glob.data,
                     err == ERR_CORRUPT ? enforcement->scan.reason.text : err_text(err));
     }
-    enforcement->error = err;
     enforcement->round = retention->keeper.round;
 }
 

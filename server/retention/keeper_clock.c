@@ -28,6 +28,9 @@ void retention_take_clock(struct retention *retention, uint64_t link, uint64_t w
 {
     struct link_clock *clocks = retention->clock.links;
     struct link_clock *slot = clocks;
+    if (wall_ms == 0) {
+        return;
+    }
     for (size_t i = 0; i < LINK_CLOCKS_MAX && slot->link != link; i++) {
         if (clocks[i].link == link || clocks[i].reading.at.ns < slot->reading.at.ns) {
             slot = &clocks[i];

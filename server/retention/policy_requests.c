@@ -127,6 +127,7 @@ static void step_dry_run(struct policy_request *request)
         return;
     }
     letter->retention.count = dry_run->count;
+    letter->retention.count.is_at_least |= dry_run->scan.was_cut_short;
     // A log that cannot be counted must not keep an administrator from setting the policy.
     if (result != 0) {
         letter->retention.count.is_at_least = true;

@@ -28,7 +28,7 @@ int retention_take_event(struct retention *retention, struct bytes name, struct 
 // Call it once, after the replica has read the members from the log.
 void retention_start_clock(struct retention *retention);
 
-// Takes the clock, in ms since 1970, that a HEARTBEAT has brought over a link.
+// Takes the clock, in ms since 1970, that a HEARTBEAT has brought over a link. 0 is ignored.
 void retention_take_clock(struct retention *retention, uint64_t link, uint64_t wall_ms);
 
 void retention_raise_alarms(const struct retention *retention, struct alarm_set *set);

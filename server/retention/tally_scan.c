@@ -28,6 +28,8 @@ int tally_scan_begin(struct tally_scan *scan, const struct filter_entry *names, 
     scan->reading.done = step_returned;
     scan->lower = lower;
     scan->is_stopped = false;
+    scan->is_cut_short = false;
+    scan->deadline = INSTANT_NEVER;
     scan->state = SCAN_DUE;
     if (filter_new(names, 1, &read->filter, &read->reason) ||
         version_vector_copy(&read->upper, upper)) {
@@ -108,10 +110,10 @@ static int submit_step(struct tally_scan *scan)
 {
     struct read *read = &scan->reading.read;
     bool is_complete = version_vector_includes(scan->lower, &read->upper);
-    bool is_late =
-        scan->deadline.ns != 0 && instant_reached(scan->deadline, scan->retention->service->now);
+    bool is_late = instant_reached(scan->deadline, scan->retention->service->now);
     if (is_complete || is_late || scan->is_stopped) {
-        scan->is_cut_short |= is_late && !is_complete;
+        scan->is_cut_short = is_late && !is_complete;
+        scan->was_cut_short |= scan->is_cut_short;
         tally_scan_end(scan);
         return SCAN_END;
     }

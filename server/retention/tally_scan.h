@@ -20,9 +20,10 @@ struct tally_scan {
     struct version_vector *lower;
     size_t offset; // of the next tally
     bool is_stopped;
-    struct instant deadline;                    // if it is not 0, scans end early from then on
-    bool is_cut_short;                          // the deadline has ended a scan
-    struct reason reason;                       // of the last read that failed
+    struct instant deadline; // may be set after tally_scan_begin: the scan ends early then
+    bool is_cut_short;       // the deadline has ended the last scan
+    bool was_cut_short;      // the same, for any scan so far
+    struct reason reason;    // of the last read that failed
     void (*abandoned)(struct tally_scan *scan); // if set, it is called when the read returns
 };
 

@@ -58,6 +58,7 @@ integration_tests = {
   'released_cluster': 240,
   'released_library': 240,
   'released_members': 120,
+  'policies': 120,
   'produce': 180,
   'read_only': 120,
   'readiness': 120,

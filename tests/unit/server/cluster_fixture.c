@@ -273,7 +273,10 @@ static bool node_step(struct cluster_node *node)
         return false;
     }
     bool has_moved = !node->is_store_frozen && store_step_commit(node->store, env_wall_ms(node));
-    has_moved |= store_step_read(node->store);
+    if (instant_reached(node->next_read, node->fixture->now) && store_step_read(node->store)) {
+        node->next_read = instant_add(node->fixture->now, duration_ms(node->read_ms));
+        has_moved = true;
+    }
     has_moved |= store_step_index(node->store);
     if (node->fixture->sweeps && !node->is_store_frozen) {
         has_moved |= store_step_sweep(node->store, (uint64_t)node->fixture->now.ns / 1000000);

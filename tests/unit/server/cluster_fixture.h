@@ -44,6 +44,8 @@ struct cluster_node {
     bool has_failed;
     bool is_restored;       // its stamp is foreign, until the node renews it
     int64_t clock_ahead_ms; // of the fixture's wall clock
+    unsigned read_ms;       // the time between two steps of its reader
+    struct instant next_read;
     uint64_t reserve_bytes; // of its disk; set before it is opened
     char log_text[1024];    // of warnings: the last
 };

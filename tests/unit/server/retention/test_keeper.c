@@ -101,6 +101,22 @@ START_TEST(a_restart_repeats_no_removal)
 }
 END_TEST
 
+START_TEST(a_long_log_is_cut_before_all_of_it_is_read)
+{
+    const struct policy limits[] = {{.events = 100}, {.age_ms = 1}, {.last = 100}};
+    keeper_cluster_open(1);
+    produce_to(0, "/a", 1, 20000);
+    cluster.nodes[0].read_ms = 1000;
+    set_policy(0, "**", limits[_i]);
+    cluster_pass_ms(&cluster, 3900);
+    cluster.nodes[0].read_ms = 0;
+    ck_assert_uint_gt(removals_of(0), 0);
+    cluster_pass_ms(&cluster, 5000);
+    ck_assert_uint_eq(count_of(0, "/a"), _i == 1 ? 0 : 100);
+    keeper_cluster_close();
+}
+END_TEST
+
 // --- Age -----------------------------------------------------------------------------------------
 
 START_TEST(events_expire_within_a_hundredth_of_their_age)
@@ -301,6 +317,7 @@ int main(void)
     suite_add_loop(suite, events_that_another_removal_took_do_not_count, 0, 2);
     suite_add(suite, after_a_partition_the_newest_events_of_both_sides_remain);
     suite_add(suite, a_restart_repeats_no_removal);
+    suite_add_loop(suite, a_long_log_is_cut_before_all_of_it_is_read, 0, 3);
     suite_add(suite, events_expire_within_a_hundredth_of_their_age);
     suite_add(suite, a_timestamp_from_the_future_holds_up_only_its_own_events);
     suite_add(suite, old_events_that_arrive_late_expire_too);
