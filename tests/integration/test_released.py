@@ -108,7 +108,7 @@ def check_session(folder, version, weir, server):
     recorded = session.load(os.path.join(DATA, version, "session.json"))
     now = answers(folder, weir, server, recorded)
     for step in recorded:
-        if step["run"] == DELETE:
+        if step["run"] == DELETE and server == SERVER:
             step["stdout"] = REFUSED_DELETE
     session.expect_same(recorded, now, CORRECTED[version])
 
