@@ -19,6 +19,9 @@ bool store_has_index(const struct store *store)
 void store_lose_index(struct store *store, int error)
 {
     int whole = 0;
+    if (error == ERR_CLOSED) {
+        return; // the reader's cursor was of an earlier index
+    }
     if (atomic_compare_exchange_strong(&store->indexer.lost, &whole, error)) {
         store_signal_index(store);
     }

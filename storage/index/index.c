@@ -147,7 +147,7 @@ int index_read_begin(struct index *index, uint32_t generation)
         return 0;
     }
     pthread_rwlock_unlock(&index->disk_lock);
-    return ERR_CORRUPT;
+    return ERR_CLOSED;
 }
 
 uint32_t index_read_begin_new(struct index *index)

@@ -24,7 +24,7 @@ int index_open(struct disk *disk, uint64_t memory_bytes_max, uint64_t seed,
                struct index **index_out, struct reason *emptied_out) MUST_CHECK;
 bool index_has_failed(const struct index *index); // the indexing thread only
 // Empties it: it will be built again from the first chunk on. Whatever reads it meanwhile ends with
-// ERR_CORRUPT. The indexing thread only. ERR_IO, ERR_LOCKED, ERR_MEMORY: it has failed.
+// ERR_CLOSED. The indexing thread only. ERR_IO, ERR_LOCKED, ERR_MEMORY: it has failed.
 int index_reset(struct index *index, struct reason *reason) MUST_CHECK;
 
 // Takes over the index that was built and flushed on a spare disk (disk_open_spare) and is closed.
@@ -91,8 +91,8 @@ uint64_t index_namespaces_count(const struct index *index);
 uint64_t index_memory_bytes(const struct index *index);
 uint64_t index_disk_memory_bytes(struct index *index); // 0 while it is emptied
 
-// --- Reading: any thread. ERR_IO, ERR_CORRUPT: the index is damaged, or was emptied meanwhile
-// -----------------------------------------------------------------------------------
+// --- Reading: any thread -----------------------------------------------------------------------
+// ERR_IO, ERR_CORRUPT: the index is damaged. ERR_CLOSED: it was emptied or replaced meanwhile.
 
 // One chunk that holds matching events: its key and which positions match (bit i: first + i).
 struct index_hit {

@@ -214,7 +214,7 @@ struct index {
 
 void index_account(struct index *index); // memory_bytes
 
-// Around everything that reads the disk in another thread than the indexing one. ERR_CORRUPT: it
+// Around everything that reads the disk in another thread than the indexing one. ERR_CLOSED: it
 // was emptied since that generation; nothing has begun.
 int index_read_begin(struct index *index, uint32_t generation) MUST_CHECK;
 uint32_t index_read_begin_new(struct index *index); // returns the generation

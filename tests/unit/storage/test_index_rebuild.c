@@ -141,11 +141,34 @@ START_TEST(the_second_index_has_only_the_events_that_are_left)
 }
 END_TEST
 
+START_TEST(a_cursor_of_the_first_index_does_not_cost_the_second)
+{
+    struct index_cursor *cursor;
+    struct version_vector watermark = {0};
+    open_with_events();
+    fixture_remove_held(&fixture, "/kind[12]/*");
+    sweep();
+    struct filter *filter = fixture_filter("/no/such/name");
+    ck_assert_int_eq(index_cursor_open(fixture.store->index, filter, &cursor, &watermark), 0);
+    rebuild(1000);
+    int err = index_cursor_seek(cursor, 0);
+    ck_assert_int_lt(err, 0);
+    store_lose_index(fixture.store, err);
+    ck_assert(store_has_index(fixture.store));
+    index_cursor_close(cursor);
+    filter_unref(filter);
+    version_vector_deinit(&watermark);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("index_rebuild");
     suite_add(suite, pages_omit_empty_names_and_mark_stale_counts);
     suite_add(suite, an_index_that_is_mostly_fresh_stays);
     suite_add_loop(suite, the_second_index_has_only_the_events_that_are_left, 0, 2);
+    suite_add(suite, a_cursor_of_the_first_index_does_not_cost_the_second);
     return check_main(suite);
 }
