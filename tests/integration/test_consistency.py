@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the examples of docs/consistency.md and docs/event-sourcing.md: every `$ command` of a
+"""Runs the examples of consistency.md, event-sourcing.md and retention.md: every `$ command` of a
 console block, in order, on three nodes. It must print what the page shows, where `...` stands for
 anything."""
 
@@ -61,6 +61,11 @@ def the_examples_of_consistency_print_what_the_page_shows(folder):
 @test
 def the_examples_of_event_sourcing_print_what_the_page_shows(folder):
     run_page(folder, "event-sourcing.md", subprocess.STDOUT)
+
+
+@test
+def the_examples_of_retention_print_what_the_page_shows(folder):
+    run_page(folder, "retention.md", subprocess.STDOUT)
 
 
 if __name__ == "__main__":
