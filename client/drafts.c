@@ -6,6 +6,7 @@
 #include "proto/base/limits.h"
 #include "proto/base/utf8.h"
 #include "proto/model/namespace.h"
+#include "proto/model/ttl.h"
 
 static struct bytes bytes_from(struct weir_bytes bytes)
 {
@@ -24,6 +25,9 @@ static int append_attributes(const struct weir_draft *draft, struct weir_id pare
     if (has_parent && (parent.counter == 0 || parent.actor == 0 || parent.counter > COUNTER_MAX)) {
         return reason_set(reason, ERR_INVALID, "the parent is not a valid id");
     }
+    if (draft->ttl_ms > TTL_MS_MAX) {
+        return reason_set(reason, ERR_INVALID, "the time to live is not " TTL_RANGE_TEXT);
+    }
     for (size_t i = 0; i < draft->attributes_count; i++) {
         const struct weir_attribute *from = &draft->attributes[i];
         if (from->value.length > ATTRIBUTES_BYTES_MAX || from->key.length > ATTRIBUTES_BYTES_MAX) {
@@ -36,14 +40,15 @@ static int append_attributes(const struct weir_draft *draft, struct weir_id pare
             .value_is_text = from->is_text,
         };
     }
-    return attributes_append(out, attributes, draft->attributes_count,
-                             (struct event_id){.counter = parent.counter, .actor = parent.actor});
+    return attributes_append_ttl(
+        out, attributes, draft->attributes_count,
+        (struct event_id){.counter = parent.counter, .actor = parent.actor}, draft->ttl_ms);
 }
 
 static bool is_plain(const struct produces_call *call, const struct weir_draft *draft)
 {
     return draft->attributes_count == 0 && draft->name && !call->parent &&
-           (draft->parent.counter | draft->parent.actor) == 0;
+           (draft->parent.counter | draft->parent.actor | draft->ttl_ms) == 0;
 }
 
 // Adds a draft without attributes. A usual name needs only a quick check.

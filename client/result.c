@@ -407,6 +407,8 @@ int weir_result_token(const struct weir_result *result, const struct weir_token 
         .produce_count = view_list(&rights.produce, asked->token_produce),
         .consume = asked->token_consume,
         .consume_count = view_list(&rights.consume, asked->token_consume),
+        .trim = asked->token_trim,
+        .trim_count = view_list(&rights.trim, asked->token_trim),
         .is_admin = rights.is_admin,
         .is_for_url = rights.is_for_url,
         .expires_ms = event.expires_ms,

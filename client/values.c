@@ -7,6 +7,7 @@
 #include "proto/model/event.h"
 #include "proto/model/glob.h"
 #include "proto/model/namespace.h"
+#include "proto/model/ttl.h"
 #include "proto/model/version_vector.h"
 
 static_assert(WEIR_ERR_MEMORY == (int)ERR_MEMORY && WEIR_ERR_IO == (int)ERR_IO &&
@@ -185,6 +186,13 @@ int weir_event_find(const struct weir_event *event, const char *key,
             return 0;
         }
     }
+}
+
+uint64_t weir_event_ttl(const struct weir_event *event)
+{
+    const struct event fields = {.attributes =
+                                     bytes_of(event->attributes.data, event->attributes.length)};
+    return event_ttl_ms(&fields);
 }
 
 static bool is_port(const char *text)

@@ -33,6 +33,7 @@ static int keep_rights(struct asked *asked, const struct weir_access_action *act
     struct buffer encoded = {0};
     int err = fill_list(&rights.produce, action->produce, action->produce_count, reason);
     err = err ? err : fill_list(&rights.consume, action->consume, action->consume_count, reason);
+    err = err ? err : fill_list(&rights.trim, action->trim, action->trim_count, reason);
     err = err ? err : rights_check(&rights, reason);
     err = err ? err : rights_encode(&rights, &encoded);
     err = err ? err : asked_keep(asked, buffer_bytes(&encoded), &asked->request.access.rights);
@@ -73,7 +74,7 @@ int weir_access(struct weir *weir, const struct weir_access_action *action,
     }
     int err = size_read(action, &read, sizeof read, &reason);
     bool has_rights = err == 0 && (read.is_admin || read.is_for_url ||
-                                   read.produce_count + read.consume_count > 0);
+                                   read.produce_count + read.consume_count + read.trim_count > 0);
     err = err ? err : check_action(&read, has_rights, &reason);
     err = err ? err : asked_new(REQUEST_ACCESS, options, &asked, &reason);
     if (err == 0) {

@@ -49,6 +49,7 @@ model_sources = files(
   'model/subscription_fold.c',
   'model/subscription_row.c',
   'model/token.c',
+  'model/ttl.c',
   'model/uuid.c',
   'model/version_vector.c',
 )

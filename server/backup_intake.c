@@ -191,7 +191,11 @@ static int read_chunk(struct backup_intake *intake, const struct chunk_header *h
     batch->is_complete = header->open == 0;
     batch->last = intake->ends[header->actor] = chunk_last(header);
     struct bytes whole = bytes_of(chunk, length);
-    int err = chunk_validate(whole, EVENT_DATA_BYTES_CEILING, &intake->scratch, reason);
+    int err = chunk_validate_ttl(whole, EVENT_DATA_BYTES_CEILING, &intake->scratch,
+                                 &batch->append.has_ttl, reason);
+    if (batch->append.has_ttl) {
+        intake->list.format = FORMAT_NUMBERED; // an imported export has no other sign of it
+    }
     return err ? err : notice_terms(intake, header, whole, reason);
 }
 

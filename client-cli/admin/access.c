@@ -12,7 +12,14 @@
 #include "proto/text/moment.h"
 #include "proto/text/parse.h"
 
-enum { OPTION_PRODUCE = 0x200, OPTION_CONSUME, OPTION_ADMIN, OPTION_EXPIRES, OPTION_URL };
+enum {
+    OPTION_PRODUCE = 0x200,
+    OPTION_CONSUME,
+    OPTION_TRIM,
+    OPTION_ADMIN,
+    OPTION_EXPIRES,
+    OPTION_URL
+};
 enum { RIGHTS_MAX = 32 }; // what libweir takes
 
 struct options {
@@ -20,6 +27,7 @@ struct options {
     struct weir_access_action action;
     const char *produce[RIGHTS_MAX];
     const char *consume[RIGHTS_MAX];
+    const char *trim[RIGHTS_MAX];
     enum format format;
     const char *word;  // the action's; NULL: not given
     const char *given; // an option that only add and change take; NULL: none
@@ -35,6 +43,8 @@ static const struct argp_option option_table[] = {
      "repeatable",
      1},
     {"consume", OPTION_CONSUME, "NAMES", 0, "It may read the events there; repeatable", 1},
+    {"trim", OPTION_TRIM, "NAMES", 0,
+     "The events that it produces there may have a time to live (--ttl); repeatable", 1},
     {"admin", OPTION_ADMIN, NULL, 0, "It may do everything, also change the cluster and tokens", 1},
     {"expires", OPTION_EXPIRES, "WHEN", 0,
      "After a time, such as 90d or 12h; on a day, such as 2027-01-31; or never (default: never)",
@@ -121,7 +131,7 @@ static void check_together(const struct options *options, struct argp_state *sta
         argp_error(state, "change: missing new rights or a new expiry");
     }
     if (action->kind == WEIR_ACCESS_ADD && !action->is_admin &&
-        action->produce_count + action->consume_count == 0) {
+        action->produce_count + action->consume_count + action->trim_count == 0) {
         argp_error(state, "add: missing rights: --produce, --consume or --admin");
     }
 }
@@ -141,6 +151,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_CONSUME:
         options->given = "--consume";
         add_right(options->consume, &action->consume_count, argument, options->given, state);
+        return 0;
+    case OPTION_TRIM:
+        options->given = "--trim";
+        add_right(options->trim, &action->trim_count, argument, options->given, state);
         return 0;
     case OPTION_ADMIN:
         options->given = "--admin";
@@ -222,6 +236,7 @@ static int print_token(struct output *output, const struct weir_token *token)
     err = err != 0 || !token->is_admin ? err : output_text(output, "  everything");
     err = err != 0 ? err : print_rights(output, "produce", token->produce, token->produce_count);
     err = err != 0 ? err : print_rights(output, "consume", token->consume, token->consume_count);
+    err = err != 0 ? err : print_rights(output, "trim", token->trim, token->trim_count);
     err = err != 0 || !token->is_for_url ? err : output_text(output, "  in URLs");
     return err != 0 ? err : output_text(output, "\n");
 }
@@ -242,6 +257,9 @@ static int print_token_json(struct output *output, const struct weir_token *toke
     json_write_field(&to, "{\"name\":", bytes_from(token->name));
     write_names(&to, ",\"produce\":[", token->produce, token->produce_count);
     write_names(&to, ",\"consume\":[", token->consume, token->consume_count);
+    if (token->trim_count > 0) {
+        write_names(&to, ",\"trim\":[", token->trim, token->trim_count);
+    }
     json_write_format(&to,
                       ",\"admin\":%s,\"url\":%s,\"expires\":", token->is_admin ? "true" : "false",
                       token->is_for_url ? "true" : "false");
@@ -312,6 +330,7 @@ static int run(struct cli *cli, int argc, char **argv)
     struct weir_access_action *action = &options.action;
     action->produce = options.produce;
     action->consume = options.consume;
+    action->trim = options.trim;
     if (action->kind != WEIR_ACCESS_CHANGE && action->expires_ms == WEIR_SAME_EXPIRY) {
         action->expires_ms = 0;
     }

@@ -135,6 +135,11 @@ static int print_human(struct output *output, const struct weir_event *event)
     struct line time = {0};
     line_text(&time, "\nTimestamp: ");
     line_timestamp(&time, event->timestamp_ms);
+    uint64_t ttl_ms = weir_event_ttl(event);
+    if (ttl_ms != 0) {
+        line_text(&time, ", Expires: ");
+        line_timestamp(&time, event->timestamp_ms + ttl_ms);
+    }
     line_text(&time, "\n");
     int err = line_append(&head, out);
     err = err != 0 ? err : status_append_plain(out, event->name);

@@ -12,6 +12,7 @@
 
 #include "client-cli/common/views.h"
 #include "proto/base/list.h"
+#include "proto/model/ttl.h"
 #include "proto/text/calendar.h"
 
 struct run {
@@ -269,11 +270,17 @@ static bool has_room(const struct copies *copies, const struct weir_draft *draft
                      size_t value_length)
 {
     bool has_parent = !id_is_none(draft->parent);
+    size_t added = 0; // attributes that the draft does not list
     if (copies->is_for_leader) {
-        if (draft->attributes_count + has_parent + WEIR_LEADER_ATTRIBUTES >= ATTRIBUTES_MAX) {
-            return false;
-        }
+        added += WEIR_LEADER_ATTRIBUTES;
         value_length += WEIR_LEADER_ATTRIBUTES_BYTES;
+    }
+    if (draft->ttl_ms != 0) {
+        added++;
+        value_length += TTL_ATTRIBUTE_BYTES;
+    }
+    if (added > 0 && draft->attributes_count + has_parent + added >= ATTRIBUTES_MAX) {
+        return false;
     }
     return event_attributes_have_room(copies->attributes, draft->attributes_count, has_parent, key,
                                       value_length);

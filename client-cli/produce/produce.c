@@ -14,6 +14,7 @@
 #include "client-cli/produce/produce_file.h"
 #include "client-cli/produce/produce_input.h"
 #include "proto/base/limits.h"
+#include "proto/model/ttl.h"
 #include "proto/text/parse.h"
 
 enum {
@@ -31,6 +32,7 @@ enum {
     OPTION_EXPECT,
     OPTION_KEY,
     OPTION_PRODUCER,
+    OPTION_TTL,
     IN_FLIGHT_DEFAULT = 4096,
     START_TIMEOUT_MS = 60000, // of streams
     LEADER_TIMEOUT_MS = 6000, // lets a single produce hear "no leader" from two nodes
@@ -44,6 +46,7 @@ struct options {
     struct weir_attribute attributes[ATTRIBUTES_MAX];
     size_t attributes_count;
     struct weir_id parent;
+    uint64_t ttl_ms; // 0: not given
     const char *file;
     const char *lines;
     const char *json;
@@ -68,10 +71,14 @@ static const struct argp_option option_table[] = {
     {"lines", OPTION_LINES, "FILE|-", 0, "Make an event of each line, as soon as it arrives", 1},
     {"json", OPTION_JSON, "FILE|-", 0,
      "Make an event of each line, a JSON object as printed by `weir consume --output json': "
-     "namespace, data or data_base64, parent, attributes. A number is ignored",
+     "namespace, data or data_base64, parent, attributes, ttl_ms. A number is ignored",
      1},
     {"parent", 'P', "ID", 0, "The event that caused the new ones", 2},
     {"attr", OPTION_ATTRIBUTE, "KEY=VALUE", 0, "An attribute; repeatable", 2},
+    {"ttl", OPTION_TTL, "DURATION", 0,
+     "Remove the events after this time, such as 90s or 7d, or a little later (with --json: those "
+     "without ttl_ms). While access is on, the token needs the right --trim",
+     2},
     {"expect", OPTION_EXPECT, "any|none|exists|N", 0,
      "Give the events the next numbers of their namespace, if its version (its last number) is as "
      "expected; none is version 0. Otherwise the exit status is 10. With --lines or --json, this "
@@ -221,6 +228,13 @@ static void set_timeout(struct options *options, const char *text, struct argp_s
     options->timeout_ms = (uint32_t)ms;
 }
 
+static void set_ttl(struct options *options, const char *text, struct argp_state *state)
+{
+    if (!parse_duration_ms(text, &options->ttl_ms) || !ttl_is_valid(options->ttl_ms)) {
+        argp_error(state, "--ttl: '%s' is not a duration " TTL_RANGE_TEXT " (90s, 1h, 7d)", text);
+    }
+}
+
 static void set_in_flight(struct options *options, const char *text, struct argp_state *state)
 {
     if (!parse_number(text, 1, PRODUCER_EVENTS_MAX, &options->in_flight_max)) {
@@ -288,6 +302,9 @@ static error_t parse_storing(int key, const char *argument, struct argp_state *s
         return 0;
     case OPTION_TIMEOUT:
         set_timeout(options, argument, state);
+        return 0;
+    case OPTION_TTL:
+        set_ttl(options, argument, state);
         return 0;
     case OPTION_EXPECT:
         set_expect(&options->produce, argument, state);
@@ -366,6 +383,7 @@ static const struct argp produce_argp = {
            "  weir produce -n /food/breakfast/eggs -d 'I made some eggs'\n"
            "  weir produce -n /food/lunch/salad -P 1.1 --attr type=green\n"
            "  weir produce -n /orders -d 'two eggs' --replicas 2 --timeout 2s\n"
+           "  weir produce -n /logins/9 -d x --ttl 1h\n"
            "  weir produce -n /photos --file egg.jpg\n"
            "  tail -F access.log | weir produce -n /web/access --lines - --quiet\n"
            "  weir produce -n /accounts/7 -d +100 -d -30 --expect 1\n"
@@ -393,6 +411,7 @@ static void fill_drafts(const struct options *options, struct weir_draft *drafts
             .parent = options->parent,
             .attributes = options->attributes,
             .attributes_count = options->attributes_count,
+            .ttl_ms = options->ttl_ms,
         };
     }
 }
@@ -538,6 +557,7 @@ static int produce(const struct cli *cli, const struct options *options,
             .parent = options->parent,
             .attributes = options->attributes,
             .attributes_count = options->attributes_count,
+            .ttl_ms = options->ttl_ms,
             .in_flight_max = options->in_flight_max,
         };
         status = produce_input_run(&input, &producer, &name, &names_several);

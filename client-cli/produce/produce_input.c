@@ -10,9 +10,12 @@
 #include <stdlib.h>
 
 #include "client-cli/common/export_marks.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/views.h"
 #include "client-cli/produce/name_slips.h"
 #include "proto/base/utf8.h"
+#include "proto/model/ttl.h"
+#include "proto/text/calendar.h"
 #include "proto/text/event_json.h"
 
 enum { BATCH_EVENTS_MAX = 1024, BATCH_BYTES_CLOSE = 256 * 1024 };
@@ -80,6 +83,7 @@ static struct weir_draft draft_of(const struct stream *stream, struct bytes line
         .parent = input->parent,
         .attributes = input->attributes,
         .attributes_count = input->attributes_count,
+        .ttl_ms = input->ttl_ms,
     };
 }
 
@@ -96,6 +100,16 @@ static int add_copy(struct stream *stream, struct weir_draft *draft, struct reas
     }
     int err = add(stream, draft, 1, number, reason);
     return err != 0 ? err : copies_sent(copies, old, reason);
+}
+
+// A copy expires together with its original. If that is due already, the copy is still stored, so
+// that later events keep their parents and numbers.
+static uint64_t ttl_of_copy(const struct event_json *json)
+{
+    uint64_t timestamp_ms;
+    return timestamp_parse(json->timestamp, &timestamp_ms)
+               ? ttl_left_ms(json->ttl_ms, timestamp_ms, moment_now_ms())
+               : json->ttl_ms;
 }
 
 static int add_json(struct stream *stream, struct bytes line, struct reason *reason)
@@ -118,6 +132,9 @@ static int add_json(struct stream *stream, struct bytes line, struct reason *rea
     draft.name = json->name.data ? (const char *)json->name.data : input->name;
     draft.data = bytes_to(json->data);
     draft.parent = id_to(json->parent);
+    if (json->ttl_ms != 0) {
+        draft.ttl_ms = copies ? ttl_of_copy(json) : json->ttl_ms;
+    }
     if (json->attributes) {
         for (size_t i = 0; i < json->attributes_count; i++) {
             stream->attributes[i] = attribute_to(&json->attributes[i]);

@@ -15,6 +15,7 @@ struct produce_input {
     struct weir_id parent; // the same
     const struct weir_attribute *attributes;
     size_t attributes_count;
+    uint64_t ttl_ms;        // of lines, and of JSON that has none; 0: they do not expire
     uint64_t in_flight_max; // events
     // Makes a line of JSON a bad one by returning an error with a reason. NULL: all names are fine.
     int (*check_name)(void *context, const char *name, struct reason *reason);

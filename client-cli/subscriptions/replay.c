@@ -12,12 +12,14 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/gone_notices.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
 #include "client-cli/subscriptions/backlog.h"
 #include "client-cli/subscriptions/definition_found.h"
 #include "client-cli/subscriptions/group_member.h"
 #include "proto/base/limits.h"
+#include "proto/model/ttl.h"
 
 enum { NAME_SIZE = 256, PRODUCED_TIMEOUT_MS = 10000 };
 
@@ -111,6 +113,7 @@ static int restore(struct replay *replay, const struct weir_event *event, struct
         .name = draft->name,
         .data = event->data,
         .parent = event->parent,
+        .ttl_ms = ttl_left_ms(weir_event_ttl(event), event->timestamp_ms, moment_now_ms()),
     };
     int err = take_attributes(draft, event, PARKED_ATTRIBUTES);
     if (err != 0 || !lacks_attributes(draft, event, &was)) {

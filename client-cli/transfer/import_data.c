@@ -19,6 +19,7 @@
 #include "client-cli/transfer/restore.h"
 #include "proto/base/compress.h"
 #include "proto/model/chunk.h"
+#include "proto/model/ttl.h"
 #include "proto/text/calendar.h"
 #include "proto/text/event_json.h"
 
@@ -86,11 +87,9 @@ static int encode_event(struct making *making, struct reason *reason)
     const struct event_json *json = &making->json;
     struct buffer attributes = {0};
     struct event event;
-    bool has_attributes = json->attributes_count > 0 || !event_id_is_none(json->parent);
     buffer_clear(&making->event);
-    int err = has_attributes ? attributes_append(&attributes, json->attributes,
-                                                 json->attributes_count, json->parent)
-                             : 0;
+    int err = attributes_append_ttl(&attributes, json->attributes, json->attributes_count,
+                                    json->parent, json->ttl_ms);
     err =
         err ? err : event_append(&making->event, json->name, json->data, buffer_bytes(&attributes));
     buffer_deinit(&attributes);

@@ -40,6 +40,8 @@ struct weir_access_action {
     bool is_admin;       // it may do everything
     uint64_t expires_ms; // UTC; 0: never; CHANGE: WEIR_SAME_EXPIRY: as before
     bool is_for_url;     // HTTP clients may send it in a URL: it may only consume, and must expire
+    const char *const *trim; // where the events that it produces may have a time to live
+    size_t trim_count;
 };
 
 // Asks about tokens, or changes them, on all nodes of the cluster. The client must be an
@@ -68,6 +70,8 @@ struct weir_token {
     bool is_admin;
     bool is_for_url;
     uint64_t expires_ms; // UTC; 0: never
+    const struct weir_bytes *trim;
+    size_t trim_count;
 };
 
 // ACCESS, from LIST: takes the next token, like weir_result_event.

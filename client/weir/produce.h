@@ -47,6 +47,9 @@ struct weir_draft {
     struct weir_id parent; // zeros: none
     const struct weir_attribute *attributes;
     size_t attributes_count; // at most 64
+    // The event is removed this long after its timestamp, or a little later; 0: never. At most
+    // 36500 days. It counts as an attribute, and needs format 2 and the right to trim.
+    uint64_t ttl_ms;
 };
 
 // The result of a produce. The views are valid as long as its notice, or during the callback.

@@ -76,6 +76,9 @@ WEIR_API int weir_event_attribute(const struct weir_event *event, size_t *positi
 WEIR_API int weir_event_find(const struct weir_event *event, const char *key,
                              struct weir_attribute *attribute_out) WEIR_MUST_CHECK;
 
+// Returns the event's time to live in milliseconds from its timestamp, or 0 if it has none.
+WEIR_API uint64_t weir_event_ttl(const struct weir_event *event);
+
 #ifdef __cplusplus
 }
 #endif

@@ -11,6 +11,7 @@
 #include "proto/base/compress.h"
 #include "proto/base/limits.h"
 #include "proto/model/numbered.h"
+#include "proto/model/ttl.h"
 
 enum {
     EVENT_ENCODED_LENGTH_MIN = 5, // [str of one byte, empty bin]
@@ -225,7 +226,7 @@ int chunk_body(const struct chunk_header *header, struct bytes chunk, struct buf
 }
 
 static int events_validate(const struct chunk_header *header, struct bytes body,
-                           uint64_t data_bytes_max, struct reason *reason)
+                           uint64_t data_bytes_max, bool *has_ttl, struct reason *reason)
 {
     for (unsigned i = 0; i < header->count; i++) {
         struct event event;
@@ -252,6 +253,9 @@ static int events_validate(const struct chunk_header *header, struct bytes body,
         if (err) {
             return err;
         }
+        if (event.attributes.length > 0 && !*has_ttl) {
+            *has_ttl = event_ttl_ms(&event) != 0;
+        }
     }
     if (body.length > 0) {
         return reason_set(reason, ERR_CORRUPT, "chunk %llu.%u contains more than its %u events",
@@ -262,6 +266,13 @@ static int events_validate(const struct chunk_header *header, struct bytes body,
 
 int chunk_validate(struct bytes chunk, uint64_t data_bytes_max, struct buffer *scratch,
                    struct reason *reason)
+{
+    bool has_ttl = true; // so that no event is asked
+    return chunk_validate_ttl(chunk, data_bytes_max, scratch, &has_ttl, reason);
+}
+
+int chunk_validate_ttl(struct bytes chunk, uint64_t data_bytes_max, struct buffer *scratch,
+                       bool *has_ttl, struct reason *reason)
 {
     struct chunk_header header;
     int err = chunk_header_parse(chunk, &header);
@@ -282,7 +293,7 @@ int chunk_validate(struct bytes chunk, uint64_t data_bytes_max, struct buffer *s
         return reason_set(reason, err, "the body of chunk %llu.%u is not valid: %s",
                           (unsigned long long)header.first, header.actor, err_text(err));
     }
-    return events_validate(&header, body, data_bytes_max, reason);
+    return events_validate(&header, body, data_bytes_max, has_ttl, reason);
 }
 
 size_t chunk_compress_body(void *compress_state, struct bytes plain_body, uint8_t *out)

@@ -132,6 +132,10 @@ int chunk_body(const struct chunk_header *header, struct bytes chunk, struct buf
 int chunk_validate(struct bytes chunk, uint64_t data_bytes_max, struct buffer *scratch,
                    struct reason *reason) MUST_CHECK;
 
+// The same, and sets *has_ttl if an event has a time to live. It never clears *has_ttl.
+int chunk_validate_ttl(struct bytes chunk, uint64_t data_bytes_max, struct buffer *scratch,
+                       bool *has_ttl, struct reason *reason) MUST_CHECK;
+
 // Builds one chunk at the end of `out`: fills plain_length, encoded_length, encoding and body_hash
 // of *header (the rest is the caller's), compresses the body when `compress_state` is not NULL and
 // that saves at least 1/8th, and appends header and body. ERR_MEMORY leaves `out` as it was.

@@ -6,6 +6,7 @@
 #include "proto/model/event.h"
 
 #include "proto/model/event_encoding.h"
+#include "proto/model/ttl.h"
 
 enum { ATTRIBUTE_KEY_BYTES_MAX = 255 };
 
@@ -211,7 +212,7 @@ static int attribute_validate(const struct attribute *attribute, bool allow_syst
     if (!utf8_is_valid(key)) {
         return reason_set(reason, ERR_INVALID, "an attribute key is not UTF-8");
     }
-    if (key.data[0] == '$' && !allow_system) {
+    if (key.data[0] == '$' && !allow_system && !attribute_is_ttl(attribute)) {
         return reason_set(
             reason, ERR_INVALID,
             "the attribute key \"%.*s\" begins with '$', which is reserved for the system",
@@ -240,6 +241,7 @@ static int attributes_validate(struct bytes attributes, bool allow_system, struc
                           count, ATTRIBUTES_MAX);
     }
     struct event_id parent = {0};
+    unsigned ttls = 0;
     for (size_t i = 0; i < count; i++) {
         struct attribute attribute;
         if (attributes_next(&attributes, &attribute)) {
@@ -249,6 +251,11 @@ static int attributes_validate(struct bytes attributes, bool allow_system, struc
         int err = attribute_validate(&attribute, allow_system, reason);
         if (err) {
             return err;
+        }
+        if (attribute_is_ttl(&attribute) && (++ttls > 1 || ttl_decode(&attribute) == 0)) {
+            return reason_set(reason, ERR_INVALID,
+                              "the attribute \"$ttl\" must be one time to live " TTL_RANGE_TEXT
+                              ", in milliseconds as 8 bytes (bin)");
         }
         if (!is_parent_key(attribute.key)) {
             continue;

@@ -101,7 +101,7 @@ int event_validate_any(const struct event *event, uint64_t data_bytes_max, bool 
 // Everything a node requires of an event from outside: well-formed namespace (not the system's,
 // unless `allow_system`), data at most `data_bytes_max`, attributes within limits and well formed
 // (keys 1..255 bytes UTF-8; "p" at most once and a valid id; keys that begin with '$' are the
-// system's). ERR_INVALID or ERR_LIMIT, with a reason that names the thing.
+// system's, except one valid "$ttl"). ERR_INVALID or ERR_LIMIT, with a reason that names the thing.
 static inline MUST_CHECK int event_validate(const struct event *event, uint64_t data_bytes_max,
                                             bool allow_system, struct reason *reason)
 {

@@ -5,6 +5,7 @@
 
 #include "proto/base/hmac.h"
 #include "proto/model/event_encoding.h"
+#include "proto/model/ttl.h"
 
 enum {
     NUMBER_LENGTH = 16,
@@ -199,7 +200,7 @@ int event_validate_numbered(const struct event *event, uint64_t data_bytes_max,
     }
     struct attribute attribute;
     for (; rest.count > 0 && attributes_next(&rest.encoded, &attribute) == 0; rest.count--) {
-        if (attribute.key.data[0] == '$') {
+        if (attribute.key.data[0] == '$' && !attribute_is_ttl(&attribute)) {
             return reason_set(reason, ERR_INVALID,
                               "the system's attribute \"%.*s\" is unknown or out of place",
                               (int)attribute.key.length, (const char *)attribute.key.data);

@@ -170,21 +170,3 @@ int removal_raise_bound(const struct removal *removal, struct version_vector *bo
     }
     return err;
 }
-
-uint64_t event_due_ms(const struct event *event, uint64_t timestamp_ms)
-{
-    struct bytes rest = event->attributes;
-    struct attribute attribute;
-    size_t count;
-    if (rest.length == 0 || attributes_begin(&rest, &count)) {
-        return 0;
-    }
-    for (size_t i = 0; i < count && attributes_next(&rest, &attribute) == 0; i++) {
-        if (bytes_equal(attribute.key, bytes_of_text(ATTRIBUTE_TTL)) &&
-            attribute.value.length == sizeof(uint64_t)) {
-            uint64_t ttl_ms = load_be64(attribute.value.data);
-            return ttl_ms > UINT64_MAX - timestamp_ms ? UINT64_MAX : timestamp_ms + ttl_ms;
-        }
-    }
-    return 0;
-}

@@ -8,11 +8,9 @@
 #include "proto/model/event.h"
 #include "proto/model/filter.h"
 #include "proto/model/position.h"
+#include "proto/model/ttl.h"
 
 #define REMOVALS_NAMESPACE "/$weir/removals"
-
-// An event's time to live: a bin of 8 bytes, big-endian, in milliseconds from its timestamp.
-#define ATTRIBUTE_TTL "$ttl"
 
 struct removal {
     struct filter_entry names; // a view
@@ -57,6 +55,3 @@ bool removal_covers(const struct removal *later, const struct removal *earlier);
 
 // Raises `bound` until it includes every event of the removal's position. ERR_MEMORY.
 int removal_raise_bound(const struct removal *removal, struct version_vector *bound) MUST_CHECK;
-
-// Returns the time at which the event's time to live ends, or 0 if it has no such attribute.
-uint64_t event_due_ms(const struct event *event, uint64_t timestamp_ms);

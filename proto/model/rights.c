@@ -13,6 +13,10 @@ enum {
     ENTRY_HEAD_LENGTH = 3,
     FLAG_ADMIN = 1 << 0,
     FLAG_URL = 1 << 1,
+    // The rights to trim come last, after this byte and their count. They have no flag, because
+    // released clients could then not list the tokens any more.
+    TRIM_TAG = 't',
+    TRIM_HEAD_LENGTH = 2,
 };
 
 static_assert(RIGHTS_ENTRIES_MAX <= PATTERNS_MAX, "a list of them is a filter");
@@ -88,14 +92,17 @@ static int check_list(const struct rights_list *list, struct reason *reason)
 
 int rights_check(const struct rights *rights, struct reason *reason)
 {
-    if (rights->is_for_url &&
-        (rights->is_admin || rights->produce.count > 0 || rights->consume.count == 0)) {
+    if (rights->is_for_url && (rights->is_admin || rights->produce.count > 0 ||
+                               rights->trim.count > 0 || rights->consume.count == 0)) {
         return reason_set(
             reason, ERR_INVALID,
             "others may see a token for URLs, so it can have rights to consume, and no "
             "others");
     }
     int err = check_list(&rights->produce, reason);
+    if (err == 0) {
+        err = check_list(&rights->trim, reason);
+    }
     return err ? err : check_list(&rights->consume, reason);
 }
 
@@ -112,7 +119,8 @@ static bool list_equal(const struct rights_list *a, const struct rights_list *b)
 bool rights_equal(const struct rights *a, const struct rights *b)
 {
     return a->is_admin == b->is_admin && a->is_for_url == b->is_for_url &&
-           list_equal(&a->produce, &b->produce) && list_equal(&a->consume, &b->consume);
+           list_equal(&a->produce, &b->produce) && list_equal(&a->consume, &b->consume) &&
+           list_equal(&a->trim, &b->trim);
 }
 
 // --- Bytes -------------------------------------------------------------------------------------
@@ -142,6 +150,7 @@ int rights_encode(const struct rights *rights, struct buffer *out)
 {
     assert(rights_check(rights, NULL) == 0);
     size_t length = HEAD_LENGTH + list_length(&rights->produce) + list_length(&rights->consume);
+    length += rights->trim.count > 0 ? TRIM_HEAD_LENGTH + list_length(&rights->trim) : 0;
     int err = buffer_reserve(out, length);
     if (err) {
         return err;
@@ -150,7 +159,12 @@ int rights_encode(const struct rights *rights, struct buffer *out)
     at[0] = (rights->is_admin ? FLAG_ADMIN : 0) | (rights->is_for_url ? FLAG_URL : 0);
     at[1] = (uint8_t)rights->produce.count;
     at[2] = (uint8_t)rights->consume.count;
-    store_list(&rights->consume, store_list(&rights->produce, at + HEAD_LENGTH));
+    at = store_list(&rights->consume, store_list(&rights->produce, at + HEAD_LENGTH));
+    if (rights->trim.count > 0) {
+        at[0] = TRIM_TAG;
+        at[1] = (uint8_t)rights->trim.count;
+        store_list(&rights->trim, at + TRIM_HEAD_LENGTH);
+    }
     out->length += length;
     return 0;
 }
@@ -179,6 +193,20 @@ static int load_list(struct bytes *rest, uint32_t count, struct rights_list *lis
     return 0;
 }
 
+static int load_trim(struct bytes *rest, struct rights_list *list)
+{
+    list->count = 0;
+    if (rest->length == 0 || rest->data[0] != TRIM_TAG) {
+        return 0;
+    }
+    if (rest->length < TRIM_HEAD_LENGTH || rest->data[1] == 0) {
+        return ERR_INVALID;
+    }
+    uint32_t count = rest->data[1];
+    *rest = bytes_of(rest->data + TRIM_HEAD_LENGTH, rest->length - TRIM_HEAD_LENGTH);
+    return load_list(rest, count, list);
+}
+
 int rights_decode(struct bytes *rest, struct rights *rights_out)
 {
     if (rest->length < HEAD_LENGTH || rest->data[0] > (FLAG_ADMIN | FLAG_URL)) {
@@ -189,7 +217,8 @@ int rights_decode(struct bytes *rest, struct rights *rights_out)
     rights_out->is_admin = (head[0] & FLAG_ADMIN) != 0;
     rights_out->is_for_url = (head[0] & FLAG_URL) != 0;
     if (load_list(&left, head[1], &rights_out->produce) ||
-        load_list(&left, head[2], &rights_out->consume) || rights_check(rights_out, NULL)) {
+        load_list(&left, head[2], &rights_out->consume) || load_trim(&left, &rights_out->trim) ||
+        rights_check(rights_out, NULL)) {
         return ERR_INVALID;
     }
     *rest = left;

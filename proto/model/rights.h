@@ -20,6 +20,7 @@ struct rights {
     bool is_for_url; // the token may stand in URLs, so it may only consume
     struct rights_list produce;
     struct rights_list consume;
+    struct rights_list trim; // where produced events may have a time to live
 };
 
 // An entry as people write it: a name, unless it has a wildcard.

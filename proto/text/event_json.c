@@ -7,6 +7,7 @@
 #include <jansson.h>
 
 #include "proto/model/numbered.h"
+#include "proto/model/ttl.h"
 #include "proto/text/event_json_plain.h"
 #include "proto/text/json.h"
 
@@ -98,6 +99,15 @@ static int read_number(struct event_json *event, json_t *number, struct reason *
     return 0;
 }
 
+static int read_ttl(struct event_json *event, json_t *ttl, struct reason *reason)
+{
+    event->ttl_ms = (uint64_t)json_integer_value(ttl); // 0 if it is not an integer
+    return ttl_is_valid(event->ttl_ms)
+               ? 0
+               : reason_set(reason, ERR_INVALID,
+                            "ttl_ms is not a whole number of milliseconds " TTL_RANGE_TEXT);
+}
+
 // A string, or {"base64": string}.
 static int read_value(struct event_json *event, json_t *value, struct attribute *attribute,
                       struct reason *reason)
@@ -147,6 +157,10 @@ static int read_key(struct event_json *event, const char *key, json_t *values,
         attribute->key = name;
         err = read_value(event, json_is_array(values) ? json_array_get(values, i) : values,
                          attribute, reason);
+        if (err == 0 && attribute_is_ttl(attribute) && ttl_decode(attribute) != 0) {
+            event->ttl_ms = ttl_decode(attribute); // as a released `weir export` prints it
+            event->attributes_count--;
+        }
     }
     return err;
 }
@@ -171,8 +185,9 @@ static int read_attributes(struct event_json *event, json_t *object, struct reas
 }
 
 // The values of an object, by their keys. An enum names them in the order of this table.
-static const char *const keys[] = {"namespace", "data",      "data_base64", "parent",  "attributes",
-                                   "id",        "timestamp", "number",      "attempt", "cursor"};
+static const char *const keys[] = {"namespace",  "data",   "data_base64", "parent",
+                                   "attributes", "id",     "timestamp",   "number",
+                                   "attempt",    "ttl_ms", "cursor"};
 enum key {
     KEY_NAMESPACE,
     KEY_DATA,
@@ -183,6 +198,7 @@ enum key {
     KEY_TIMESTAMP,
     KEY_NUMBER,
     KEY_ATTEMPT,
+    KEY_TTL,
     KEY_CURSOR, // of GET /events?cursors; ignored, but alone it is not an event
     KEYS_COUNT,
 };
@@ -202,7 +218,7 @@ static int find_values(json_t *object, json_t *values_out[KEYS_COUNT], struct re
             ((i == KEY_CURSOR || i == KEY_NUMBER) && json_object_size(object) == 1)) {
             return reason_set(reason, ERR_INVALID,
                               "unknown key '%.100s' (known: namespace, data, data_base64, parent, "
-                              "attributes)",
+                              "attributes, ttl_ms)",
                               key);
         }
         if (values_out[i]) {
@@ -260,6 +276,9 @@ static int read_object(struct event_json *event, json_t *object, struct reason *
     }
     if (err == 0 && values[KEY_NUMBER]) {
         err = read_number(event, values[KEY_NUMBER], reason);
+    }
+    if (err == 0 && values[KEY_TTL]) {
+        err = read_ttl(event, values[KEY_TTL], reason);
     }
     if (err == 0 && values[KEY_ATTRIBUTES]) {
         err = read_attributes(event, values[KEY_ATTRIBUTES], reason);
@@ -444,6 +463,7 @@ int event_json_read(struct event_json *event, struct bytes line, struct event_id
     buffer_clear(&event->text);
     event->name = (struct bytes){0};
     event->number = 0;
+    event->ttl_ms = 0;
     event->parent = parent_default;
     event->attributes = attributes_default;
     event->attributes_count = attributes_count;

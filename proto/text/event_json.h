@@ -1,6 +1,6 @@
 // An event as one JSON object, as `weir consume --output json` prints it and `weir produce --json`
-// takes it: namespace, data or data_base64, parent, attributes. id, timestamp and number are those
-// of the event that it was made of, if there was one.
+// takes it: namespace, data or data_base64, parent, attributes, ttl_ms. id, timestamp and number
+// are those of the event that it was made of, if there was one.
 #pragma once
 
 #include "proto/base/limits.h"
@@ -15,6 +15,7 @@ struct event_json {
     struct event_id id;                 // zeros: not said
     struct bytes timestamp;             // as it was written; empty: not said
     uint64_t number;                    // 0: not said
+    uint64_t ttl_ms;                    // 0: not said
     const struct attribute *attributes; // `own`, or the defaults
     size_t attributes_count;
     bool has_escaped_keys; // internal: the keys of this line were rewritten for the parser

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "proto/model/numbered.h"
+#include "proto/model/ttl.h"
 #include "proto/text/json.h"
 #include "proto/text/parked.h"
 
@@ -14,7 +15,7 @@ enum { PIECE_BYTES_MIN = 4, BASE64_GROUP = 3 };
 
 enum {
     COUNTER_DIGITS = 20,  // of the text of an id, before those of the actor
-    HEAD_BYTES_MAX = 256, // what is before the attributes, but for the name
+    HEAD_BYTES_MAX = 288, // what is before the attributes, but for the name
 };
 
 // Most text is ASCII, and that is seen eight bytes at a time; the last eight may overlap.
@@ -178,14 +179,14 @@ static uint8_t *put_attempt(uint8_t *to, uint32_t attempt)
     return put(to, text);
 }
 
-static uint8_t *put_number(uint8_t *to, uint64_t number)
+static uint8_t *put_number(uint8_t *to, const char *key, uint64_t number)
 {
     char digits[COUNTER_DIGITS + 1] = "";
     size_t first = COUNTER_DIGITS;
     for (; number > 0; number /= 10) {
         digits[--first] = (char)('0' + number % 10);
     }
-    return put(put(to, ",\"number\":"), digits + first);
+    return put(put(to, key), digits + first);
 }
 
 // Everything before the attributes.
@@ -203,7 +204,9 @@ static int append_head(struct buffer *out, const struct event_text *text, uint32
     memcpy(to, text->timestamp_text, TIMESTAMP_TEXT_LENGTH);
     to = put(to + TIMESTAMP_TEXT_LENGTH, "\"");
     uint64_t number = event_number_or_0(text->id, event);
-    to = number > 0 ? put_number(to, number) : to;
+    to = number > 0 ? put_number(to, ",\"number\":", number) : to;
+    uint64_t ttl_ms = event->attributes.length > 0 ? event_ttl_ms(event) : 0;
+    to = ttl_ms > 0 ? put_number(to, ",\"ttl_ms\":", ttl_ms) : to;
     to = attempt > 0 ? put_attempt(to, attempt) : to;
     to = put_parent(put(to, ",\"parent\":"), event_parent(event));
     to = put(to, ",\"attributes\":");

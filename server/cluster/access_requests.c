@@ -180,6 +180,10 @@ static enum wire_error check_token(const struct cluster *cluster,
     } else if (rights.is_for_url && token.expires_ms == 0) {
         reason_set(reason, 0,
                    "others may see a token for URLs, so it must expire: add --expires 1d");
+    } else if (rights.trim.count > 0 &&
+               atomic_load(&cluster->node->view.format) < FORMAT_NUMBERED) {
+        reason_set(reason, 0, "the right to trim needs format 2; run `weir cluster upgrade`");
+        return WIRE_NEEDS_UPGRADE;
     } else {
         return 0;
     }

@@ -51,6 +51,7 @@ static void piece_submit(struct cluster *cluster)
         .runs = reissue->runs,
         .runs_count = reissue->runs_count,
         .events = events,
+        .has_ttl = true, // the commit looks for itself
     };
     service_append(cluster->service, &reissue->append, APPEND_OF_REISSUE);
 }
@@ -129,6 +130,7 @@ static void piece_next(struct cluster *cluster)
             return;
         }
         reissue->piece_start = reissue->offset;
+        reissue->now_ms = cluster->service->env.wall_ms(cluster->service->env.context);
         int err = reissue_build_piece(reissue);
         if (err == ERR_MEMORY) {
             cluster_fail(cluster, "out of memory");

@@ -66,6 +66,7 @@ struct reissue {
     size_t piece_start;  // where the piece that was built last begins
     size_t piece_end;    // and ends
     bool is_system;      // that piece is of events of access, or of removals
+    uint64_t now_ms;     // when that piece is built
     struct buffer events;
     struct buffer attributes;
     struct append_run *runs;

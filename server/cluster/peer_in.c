@@ -122,9 +122,15 @@ void peer_chunks_appended(struct append *append)
 }
 
 // Whole chunks of that actor in order, of which the last ends a produce, or what is left of it.
-// Fills first, last, events, and sets *has_holes if a chunk is thin.
+struct chunks_traits {
+    bool has_holes; // a chunk is thin
+    bool has_ttl;
+};
+
+// Fills first, last, events, and the traits.
 static int chunks_check(struct peer *peer, const struct peer_chunks *chunks,
-                        struct replica_applied *out, bool *has_holes, struct reason *reason)
+                        struct replica_applied *out, struct chunks_traits *traits,
+                        struct reason *reason)
 {
     struct bytes rest = chunks->chunks;
     struct chunk_header header = {0};
@@ -142,7 +148,8 @@ static int chunks_check(struct peer *peer, const struct peer_chunks *chunks,
         if (plain_length > FRAME_PLAIN_BYTES_MAX) {
             return reason_set(reason, ERR_LIMIT, "the chunks of one frame hold too much");
         }
-        err = chunk_validate(chunk, EVENT_DATA_BYTES_CEILING, &peer->in.scratch, reason);
+        err = chunk_validate_ttl(chunk, EVENT_DATA_BYTES_CEILING, &peer->in.scratch,
+                                 &traits->has_ttl, reason);
         if (err) {
             return err;
         }
@@ -156,9 +163,9 @@ static int chunks_check(struct peer *peer, const struct peer_chunks *chunks,
         }
         out->last = chunk_last(&header);
         out->events += chunk_events(&header);
-        *has_holes |= header.gone != 0;
+        traits->has_holes |= header.gone != 0;
     }
-    if (*has_holes && peer->hello->message.hello.format < FORMAT_NUMBERED) {
+    if (traits->has_holes && peer->hello->message.hello.format < FORMAT_NUMBERED) {
         return reason_set(reason, ERR_INVALID, "a thin chunk came from a cluster of format 1");
     }
     return header.open == 0 || peer_tells_lost(peer) || IS_PLANTED(PLANTED_HALF_PRODUCE)
@@ -167,11 +174,11 @@ static int chunks_check(struct peer *peer, const struct peer_chunks *chunks,
 }
 
 static int append_chunks(struct peer *peer, const struct peer_chunks *chunks,
-                         const struct replica_applied *applied, bool has_holes)
+                         const struct replica_applied *applied, struct chunks_traits traits)
 {
     struct version_vector removals = {0};
     struct arrived_frame *arrival = malloc(sizeof *arrival + chunks->chunks.length);
-    if (!arrival || (has_holes && version_vector_copy(&removals, &peer->in.removals))) {
+    if (!arrival || (traits.has_holes && version_vector_copy(&removals, &peer->in.removals))) {
         free(arrival);
         peer_end(peer, 0, "out of memory");
         return ERR_MEMORY;
@@ -191,6 +198,7 @@ static int append_chunks(struct peer *peer, const struct peer_chunks *chunks,
         .events = applied->events,
         .is_half = peer_tells_lost(peer),
         .removals = &arrival->removals,
+        .has_ttl = traits.has_ttl,
     };
     struct chunk_header header;
     chunk_header_load(arrival->chunks, &header);
@@ -216,11 +224,11 @@ int peer_check_slot(struct peer *peer, const struct peer_voting *voting)
     const struct peer_chunks chunks = {.actor = voting->series, .chunks = voting->slot};
     struct replica_applied ignored = {0};
     struct reason reason = {0};
-    bool has_holes = false;
-    if (voting->slot.length > 0 && chunks_check(peer, &chunks, &ignored, &has_holes, &reason)) {
+    struct chunks_traits traits = {0};
+    if (voting->slot.length > 0 && chunks_check(peer, &chunks, &ignored, &traits, &reason)) {
         return refuse(peer, REFUSAL_MALFORMED, reason.text);
     }
-    return has_holes ? refuse(peer, REFUSAL_MALFORMED, "a slot contains a thin chunk") : 0;
+    return traits.has_holes ? refuse(peer, REFUSAL_MALFORMED, "a slot contains a thin chunk") : 0;
 }
 
 int peer_take_removals(struct peer *peer, const struct peer_removals *removals)
@@ -266,13 +274,13 @@ int peer_take_chunks(struct peer *peer, const struct peer_chunks *chunks)
     struct peer_in *in = &peer->in;
     struct replica_applied applied = {.link = peer->id, .actor = chunks->actor};
     struct reason reason = {0};
-    bool has_holes = false;
+    struct chunks_traits traits = {0};
     if (in->allowance <= 0 && !IS_PLANTED(PLANTED_CREDIT_IGNORED)) {
         return refuse(peer, REFUSAL_PROTOCOL, "chunks were sent without credit");
     }
     in->allowance -= (int64_t)chunks->chunks.length;
     applied.bytes = (uint32_t)chunks->chunks.length;
-    if (chunks_check(peer, chunks, &applied, &has_holes, &reason)) {
+    if (chunks_check(peer, chunks, &applied, &traits, &reason)) {
         applied.outcome = APPLIED_INVALID;
         tell_applied(peer, &applied);
         return refuse(peer, REFUSAL_MALFORMED, reason.text);
@@ -282,7 +290,7 @@ int peer_take_chunks(struct peer *peer, const struct peer_chunks *chunks)
                               applied.last, &refusal, &reason)) {
     case VERDICT_APPLY:
         if (!is_series_early(peer, chunks)) {
-            return append_chunks(peer, chunks, &applied, has_holes);
+            return append_chunks(peer, chunks, &applied, traits);
         }
         give_back(peer, applied.bytes);
         applied.outcome = APPLIED_GAP;

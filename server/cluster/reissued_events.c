@@ -10,10 +10,12 @@
 
 // The event's attributes and one more; the parent has a place of its own. An event that has no room
 // for one more is stored without: beyond the limits no member would take it. The system's
-// attributes are left out, so the copy of a numbered event is a plain event.
+// attributes are left out, so the copy of a numbered event is a plain event. It gets the time to
+// live that the event has left.
 static int attributes_with_was(struct reissue *reissue, const struct event *event,
-                               struct event_id id)
+                               struct event_id id, uint64_t timestamp_ms)
 {
+    uint64_t ttl_ms = ttl_left_ms(event_ttl_ms(event), timestamp_ms, reissue->now_ms);
     struct attribute attributes[ATTRIBUTES_MAX];
     uint8_t key[EVENT_ID_KEY_LENGTH];
     size_t count = 0;
@@ -27,7 +29,7 @@ static int attributes_with_was(struct reissue *reissue, const struct event *even
             !attribute_key_is_system(name) && !bytes_equal(name, bytes_of_text(ATTRIBUTE_PARENT));
     }
     bool has_parent = !event_id_is_none(event_parent(event));
-    if (err == 0 && count + has_parent < ATTRIBUTES_MAX &&
+    if (err == 0 && count + has_parent + (ttl_ms != 0) < ATTRIBUTES_MAX &&
         event->attributes.length + REISSUED_WAS_BYTES_MAX <= ATTRIBUTES_BYTES_MAX) {
         event_id_encode_key(id, key);
         attributes[count++] = (struct attribute){
@@ -37,7 +39,8 @@ static int attributes_with_was(struct reissue *reissue, const struct event *even
     }
     buffer_clear(&reissue->attributes);
     return err ? err
-               : attributes_append(&reissue->attributes, attributes, count, event_parent(event));
+               : attributes_append_ttl(&reissue->attributes, attributes, count, event_parent(event),
+                                       ttl_ms);
 }
 
 static int run_for(struct reissue *reissue, size_t length, struct append_run **run_out)
@@ -75,13 +78,14 @@ static int count_event(struct reissue *reissue, size_t before)
     return err;
 }
 
-static int add_event(struct reissue *reissue, const struct event *event, struct event_id id)
+static int add_event(struct reissue *reissue, const struct event *event, struct event_id id,
+                     uint64_t timestamp_ms)
 {
     size_t before = reissue->events.length;
     if (reissued_before_has(reissue, id.counter, event)) {
         return 0;
     }
-    int err = attributes_with_was(reissue, event, id);
+    int err = attributes_with_was(reissue, event, id, timestamp_ms);
     if (err == 0) {
         err = event_append(&reissue->events, event->name, event->data,
                            buffer_bytes(&reissue->attributes));
@@ -166,7 +170,8 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
         struct event_id id = {.counter = header->first + i, .actor = header->actor};
         err = event_next(&body, &event);
         if (err == 0 && !(header->gone >> i & 1)) {
-            err = is_system ? add_system_event(reissue, &event) : add_event(reissue, &event, id);
+            err = is_system ? add_system_event(reissue, &event)
+                            : add_event(reissue, &event, id, header->timestamp_ms);
         }
     }
     return err;

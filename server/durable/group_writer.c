@@ -7,6 +7,7 @@
 #include "proto/base/planted.h"
 #include "proto/model/event.h"
 #include "proto/model/slice.h"
+#include "proto/model/ttl.h"
 #include "server/durable/groups_state.h"
 
 #define ATTRIBUTE_WAS "was"
@@ -219,9 +220,10 @@ static int attributes_keep(struct parked_attributes *parked, struct bytes encode
 }
 
 static int parked_attributes(const struct parking *parking, const struct event *event,
-                             struct buffer *out)
+                             uint64_t ttl_ms, struct buffer *out)
 {
     struct parked_attributes parked = {0};
+    uint8_t ttl[TTL_LENGTH];
     uint8_t key[EVENT_ID_KEY_LENGTH];
     char attempts[DECIMAL_DIGITS_MAX + 1];
     char left_out[DECIMAL_DIGITS_MAX + 1];
@@ -238,6 +240,10 @@ static int parked_attributes(const struct parking *parking, const struct event *
     };
     for (size_t i = 0; i < sizeof added / sizeof *added; i++) {
         attributes_put(&parked, &added[i]);
+    }
+    if (ttl_ms != 0) {
+        const struct attribute attribute = ttl_encode(ttl_ms, ttl);
+        attributes_put(&parked, &attribute);
     }
     int err = attributes_keep(&parked, event->attributes);
     if (parked.left_out > 0) {
@@ -258,7 +264,12 @@ static int build_parked(struct parking *parking)
     struct buffer attributes = {0};
     int err = slice_next(&rest, &slice);
     err = err ? err : event_next(&slice.events, &event);
-    err = err ? err : parked_attributes(parking, &event, &attributes);
+    if (err == 0) {
+        const struct service *service = parking->hosting->groups->service;
+        uint64_t ttl_ms = ttl_left_ms(event_ttl_ms(&event), slice.timestamp_ms,
+                                      service->env.wall_ms(service->env.context));
+        err = parked_attributes(parking, &event, ttl_ms, &attributes);
+    }
     err = err ? err
               : writer_event(&parking->event, PARKED_NAMESPACE,
                              durable_name(parking->hosting->durable), event.data,

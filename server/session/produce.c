@@ -77,6 +77,7 @@ static struct produce *produce_new(struct session *session, const struct request
                 .runs = (const struct append_run *)(const void *)runs,
                 .runs_count = runs_count,
                 .events = request->produce.events_count,
+                .has_ttl = draft->has_ttl,
                 .owner = APPEND_OF_PRODUCE,
             },
         .queued =
@@ -273,6 +274,12 @@ void produce_submit(struct session *session, const struct request *request)
     enum wire_error error = produce_check(service, &input, &draft, &reason);
     if (error) {
         session_answer_error(session, request->id, error, "%s", reason.text);
+        return;
+    }
+    if (draft.has_ttl && atomic_load(&service->node->view.format) < FORMAT_NUMBERED) {
+        session_answer_error(
+            session, request->id, WIRE_NEEDS_UPGRADE,
+            "nothing was stored: a time to live needs format 2; run `weir cluster upgrade`");
         return;
     }
     struct produce *produce = produce_new(session, request, &draft);

@@ -8,6 +8,7 @@
 #include "proto/model/event.h"
 #include "proto/model/namespace.h"
 #include "proto/model/rights.h"
+#include "proto/model/ttl.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 
@@ -62,6 +63,23 @@ static enum wire_error refuse_event(enum wire_error error, uint32_t index, uint3
     return error;
 }
 
+// Returns an error, with a reason, if the event has a time to live that the token may not give.
+static int note_ttl(const struct rights *rights, const struct event *event,
+                    struct produce_draft *draft, struct reason *reason)
+{
+    if (event_ttl_ms(event) == 0) {
+        return 0;
+    }
+    draft->has_ttl = true;
+    if (rights && !rights_cover_name(&rights->trim, event->name)) {
+        return reason_set(reason, ERR_INVALID,
+                          "a time to live needs the right to trim %.*s, which this token lacks: "
+                          "ask an administrator for it",
+                          shown_length(event->name), (const char *)event->name.data);
+    }
+    return 0;
+}
+
 // Walks all events and cuts them into service->runs. Inlined twice, so that it costs nothing to
 // have all rights: `rights` is NULL then.
 static inline __attribute__((always_inline)) enum wire_error
@@ -99,6 +117,9 @@ events_walk(struct service *service, const struct produce_input *input, const st
         }
         if (event.attributes.length > 0) {
             note_parent(service, &event, draft);
+            if (note_ttl(rights, &event, draft, &why)) {
+                return refuse_event(WIRE_DENIED, i, count, &why, reason);
+            }
         }
         size_t length = event.encoded.length;
         if (run.count == CHUNK_EVENTS_MAX ||

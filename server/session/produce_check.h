@@ -13,6 +13,7 @@ struct produce_draft {
     uint32_t runs_count; // in service->runs
     bool has_parents;    // some that are not here; in service->parents
     bool has_orphans;    // parents that cannot be awaited
+    bool has_ttl;        // some events have a time to live
     struct bytes name;   // of a numbered produce: the namespace of its events
 };
 

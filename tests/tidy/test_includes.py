@@ -12,6 +12,7 @@ PROTO = MODEL + ["proto/wire/"]
 TEXT = ["proto/text/"]
 PROGRAM = BASE + TEXT + ["client/weir.h", "client/weir_json.h"]  # as any user of libweir
 COMMAND = PROGRAM + ["client-cli/common/"]
+COPYING_COMMAND = COMMAND + ["proto/model/ttl.h"]  # a copy gets the time to live that is left
 
 # folder -> what its files may include besides their own folder: folders (with a slash) or files.
 TABLE = {
@@ -34,7 +35,8 @@ TABLE = {
     "server/numbered": MODEL
     + ["storage/store.h", "storage/row_lookup.h"]
     + ["replication/series_status.h", "server/session/"],
-    "server/retention": MODEL + ["storage/store.h", "replication/replica.h", "server/session/"],
+    "server/retention": MODEL
+    + ["storage/store.h", "storage/expired.h", "replication/replica.h", "server/session/"],
     "server/cluster": MODEL
     + [
         "storage/store.h",
@@ -74,13 +76,13 @@ TABLE = {
     "client-cli/common": PROGRAM,
     "client-cli/admin": COMMAND,
     "client-cli/bench": COMMAND,
-    "client-cli/produce": COMMAND,
-    "client-cli/subscriptions": COMMAND,
+    "client-cli/produce": COPYING_COMMAND,
+    "client-cli/subscriptions": COPYING_COMMAND,
     "client-cli/consume": COMMAND
     + ["client-cli/subscriptions/"]
     + ["proto/model/glob.h"]  # numbers need a pattern that is one name
     + ["proto/model/numbered.h", "proto/model/version_vector.h"],  # the cursor of a barrier
-    "client-cli/transfer": COMMAND
+    "client-cli/transfer": COPYING_COMMAND
     + ["client-cli/produce/", "client-cli/consume/", "client-cli/admin/cluster_print.h"]
     + ["proto/model/chunk.h", "proto/model/version_vector.h"]  # what backups are made of
     + ["proto/model/thin_chunk.h"]  # a backup may end inside an empty range

@@ -7,8 +7,10 @@
 #include <inttypes.h>
 
 #include "proto/base/utf8.h"
+#include "proto/model/ttl.h"
 #include "proto/text/calendar.h"
 #include "proto/text/event_json.h"
+#include "proto/text/parse.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/conditions.h"
 #include "server/frontend/http/cursor.h"
@@ -30,6 +32,7 @@ struct order {
     struct attribute attributes[ATTRIBUTES_MAX];
     size_t attributes_count;
     struct buffer text; // of attributes that are not as they came
+    uint64_t ttl_ms;    // 0: not said
     uint64_t replicas;  // 0: not said
     struct buffer cursor;
     struct request_after after;
@@ -132,6 +135,25 @@ static int read_headers(struct http *http, struct order *order, const struct htt
 
 // --- The request -------------------------------------------------------------------------------
 
+static int read_ttl(struct http *http, struct http_target *target, uint64_t *ttl_ms_out)
+{
+    const struct http_parameter *ttl = http_parameter_find(target, "ttl");
+    char text[64] = "";
+    if (ttl == NULL) {
+        return 0;
+    }
+    if (ttl->value.length > 0 && ttl->value.length < sizeof text) {
+        memcpy(text, ttl->value.data, ttl->value.length);
+    }
+    if (strlen(text) != ttl->value.length || !parse_duration_ms(text, ttl_ms_out) ||
+        !ttl_is_valid(*ttl_ms_out)) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "ttl: not a duration " TTL_RANGE_TEXT
+                                   ", such as 90s or 1h; without ttl, events do not expire");
+    }
+    return 0;
+}
+
 static int read_parameters(struct http *http, struct order *order, struct http_target *target)
 {
     struct reason reason;
@@ -141,6 +163,7 @@ static int read_parameters(struct http *http, struct order *order, struct http_t
         return http_answer_problem(http, &HTTP_BAD_PARAMETER, "parent: %s", reason.text);
     }
     int err = http_number_read(http, target, "replicas", 1, REPLICAS_MAX, &order->replicas);
+    err = err != 0 ? err : read_ttl(http, target, &order->ttl_ms);
     err = err != 0 ? err : http_after_read(http, target, &order->cursor, &order->after);
     while (err == 0 && (attribute = http_parameter_next(target, "attr", attribute)) != NULL) {
         err = add_parameter(http, order, attribute->value);
@@ -173,11 +196,13 @@ static int read_order(struct http *http, struct order *order, struct http_reques
 // --- Events ------------------------------------------------------------------------------------
 
 static int append_event(struct buffer *events, struct bytes name, struct bytes data,
-                        const struct attribute *attributes, size_t count, struct event_id parent)
+                        const struct attribute *attributes, size_t count, struct event_id parent,
+                        uint64_t ttl_ms)
 {
     struct buffer encoded = {0};
-    bool has_attributes = count > 0 || !event_id_is_none(parent);
-    int err = has_attributes ? attributes_append(&encoded, attributes, count, parent) : 0;
+    bool has_attributes = count > 0 || !event_id_is_none(parent) || ttl_ms != 0;
+    int err =
+        has_attributes ? attributes_append_ttl(&encoded, attributes, count, parent, ttl_ms) : 0;
     err = err != 0 ? err : event_append(events, name, data, buffer_bytes(&encoded));
     buffer_deinit(&encoded);
     return err;
@@ -197,7 +222,8 @@ static int append_line(const struct order *order, struct event_json *json, struc
                           "missing namespace; ?namespace= sets one for lines that name none");
     }
     return append_event(events, has_name ? json->name : buffer_bytes(&order->name), json->data,
-                        json->attributes, json->attributes_count, json->parent);
+                        json->attributes, json->attributes_count, json->parent,
+                        json->ttl_ms != 0 ? json->ttl_ms : order->ttl_ms);
 }
 
 // All of them wait in the loop's way, so what is too much is noticed early.
@@ -289,7 +315,7 @@ int http_produce(struct http *http, struct http_request *asked)
     } else if (err == 0) {
         count = 1;
         err = append_event(&events, buffer_bytes(&order.name), asked->body, order.attributes,
-                           order.attributes_count, order.parent);
+                           order.attributes_count, order.parent, order.ttl_ms);
     }
     if (err == 0) {
         bool has_slash = order.name.length == 0 || order.name.data[0] == '/';

@@ -94,9 +94,46 @@ START_TEST(a_removal_covers_another_only_if_it_takes_all_its_events)
 }
 END_TEST
 
+static int validate(const struct attribute *attributes, size_t count)
+{
+    struct buffer encoded = {0};
+    struct reason reason;
+    ck_assert_int_eq(attributes_append(&encoded, attributes, count, (struct event_id){0}), 0);
+    const struct event event = {.name = bytes_of_text("/a"), .attributes = buffer_bytes(&encoded)};
+    int err = event_validate(&event, 0, false, &reason);
+    buffer_deinit(&encoded);
+    return err;
+}
+
+START_TEST(an_event_has_at_most_one_time_to_live_of_eight_bytes)
+{
+    uint8_t room[TTL_LENGTH];
+    struct attribute ttls[] = {ttl_encode(1, room), ttl_encode(1, room)};
+    ck_assert_int_eq(validate(ttls, 1), 0);
+    ck_assert_int_eq(validate(ttls, 2), ERR_INVALID);
+    ttls[0].value.length--;
+    ck_assert_int_eq(validate(&ttls[0], 1), ERR_INVALID);
+    ttls[1].value_is_text = true;
+    ck_assert_int_eq(validate(&ttls[1], 1), ERR_INVALID);
+    ttls[0] = ttl_encode(0, room);
+    ck_assert_int_eq(validate(ttls, 1), ERR_INVALID);
+}
+END_TEST
+
+START_TEST(a_copy_gets_the_time_that_is_left)
+{
+    ck_assert_uint_eq(ttl_left_ms(100, 1000, 1030), 70);
+    ck_assert_uint_eq(ttl_left_ms(100, 1000, 900), 100);
+    ck_assert_uint_eq(ttl_left_ms(100, 1000, 1100), 1);
+    ck_assert_uint_eq(ttl_left_ms(0, 1000, 1100), 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("removal");
+    suite_add(suite, an_event_has_at_most_one_time_to_live_of_eight_bytes);
+    suite_add(suite, a_copy_gets_the_time_that_is_left);
     suite_add(suite, it_is_decoded_as_encoded_and_every_prefix_is_refused);
     suite_add(suite, positions_follow_the_vector_and_the_ranges);
     suite_add(suite, of_the_system_only_parked_events_can_be_removed);

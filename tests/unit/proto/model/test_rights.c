@@ -237,18 +237,37 @@ START_TEST(bytes_are_the_published_ones_and_come_back)
 }
 END_TEST
 
+START_TEST(rights_to_trim_follow_the_bytes_that_released_versions_read)
+{
+    struct rights rights = {.produce = LIST("/a"), .trim = LIST("/b")};
+    struct rights decoded;
+    struct buffer out = {0};
+    ck_assert_int_eq(rights_encode(&rights, &out), 0);
+    assert_bytes_are(buffer_bytes(&out), "00 01 00  01 0002 2f61  74 01  01 0002 2f62");
+    struct bytes rest = buffer_bytes(&out);
+    ck_assert_int_eq(rights_decode(&rest, &decoded), 0);
+    ck_assert(rest.length == 0 && rights_equal(&rights, &decoded));
+    decoded.trim.count = 0;
+    ck_assert(!rights_equal(&rights, &decoded));
+    buffer_deinit(&out);
+}
+END_TEST
+
 START_TEST(what_is_not_understood_is_refused)
 {
     static const char *const wrong[] = {
-        "04 00 00",                           // an unknown flag
-        "02 00 00",                           // for URLs, and nothing to consume
-        "02 01 01 01 0002 2f61 01 0002 2f61", // for URLs, and something to produce
-        "03 00 01 01 0002 2f61",              // for URLs, and everything
-        "00 21 00",                           // 33 entries
-        "00 01 00 02 0001 61",                // neither a pattern nor a name
-        "00 01 00 00 0001 2a",                // a pattern that is no subtree
-        "00 01 00 01 0000",                   // an empty name
-        "01 00 01 01 0002 2f24"               // the system's
+        "04 00 00",                                 // an unknown flag
+        "02 00 00",                                 // for URLs, and nothing to consume
+        "02 01 01 01 0002 2f61 01 0002 2f61",       // for URLs, and something to produce
+        "03 00 01 01 0002 2f61",                    // for URLs, and everything
+        "02 00 01 01 0002 2f61 74 01 01 0002 2f61", // for URLs, and something to trim
+        "00 00 00 74",                              // no count of rights to trim
+        "00 00 00 74 01 01 0002 2f",                // a right to trim that is cut off
+        "00 21 00",                                 // 33 entries
+        "00 01 00 02 0001 61",                      // neither a pattern nor a name
+        "00 01 00 00 0001 2a",                      // a pattern that is no subtree
+        "00 01 00 01 0000",                         // an empty name
+        "01 00 01 01 0002 2f24"                     // the system's
     };
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
         struct buffer out = {0};
@@ -277,6 +296,7 @@ int main(void)
     suite_add(suite, only_names_and_whole_subtrees_are_rights);
     suite_add(suite, what_is_covered_is_what_every_small_name_says);
     suite_add(suite, bytes_are_the_published_ones_and_come_back);
+    suite_add(suite, rights_to_trim_follow_the_bytes_that_released_versions_read);
     suite_add(suite, what_is_not_understood_is_refused);
     return check_main(suite);
 }
