@@ -356,6 +356,7 @@ static void commit_run(struct store *store, uint64_t now_ms)
         }
         result = commit_write(store);
         sweep_note_write(store);
+        ttl_list_note_write(&store->ttl);
     }
     if (result != 0) {
         commit_fail(store, result, true);

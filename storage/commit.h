@@ -26,6 +26,7 @@ struct builder {
     uint64_t first;
     uint16_t count;
     uint16_t flags; // of chunks of this node
+    bool has_ttl;   // an append so far may have events with a time to live
 };
 
 int commit_init(struct store *store) MUST_CHECK;

@@ -105,6 +105,12 @@ static int builder_put(struct builder *builder, const struct chunk_header *heade
     store->commit.totals.chunks++;
     store->commit.totals.events += chunk_events(header);
     store->commit.totals.bytes += header->plain_length;
+    if (builder->has_ttl || (header->flags & CHUNK_HAS_SYSTEM)) { // parked events may have a TTL
+        int err = ttl_list_add(&store->ttl, store->commit.batch, header, bytes_of(chunk, length));
+        if (err) {
+            return err;
+        }
+    }
     if (header->flags & CHUNK_HAS_SYSTEM) {
         return commit_add_removals(store, header, bytes_of(chunk, length));
     }
@@ -281,6 +287,7 @@ int builder_add_produce(struct builder *builder, struct append *append)
     if (append->result != 0) {
         return 0;
     }
+    builder->has_ttl |= append->has_ttl;
     if (!is_system) {
         return builder_add_runs(builder, append);
     }
@@ -479,6 +486,7 @@ int builder_add_chunks(struct builder *builder, struct append *append)
     if (result != 0) {
         return result;
     }
+    builder->has_ttl |= append->has_ttl || append->kind == APPEND_VOTE;
     append->result = chunks_follow(builder->store, append, &skip);
     if (append->result != 0) {
         return 0;

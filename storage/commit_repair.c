@@ -207,7 +207,11 @@ static int put_thin_copy(struct store *store, const struct append *append,
     }
     strand_put_chunk(store->commit.batch, &header, buffer_bytes(&chunk),
                      place->record.timestamp_ms_max, place->record.ordinal);
+    err = ttl_list_add(&store->ttl, store->commit.batch, &header, buffer_bytes(&chunk));
     buffer_deinit(&chunk);
+    if (err) {
+        return err;
+    }
     struct event_id last = {.counter = place->record.last, .actor = place->actor};
     return (copy->gone & ~place->record.gone) != 0 ? commit_add_hole(store, append, last) : 0;
 }
@@ -235,7 +239,7 @@ static int repair_with_copy(struct store *store, struct append *append,
     uint8_t key[EVENT_ID_KEY_LENGTH];
     event_id_encode_key((struct event_id){.counter = copy->first, .actor = copy->actor}, key);
     disk_batch_put(store->commit.batch, LOG_CHUNKS, bytes_of(key, sizeof key), append->bytes);
-    return 0;
+    return ttl_list_add(&store->ttl, store->commit.batch, copy, append->bytes);
 }
 
 // --- Empty ranges --------------------------------------------------------------------------------

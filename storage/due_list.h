@@ -8,6 +8,7 @@
 
 enum due_list {
     DUE_REVISIT = 'r', // the sweep may be able to drop stubs of the chunk, or to merge it
+    DUE_TTL = 't',     // the time to live of one of its events ends (ttl_list.h)
 };
 
 struct due_entry {

@@ -108,6 +108,8 @@ static int read_step(struct store *store, struct read *read)
         return read_step_counts(store, read);
     case READ_TALLY:
         return read_step_tally(store, read);
+    case READ_EXPIRED:
+        return read_step_expired(store, read);
     case READ_ROWS:
         return read_step_rows(store, read);
     }

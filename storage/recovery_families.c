@@ -273,11 +273,49 @@ static bool is_left_over(struct store *store, unsigned family, struct bytes key,
     return false;
 }
 
+// `meta` may be older or newer than the chunks, so their entries in the list DUE_TTL may be
+// missing.
+static int list_ttls(struct store *store)
+{
+    struct torn torn = {.log = store->log, .batch = disk_batch_new(store->log)};
+    struct disk_iterator *chunks = NULL;
+    int err = torn.batch ? disk_iterator_open(store->log, LOG_CHUNKS, DISK_READ_SCAN, &chunks)
+                         : ERR_MEMORY;
+    if (err) {
+        disk_batch_free(torn.batch);
+        return err;
+    }
+    for (disk_iterator_seek(chunks, bytes_of(NULL, 0)); err == 0 && disk_iterator_is_valid(chunks);
+         disk_iterator_next(chunks)) {
+        struct chunk_header header;
+        struct bytes key = disk_iterator_key(chunks);
+        struct bytes chunk = disk_iterator_value(chunks);
+        if (key.length != EVENT_ID_KEY_LENGTH || is_left_over(store, LOG_CHUNKS, key, chunk)) {
+            continue;
+        }
+        struct event_id id = event_id_decode_key(key.data);
+        if (chunk_is_sound(id.actor, id.counter, chunk, &header)) {
+            err = ttl_list_add(&store->ttl, torn.batch, &header, chunk);
+        }
+        err = err == 0 || err == ERR_CORRUPT ? torn_write(&torn, BATCH_BYTES) : err;
+    }
+    disk_iterator_close(chunks);
+    if (err == 0) {
+        err = torn_write(&torn, 1);
+    }
+    disk_batch_free(torn.batch);
+    store->ttl.batch_ms = UINT64_MAX; // sweep_open finds the first entry
+    return err;
+}
+
 // Each family has its own tables, written at moments of their own. So there may be more in some of
 // them than the heads know, and new events would come to stand among it.
 int recover_families(struct store *store)
 {
     int result = gone_unsettle_all(store);
+    if (result == 0) {
+        result = list_ttls(store);
+    }
     for (unsigned family = LOG_CHUNKS; family <= LOG_ARRIVALS && result == 0; family++) {
         struct disk_iterator *iterator;
         result = disk_iterator_open(store->log, family, DISK_READ_SCAN, &iterator);

@@ -49,6 +49,7 @@ static struct store *store_new(const struct store_config *config, struct disk *l
         return NULL;
     }
     rwlock_init_writer_first(&store->chunks_lock);
+    ttl_list_init(&store->ttl);
     damage_init(&store->damage);
     store->config = *config;
     store->log = log;
@@ -81,6 +82,7 @@ void store_abandon(struct store *store)
     commit_deinit(store);
     damage_deinit(&store->damage);
     gone_deinit(&store->gone);
+    ttl_list_deinit(&store->ttl);
     pthread_rwlock_destroy(&store->chunks_lock);
     scrub_deinit(store);
     version_vector_deinit(&store->published.vector);

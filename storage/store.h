@@ -167,7 +167,7 @@ struct append {
     uint32_t records_count;
     // CHUNKS, REPAIR: includes the removals that explain the holes in thin chunks; may be NULL
     const struct version_vector *removals;
-    bool has_ttl;   // PRODUCE, CHUNKS, VOTE: some events have a time to live
+    bool has_ttl;   // PRODUCE, CHUNKS: some events may have a time to live
     uint32_t owner; // the submitter's: whose it is
     // results
     int result;     // 0, STORE_DUPLICATE, STORE_GAP, STORE_FORK, STORE_ISSUED; ERR_FULL,
@@ -203,6 +203,10 @@ struct append *store_port_take_append(struct store_port *port);
 // Raises the clock to a counter seen elsewhere (Lamport). One that is more than COUNTER_JUMP_MAX
 // ahead of it, or above COUNTER_MAX, is passed over. Any thread.
 void store_clock_raise(struct store *store, uint64_t counter);
+
+// No event is due before this time. Returns UINT64_MAX if no event has a time to live. The time may
+// be too early, until READ_EXPIRED has corrected it. Any thread.
+uint64_t store_next_due_ms(struct store *store);
 
 // Whether produce should wait because the indexer is too far behind. Any thread.
 bool store_is_congested(const struct store *store);
@@ -281,7 +285,9 @@ enum read_kind {
     READ_COUNTS, // `vector` gets 1 + the number of users' events of each strand in `upper` that has
                  // no lost range; submit it until it is done. STORE_NOT_FOUND if a removal is
                  // pending or missing, or if `gone_serial` is not the newest
-    READ_ROWS,   // answers `lookups` (row_lookup.h); see below
+    READ_EXPIRED, // `expired` (expired.h) gets the removals for events inside `upper` that are due
+                  // at `time_ms`; only one such read may run at a time
+    READ_ROWS,    // answers `lookups` (row_lookup.h); see below
 };
 
 // The matching events of one chunk. Tallies come in the order of their chunks' first ids, and are
@@ -354,6 +360,7 @@ struct read {
     uint32_t page_max;          // NAMESPACES
     bool tells_versions;        // NAMESPACES: fill `versions`
     struct row_lookup *lookups; // ROWS: the submitter's array, which also takes the answers
+    struct expired *expired;    // EXPIRED: the submitter's, which takes the results
     uint32_t lookups_count;     // ROWS: may be 0
     bool tells_gone;            // CANONICAL, ARRIVAL: report events above `lower` that may be gone
     bool is_gone_check;         // with tells_gone: the step ends after the report, and is done

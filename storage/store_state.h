@@ -17,6 +17,7 @@
 #include "storage/recent.h"
 #include "storage/store.h"
 #include "storage/strand_ends.h"
+#include "storage/ttl_list.h"
 
 enum { LOG_FORMAT = 1 };
 
@@ -140,6 +141,7 @@ struct store {
     struct index *index;
     struct recent recent;
     struct damage damage;
+    struct ttl_list ttl;
     struct gone gone;
     struct sweep *sweep;
 
@@ -440,6 +442,7 @@ int read_step_start(struct store *store, struct read *read) MUST_CHECK;
 int read_step_namespaces(struct store *store, struct read *read) MUST_CHECK;
 int read_step_strand(struct store *store, struct read *read) MUST_CHECK;
 int read_step_chunk(struct store *store, struct read *read) MUST_CHECK;
+int read_step_expired(struct store *store, struct read *read) MUST_CHECK;
 int read_step_erased_copies(struct store *store, struct read *read) MUST_CHECK;
 int read_step_counts(struct store *store, struct read *read) MUST_CHECK;
 int read_step_tally(struct store *store, struct read *read) MUST_CHECK;

@@ -17,7 +17,8 @@ int sweep_open(struct store *store)
     pthread_mutex_init(&sweep->lock, NULL);
     store_condition_init(&sweep->woken);
     store->sweep = sweep;
-    return sweep_ledger_load(store->log, &sweep->ledger);
+    int err = ttl_list_refresh(&store->ttl, store->log);
+    return err ? err : sweep_ledger_load(store->log, &sweep->ledger);
 }
 
 void sweep_close(struct store *store)

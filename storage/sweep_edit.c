@@ -360,6 +360,9 @@ static int edit_chunk(struct store *store, struct open_ranges *ranges,
     gone = (gone | dropped) & chunk_positions(&chunk.header);
     err =
         sweep_choose_stubs(store, &chunk.header, chunk.bytes, place->record.ordinal, gone, &stubs);
+    if (err == 0 && store_next_due_ms(store) != UINT64_MAX) {
+        err = ttl_list_move(edit->batch, &chunk.header, chunk.bytes, gone, &edit->plain);
+    }
     if (err) {
         return err;
     }

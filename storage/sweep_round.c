@@ -1,6 +1,7 @@
 // A round sweeps the removals that are pending at its beginning, as far as the log holds their
 // positions then. It sorts them by name, and takes them in groups that share one search: a pattern
 // alone, as many exact names as a filter takes, or all exact names if one scan is cheaper.
+// All removals with a due time form the last group.
 //
 // When a search has ended, the group's removals are settled. A removal stays pending, with `swept`
 // raised, if chunks of its position are damaged or have not arrived.
@@ -92,10 +93,20 @@ static bool is_swept(const struct pending_removal *pending, const struct version
 
 // --- The beginning -------------------------------------------------------------------------------
 
+enum member_kind { MEMBER_EXACT, MEMBER_PATTERN, MEMBER_DUE };
+
+static enum member_kind kind_of(const struct pending_removal *pending)
+{
+    if (pending->removal.due_ms != 0) {
+        return MEMBER_DUE;
+    }
+    return pending->removal.names.is_exact ? MEMBER_EXACT : MEMBER_PATTERN;
+}
+
 static int names_compare(const struct pending_removal *a, const struct pending_removal *b)
 {
-    if (a->removal.names.is_exact != b->removal.names.is_exact) {
-        return a->removal.names.is_exact ? -1 : 1;
+    if (kind_of(a) != kind_of(b)) {
+        return kind_of(a) < kind_of(b) ? -1 : 1;
     }
     return bytes_compare(a->removal.names.text, b->removal.names.text);
 }
@@ -242,7 +253,7 @@ static int set_bounds(struct sweep_round *round, size_t end)
 static size_t exact_names_end(const struct sweep_round *round)
 {
     size_t end = round->finished;
-    while (end < round->count && round->members[end]->removal.names.is_exact) {
+    while (end < round->count && kind_of(round->members[end]) == MEMBER_EXACT) {
         end++;
     }
     return end;
@@ -271,12 +282,27 @@ static size_t list_names(const struct sweep_round *round, struct filter_entry *n
         if (*count > 0 && names_compare(round->members[end - 1], pending) == 0) {
             continue;
         }
-        if (*count == count_max || (*count > 0 && !pending->removal.names.is_exact)) {
+        if (*count == count_max || (*count > 0 && kind_of(pending) != MEMBER_EXACT)) {
             break;
         }
         names[(*count)++] = pending->removal.names;
     }
     return end;
+}
+
+static void due_group_begin(struct store *store)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct sweep_search *search = &round->search;
+    sweep_search_deinit(search);
+    search->listed = ttl_list_start(&store->ttl);
+    for (size_t at = round->finished; at < round->count; at++) {
+        uint64_t due_ms = round->members[at]->removal.due_ms;
+        search->due_ms = due_ms > search->due_ms ? due_ms : search->due_ms;
+    }
+    version_vector_clear(&round->damaged);
+    round->group_end = round->count;
+    round->is_searching = true;
 }
 
 static int group_begin(struct store *store)
@@ -471,6 +497,10 @@ int sweep_step_round(struct store *store)
     }
     if (round->prepared < round->count) {
         return prepare_members(store);
+    }
+    if (round->finished == round->group_end &&
+        kind_of(round->members[round->finished]) == MEMBER_DUE) {
+        due_group_begin(store);
     }
     if (round->finished == round->group_end) {
         return group_begin(store);

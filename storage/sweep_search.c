@@ -176,16 +176,36 @@ static int find_in_strand(struct sweep_edit *edit, struct event_id *last, uint64
 
 // --- Steps ---------------------------------------------------------------------------------------
 
-static int sweep_and_write(struct store *store, struct sweep_targets *targets,
-                           struct version_vector *damaged)
+static int write_edit(struct store *store, struct version_vector *damaged)
 {
     const struct version_vector *met = &store->sweep->edit.damaged;
-    int err = sweep_edit_chunks(store, targets);
+    int err = 0;
     for (uint32_t i = 0; err == 0 && i < met->count; i++) {
         struct event_id id = {.counter = met->entries[i].counter, .actor = met->entries[i].actor};
         err = sweep_note_damage(damaged, id);
     }
     return err ? err : sweep_edit_write(store);
+}
+
+static int sweep_and_write(struct store *store, struct sweep_targets *targets,
+                           struct version_vector *damaged)
+{
+    int err = sweep_edit_chunks(store, targets);
+    return err ? err : write_edit(store, damaged);
+}
+
+static int step_due(struct store *store, struct sweep_search *search,
+                    struct version_vector *damaged)
+{
+    struct due_entry last = search->listed;
+    int result = sweep_edit_due(store, search->due_ms, &last);
+    if (result == 0) {
+        result = write_edit(store, damaged);
+    }
+    if (result == 0) {
+        search->listed = last;
+    }
+    return result;
 }
 
 static int step_hits(struct store *store, struct sweep_search *search,
@@ -229,7 +249,9 @@ int sweep_search_step(struct store *store, struct sweep_search *search,
                       struct version_vector *damaged)
 {
     int result = sweep_edit_begin(store);
-    if (result == 0) {
+    if (result == 0 && search->due_ms != 0) {
+        result = step_due(store, search, damaged);
+    } else if (result == 0) {
         result =
             search->filter ? step_hits(store, search, damaged) : step_scan(store, search, damaged);
     }

@@ -86,6 +86,8 @@ struct sweep_search {
     struct version_vector upper;
     struct version_vector indexed; // the hits cover the events up to here
     struct event_id hit;           // the last hit that was taken
+    uint64_t due_ms;         // if not 0, the search only walks the list DUE_TTL up to this time
+    struct due_entry listed; // the last entry that was taken
 };
 
 // One pass over the removals that were pending at its beginning, in groups that share a search.
@@ -218,6 +220,12 @@ int sweep_search_use_index(struct store *store, struct sweep_search *search,
 // ERR_*. Only 0 moves the search.
 int sweep_search_step(struct store *store, struct sweep_search *search,
                       struct version_vector *damaged) MUST_CHECK;
+
+// --- sweep_ttl.c ---
+
+// Edits the next chunks after *last that are listed up to `due_ms`, and moves *last. Returns 0,
+// SWEEP_IDLE at the end, or ERR_*.
+int sweep_edit_due(struct store *store, uint64_t due_ms, struct due_entry *last) MUST_CHECK;
 
 // --- sweep_round.c ---
 

@@ -154,6 +154,7 @@ unit_tests += {
       'rows',
       'stamp',
       'sweep',
+      'ttl_list',
     ],
     'sources': files(
       'storage/log_fixture.c',

@@ -53,6 +53,40 @@ START_TEST(events_of_a_branch_are_stored_again)
 }
 END_TEST
 
+START_TEST(the_copy_is_due_together_with_its_original)
+{
+    static struct cluster_fixture fixture;
+    struct buffer attributes = {0};
+    struct buffer events = {0};
+    begin(&fixture);
+    struct cluster_node *node = &fixture.nodes[0];
+    ck_assert_int_eq(attributes_append_ttl(&attributes, NULL, 0, (struct event_id){0}, 60000), 0);
+    ck_assert_int_eq(
+        event_append(&events, bytes_of_text("/a"), bytes_of("x", 1), buffer_bytes(&attributes)), 0);
+    const struct request request = {
+        .kind = REQUEST_PRODUCE,
+        .id = ++node->request_id,
+        .produce = {.events = buffer_bytes(&events), .events_count = 1}};
+    ck_assert_int_eq(session_submit(node->session, &request, fixture.now), 0);
+    node->is_woken = true;
+    cluster_pass_ms(&fixture, 2000);
+    const struct replica_action action = {.kind = REPLICA_REISSUE, .reissue = {.actor = 1}};
+    cluster_cut(&fixture, 0, 1); // so that there is a step
+    scripted_do(0, &action, 1);
+    node->is_woken = true;
+    cluster_pass_ms(&fixture, 300);
+    struct due_entry entries[3];
+    size_t count;
+    ck_assert_int_eq(
+        due_list_read(node->store->log, DUE_TTL, (struct due_entry){0}, 3, entries, &count), 0);
+    ck_assert_uint_eq(count, 2);
+    ck_assert_uint_le(entries[1].time_ms - entries[0].time_ms, 300);
+    buffer_deinit(&attributes);
+    buffer_deinit(&events);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 // So little is one event that one read brings more of them than one produce may hold.
 START_TEST(many_small_events_of_a_branch_are_stored_again)
 {
@@ -231,6 +265,7 @@ int main(void)
 {
     Suite *suite = suite_create("reissue");
     suite_add(suite, events_of_a_branch_are_stored_again);
+    suite_add(suite, the_copy_is_due_together_with_its_original);
     suite_add(suite, many_small_events_of_a_branch_are_stored_again);
     suite_add(suite, an_event_without_room_for_its_old_id_is_stored_again);
     suite_add(suite, what_was_stored_again_before_is_left_out);

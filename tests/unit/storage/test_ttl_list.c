@@ -1,0 +1,236 @@
+// The list of chunks with a time to live, and the read and the sweep that walk it. The tests play
+// the keeper, and give it the time.
+
+#include "proto/base/limits.h"
+#include "storage/expired.h"
+#include "storage/store_state.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/storage/log_fixture.h"
+
+static struct log_fixture fixture;
+static struct expired expired;
+static uint64_t start_ms;
+static uint64_t sweep_ms;
+
+static void setup(uint64_t seed)
+{
+    fixture_init(&fixture, seed);
+    fixture_open(&fixture);
+    start_ms = fixture.now_ms;
+    sweep_ms = 1;
+}
+
+static void teardown(void)
+{
+    expired_clear(&expired);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+
+static void sweep_all(void)
+{
+    for (unsigned steps = 0; store_step_sweep(fixture.store, sweep_ms); steps++) {
+        ck_assert_uint_lt(steps, 100000);
+    }
+}
+
+static struct store_status status_now(void)
+{
+    struct store_status status;
+    store_status(fixture.store, &status);
+    return status;
+}
+
+static struct event_id submit(enum append_kind kind, struct buffer *events, unsigned count)
+{
+    const struct append_run run = {.length = (uint32_t)events->length, .count = (uint16_t)count};
+    struct append append = {.kind = kind,
+                            .bytes = buffer_bytes(events),
+                            .runs = &run,
+                            .runs_count = 1,
+                            .events = count,
+                            .has_ttl = kind == APPEND_PRODUCE};
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    buffer_deinit(events);
+    return (struct event_id){.counter = append.first, .actor = append.actor};
+}
+
+static void add_event(struct buffer *events, const char *name, uint64_t ttl_ms)
+{
+    struct buffer attributes = {0};
+    ck_assert_int_eq(attributes_append_ttl(&attributes, NULL, 0, (struct event_id){0}, ttl_ms), 0);
+    ck_assert_int_eq(
+        event_append(events, bytes_of_text(name), bytes_of_text("x"), buffer_bytes(&attributes)),
+        0);
+    buffer_deinit(&attributes);
+}
+
+static struct event_id produce(const char *name, uint64_t ttl_ms)
+{
+    struct buffer events = {0};
+    add_event(&events, name, ttl_ms);
+    return submit(APPEND_PRODUCE, &events, 1);
+}
+
+static void find_expired(uint64_t after_ms)
+{
+    struct read read;
+    expired_clear(&expired);
+    expired.last = (struct due_entry){0};
+    read_init(&read, READ_EXPIRED);
+    read.expired = &expired;
+    read.time_ms = start_ms + after_ms;
+    ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
+    while (!read.done) {
+        fixture_read(&fixture, &read);
+        ck_assert_int_eq(read.result, 0);
+    }
+    read_deinit(&read);
+}
+
+static void write_removal(const struct removal *removal)
+{
+    struct buffer data = {0};
+    struct buffer events = {0};
+    ck_assert_int_eq(removal_encode(removal, &data), 0);
+    ck_assert_int_eq(
+        event_append_plain(&events, bytes_of_text(REMOVALS_NAMESPACE), buffer_bytes(&data)), 0);
+    submit(APPEND_SYSTEM, &events, 1);
+    buffer_deinit(&data);
+}
+
+static void expire(uint64_t after_ms)
+{
+    find_expired(after_ms);
+    for (uint32_t i = 0; i < expired.count; i++) {
+        write_removal(&expired.folders[i].removal);
+    }
+}
+
+static size_t entries_count(void)
+{
+    static struct due_entry entries[1000];
+    size_t count;
+    ck_assert_int_eq(
+        due_list_read(fixture.log, DUE_TTL, (struct due_entry){0}, 1000, entries, &count), 0);
+    return count;
+}
+
+START_TEST(exactly_the_due_events_go_and_each_folder_keeps_one_removal)
+{
+    enum { CHUNKS = 400, EVENTS = 3, TIMES = 8 };
+    unsigned counts[TIMES] = {0}; // by TTL; 0: none
+    unsigned left = CHUNKS * EVENTS;
+    setup(test_seed());
+    for (unsigned i = 0; i < CHUNKS; i++) {
+        struct buffer events = {0};
+        for (unsigned j = 0; j < EVENTS; j++) {
+            uint64_t ttl_ms = random_below(&fixture.random, TIMES);
+            add_event(&events, random_below(&fixture.random, 2) ? "/a/1" : "/b/c/2", ttl_ms);
+            counts[ttl_ms]++;
+        }
+        submit(APPEND_PRODUCE, &events, EVENTS);
+    }
+    for (unsigned time = 1; time < TIMES; time++) {
+        expire(time);
+        ck_assert_uint_eq(expired.count, 2);
+        for (unsigned i = 0; i < time && time % 2 == 0; i++) {
+            store_step_sweep(fixture.store, sweep_ms);
+        }
+        fixture_abandon(&fixture);
+        fixture_open(&fixture);
+        store_port_refresh(fixture.port);
+        sweep_all();
+        left -= counts[time];
+        ck_assert_uint_eq(status_now().events, left + 2);
+    }
+    ck_assert_uint_eq(entries_count(), 0);
+    teardown();
+}
+END_TEST
+
+START_TEST(a_removal_ends_at_its_newest_event_and_leaves_other_folders_listed)
+{
+    struct buffer events = {0};
+    setup(1);
+    add_event(&events, "/a/1", 10);
+    add_event(&events, "/b/1", 10);
+    struct event_id first = submit(APPEND_PRODUCE, &events, 2);
+    produce("/a/1", 20);
+    find_expired(9);
+    ck_assert_uint_eq(expired.count, 0);
+    find_expired(10);
+    const struct removal *removal = &expired.folders[0].removal;
+    ck_assert(bytes_equal(removal->names.text, bytes_of_text("/a/**")));
+    ck_assert_uint_eq(version_vector_get(&removal->position.vector, first.actor), first.counter);
+    write_removal(removal);
+    sweep_all();
+    find_expired(10);
+    ck_assert_uint_eq(expired.count, 1);
+    ck_assert(bytes_equal(expired.folders[0].removal.names.text, bytes_of_text("/b/**")));
+    teardown();
+}
+END_TEST
+
+START_TEST(another_removal_takes_the_entry_with_the_event)
+{
+    setup(1);
+    ck_assert_uint_eq(store_next_due_ms(fixture.store), UINT64_MAX);
+    produce("/a/1", 1000);
+    ck_assert_uint_eq(store_next_due_ms(fixture.store), start_ms + 1000);
+    fixture_remove_held(&fixture, "/a/1");
+    sweep_all();
+    find_expired(1000);
+    ck_assert_uint_eq(store_next_due_ms(fixture.store), UINT64_MAX);
+    teardown();
+}
+END_TEST
+
+START_TEST(a_damaged_chunk_keeps_its_entry_and_the_removal_pending)
+{
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    struct bytes damaged = bytes_of(key, sizeof key);
+    setup(1);
+    event_id_encode_key(produce("/a/1", 10), key);
+    produce("/a/2", 10);
+    ck_assert_int_eq(disk_medium_flip(fixture.log_medium, LOG_CHUNKS, damaged, 700), 0);
+    expire(10);
+    sweep_all();
+    ck_assert_uint_eq(status_now().events, 1 + 1);
+    ck_assert_uint_eq(status_now().removals_waiting, 1);
+    ck_assert_int_eq(disk_medium_flip(fixture.log_medium, LOG_CHUNKS, damaged, 700), 0);
+    sweep_ms += 60000;
+    sweep_all();
+    ck_assert_uint_eq(status_now().events, 1);
+    ck_assert_uint_eq(entries_count(), 0);
+    teardown();
+}
+END_TEST
+
+START_TEST(a_start_after_a_lost_write_ahead_log_lists_the_chunks_again)
+{
+    setup(1);
+    struct due_entry entry = {.time_ms = start_ms + 10, .chunk = produce("/a/1", 10)};
+    struct disk_batch *batch = disk_batch_new(fixture.log);
+    due_list_delete(batch, DUE_TTL, entry);
+    ck_assert_int_eq(disk_write(fixture.log, batch), 0);
+    disk_batch_free(batch);
+    ck_assert_uint_eq(entries_count(), 0);
+    fixture_abandon(&fixture);
+    fixture.config.has_lost_log = true;
+    fixture_open(&fixture);
+    ck_assert_uint_eq(store_next_due_ms(fixture.store), entry.time_ms);
+    teardown();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("ttl_list");
+    suite_add(suite, exactly_the_due_events_go_and_each_folder_keeps_one_removal);
+    suite_add(suite, a_removal_ends_at_its_newest_event_and_leaves_other_folders_listed);
+    suite_add(suite, another_removal_takes_the_entry_with_the_event);
+    suite_add(suite, a_damaged_chunk_keeps_its_entry_and_the_removal_pending);
+    suite_add(suite, a_start_after_a_lost_write_ahead_log_lists_the_chunks_again);
+    return check_main(suite);
+}
