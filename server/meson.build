@@ -122,6 +122,7 @@ node_sources = files(
   'retention/age_limit.c',
   'retention/enforcement.c',
   'retention/event_writer.c',
+  'retention/expiry.c',
   'retention/histogram.c',
   'retention/keeper.c',
   'retention/keeper_clock.c',

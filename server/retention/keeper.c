@@ -107,6 +107,7 @@ static const struct duty {
     void (*write_failed)(struct retention *retention); // the last step's removals may be lost
 } DUTIES[] = {
     {has_policies, has_age_policy, step_policies, forget_policy_step},
+    {expiry_is_wanted, expiry_is_wanted, expiry_step, expiry_end_pass},
 };
 
 enum { DUTIES_COUNT = sizeof DUTIES / sizeof *DUTIES };
@@ -312,6 +313,7 @@ void keeper_init(struct retention *retention)
 void keeper_deinit(struct retention *retention)
 {
     timer_clear(&retention->service->timers, &retention->keeper.timer);
+    expiry_end_pass(retention);
     event_writer_deinit(&retention->keeper.writer);
     version_vector_deinit(&retention->keeper.awaited);
 }

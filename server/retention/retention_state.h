@@ -10,6 +10,7 @@
 #include "server/session/service_state.h"
 
 struct enforcement;
+struct expiry_pass;
 
 enum {
     MEMBERS_WAIT_MS = 2000, // an answer waits this long for the linked members to hold the change
@@ -54,6 +55,13 @@ struct keeper {
     int write_error; // of the last append
 };
 
+// The removal of events whose time to live has ended (expiry.c).
+struct expiry {
+    struct expiry_pass *pass; // NULL between passes
+    struct instant next;      // no pass begins earlier
+    int error;                // of the last pass
+};
+
 enum duty_outcome {
     DUTY_DONE,    // for this round
     DUTY_GOES_ON, // with the next step
@@ -87,6 +95,7 @@ struct retention {
     struct list_node enforcements;    // one for each policy in force
     struct list_node policy_requests; // under way
     struct keeper keeper;
+    struct expiry expiry;
     struct keeper_clock clock;
 };
 
@@ -133,6 +142,12 @@ void keeper_wake(struct retention *retention, bool is_urgent);
 // Drops the removals of a policy that is changed or deleted, unless they are in the store already.
 void keeper_note_ended(struct retention *retention, const struct enforcement *enforcement);
 bool keeper_needs_clock(const struct retention *retention);
+
+// --- expiry.c ------------------------------------------------------------------------------------
+
+bool expiry_is_wanted(const struct retention *retention);
+enum duty_outcome expiry_step(struct retention *retention, struct event_writer *writer);
+void expiry_end_pass(struct retention *retention); // no read may be under way
 
 // --- keeper_clock.c ------------------------------------------------------------------------------
 

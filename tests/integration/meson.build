@@ -81,6 +81,7 @@ integration_tests = {
   'tls': 120,
   'tls_client': 120,
   'torture': 300,
+  'ttl': 120,
   'unused_node': 120,
   'upgrade': 120,
   'wire': 30,

@@ -183,7 +183,7 @@ unit_tests += {
   },
   'server/retention': {
     'dependencies': [frontend, node, storage, replication, wire, model, base],
-    'names': ['histogram', 'keeper', 'policies'],
+    'names': ['expiry', 'histogram', 'keeper', 'policies'],
     'sources': files('server/cluster_fixture.c', 'server/retention/keeper_fixture.c'),
   },
   'server/cluster/failing': {

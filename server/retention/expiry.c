@@ -1,0 +1,115 @@
+// The keeper's duty for events with a time to live. A pass asks the store which events are due by
+// the keeper's time, and writes one removal with that time for each top folder. The store leaves
+// out the events that a pending removal takes, so no removal is written twice.
+
+#include <stdlib.h>
+
+#include "server/retention/retention_state.h"
+#include "storage/expired.h"
+
+enum { PASS_INTERVAL_MS = 1000 };
+
+struct expiry_pass {
+    struct retention_read reading;
+    bool is_reading;
+    uint32_t written; // folders whose removals the writer has got
+    struct expired expired;
+};
+
+bool expiry_is_wanted(const struct retention *retention)
+{
+    return retention->expiry.pass ||
+           store_next_due_ms(retention->service->node->store) != UINT64_MAX;
+}
+
+void expiry_end_pass(struct retention *retention)
+{
+    struct expiry_pass *pass = retention->expiry.pass;
+    if (!pass) {
+        return;
+    }
+    assert(!pass->is_reading);
+    read_deinit(&pass->reading.read);
+    expired_clear(&pass->expired);
+    free(pass);
+    retention->expiry.pass = NULL;
+}
+
+static enum duty_outcome finish_pass(struct retention *retention, int err)
+{
+    if (err && err != retention->expiry.error) {
+        service_log(retention->service, LOG_WARNING,
+                    "cannot remove events whose time to live has ended (%s): trying again",
+                    err_text(err));
+    }
+    retention->expiry.error = err;
+    expiry_end_pass(retention);
+    return DUTY_DONE;
+}
+
+static void step_done(struct retention_read *reading)
+{
+    container_of(reading, struct expiry_pass, reading)->is_reading = false;
+}
+
+static enum duty_outcome read_on(struct retention *retention)
+{
+    retention->expiry.pass->is_reading = true;
+    retention_read_step(retention, &retention->expiry.pass->reading);
+    return DUTY_WAITS;
+}
+
+static enum duty_outcome begin_pass(struct retention *retention)
+{
+    struct service *service = retention->service;
+    if (!expiry_is_wanted(retention) || !instant_reached(retention->expiry.next, service->now)) {
+        return DUTY_DONE;
+    }
+    uint64_t now_ms = keeper_clock_now(retention);
+    if (now_ms == 0 || now_ms < store_next_due_ms(service->node->store)) {
+        return DUTY_DONE;
+    }
+    struct expiry_pass *pass = calloc(1, sizeof *pass);
+    if (!pass) {
+        return finish_pass(retention, ERR_MEMORY);
+    }
+    retention->expiry.pass = pass;
+    retention->expiry.next = instant_add(service->now, duration_ms(PASS_INTERVAL_MS));
+    struct read *read = &pass->reading.read;
+    read_init(read, READ_EXPIRED);
+    read->expired = &pass->expired;
+    read->time_ms = now_ms;
+    pass->reading.done = step_done;
+    int err = version_vector_copy(&read->upper, store_port_vector(service->port));
+    return err ? finish_pass(retention, err) : read_on(retention);
+}
+
+enum duty_outcome expiry_step(struct retention *retention, struct event_writer *writer)
+{
+    struct expiry_pass *pass = retention->expiry.pass;
+    if (!pass) {
+        return begin_pass(retention);
+    }
+    if (pass->is_reading) {
+        return DUTY_WAITS;
+    }
+    const struct read *read = &pass->reading.read;
+    if (read->result != 0) {
+        return finish_pass(retention, read->result);
+    }
+    if (!read->done && !expired_is_full(&pass->expired)) {
+        return read_on(retention);
+    }
+    for (; pass->written < pass->expired.count; pass->written++) {
+        if (event_writer_is_full(writer)) {
+            return DUTY_GOES_ON;
+        }
+        int err = event_writer_add_removal(writer, &pass->expired.folders[pass->written].removal);
+        if (err) {
+            return finish_pass(retention, err);
+        }
+    }
+    expired_clear(&pass->expired);
+    pass->written = 0;
+    return read->done ? finish_pass(retention, 0) : DUTY_GOES_ON;
+}

@@ -1,0 +1,147 @@
+// Events with a time to live go late and never early, with few and narrow removals.
+
+#include <stdio.h>
+
+#include "proto/model/ttl.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/server/retention/keeper_fixture.h"
+
+enum { LATE_MS = 1600 }; // the pause between passes, and one round
+
+static uint32_t try_produce(unsigned index, const char *name, unsigned names, uint64_t ttl_ms)
+{
+    struct buffer attributes = {0};
+    struct buffer events = {0};
+    ck_assert_int_eq(attributes_append_ttl(&attributes, NULL, 0, (struct event_id){0}, ttl_ms), 0);
+    for (unsigned i = 0; i < names; i++) {
+        char text[64];
+        snprintf(text, sizeof text, names > 1 ? "%s%u" : "%s", name, i);
+        ck_assert_int_eq(event_append(&events, bytes_of_text(text), bytes_of_text("x"),
+                                      buffer_bytes(&attributes)),
+                         0);
+    }
+    const struct request request = {
+        .kind = REQUEST_PRODUCE,
+        .produce = {.events = buffer_bytes(&events), .events_count = names}};
+    uint32_t error = ask(index, request).error;
+    buffer_deinit(&attributes);
+    buffer_deinit(&events);
+    return error;
+}
+
+static void produce(unsigned index, const char *name, unsigned names, uint64_t ttl_ms)
+{
+    ck_assert_uint_eq(try_produce(index, name, names, ttl_ms), 0);
+}
+
+static bool has_ttls(unsigned index)
+{
+    return store_next_due_ms(cluster.nodes[index].store) != UINT64_MAX;
+}
+
+START_TEST(events_go_from_all_members_after_their_time_and_the_keepers_rest_again)
+{
+    keeper_cluster_open(3);
+    produce(0, "/a/kept", 1, 0);
+    ck_assert(!has_ttls(0));
+    produce(0, "/a/", 200, 10000);
+    produce(1, "/b/", 2, 5000);
+    cluster_pass_ms(&cluster, 4900);
+    ck_assert_uint_eq(count_of(2, "**"), 203);
+    ck_assert_uint_eq(removals_of(2), 0);
+    cluster_pass_ms(&cluster, 5000);
+    ck_assert_uint_eq(count_of(2, "**"), 201);
+    cluster_pass_ms(&cluster, 2 * LATE_MS);
+    for (unsigned i = 0; i < 3; i++) {
+        ck_assert_uint_eq(count_of(i, "**"), 1);
+        ck_assert_uint_le(removals_of(i), 2 * 3);
+        ck_assert(!has_ttls(i));
+    }
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_member_removes_the_events_of_one_that_is_away_also_after_a_restart)
+{
+    keeper_cluster_open(2);
+    produce(0, "/a/", 3, 20000);
+    cluster_pass_ms(&cluster, 1000);
+    cluster_node_close(&cluster, 0);
+    cluster_node_close(&cluster, 1);
+    keeper_node_open(1);
+    cluster_pass_ms(&cluster, 18000);
+    ck_assert_uint_eq(count_of(1, "**"), 3);
+    cluster_pass_ms(&cluster, 1000 + LATE_MS);
+    ck_assert_uint_eq(count_of(1, "**"), 0);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_clock_that_is_years_ahead_removes_nothing_early)
+{
+    keeper_cluster_open(1 + (unsigned)_i);
+    produce(0, "/a/1", 1, HOUR_MS);
+    cluster_pass_ms(&cluster, LATE_MS);
+    cluster.nodes[0].clock_ahead_ms += 10 * YEAR_MS;
+    cluster_pass_ms(&cluster, 3 * LATE_MS);
+    ck_assert_uint_eq(count_of(0, "**"), 1);
+    ck_assert(has_clock_alarm(0) == (_i == 0));
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_folder_gets_one_removal_a_second_and_none_twice_while_the_sweep_lags)
+{
+    keeper_cluster_open(1);
+    cluster.sweeps = false;
+    for (unsigned i = 0; i < 50; i++) {
+        produce(0, "/a/", 10, 1);
+        cluster_pass_ms(&cluster, 100);
+    }
+    cluster_pass_ms(&cluster, LATE_MS);
+    uint64_t removals = removals_of(0);
+    ck_assert_uint_eq(count_of(0, "**"), 0);
+    ck_assert_uint_le(removals, 7);
+    cluster_pass_ms(&cluster, 3 * LATE_MS);
+    ck_assert_uint_eq(removals_of(0), removals);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(names_of_every_form_expire_also_if_one_pass_cannot_list_them)
+{
+    static const char *const names[] = {"/a",     "/a/",     "/a/.hidden", "/.a/b", "a",    "a/b",
+                                        "/*/b/c", "/[a]/b?", "/\\/b",      "//a",   "/a//", "/"};
+    keeper_cluster_open(1);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        produce(0, names[i], 1, 1000);
+    }
+    produce(0, "/flat", 700, 1000);
+    produce(0, "/a/kept", 1, HOUR_MS);
+    cluster_pass_ms(&cluster, 1000 + LATE_MS);
+    ck_assert_uint_eq(count_of(0, "**"), 1);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_time_to_live_out_of_range_is_refused)
+{
+    keeper_cluster_open(1);
+    ck_assert_uint_eq(try_produce(0, "/a", 1, TTL_MS_MAX + 1), WIRE_INVALID_EVENT);
+    produce(0, "/a", 1, TTL_MS_MAX);
+    ck_assert_uint_eq(count_of(0, "**"), 1);
+    keeper_cluster_close();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("expiry");
+    suite_add(suite, events_go_from_all_members_after_their_time_and_the_keepers_rest_again);
+    suite_add(suite, a_member_removes_the_events_of_one_that_is_away_also_after_a_restart);
+    suite_add_loop(suite, a_clock_that_is_years_ahead_removes_nothing_early, 0, 2);
+    suite_add(suite, a_folder_gets_one_removal_a_second_and_none_twice_while_the_sweep_lags);
+    suite_add(suite, names_of_every_form_expire_also_if_one_pass_cannot_list_them);
+    suite_add(suite, a_time_to_live_out_of_range_is_refused);
+    return check_main(suite);
+}
