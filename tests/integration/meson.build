@@ -65,6 +65,7 @@ integration_tests = {
   'released_tests': 300,
   'released_upgrade': 120,
   'removal_copies': 120,
+  'removal_cli': 120,
   'renewal': 120,
   'replication': 300,
   'restart': 180,

@@ -5,12 +5,12 @@ however rare, can be given."""
 import contextlib
 import json
 import os
-import pty
 import socket
 import struct
 import threading
 
-from weir_test import CLI, Failure, Process, expect, expect_equal, main, run_weir, test
+from terminal import answer_on_terminal
+from weir_test import Failure, expect, expect_equal, main, run_weir, test
 from wire import ACCESS, CAUGHT_UP, CREDIT, D_END, D_MARK, HELLO, PING, PRODUCE, R_ERROR
 from wire import R_HELLO, R_PONG, R_PRODUCED, R_STATUS, R_SUBSCRIBED, STATUS, STOP, SUBSCRIBE
 from wire import NAMESPACE_VERSION, TIMEOUT, UNKNOWN_MESSAGE, pack, unpack
@@ -187,31 +187,14 @@ def a_command_says_what_was_done_or_why_not(_):
     expect("cannot be asked" in result.stderr, "the reason is missing", result)
 
 
-def answer_on_terminal(node, answer, arguments):
-    """Runs weir with a terminal as stdin and stderr, types the answer; status and what it said."""
-    ours, theirs = pty.openpty()
-    try:
-        process = Process(
-            ["sh", "-c", 'exec "$@" 2>&0', "sh", CLI, *arguments], env=node.env, stdin=theirs
-        )
-        os.close(theirs)
-        said = b""
-        while b"[y/N]" not in said:
-            said += os.read(ours, 4096)
-        os.write(ours, answer)
-        return process.wait()
-    finally:
-        os.close(ours)
-
-
 @test
 def a_terminal_is_asked_first(_):
     node = Node(lambda _: cluster(text="done"))
     for answer, status in ((b"n\n", FAILED), (b"\n", FAILED), (b"yesterday\n", FAILED)):
-        actual = answer_on_terminal(node, answer, ["cluster", "leave"])
+        actual = answer_on_terminal(node.env, answer, ["cluster", "leave"])[0]
         expect_equal(actual, status, f"exit status after {answer!r}")
     expect_equal(node.taken, [], "requests")
-    expect_equal(answer_on_terminal(node, b"y\n", ["cluster", "leave"]), 0, "exit status")
+    expect_equal(answer_on_terminal(node.env, b"y\n", ["cluster", "leave"])[0], 0, "exit status")
     expect_equal(len(node.taken), 1, "requests")
 
 
