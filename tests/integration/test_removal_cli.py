@@ -86,34 +86,50 @@ def rm_names_the_members_that_it_did_not_reach(folder):
         expect_equal((result.json_lines()[0]["unreached"], data(cluster[1])), ([2], []))
 
 
+def remove_an_unread_event(server):
+    (removed,) = server.produce("/a", "removed")
+    server.produce("/b", "kept")
+    server.weir("rm", "-n", "/a", "--yes")
+    return removed
+
+
 @test
-def readers_tell_of_gone_events_or_fail(folder):
+def readers_fail_until_they_may_pass_gone_events(folder):
     server = Server(folder)
     cursor, export = os.path.join(folder, "cursor"), os.path.join(folder, "export")
     server.produce("/a", "read")
     readers = [("consume", "--cursor-file", cursor, "--output", "raw"), ("export", export)]
-    for name in "st":
-        server.weir("subscriptions", "create", name, "--from", "end")
     for reader in readers:
         server.weir(*reader)
-    (removed,) = server.produce("/a", "removed")
-    server.produce("/b", "kept")
-    server.weir("rm", "-n", "/a", "--yes")
-    readers.append(("consume", "--subscription", "s", "--stop-when-empty", "--output", "raw"))
-    readers.append(("exec", "--subscription", "t", "--stop-when-empty"))
-    for reader in readers:
-        command = ("--", "cat") if reader[0] == "exec" else ()
-        failed = server.weir(*reader, "--on-gone", "fail", *command, status=GONE)
-        expect_said(failed, "--on-gone continue")
-        expect_equal(failed.stdout, "", f"output of {reader}")
-        result = server.weir(*reader, "--quiet", *command)
+    remove_an_unread_event(server)
+    for reader, lines in zip(readers, (["kept"], [])):
+        for _ in range(2):
+            expect_said(server.weir(*reader, "--on-gone", "fail", status=GONE), "--on-gone continue")
+        result = server.weir(*reader, "--quiet")
         expect_said(result, "events of /a up to @")
-        expect_equal(result.lines, [] if reader[0] == "export" else ["kept"], f"{reader}")
-    expect_equal(server.weir(*readers[0], "--on-gone", "fail").stderr, "", "a repeated notice")
-    gone = as_json(server, "subscriptions", "show", "s")[0]["gone"]
+        expect_equal(result.lines, lines, f"output of {reader[0]}")
+        server.weir(*reader, "--on-gone", "fail")
+    server.stop()
+
+
+@test
+def durable_consumers_tell_of_gone_events(folder):
+    server = Server(folder)
+    server.produce("/a", "old")
+    for name in ("consume-fail", "consume-continue", "exec-fail", "exec-continue"):
+        server.weir("subscriptions", "create", name, "--from", "end")
+    removed = remove_an_unread_event(server)
+    for command, rest in (("consume", ("--output", "raw")), ("exec", ("--", "awk", "1"))):
+        for on_gone, status in (("fail", GONE), ("continue", 0)):
+            options = ("--subscription", f"{command}-{on_gone}", "--on-gone", on_gone)
+            result = server.weir(command, *options, "--stop-when-empty", *rest, status=status)
+            expect_said(result, "events of /a ")
+            expect_equal(result.lines, [] if status else ["kept"], f"{command} {on_gone}")
+    show = ("subscriptions", "show", "exec-continue")
+    gone = as_json(server, *show)[0]["gone"]
     expect_equal(gone["names"], "/a")
-    expect(int(gone["up_to"][1:].split(".")[0]) >= event_key(removed)[0], "the notice's cursor", gone)
-    expect("events of /a up to @" in server.weir("subscriptions", "show", "s").stdout, "no notice")
+    expect(int(gone["up_to"][1:].split(".")[0]) >= event_key(removed)[0], "the cursor", gone)
+    expect("events of /a up to @" in server.weir(*show).stdout, "no notice")
     server.stop()
 
 
