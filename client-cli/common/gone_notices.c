@@ -58,12 +58,3 @@ void gone_say(const struct weir_gone *gone, uint64_t *previous)
     }
     buffer_deinit(&text);
 }
-
-int gone_say_end(const struct weir_end *end)
-{
-    cli_say("%s", end->text ? end->text : weir_err_text(end->err));
-    if (end->err == WEIR_ERR_GONE) {
-        cli_say("to read the events that are left, use --on-gone continue");
-    }
-    return cli_status(end->err);
-}

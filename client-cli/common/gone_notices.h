@@ -15,6 +15,3 @@ int gone_append_text(struct buffer *out, const struct weir_gone *gone) MUST_CHEC
 // Prints the notice on standard error, also with --quiet, unless it equals the previous notice.
 // The caller keeps *previous, which starts as 0.
 void gone_say(const struct weir_gone *gone, uint64_t *previous);
-
-// Prints the error with which a subscription or attachment has ended. Returns the exit status.
-int gone_say_end(const struct weir_end *end);

@@ -495,7 +495,8 @@ static enum step on_end(struct consumer *consumer, const struct weir_end *end)
     }
     if (step == STEP_ON && end->reason == WEIR_END_ERROR) {
         progress_clear(&consumer->progress);
-        return done(consumer, gone_say_end(end));
+        cli_say("%s", end->text);
+        return done(consumer, cli_status(end->err));
     }
     if (step == STEP_ON && consumer->printed == 0) {
         say_nothing_printed(consumer);

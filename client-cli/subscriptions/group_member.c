@@ -133,7 +133,10 @@ static int end_status(const struct group_member *member, const struct weir_end *
         }
         return STATUS_NOT_FOUND;
     case WEIR_END_ERROR:
-        return member->has_said_end ? cli_status(end->err) : gone_say_end(end);
+        if (!member->has_said_end) {
+            cli_say("%s", end->text ? end->text : weir_err_text(end->err));
+        }
+        return cli_status(end->err);
     case WEIR_END_REACHED:
     case WEIR_END_STOPPED:
         break;

@@ -104,7 +104,7 @@ def readers_fail_until_they_may_pass_gone_events(folder):
     remove_an_unread_event(server)
     for reader, lines in zip(readers, (["kept"], [])):
         for _ in range(2):
-            expect_said(server.weir(*reader, "--on-gone", "fail", status=GONE), "--on-gone continue")
+            expect_said(server.weir(*reader, "--on-gone", "fail", status=GONE), "on-gone=continue")
         result = server.weir(*reader, "--quiet")
         expect_said(result, "events of /a up to @")
         expect_equal(result.lines, lines, f"output of {reader[0]}")
