@@ -2,9 +2,11 @@
 """No reader passes removed events in silence: cursors, numbers, HTTP and durable subscriptions."""
 
 import json
+import os
+import shutil
 
 from cluster import Cluster
-from http_requests import ask
+from http_requests import ask, post
 from weir_test import Server, expect, expect_equal, main, test
 
 GONE = 12  # the exit status
@@ -61,6 +63,19 @@ def reading_backwards_tells_the_missing_numbers(folder):
     ask(server, "GET", "/events/n?from-number=3", status=410)
     lines = lines_of(server, "/events/n?from-number=3&on-gone=continue")
     expect_equal([line.get("number") or line["mark"] for line in lines], ["gone", 5, 6, "end"])
+
+
+@test
+def a_number_that_the_index_lacks_is_told_too(folder):
+    server = Server(folder)
+    for _ in range(3):  # without keys, which would leave stubs in the index
+        post(server, "/events/n?expect=any", b"x")
+    remove(server, "--now", server.events("-n", "/n")[1]["id"])
+    server.stop()
+    shutil.rmtree(os.path.join(server.data, "index"))
+    server.start()
+    lines = lines_of(server, "/events/n?from-number=2&on-gone=continue")
+    expect_equal([line.get("number") or line["mark"] for line in lines], ["gone", 3, "end"])
 
 
 @test
