@@ -66,9 +66,9 @@ def reading_backwards_tells_the_missing_numbers(folder):
 
 
 @test
-def a_number_that_the_index_lacks_is_told_too(folder):
+def a_swept_number_is_told_after_the_index_is_rebuilt(folder):
     server = Server(folder)
-    for _ in range(3):  # without keys, which would leave stubs in the index
+    for _ in range(3):
         post(server, "/events/n?expect=any", b"x")
     remove(server, "--now", server.events("-n", "/n")[1]["id"])
     server.stop()
