@@ -14,6 +14,7 @@
 #include "proto/base/planted.h"
 #include "proto/model/thin_chunk.h"
 #include "storage/commit.h"
+#include "storage/sweep.h"
 
 enum { HOLLOW_CHUNKS_MAX = 4096, DAMAGED_IN_ROW_MAX = 8192 };
 
@@ -189,6 +190,18 @@ static void unlist_system_chunk(struct store *store, const struct chunk_place *p
     disk_batch_delete(store->commit.batch, LOG_META, bytes_of(key, sizeof key));
 }
 
+// Puts a thin chunk into this record's place, and lists it for the sweep like one from a peer.
+static void put_thin_chunk(struct store *store, struct bytes chunk,
+                           const struct strand_record *record)
+{
+    struct chunk_header header;
+    chunk_header_load(chunk.data, &header);
+    strand_put_chunk(store->commit.batch, &header, chunk, record->timestamp_ms_max,
+                     record->ordinal);
+    sweep_note_chunk(store, &header);
+    store->commit.has_thin_chunk = true;
+}
+
 // Writes the copy without the events that the record lacks. ERR_MEMORY.
 static int put_thin_copy(struct store *store, const struct append *append,
                          const struct chunk_header *copy, const struct chunk_place *place)
@@ -205,8 +218,7 @@ static int put_thin_copy(struct store *store, const struct append *append,
     if (chunk_is_empty(&header)) {
         unlist_system_chunk(store, place);
     }
-    strand_put_chunk(store->commit.batch, &header, buffer_bytes(&chunk),
-                     place->record.timestamp_ms_max, place->record.ordinal);
+    put_thin_chunk(store, buffer_bytes(&chunk), &place->record);
     err = ttl_list_add(&store->ttl, store->commit.batch, &header, buffer_bytes(&chunk));
     buffer_deinit(&chunk);
     if (err) {
@@ -346,14 +358,11 @@ static int rebuild_put(struct rebuild *rebuild, const struct append *append)
         result = strand_at(rebuild->strands, range->actor, &place);
     }
     struct buffer chunk = {0};
-    struct chunk_header header;
     int err = result < 0 ? result : empty_range_append(&chunk, range);
     if (err) {
         return err;
     }
-    chunk_header_load(chunk.data, &header);
-    strand_put_chunk(store->commit.batch, &header, buffer_bytes(&chunk),
-                     rebuild->last.record.timestamp_ms_max, rebuild->last.record.ordinal);
+    put_thin_chunk(store, buffer_bytes(&chunk), &rebuild->last.record);
     buffer_deinit(&chunk);
     store->commit.must_write = true;
     struct event_id last = {.counter = range->last, .actor = range->actor};
