@@ -452,6 +452,19 @@ static int take_numbered(struct peer *peer, const struct peer_message *message)
     return err;
 }
 
+// False if the question is for the replica.
+static bool take_ask_of_driver(struct peer *peer, const struct peer_ask *ask)
+{
+    if (ask->kind == ASK_CHUNK) {
+        peer_ask_chunk(peer, ask);
+    } else if (ask->kind == ASK_COUNTS) {
+        peer_ask_counts(peer, ask);
+    } else {
+        return false;
+    }
+    return true;
+}
+
 // What is not for the log or for consumers is for the replica to judge.
 static int take_linked(struct peer *peer, const struct peer_message *message)
 {
@@ -479,12 +492,7 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
         peer_add_credit(peer, message->credit.bytes);
         break;
     case PEER_ASK:
-        if (message->ask.kind == ASK_CHUNK) {
-            peer_ask_chunk(peer, &message->ask);
-            return 0;
-        }
-        if (message->ask.kind == ASK_COUNTS) {
-            peer_ask_counts(peer, &message->ask);
+        if (take_ask_of_driver(peer, &message->ask)) {
             return 0;
         }
         break;
