@@ -459,10 +459,8 @@ static bool take_ask_of_driver(struct peer *peer, const struct peer_ask *ask)
         peer_ask_chunk(peer, ask);
     } else if (ask->kind == ASK_COUNTS) {
         peer_ask_counts(peer, ask);
-    } else {
-        return false;
     }
-    return true;
+    return ask->kind == ASK_CHUNK || ask->kind == ASK_COUNTS;
 }
 
 // What is not for the log or for consumers is for the replica to judge.
