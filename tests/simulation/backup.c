@@ -11,7 +11,8 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/memory.h"
 
-static void take_chunk(struct machine *machine, struct event_id id, struct buffer *chunks)
+// Returns the last counter of the chunk, which may be an empty range.
+static uint64_t take_chunk(struct machine *machine, struct event_id id, struct buffer *chunks)
 {
     struct buffer chunk = {0};
     int err = check_read_chunk(machine, id, &chunk);
@@ -21,7 +22,13 @@ static void take_chunk(struct machine *machine, struct event_id id, struct buffe
     }
     memory_must(err);
     memory_must(buffer_append(chunks, buffer_bytes(&chunk)));
+    struct chunk_header header;
+    chunk_header_load(chunk.data, &header);
+    if (header.gone != 0) {
+        world_note(machine->world, RARE_BACKUP_WITH_HOLES);
+    }
     buffer_deinit(&chunk);
+    return chunk_last(&header);
 }
 
 // All that the machine has published of a strand.
@@ -30,10 +37,11 @@ static void take_strand(struct machine *machine, uint16_t actor, struct backup_l
 {
     const struct history_strand *strand = branch_strand(machine, actor);
     uint32_t count = machine->held[actor];
+    uint64_t last = 0;
     for (uint32_t i = 0; i < count; i++) {
-        if (!strand->chunks[i].is_lost) {
+        if (!strand->chunks[i].is_lost && strand->chunks[i].first > last) {
             struct event_id id = {.counter = strand->chunks[i].first, .actor = actor};
-            take_chunk(machine, id, chunks);
+            last = take_chunk(machine, id, chunks);
         }
     }
     if (count > 0) {

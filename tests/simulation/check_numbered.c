@@ -1,6 +1,6 @@
 // A client reads the namespaces of the numbered clients over the protocol, when all machines hold
 // the same. This read and the answers that the clients got are all that is judged; the history is
-// asked only whether the design admits a loss.
+// asked only whether the design admits a loss, and for the events that were removed.
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -16,10 +16,18 @@
 
 enum { READING_MS = 10000, POLL_MS = 5, SUBSCRIPTION_ID = 2, AVAILABLE_MS = 12000 };
 
+struct found_event {
+    struct event_id id;
+    struct history_event known;
+};
+
 struct reading {
     struct plain_client client;
     bool is_done;
     struct finding *findings; // by operation
+    struct found_event *events;
+    uint32_t events_count;
+    uint32_t events_capacity;
     uint32_t *order;
     uint32_t order_count;
     uint64_t times_ms[NAMES_COUNT]; // of the last numbered event
@@ -32,17 +40,14 @@ static void complain(struct world *world, uint32_t index, const char *what)
     world_violation(world, "numbered", "%s %s", text.text, what);
 }
 
-static void take_event(struct reading *reading, const struct received_event *event)
+static void take_event(struct reading *reading, const struct found_event *event)
 {
     struct world *world = reading->client.world;
-    struct bytes data = event->fields.data;
-    struct event_number number = {0};
-    bool has_number = event_number_of(&event->fields, &number);
-    uint32_t index = data.length == OPERATION_DATA_LENGTH ? load_be32(data.data + EVENT_MARK_LENGTH)
-                                                          : UINT32_MAX;
+    struct event_number number = event->known.number;
+    bool has_number = number.number > 0;
+    uint32_t index = event->known.operation;
     if (index >= world->operations.count ||
-        world->operations.items[index].kind == OPERATION_PLAIN ||
-        event_was(&event->fields).actor != 0) {
+        world->operations.items[index].kind == OPERATION_PLAIN || event->known.was.actor != 0) {
         if (has_number) {
             world_violation(world, "numbered", "the plain event %" PRIu64 ".%u has a number",
                             event->id.counter, event->id.actor);
@@ -57,7 +62,7 @@ static void take_event(struct reading *reading, const struct received_event *eve
     }
     uint32_t place = finding->count++;
     uint64_t *time_ms = &reading->times_ms[world->operations.items[index].intent.name];
-    if (load_be32(data.data + 8) != place || event->id.actor != finding->first.actor ||
+    if (event->known.place != place || event->id.actor != finding->first.actor ||
         event->id.counter != finding->first.counter + place ||
         number.number != (finding->number > 0 ? finding->number + place : 0)) {
         complain(world, index, "has events whose ids or numbers are not consecutive");
@@ -65,6 +70,53 @@ static void take_event(struct reading *reading, const struct received_event *eve
         complain(world, index, "has a time below that of the previous number");
     }
     *time_ms = has_number ? number.time_ms : *time_ms;
+}
+
+static void add_event(struct reading *reading, uint16_t actor, struct history_event event)
+{
+    reading->events = memory_grow(reading->events, &reading->events_capacity,
+                                  reading->events_count + 1, sizeof *reading->events);
+    reading->events[reading->events_count++] = (struct found_event){{event.counter, actor}, event};
+}
+
+static int compare_found(const void *a, const void *b)
+{
+    return event_id_compare(((const struct found_event *)a)->id,
+                            ((const struct found_event *)b)->id);
+}
+
+// Adds the removed events whose places the machine holds. Some may have been read before their
+// removal, and are then there twice.
+static void add_removed(struct reading *reading, const struct machine *machine)
+{
+    const struct version_vector *held = &machine->store->published.vector;
+    for (uint32_t k = 0; k < held->count; k++) {
+        const struct history_strand *strand =
+            machine->world->history.strands[held->entries[k].actor];
+        uint64_t last = held->entries[k].counter;
+        uint32_t count = history_event_above(
+            strand, strand->is_sealed && strand->seal < last ? strand->seal : last);
+        for (uint32_t i = 0; strand->is_series && i < count; i++) {
+            if (strand->events[i].removed_ns > 0 && strand->events[i].name != NAME_SYSTEM) {
+                add_event(reading, held->entries[k].actor, strand->events[i]);
+            }
+        }
+    }
+    if (reading->events_count > 0 && machine->world->options.forgets) {
+        qsort(reading->events, reading->events_count, sizeof *reading->events, compare_found);
+    }
+}
+
+static void take_events(struct reading *reading)
+{
+    for (uint32_t i = 0; i < reading->events_count; i++) {
+        const struct found_event *event = &reading->events[i];
+        const struct history_event *known =
+            history_find(&reading->client.world->history, event->id);
+        if (i == 0 || compare_found(event - 1, event) != 0 || !known || known->removed_ns == 0) {
+            take_event(reading, event);
+        }
+    }
 }
 
 static void on_reply(struct plain_client *client, const struct reply *reply)
@@ -84,7 +136,7 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
     credit.credit.bytes = reply->events.length;
     events_init(&events, reply->events, false, NULL, NULL);
     while (events_next(&events, &event) == 0) {
-        take_event(reading, &event);
+        add_event(reading, event.id.actor, history_event_read(&event.fields, event.id.counter));
     }
     plain_client_send(client, &credit);
 }
@@ -106,7 +158,7 @@ static void read_all(struct reading *reading, unsigned machine)
                 (struct filter_entry){.text = bytes_of_text(HISTORY_NAMES[name]), .is_exact = true};
         }
     }
-    reading->client.features = FEATURE_NUMBERS;
+    reading->client.features = FEATURE_NUMBERS | FEATURE_GONE;
     memory_must(plain_client_connect(&reading->client, machine) ? 0 : ERR_CLOSED);
     plain_client_send(&reading->client, &request);
     for (int64_t ms = 0; !reading->is_done && world_pass(world, POLL_MS); ms += POLL_MS) {
@@ -174,6 +226,8 @@ void check_numbered(struct world *world)
     plain_client_init(&reading.client, world, &OPS, "final read");
     read_all(&reading, (unsigned)(world->options.seed % world->machines_count));
     plain_client_deinit(&reading.client);
+    add_removed(&reading, world->machines[reading.client.machine]);
+    take_events(&reading);
     series_book_settle(&world->series, world->machines[reading.client.machine]);
     for (uint32_t i = 0; i < count && !world->violation.check; i++) {
         if (world->operations.items[i].kind == OPERATION_PRODUCE) {
@@ -185,6 +239,7 @@ void check_numbered(struct world *world)
     }
     free(reading.findings);
     free(reading.order);
+    free(reading.events);
 }
 
 // --- After healing -----------------------------------------------------------------------------

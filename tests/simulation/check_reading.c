@@ -17,11 +17,22 @@ struct reader {
     struct world *world;
     struct core *core;
     unsigned machine;
+    int64_t asked_ns;
     bool is_done;
     uint16_t *read;        // by produce: how many of its events
+    uint16_t *next;        // by produce: the place after the last event that was read
     uint32_t *writers;     // by writer and machine: its last produce that was read, from 1
     struct happening tick; // of the core
 };
+
+// Returns the first place from this one on whose event is not removed.
+static uint32_t next_kept(const struct history_produce *produce, uint32_t place)
+{
+    while (place < produce->count && produce_is_removed_at(produce, place)) {
+        place++;
+    }
+    return place;
+}
 
 static void take_event(struct reader *reader, const struct received_event *event)
 {
@@ -36,12 +47,13 @@ static void take_event(struct reader *reader, const struct received_event *event
     }
     const struct history_produce *produce = &world->history.produces[number];
     uint32_t *last = &reader->writers[produce->writer * world->machines_count + produce->machine];
-    if (load_be32(data.data + 8) != reader->read[number]) {
+    uint32_t place = load_be32(data.data + 8);
+    if (place < reader->next[number] || place > next_kept(produce, reader->next[number])) {
         world_violation(world, "reading",
                         "a reader at m%u gets event %u of produce %" PRIu64 " as %" PRIu64
                         ".%u, where event %u of it comes next",
-                        reader->machine, load_be32(data.data + 8), number, event->id.counter,
-                        event->id.actor, reader->read[number]);
+                        reader->machine, place, number, event->id.counter, event->id.actor,
+                        reader->next[number]);
     } else if (produce->state == PRODUCE_ACKED && reader->read[number] == 0 && *last > number) {
         world_violation(world, "reading",
                         "a reader at m%u gets produce %" PRIu64
@@ -50,6 +62,15 @@ static void take_event(struct reader *reader, const struct received_event *event
     }
     *last = produce->state == PRODUCE_ACKED ? (uint32_t)number + 1 : *last;
     reader->read[number]++;
+    reader->next[number] = (uint16_t)(place + 1);
+    const struct history_event *known = history_find(&world->history, event->id);
+    if (known) {
+        const struct serving serving = {.machine = reader->machine,
+                                        .host = reader->machine,
+                                        .asked_ns = reader->asked_ns,
+                                        .who = "the final reader"};
+        removal_book_check_served(world, &serving, event->id.actor, known);
+    }
 }
 
 static void judge(const struct reader *reader)
@@ -60,9 +81,10 @@ static void judge(const struct reader *reader)
         uint32_t read = reader->read[i];
         bool may_be_lost =
             world->machines[produce->machine]->has_lost_events && produce->nodes_durable < 2;
-        bool is_whole = produce->state == PRODUCE_ACKED     ? read == produce->count
+        bool has_all = next_kept(produce, reader->next[i]) == produce->count;
+        bool is_whole = produce->state == PRODUCE_ACKED     ? has_all
                         : produce->state == PRODUCE_REFUSED ? read == 0
-                                                            : read == 0 || read == produce->count;
+                                                            : read == 0 || has_all;
         if (!is_whole && !(may_be_lost && read == 0)) {
             world_violation(world, "reading",
                             "a reader at m%u gets %u of the %u events of produce %u, which "
@@ -148,15 +170,19 @@ static void on_tick(struct happening *happening)
 
 static void reader_open(struct reader *reader, struct world *world, unsigned machine)
 {
-    const struct core_config config = {
-        .name = "reader", .hello_timeout_ms = 2000, .silence_ms = 3000};
+    const struct core_config config = {.name = "reader",
+                                       .hello_timeout_ms = 2000,
+                                       .silence_ms = 3000,
+                                       .continues_on_gone = world->options.forgets};
     struct request request = {.kind = REQUEST_SUBSCRIBE};
     size_t writers =
         (size_t)(world->producers_count + world->numbered_count) * world->machines_count;
-    *reader = (struct reader){.world = world, .machine = machine};
+    *reader =
+        (struct reader){.world = world, .machine = machine, .asked_ns = world->schedule.now.ns};
     reader->endpoint.ops = &READER_OPS;
     reader->tick.happen = on_tick;
     reader->read = memory_new(world->history.produces_count + 1, sizeof *reader->read);
+    reader->next = memory_new(world->history.produces_count + 1, sizeof *reader->next);
     reader->writers = memory_new(writers, sizeof *reader->writers);
     memory_must(core_new(&config, world->schedule.now, &reader->core));
     memory_must(machine_accept(world->machines[machine], &reader->endpoint) ? 0 : ERR_CLOSED);
@@ -172,6 +198,7 @@ static void reader_close(struct reader *reader)
     schedule_clear(&reader->world->schedule, &reader->tick);
     core_free(reader->core);
     free(reader->read);
+    free(reader->next);
     free(reader->writers);
 }
 

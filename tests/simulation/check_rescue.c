@@ -14,6 +14,16 @@ static uint32_t next_of(const struct history_strand *branch, uint32_t index)
     return index;
 }
 
+// Passes the removed events below this counter.
+static uint32_t pass_removed(const struct history_strand *branch, uint32_t index, uint64_t below)
+{
+    while (index < branch->events_count && branch->events[index].removed_ns > 0 &&
+           branch->events[index].counter < below) {
+        index = next_of(branch, index + 1);
+    }
+    return index;
+}
+
 static bool is_again(const struct history_strand *branch, uint32_t index,
                      const struct history_event *event)
 {
@@ -35,6 +45,7 @@ void check_rescue_of(struct machine *machine)
         if (event->was.actor != machine->branch_actor) {
             continue;
         }
+        next = pass_removed(branch, next, event->was.counter);
         if (!is_again(branch, next, event)) {
             world_violation(world, "durability",
                             "m%u issues %" PRIu64 ".%u again as %" PRIu64
@@ -45,6 +56,7 @@ void check_rescue_of(struct machine *machine)
         }
         next = next_of(branch, next + 1);
     }
+    next = pass_removed(branch, next, UINT64_MAX);
     if (next < branch->events_count) {
         world_violation(world, "durability",
                         "event %" PRIu64

@@ -22,9 +22,23 @@ void check_consumers_failed(struct world *world, int64_t waited_ms);
 
 // Identity: the logs hold the chunks that were issued, byte by byte.
 void check_disks(struct world *world);
-// Reads the chunk into an empty buffer. DISK_NOT_FOUND, ERR_CORRUPT, ERR_IO.
+// Returns the first id of the empty range that contains this chunk, or else the same id.
+struct event_id check_find_chunk(struct machine *machine, struct event_id id);
+// Whether the machine holds an empty range right after this chunk.
+bool check_precedes_range(struct machine *machine, const struct chunk_header *header);
+// Reads the chunk, or the empty range around it, into an empty buffer.
+// DISK_NOT_FOUND, ERR_CORRUPT, ERR_IO.
 int check_read_chunk(struct machine *machine, struct event_id id, struct buffer *chunk);
 bool check_chunk_is_sound(struct machine *machine, struct event_id id); // on its disk
+
+// Removals: no log has a removed event or lacks another one, no removal waits, and the policies and
+// TTLs are enforced. Lets time pass.
+void check_swept(struct world *world);
+// The disk has no copy of the events inside `held` that this removal takes, parked or not.
+void check_erased(struct machine *machine, const struct known_removal *known,
+                  const struct version_vector *held);
+// Erased bytes leave within an hour, and a full node frees itself. Removes most events.
+void check_space_returns(struct world *world);
 
 // Reading: what was acknowledged comes to a client that reads everything, once, in order.
 void check_reading(struct world *world);

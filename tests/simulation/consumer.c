@@ -23,6 +23,7 @@ struct consumer {
     struct stream stream;
     bool wants_marks;
     bool from_end;
+    bool continues_on_gone;
     bool has_started; // the first subscription has said where it starts
     uint32_t cluster; // the world's `clusters` then
     bool is_settled;
@@ -50,6 +51,7 @@ static void take_start(struct consumer *consumer, struct bytes encoded)
     }
     if (!consumer->has_started) {
         stream_pass(&consumer->stream, &start);
+        consumer->stream.fresh_ns = consumer->world->schedule.now.ns;
     }
     if (!consumer->has_started) {
         consumer->cluster = consumer->world->clusters;
@@ -90,6 +92,23 @@ static void start_over(struct consumer *consumer)
     consumer->has_started = false;
 }
 
+// A cursor in the error passes only removed events. Without a cursor the consumer must ask for
+// notices.
+static void take_gone_error(struct consumer *consumer, struct bytes cursor)
+{
+    consumer->continues_on_gone = cursor.length == 0;
+    if (cursor.length == 0 || !consumer->has_started) {
+        return;
+    }
+    const struct gone_notice notice = {.names = bytes_of_text("**"), .up_to = cursor};
+    keep_cursor(consumer);
+    stream_take_notice(&consumer->stream, &notice);
+    version_vector_deinit(&consumer->cursor);
+    memory_must(version_vector_decode(&cursor, &consumer->cursor));
+    stream_check_cursor(&consumer->stream, &consumer->cursor);
+    consumer->subscription = 0; // its cursor is older
+}
+
 static void take_notice(struct consumer *consumer, const struct notice *notice)
 {
     struct world *world = consumer->world;
@@ -118,13 +137,19 @@ static void take_notice(struct consumer *consumer, const struct notice *notice)
             world_violation(world, "subscription", "the cursor of consumer %u is refused: %.*s",
                             consumer->index, (int)notice->reply.error.text.length,
                             notice->reply.error.text.data);
+        } else if (notice->reply.error.code == WIRE_GONE) {
+            take_gone_error(consumer, notice->reply.cursor);
+        }
+        break;
+    case NOTICE_MARK:
+        if (notice->reply.mark.kind == MARK_GONE) {
+            stream_take_notice(&consumer->stream, &notice->reply.mark.gone);
         }
         break;
     case NOTICE_READY:
     case NOTICE_ATTACHED:
     case NOTICE_ANSWER:
     case NOTICE_PRODUCED:
-    case NOTICE_MARK:
     case NOTICE_END:
         break;
     }
@@ -218,6 +243,7 @@ static void nap(struct consumer *consumer)
 {
     struct world *world = consumer->world;
     consumer->naps_until = world_after_ms(world, world_between(world, NAP_MS_MIN, NAP_MS_MAX));
+    consumer->stream.is_held_up = true;
     world_trace(world, "naps", consumer->index, consumer->machine, 0);
     schedule_set(&world->schedule, &consumer->tick, consumer->naps_until);
 }
@@ -242,14 +268,18 @@ static void subscribe(struct consumer *consumer)
     }
     memory_must(core_subscribe(consumer->core, &request, 1));
     consumer->subscription = request.id;
+    consumer->stream.asked_ns = consumer->world->schedule.now.ns;
+    consumer->stream.is_held_up = false;
     buffer_deinit(&cursor);
 }
 
 static void connect_somewhere(struct consumer *consumer)
 {
     struct world *world = consumer->world;
-    const struct core_config config = {
-        .name = "consumer", .hello_timeout_ms = 2000, .silence_ms = 3000};
+    const struct core_config config = {.name = "consumer",
+                                       .hello_timeout_ms = 2000,
+                                       .silence_ms = 3000,
+                                       .continues_on_gone = consumer->continues_on_gone};
     // Nobody should wait long for chance when all is to come to rest.
     consumer->machine = consumer->is_settled
                             ? (consumer->machine + 1) % world->machines_count
@@ -260,8 +290,8 @@ static void connect_somewhere(struct consumer *consumer)
         !machine_accept(machine, &consumer->endpoint)) {
         return;
     }
-    if (world->options.damage && consumer->has_started && !consumer->from_end &&
-        !consumer->is_settled && world_chance(world, 30)) {
+    if ((world->options.damage || world->options.forgets) && consumer->has_started &&
+        !consumer->from_end && !consumer->is_settled && world_chance(world, 30)) {
         start_over(consumer);
     }
     memory_must(core_new(&config, world->schedule.now, &consumer->core));
@@ -302,6 +332,7 @@ struct consumer *consumer_new(struct world *world, unsigned index)
         .who = consumer->who,
         .is_stable = world_chance(world, world->options.stable_percent),
     };
+    consumer->continues_on_gone = world->options.forgets && index != 1;
     consumer->wants_marks = !consumer->stream.is_stable && world_chance(world, 20);
     consumer->from_end = world_chance(world, 20);
     consumer->credit_bytes = world_chance(world, 30) ? 1 + random_below(&world->random, 5000) : 0;

@@ -366,7 +366,8 @@ static void fault_damage(struct faults *faults)
         const struct history_strand *strand = history_strand(&world->history, actor);
         uint32_t chunk =
             world_chance(world, 30) ? held - 1 : (uint32_t)random_below(&world->random, held);
-        uint64_t first = strand->chunks[chunk].first;
+        struct event_id id = {.counter = strand->chunks[chunk].first, .actor = actor};
+        uint64_t first = check_find_chunk(machine, id).counter;
         uint8_t key[EVENT_ID_KEY_LENGTH];
         event_id_encode_key((struct event_id){.counter = first, .actor = actor}, key);
         world_trace(world, "damage", index, actor, first);
@@ -404,7 +405,7 @@ static void fault_small(struct faults *faults, unsigned kind)
     } else if (kind == 1 && world->options.slow_disks) {
         machine->commit_ns = world_chance(world, 50) ? 300000 : SLOW_COMMIT_NS;
     } else if (kind == 2 && world->options.clock_jumps) {
-        machine->wall_offset_ms = world_between(world, -86400000, 86400000);
+        machine_set_clock(machine, world_between(world, -86400000, 86400000));
     }
 }
 

@@ -423,6 +423,9 @@ struct group_consumer *group_consumer_new(struct ledger *ledger, unsigned index)
     plain_client_init(&consumer->client, ledger->world, &GROUP_CONSUMER_OPS, "group");
     consumer->client.features =
         (index % 3 < 2 ? FEATURE_CHUNKS | FEATURE_LZ4 : 0) | (index % 4 != 1 ? FEATURE_EXTEND : 0);
+    if (ledger->world->options.forgets && index != 2) {
+        consumer->client.features |= FEATURE_GONE;
+    }
     random_init(&consumer->random, random_u64(&ledger->random));
     consumer->next.happen = on_next;
     words_init(consumer);

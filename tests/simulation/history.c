@@ -140,15 +140,20 @@ struct event_id event_was(const struct event *event)
     return was;
 }
 
-static struct history_event read_event(const struct event *event, uint64_t counter)
+struct history_event history_event_read(const struct event *event, uint64_t counter)
 {
     struct history_event read = {.counter = counter,
                                  .produce = UINT32_MAX,
+                                 .operation = UINT32_MAX,
                                  .name = name_of(event->name),
                                  .was = event_was(event)};
     if (read.name != NAME_SYSTEM && event->data.length >= EVENT_MARK_LENGTH) {
         read.produce = (uint32_t)load_be64(event->data.data);
         read.place = (uint16_t)load_be32(event->data.data + 8);
+    }
+    if (read.name != NAME_SYSTEM && event->data.length == OPERATION_DATA_LENGTH) {
+        read.operation = load_be32(event->data.data + EVENT_MARK_LENGTH);
+        (void)event_number_of(event, &read.number);
     }
     return read;
 }
@@ -168,7 +173,7 @@ static void take_retired(struct history *history, const struct event *event)
     }
 }
 
-static struct history_event *find_event(const struct history *history, struct event_id id)
+struct history_event *history_find(const struct history *history, struct event_id id)
 {
     struct history_strand *strand =
         id.actor < history->strands_count ? history->strands[id.actor] : NULL;
@@ -181,7 +186,7 @@ static struct history_event *find_event(const struct history *history, struct ev
 // An event of a branch has an id that another one has in the history: check_rescue.c.
 static void take_again(struct history *history, const struct history_event *again, uint16_t actor)
 {
-    struct history_event *old = find_event(history, again->was);
+    struct history_event *old = history_find(history, again->was);
     if (!old || old->produce != again->produce || old->place != again->place) {
         return;
     }
@@ -200,23 +205,25 @@ bool history_lives_on(const struct history_strand *strand, uint64_t above, uint6
     bool lives_on = strand->is_sealed && above >= strand->seal;
     for (uint32_t i = history_event_above(strand, above);
          lives_on && i < strand->events_count && strand->events[i].counter <= last; i++) {
-        lives_on = strand->events[i].name == NAME_SYSTEM || strand->events[i].now.actor != 0;
+        lives_on = strand->events[i].name == NAME_SYSTEM || strand->events[i].now.actor != 0 ||
+                   strand->events[i].removed_ns > 0;
     }
     return lives_on;
 }
 
 struct event_id history_id_now(const struct history *history, struct event_id id)
 {
-    const struct history_event *event = find_event(history, id);
+    const struct history_event *event = history_find(history, id);
     while (event && event->now.actor != 0) {
         id = event->now;
-        event = find_event(history, id);
+        event = history_find(history, id);
     }
     return id;
 }
 
-void history_add_chunk(struct history *history, struct history_strand *strand,
-                       const struct chunk_header *header, struct bytes chunk)
+void history_add_chunk(struct history *history, const struct machine *writer,
+                       struct history_strand *strand, const struct chunk_header *header,
+                       struct bytes chunk)
 {
     struct bytes body;
     if (chunk_body(header, chunk, &history->scratch, &body) != 0) {
@@ -239,8 +246,9 @@ void history_add_chunk(struct history *history, struct history_strand *strand,
         struct event event;
         event_next_trusted(&body, &event);
         struct history_event *added = &strand->events[strand->events_count++];
-        *added = read_event(&event, header->first + i);
+        *added = history_event_read(&event, header->first + i);
         added->timestamp_ms = header->timestamp_ms;
+        removal_book_take(&history->world->removals, writer, strand, header->actor, &event);
         if (added->name != NAME_SYSTEM && added->was.actor == 0) {
             check_produce(history, strand, header->actor, added);
         } else if (added->name == NAME_SYSTEM && !strand->is_branch) {

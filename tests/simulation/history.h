@@ -8,8 +8,11 @@
 #include "proto/model/block.h"
 #include "proto/model/chunk.h"
 #include "proto/model/event_id.h"
+#include "proto/model/numbered.h"
+#include "tests/simulation/producer.h"
 
 struct event;
+struct machine;
 struct world;
 
 // The names of plain events come first, and then those of numbered events.
@@ -25,6 +28,9 @@ extern const char *const HISTORY_NAMES[NAMES_COUNT];
 // Events carry in their data: the number of their produce and their place in it.
 enum { EVENT_MARK_LENGTH = 12 };
 
+// The kinds of system events that can go.
+enum event_kind { KIND_OTHER, KIND_REMOVAL, KIND_CHECKPOINT, KIND_PARKED };
+
 struct history_event {
     uint64_t counter;
     uint32_t produce;    // UINT32_MAX: the system's
@@ -33,6 +39,14 @@ struct history_event {
     struct event_id was; // the id under which it was issued before; actor 0: it was not
     struct event_id now; // the id under which it is issued again; actor 0: it is not
     uint64_t timestamp_ms;
+    uint64_t due_ms;    // the end of its time to live, or 0
+    int64_t removed_ns; // when the first removal that takes it was written, or 0
+    bool is_erased;     // a removal of `weir rm` takes it
+    uint8_t kind;       // enum event_kind
+    uint32_t length;    // encoded
+    uint32_t removal;   // KIND_REMOVAL: its index in the removal book
+    uint32_t operation; // of a numbered client, or UINT32_MAX
+    struct event_number number;
 };
 
 struct history_chunk {
@@ -77,8 +91,9 @@ struct history_produce {
     uint8_t state; // enum produce_state
     uint32_t life; // of the machine, when it was sent
     bool is_on_branch;
-    bool is_mixed;  // its events have different names
-    bool is_judged; // by the leader of a series
+    bool is_mixed;                                  // its events have different names
+    bool is_judged;                                 // by the leader of a series
+    uint64_t removed[PRODUCER_EVENTS_MAX / 64 + 1]; // a bit for each place, under any of its ids
 };
 
 struct history {
@@ -108,9 +123,13 @@ uint32_t history_chunk_at(const struct history_strand *strand, uint64_t last);
 // The index of the first event with counter > `counter`.
 uint32_t history_event_above(const struct history_strand *strand, uint64_t counter);
 
+// Returns the fields that can be read from the event itself.
+struct history_event history_event_read(const struct event *event, uint64_t counter);
+
 // A chunk that a disk holds for the first time anywhere: the strand grows by it.
-void history_add_chunk(struct history *history, struct history_strand *strand,
-                       const struct chunk_header *header, struct bytes chunk);
+void history_add_chunk(struct history *history, const struct machine *writer,
+                       struct history_strand *strand, const struct chunk_header *header,
+                       struct bytes chunk);
 
 // The operator has given it up: nobody waits for its events any more, and nobody may get them.
 void history_lose_chunk(struct history_strand *strand, uint32_t chunk);
@@ -122,6 +141,9 @@ void history_lose_rest(struct history *history, uint16_t actor, uint32_t chunks)
 // again.
 bool history_lives_on(const struct history_strand *strand, uint64_t above, uint64_t last);
 
+// Returns the event with this id, or NULL if nobody has issued it.
+struct history_event *history_find(const struct history *history, struct event_id id);
+
 // The id that an event has now, after it was issued again, perhaps more than once.
 struct event_id history_id_now(const struct history *history, struct event_id id);
 
@@ -131,6 +153,11 @@ struct event_id event_was(const struct event *event);
 // A new produce; returns its number.
 uint32_t history_new_produce(struct history *history, unsigned machine, uint32_t life, uint8_t name,
                              uint32_t count);
+
+static inline bool produce_is_removed_at(const struct history_produce *produce, uint32_t place)
+{
+    return produce->removed[place / 64] >> place % 64 & 1;
+}
 
 // The name of the event at this place of a produce.
 static inline uint8_t produce_name_at(const struct history_produce *produce, uint32_t place)

@@ -135,6 +135,13 @@ static bool judge_event(struct ledger *ledger, const struct ledger_delivery *del
     } else if (!is_same(event, delivery)) {
         ledger_complain(ledger, delivery, "identity", "which is not what was issued");
     }
+    if (delivery->coordinator != COORDINATOR_UNKNOWN) {
+        const struct serving serving = {.machine = delivery->coordinator,
+                                        .host = delivery->machine,
+                                        .asked_ns = delivery->asked_ns,
+                                        .who = ledger->name};
+        removal_book_check_served(ledger->world, &serving, delivery->id.actor, event);
+    }
     return ledger_matches(ledger, event);
 }
 
@@ -212,7 +219,10 @@ static void judge_owner(struct ledger *ledger, const struct ledger_delivery *del
     for (uint32_t i = 0; i < ledger->open_count; i++) {
         struct ledger_item *other = ledger_item(ledger, ledger->open[i]);
         bool may_be_parked = attempts > 0 && other->attempt >= attempts;
-        if (other != item && other->given_ns <= until_ns && !may_be_parked &&
+        bool is_removed =
+            history_find(&ledger->world->history, ledger_id(ledger, ledger->open[i]))->removed_ns >
+            0;
+        if (other != item && !is_removed && other->given_ns <= until_ns && !may_be_parked &&
             other->key == item->key && other->epoch == epoch &&
             other->attachment != delivery->attachment && !ledger_may_be_done(other) &&
             !is_overtaken_when_done(ledger, delivery, item, other->given_ns) &&

@@ -10,7 +10,8 @@
 #include "tests/simulation/memory.h"
 #include "tests/simulation/stream.h"
 
-#define UNREAD_NS INT64_MAX // its copy was damaged when the node started
+#define UNREAD_NS INT64_MAX      // its copy was damaged when the node started
+#define SWEPT_NS (INT64_MAX - 1) // a hole came in its place
 
 static struct ledger *ledger_of(struct world *world, struct bytes space, const char *prefix)
 {
@@ -37,6 +38,11 @@ static void read_position(struct ledger_record *record, const struct subscriptio
     }
 }
 
+static bool is_owed(const struct ledger *ledger, const struct history_event *event)
+{
+    return ledger_matches(ledger, event) && event->removed_ns == 0;
+}
+
 // A start is resolved once, by the node that was asked: it passes over nothing that is to come.
 static void judge_start(struct ledger *ledger, const struct ledger_record *created)
 {
@@ -48,7 +54,7 @@ static void judge_start(struct ledger *ledger, const struct ledger_record *creat
         uint32_t first =
             strand ? start_first(&ledger->start, NULL, strand, (uint16_t)actor) : UINT32_MAX;
         while (strand && first < strand->events_count && strand->events[first].counter <= passed) {
-            if (ledger_matches(ledger, &strand->events[first])) {
+            if (is_owed(ledger, &strand->events[first])) {
                 world_violation(ledger->world, "start",
                                 "%s is created with a start behind event %" PRIu64
                                 ".%u, which it should begin with",
@@ -150,6 +156,13 @@ void ledgers_hold(struct world *world, unsigned machine, uint16_t actor, uint32_
             ledger->views[machine].changed_ns = now_ns;
             ledger->views[machine].epoch = ++ledger->epoch;
         }
+    }
+}
+
+void ledgers_miss_checkpoints(struct world *world, unsigned machine, uint16_t actor, uint32_t chunk)
+{
+    for (unsigned i = 0; i < world->ledgers_count; i++) {
+        note_held(&world->ledgers[i]->checkpoints, machine, actor, chunk, SWEPT_NS);
     }
 }
 
@@ -290,7 +303,7 @@ static enum doneness doneness(struct ledger *ledger, const struct ledger_record 
 {
     struct history_strand *strand = history_strand(&ledger->world->history, place.actor);
     const struct history_event *event = &strand->events[place.index];
-    if (!ledger_matches(ledger, event) ||
+    if (!is_owed(ledger, event) ||
         event->counter <= version_vector_get(&generation->position.vector, place.actor)) {
         return DONE;
     }
@@ -350,7 +363,7 @@ bool ledger_is_all_in(const struct ledger *ledger, const struct position *positi
             strand && strand->is_lossy ? machines_hold(ledger->world, (uint16_t)actor) : UINT64_MAX;
         for (uint32_t i = 0; strand && i < strand->events_count; i++) {
             *id_out = (struct event_id){strand->events[i].counter, (uint16_t)actor};
-            if (id_out->counter <= held && ledger_matches(ledger, &strand->events[i]) &&
+            if (id_out->counter <= held && is_owed(ledger, &strand->events[i]) &&
                 !position_is_done(position, *id_out)) {
                 return false;
             }

@@ -149,6 +149,7 @@ void machine_want_turn(struct machine *machine)
 void machine_note_work(struct machine *machine)
 {
     struct store *store = machine->store;
+    sweeping_look(machine);
     if (store->queue.appends.first) {
         step_after(machine, &machine->commit, machine->commit_ns);
     }
@@ -251,6 +252,7 @@ static void on_commit(struct happening *happening)
 {
     struct machine *machine = container_of(happening, struct machine, commit);
     if (!is_put_off(machine, happening)) {
+        observe_appends(machine);
         store_step_commit(machine->store, wall_ms(machine));
         observe_commit(machine);
         machine_note_work(machine);
@@ -366,11 +368,15 @@ void machine_open_store(struct machine *machine)
         .reserve_bytes = 64 * MIB,
         .has_peers = world->machines_count > 1,
         .counters_dropped = machine->received_clock,
+        .index_stale_min = 20,
         .seed = 7,
         .now_ms = wall_ms(machine),
     };
     struct store_recovery recovery = {0};
     struct reason reason = {0};
+    if (world->options.forgets) {
+        disk_medium_keep_garbage(machine->log_medium);
+    }
     memory_must(disk_memory_open(machine->log_medium, LOG_FAMILIES, &machine->log));
     memory_must(disk_memory_open(machine->index_medium, INDEX_FAMILIES, &machine->index_disk));
     int err =
@@ -450,6 +456,7 @@ void machine_start(struct machine *machine)
     memory_must(node_new(&config, &machine->node));
     memory_must(service_new(machine->node, &machine->env, &machine->service));
     open_cluster(machine);
+    sweeping_start(machine);
     if (world->options.damage) {
         step_after(machine, &machine->scrub, SCRUB_NS);
     }
@@ -589,6 +596,7 @@ static void media_replace(struct machine *machine, struct disk_medium *log,
     machine->log_medium = log;
     machine->index_medium = index;
     machine->disk_life++;
+    machine->observed = 0;
     branch_drop(machine);
     history_strand(&machine->world->history, machine->identity.actor)->is_lossy = true;
     series_book_lose_disk(&machine->world->series, machine->identity.actor);
@@ -661,6 +669,7 @@ void machine_free(struct machine *machine)
 {
     machine_crash(machine, true);
     schedule_clear(&machine->world->schedule, &machine->start);
+    schedule_clear(&machine->world->schedule, &machine->sweeping.step);
     disk_medium_free(machine->log_medium);
     disk_medium_free(machine->index_medium);
     branch_drop(machine);

@@ -9,6 +9,7 @@
 #include "storage/store_state.h"
 #include "tests/disk/disk_memory.h"
 #include "tests/simulation/network.h"
+#include "tests/simulation/sweeping.h"
 #include "tests/simulation/world.h"
 
 struct machine {
@@ -60,6 +61,7 @@ struct machine {
     struct happening read;
     struct happening indexing;
     struct happening scrub;
+    struct sweeping sweeping;
     struct happening crash; // planned
     struct happening start; // planned
     struct instant frozen_until;
@@ -123,6 +125,8 @@ bool machine_accept(struct machine *machine, struct endpoint *client);
 
 // --- observer.c
 
+// Notes the rare situations among the appends that wait for the commit.
+void observe_appends(const struct machine *machine);
 // Judges what was published since the last call.
 void observe_commit(struct machine *machine);
 // What recovery found, against what was published before.

@@ -36,8 +36,8 @@ static void usage(FILE *out)
     fputs(
         "usage: simulation [--seed N | --seeds A..B] [--hours H] [--nodes N] [--trace] "
         "[--trace-id ID]\n"
-        "                  [--plain | --numbered] [--rare] [--plant NAME] [--find NAME] [--rates]\n"
-        "                  [--list-plants]\n\n"
+        "                  [--plain | --numbered | --forgetting] [--rare] [--plant NAME]\n"
+        "                  [--find NAME] [--rates] [--list-plants]\n\n"
         "Runs simulated clusters; the seed decides everything that happens.\n\n"
         "  --seed N        one seed\n"
         "  --seeds A..B    one after the other, up to the first violation\n"
@@ -51,11 +51,12 @@ static void usage(FILE *out)
         "                  cluster meanwhile; a single seed that fails does that by itself\n"
         "  --plain         without numbered clients, which three seeds of four have otherwise\n"
         "  --numbered      short runs with numbered clients, and faults that aim at the voters\n"
+        "  --forgetting    short runs that remove events; otherwise one seed of five does\n"
         "  --rare          print how many seeds reach each rare situation; fail below 1 %\n"
         "  --plant NAME    with this bug planted\n"
         "  --find NAME     from the seed on, search one that finds this planted bug\n"
         "  --rates         print how many of the seeds find each planted bug of numbered events,\n"
-        "                  or that of --plant; fail if none does\n"
+        "                  or of --forgetting, or that of --plant; fail if none does\n"
         "  --list-plants   print the names of all bugs\n",
         out);
 }
@@ -193,7 +194,7 @@ static int run_seeds(const struct command *command)
            " violations, %.0f virtual seconds, %.1f for each second of "
            "a core\n",
            command->first, seed - 1, violations, virtual_s, virtual_s / (used > 0 ? used : 1));
-    bool is_thorough = !command->counts_rare || rare_counts_report(&rare);
+    bool is_thorough = !command->counts_rare || rare_counts_report(&rare, command->kind);
     return violations == 0 && is_thorough ? 0 : 1;
 }
 
@@ -206,14 +207,23 @@ static int list_plants(void)
 }
 
 static const struct option OPTIONS[] = {
-    {"seed", required_argument, NULL, 's'},  {"seeds", required_argument, NULL, 'S'},
-    {"hours", required_argument, NULL, 'H'}, {"nodes", required_argument, NULL, 'n'},
-    {"trace", no_argument, NULL, 't'},       {"plant", required_argument, NULL, 'p'},
-    {"find", required_argument, NULL, 'f'},  {"list-plants", no_argument, NULL, 'l'},
-    {"help", no_argument, NULL, 'h'},        {"trace-id", required_argument, NULL, 'i'},
-    {"apart", no_argument, NULL, 'a'},       {"plain", no_argument, NULL, 'P'},
-    {"numbered", no_argument, NULL, 'N'},    {"rare", no_argument, NULL, 'r'},
-    {"rates", no_argument, NULL, 'R'},       {NULL, 0, NULL, 0},
+    {"seed", required_argument, NULL, 's'},
+    {"seeds", required_argument, NULL, 'S'},
+    {"hours", required_argument, NULL, 'H'},
+    {"nodes", required_argument, NULL, 'n'},
+    {"trace", no_argument, NULL, 't'},
+    {"plant", required_argument, NULL, 'p'},
+    {"find", required_argument, NULL, 'f'},
+    {"list-plants", no_argument, NULL, 'l'},
+    {"help", no_argument, NULL, 'h'},
+    {"trace-id", required_argument, NULL, 'i'},
+    {"apart", no_argument, NULL, 'a'},
+    {"plain", no_argument, NULL, 'P'},
+    {"numbered", no_argument, NULL, 'N'},
+    {"rare", no_argument, NULL, 'r'},
+    {"rates", no_argument, NULL, 'R'},
+    {"forgetting", no_argument, NULL, 'F'},
+    {NULL, 0, NULL, 0},
 };
 
 static bool set_seeds(struct command *command, const char *text)
@@ -249,6 +259,9 @@ static bool take_option(struct command *command, int option, const char *argumen
     case 'P':
     case 'N':
         command->kind = option == 'P' ? RUN_PLAIN : RUN_NUMBERED;
+        return true;
+    case 'F':
+        command->kind = RUN_FORGETTING;
         return true;
     case 'r':
         command->counts_rare = true;
@@ -294,7 +307,7 @@ int main(int argc, char **argv)
         return seeds_find(command.find, command.first, command.nodes);
     }
     if (command.counts_finds) {
-        return seeds_print_rates(command.first, command.last, command.nodes);
+        return seeds_print_rates(command.first, command.last, command.nodes, command.kind);
     }
     return run_seeds(&command);
 }

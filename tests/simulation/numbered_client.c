@@ -96,7 +96,7 @@ static void append_events(const struct operation *operation, uint32_t index, str
     for (uint32_t place = 0; place < operation->count; place++) {
         store_be32(data + 8, place);
         buffer_clear(&attributes);
-        event_append_attribute(operation->produce, place, &attributes);
+        event_append_attribute(operation->produce, place, 0, &attributes);
         memory_must(event_append(out, bytes_of_text(HISTORY_NAMES[operation->intent.name]),
                                  bytes_of(data, sizeof data), buffer_bytes(&attributes)));
     }
@@ -378,7 +378,9 @@ static void ask_version(struct numbered_client *client, uint32_t index)
     struct request request = {.kind = REQUEST_VERSION, .id = REQUEST_ID_FIRST + index};
     request.version.name = bytes_of_text(HISTORY_NAMES[intent->name]);
     request.version.producer = producer_text(intent, text);
-    if (intent->producer_kind == PRODUCER_NONE && chance(client, 50)) {
+    // The last event tells the version only if it cannot be removed.
+    if (intent->producer_kind == PRODUCER_NONE && chance(client, 50) &&
+        !client->client.world->options.forgets) {
         request.kind = REQUEST_PAGE;
         request.page = (struct request_page){.name = request.version.name, .events_max = 1};
     }

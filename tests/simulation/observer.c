@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "proto/model/chunk.h"
+#include "proto/model/thin_chunk.h"
 #include "server/session/node.h"
 #include "storage/disk/disk.h"
 #include "storage/keys.h"
@@ -92,6 +93,33 @@ static void pass_lost(struct machine *machine, const struct history_strand *stra
     }
 }
 
+static void hold_next(struct machine *machine, struct history_strand *strand, uint16_t actor,
+                      uint64_t gone)
+{
+    struct world *world = machine->world;
+    uint32_t chunk = (*held_of(machine, actor))++;
+    upgrade_check_chunk(machine, &strand->chunks[chunk], actor);
+    strand->chunks[chunk].last_at = world->schedule.now;
+    strand->chunks[chunk].machines++;
+    removal_book_hold(&world->removals, machine, strand, actor, chunk, gone);
+    ledgers_hold(world, machine->index, actor, chunk);
+    if (gone != 0) {
+        ledgers_miss_checkpoints(world, machine->index, actor, chunk);
+    }
+    access_book_hold(world->access, machine->index, actor, chunk);
+}
+
+// Takes all chunks of an empty range but the last, whose hash the range has.
+static void pass_empty(struct machine *machine, struct history_strand *strand,
+                       const struct chunk_header *header)
+{
+    uint32_t *held = held_of(machine, header->actor);
+    while (*held + 1 < strand->chunks_count && strand->chunks[*held].last < chunk_last(header)) {
+        world_note(machine->world, RARE_RANGE_RECEIVED);
+        hold_next(machine, strand, header->actor, UINT64_MAX);
+    }
+}
+
 // One chunk that a machine holds from now on.
 static void take_chunk(struct machine *machine, const struct chunk_header *header,
                        struct bytes chunk)
@@ -107,8 +135,12 @@ static void take_chunk(struct machine *machine, const struct chunk_header *heade
         struct event_id first = {.counter = header->first, .actor = header->actor};
         narrate_events(world, first, chunk_last(header), "is on the disk of m%u", machine->index);
     }
-    check_applied(machine, header);
-    if (header->first > POISON_COUNTER && !machine->is_poisoned) {
+    if (!chunk_is_empty(header)) { // a range that was cut begins right after the head
+        check_applied(machine, header);
+    }
+    // A node that is alone takes its counters from its clock, which may be years ahead.
+    bool follows_clock = world->machines_count == 1 && world->options.wrong_clock;
+    if (header->first > POISON_COUNTER && !machine->is_poisoned && !follows_clock) {
         world_violation(world, "poison",
                         "m%u holds event %" PRIu64 ".%u, whose counter comes from nowhere",
                         machine->index, header->first, header->actor);
@@ -121,9 +153,14 @@ static void take_chunk(struct machine *machine, const struct chunk_header *heade
         return;
     }
     pass_lost(machine, strand, header);
+    if (chunk_is_empty(header)) {
+        pass_empty(machine, strand, header);
+    } else if (header->gone != 0) {
+        world_note(world, RARE_THIN_RECEIVED);
+    }
     if (*held == strand->chunks_count) {
         check_new(machine, strand, header);
-        history_add_chunk(&world->history, strand, header, chunk);
+        history_add_chunk(&world->history, machine, strand, header, chunk);
         strand->chunks[*held].format = identity_format(&machine->identity);
     } else if (!hash128_equal(&hash, &strand->chunks[*held].hash)) {
         world_violation(world, "identity",
@@ -132,12 +169,7 @@ static void take_chunk(struct machine *machine, const struct chunk_header *heade
                         machine->index, machine->store->config.actor, header->first, header->actor);
         return;
     }
-    upgrade_check_chunk(machine, &strand->chunks[*held], header->actor);
-    strand->chunks[*held].last_at = world->schedule.now;
-    strand->chunks[*held].machines++;
-    (*held)++;
-    ledgers_hold(world, machine->index, header->actor, *held - 1);
-    access_book_hold(world->access, machine->index, header->actor, *held - 1);
+    hold_next(machine, strand, header->actor, chunk_is_empty(header) ? UINT64_MAX : header->gone);
 }
 
 static void take_block(struct machine *machine, const struct block *block)
@@ -241,6 +273,26 @@ static void check_complete(struct machine *machine)
     }
 }
 
+void observe_appends(const struct machine *machine)
+{
+    const struct store *store = machine->store;
+    for (const struct append *append = store->queue.appends.first; append; append = append->next) {
+        struct bytes rest = append->bytes;
+        struct chunk_header header;
+        struct bytes chunk;
+        while (machine->world->options.forgets &&
+               (append->kind == APPEND_CHUNKS || append->kind == APPEND_REPAIR) &&
+               rest.length > 0 && chunk_next(&rest, &header, &chunk) == 0) {
+            uint64_t head = version_vector_get(&store->published.vector, header.actor);
+            if (append->kind == APPEND_REPAIR && header.gone != 0) {
+                world_note(machine->world, RARE_THIN_REPAIR);
+            } else if (chunk_straddles(&header, head)) {
+                world_note(machine->world, RARE_RANGE_CUT);
+            }
+        }
+    }
+}
+
 void observe_commit(struct machine *machine)
 {
     struct store *store = machine->store;
@@ -248,6 +300,9 @@ void observe_commit(struct machine *machine)
         return; // its events are those of another cluster
     }
     ledgers_look_for_mended(machine);
+    if (store->gone.state.needed.count > 0) {
+        world_note(machine->world, RARE_HOLE_BEFORE_REMOVAL);
+    }
     if (machine->observed == store->published.ordinal) {
         return;
     }
@@ -330,6 +385,12 @@ void observe_recovery(struct machine *machine)
     if (machine->is_trial) {
         return;
     }
+    if (machine->store->published.ordinal < machine->observed && !machine->is_rotten) {
+        world_violation(machine->world, "order",
+                        "the ordinals of m%u go back from %" PRIu64 " to %" PRIu64, machine->index,
+                        machine->observed, machine->store->published.ordinal);
+    }
+    removal_book_begin_life(&machine->world->removals, machine);
     machine->observed = machine->store->published.ordinal;
     for (uint32_t i = 0; i < vector->count; i++) {
         held_of(machine, vector->entries[i].actor);

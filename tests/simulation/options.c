@@ -1,10 +1,14 @@
 // One generator of its own, so that what a run is like does not depend on how it goes.
 #include "tests/simulation/options.h"
 
+#include <sys/param.h>
+
 #include "proto/base/limits.h"
 #include "proto/base/random.h"
 
 enum { PRODUCERS_QUICK = 2 }; // so many may produce as often as they like
+
+static const unsigned FORGETTING_SIZES[] = {1, 2, 2, 3, 3, 3, 4};
 
 static bool chance(struct random *random, unsigned percent)
 {
@@ -195,6 +199,44 @@ static void choose_voting(struct options *options, uint64_t seed, unsigned nodes
     options->clock_jumps = chance(&random, 20);
 }
 
+// A node that is alone relies on its clock after a restore, and so does a new cluster.
+static void choose_forgetting(struct options *options)
+{
+    struct random random;
+    random_init(&random, options->seed ^ 0xf049e7ULL);
+    options->forgets = true;
+    options->policies = chance(&random, 65);
+    options->ttls = chance(&random, 40);
+    options->wrong_clock = chance(&random, 25) && !options->clock_jumps &&
+                           !founds_from_backup(options) &&
+                           (options->nodes > 1 || !options->old_disks);
+}
+
+// The faults are those of a mixed run, with more damage and restores. The load is lower, and the
+// run is shorter unless its scenario needs the time.
+static void choose_short(struct options *options)
+{
+    struct random random;
+    random_init(&random, options->seed ^ 0x5047ULL);
+    if (options->scenario == SCENARIO_NONE && options->nodes >= 2 && chance(&random, 30)) {
+        options->damage = true;
+        options->wiped_disks = options->old_disks = options->cloned_disks = options->poison = false;
+    }
+    if (options->scenario == SCENARIO_NONE && !options->old_disks && !options->cloned_disks) {
+        options->faults_ms = 10000;
+    }
+    options->steady_ms = 1000;
+    options->think_ms = options->producers * (unsigned)options->faults_ms / 100;
+    options->is_heavy = false;
+    options->batch_max = MIN(options->batch_max, 20);
+    options->event_bytes_max = 60;
+    options->consumers = MIN(options->consumers, 3);
+    options->ledgers = MIN(options->ledgers, 1);
+    options->numbered = chance(&random, 50) ? MIN(options->numbered, 2) : 0;
+    options->numbered_think_ms *= 2;
+    options->ambushes &= options->numbered > 0;
+}
+
 void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind)
 {
     if (kind == RUN_NUMBERED) {
@@ -204,8 +246,9 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
     struct random random;
     random_init(&random, seed ^ 0x5eed0f0971035ULL);
     unsigned own = 1 + (unsigned)random_below(&random, 7);
+    own = kind == RUN_FORGETTING ? FORGETTING_SIZES[own - 1] : own;
     *options = (struct options){.seed = seed, .nodes = nodes > 0 ? nodes : own};
-    if (nodes == 0) {
+    if (nodes == 0 && kind != RUN_FORGETTING) {
         choose_many(options);
     }
     options->is_large = options->nodes > 16;
@@ -251,8 +294,14 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
         choose_access(options);
         choose_upgrade(options);
     }
-    if (!options->is_large && kind == RUN_MIXED) {
+    if (!options->is_large && kind != RUN_PLAIN) {
         choose_numbered(options);
+    }
+    if (!options->is_large && (kind == RUN_FORGETTING || (kind == RUN_MIXED && seed % 5 == 4))) {
+        choose_forgetting(options);
+    }
+    if (kind == RUN_FORGETTING) {
+        choose_short(options);
     }
     // Not where a strand forks: its owner must meet the others and be rescued.
     if (options->nodes > 8 && options->scenario != SCENARIO_FORK) {

@@ -35,15 +35,17 @@ struct story {
 };
 
 enum run_kind {
-    RUN_MIXED,    // most seeds have numbered clients beside everything else
-    RUN_PLAIN,    // none has
-    RUN_NUMBERED, // SCENARIO_VOTING
+    RUN_MIXED,      // most seeds have numbered clients beside everything else
+    RUN_PLAIN,      // none has
+    RUN_NUMBERED,   // SCENARIO_VOTING
+    RUN_FORGETTING, // short runs that remove events
 };
 
 // The option of the command line that chooses it, after a space; or "".
 static inline const char *run_kind_option(enum run_kind kind)
 {
-    return kind == RUN_PLAIN ? " --plain" : kind == RUN_NUMBERED ? " --numbered" : "";
+    static const char *const OPTIONS[] = {"", " --plain", " --numbered", " --forgetting"};
+    return OPTIONS[kind];
 }
 
 struct options {
@@ -89,9 +91,13 @@ struct options {
     bool full_disks;
     bool slow_clients;
     bool leaves;
-    bool ambushes; // ambush.h
-    bool access;   // tokens (tokens.h)
-    bool upgrades; // the cluster begins with format 1 (upgrade.h)
+    bool ambushes;    // ambush.h
+    bool access;      // tokens (tokens.h)
+    bool upgrades;    // the cluster begins with format 1 (upgrade.h)
+    bool forgets;     // events are removed (remover.h)
+    bool policies;    // also by policies
+    bool ttls;        // and by their time to live
+    bool wrong_clock; // the clock of the last machine, and of no other
     struct story story;
 };
 

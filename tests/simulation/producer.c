@@ -259,7 +259,8 @@ static void connect_somewhere(struct producer *producer)
     }
 }
 
-static void append_event(struct producer *producer, uint32_t number, uint32_t place)
+static void append_event(struct producer *producer, uint32_t number, uint32_t place,
+                         uint64_t ttl_ms)
 {
     struct world *world = producer->world;
     uint8_t name = produce_name_at(&world->history.produces[number], place);
@@ -270,7 +271,7 @@ static void append_event(struct producer *producer, uint32_t number, uint32_t pl
     store_be32(data + 8, place);
     memset(data + EVENT_MARK_LENGTH, 'x', padding);
     struct buffer attributes = {0};
-    event_append_attribute(number, place, &attributes);
+    event_append_attribute(number, place, ttl_ms, &attributes);
     memory_must(event_append(&producer->events, bytes_of_text(HISTORY_NAMES[name]),
                              bytes_of(data, EVENT_MARK_LENGTH + padding),
                              buffer_bytes(&attributes)));
@@ -310,8 +311,11 @@ static void produce(struct producer *producer)
     world->history.produces[number].is_mixed = world_chance(world, 25);
     world->history.produces[number].writer = (uint16_t)producer->index;
     buffer_clear(&producer->events);
+    // A token has no right to trim.
+    bool has_ttl = world->options.ttls && !producer->token && world_chance(world, 30);
+    uint64_t ttl_ms = has_ttl ? (uint64_t)world_between(world, 1, 3000) : 0;
     for (uint32_t i = 0; i < count; i++) {
-        append_event(producer, number, i);
+        append_event(producer, number, i, ttl_ms * ((number + i) % 3));
     }
     struct request request = {.kind = REQUEST_PRODUCE, .id = REQUEST_ID_FIRST + number};
     request.produce.events_count = count;

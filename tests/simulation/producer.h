@@ -2,7 +2,7 @@
 // to a machine that it changes now and then. What it is told goes into the history.
 #pragma once
 
-#include "tests/simulation/world.h"
+struct world;
 
 enum { PRODUCER_EVENTS_MAX = 264 }; // in one produce
 

@@ -117,6 +117,7 @@ static void choose_subscription(struct question *question, struct random *random
         .wanted = &question->wanted,
         .who = question->who,
         .machine = question->machine->index,
+        .asked_ns = world->schedule.now.ns,
     };
 }
 
@@ -273,6 +274,11 @@ static bool is_excused(const struct question *question, uint32_t code)
     if (code == WIRE_INTERNAL && question->request.kind == REQUEST_NAMESPACES &&
         options->full_disks) {
         return true; // the index had no room
+    }
+    if (code == WIRE_GONE) {
+        const struct machine *machine = question->machine;
+        return !question->takes_notices &&
+               (!machine->is_up || machine->store->gone.state.serial > 0);
     }
     if (code == WIRE_BUSY) {
         return question->after.count == 0 &&

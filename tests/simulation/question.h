@@ -36,6 +36,7 @@ struct question {
     struct buffer end_encoded;
     struct event_id last; // in the replay
     uint64_t received;
+    bool takes_notices; // of removed events; otherwise an error comes in their place
     bool has_begun;
     bool is_live; // what it held at the start has come
     bool is_stopped;

@@ -11,14 +11,14 @@
 #include "tests/simulation/memory.h"
 #include "tests/simulation/question.h"
 
-static const struct history_event *event_of(const struct history *history, struct event_id id)
+static void check_not_removed(const struct question *question, struct event_id id)
 {
-    const struct history_strand *strand =
-        id.actor < history->strands_count ? history->strands[id.actor] : NULL;
-    uint32_t index = strand ? history_event_above(strand, id.counter - 1) : 0;
-    bool is_there =
-        strand && index < strand->events_count && strand->events[index].counter == id.counter;
-    return is_there ? &strand->events[index] : NULL;
+    const struct serving serving = {.machine = question->machine->index,
+                                    .host = question->machine->index,
+                                    .asked_ns = question->asked_at.ns,
+                                    .who = question->who};
+    removal_book_check_served(question->world, &serving, id.actor,
+                              history_find(&question->world->history, id));
 }
 
 // The events of the answer, none of which may be more than `events_max`.
@@ -40,10 +40,10 @@ static void judge_get(struct question *question, const struct reply *reply)
 {
     struct world *world = question->world;
     struct event_id id = question->request.get.event;
-    const struct history_event *known = event_of(&world->history, id);
+    const struct history_event *known = history_find(&world->history, id);
     struct received_event events[2];
     uint32_t count = reply->kind == REPLY_EVENTS ? read_events(reply, events, 2) : 0;
-    if (count == 0 && known && known->name != NAME_SYSTEM &&
+    if (count == 0 && known && known->name != NAME_SYSTEM && known->removed_ns == 0 &&
         version_vector_covers(&question->floor, id)) {
         world_violation(world, "reads", "%s at m%u finds nothing, and the node holds it",
                         question->who, question->machine->index);
@@ -52,6 +52,8 @@ static void judge_get(struct question *question, const struct reply *reply)
         world_violation(world, "reads", "%s at m%u gets %" PRIu64 ".%u, which is not that event",
                         question->who, question->machine->index, events[0].id.counter,
                         events[0].id.actor);
+    } else if (count > 0) {
+        check_not_removed(question, id);
     }
 }
 
@@ -79,7 +81,8 @@ static struct event_id find_nearest(const struct question *question)
             if (id.counter > entry.counter) {
                 break;
             }
-            if (wanted_has(&question->wanted, &strand->events[k]) && is_beyond(question, id) &&
+            if (wanted_has(&question->wanted, &strand->events[k]) &&
+                strand->events[k].removed_ns == 0 && is_beyond(question, id) &&
                 (nearest.counter == 0 || (event_id_compare(id, nearest) > 0) == is_back)) {
                 nearest = id;
             }
@@ -96,7 +99,7 @@ static void judge_neighbor(struct question *question, const struct reply *reply)
     struct received_event events[2];
     uint32_t count = reply->kind == REPLY_EVENTS ? read_events(reply, events, 2) : 0;
     struct event_id id = count > 0 ? events[0].id : (struct event_id){0};
-    const struct history_event *known = count == 1 ? event_of(&world->history, id) : NULL;
+    const struct history_event *known = count == 1 ? history_find(&world->history, id) : NULL;
     bool is_one = known && wanted_has(&question->wanted, known) && is_beyond(question, id) &&
                   event_is_known(known, events[0].timestamp_ms, &events[0].fields);
     int order = event_id_compare(id, nearest);
@@ -107,6 +110,8 @@ static void judge_neighbor(struct question *question, const struct reply *reply)
                         ".%u (0.0: none that it wants)",
                         question->who, question->machine->index, id.counter, id.actor,
                         nearest.counter, nearest.actor);
+    } else if (count > 0) {
+        check_not_removed(question, id);
     }
 }
 
@@ -136,6 +141,8 @@ static void judge_last(struct question *question, const struct reply *reply)
         .wanted = &question->wanted,
         .who = question->who,
         .machine = question->machine->index,
+        .asked_ns = question->asked_at.ns,
+        .fresh_ns = INT64_MAX,
     };
     if (count == events_max) {
         pass_before(question, events[0].id);
@@ -166,7 +173,7 @@ struct known_name {
 
 // What each name has, of what is in the vector.
 static void count_names(const struct world *world, const struct version_vector *vector,
-                        struct known_name names[NAMES_COUNT + 1])
+                        bool counts_removed, struct known_name names[NAMES_COUNT + 1])
 {
     memset(names, 0, (NAMES_COUNT + 1) * sizeof *names);
     for (uint32_t i = 0; i < vector->count; i++) {
@@ -177,6 +184,9 @@ static void count_names(const struct world *world, const struct version_vector *
             struct event_id id = {.counter = strand->events[k].counter, .actor = entry.actor};
             if (id.counter > entry.counter) {
                 break;
+            }
+            if (strand->events[k].removed_ns > 0 && !counts_removed) {
+                continue;
             }
             name->first =
                 name->events == 0 || event_id_compare(id, name->first) < 0 ? id : name->first;
@@ -264,8 +274,8 @@ static void judge_namespaces(struct question *question, const struct reply *repl
     struct reason reason;
     memory_must(glob_compile(question->request.namespaces.pattern, &glob, &reason));
     machine_holding(question->machine, &now);
-    count_names(question->world, &question->floor, low);
-    count_names(question->world, &now, high);
+    count_names(question->world, &question->floor, false, low);
+    count_names(question->world, &now, true, high);
     judge_rows(question, reply, glob, low, high);
     version_vector_deinit(&now);
     glob_free(glob);

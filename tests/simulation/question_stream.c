@@ -13,7 +13,9 @@
 static uint32_t next_wanted(const struct question *question, const struct history_strand *strand,
                             uint32_t index)
 {
-    while (index < strand->events_count && !wanted_has(&question->wanted, &strand->events[index])) {
+    while (index < strand->events_count &&
+           (strand->events[index].removed_ns > 0 ||
+            !wanted_has(&question->wanted, &strand->events[index]))) {
         index++;
     }
     return index;
@@ -42,7 +44,7 @@ static void judge_strand(const struct question *question, const struct history_s
 
 // How many events of a vector are wanted, behind another one.
 static uint64_t count_wanted(const struct question *question, const struct version_vector *behind,
-                             const struct version_vector *vector)
+                             const struct version_vector *vector, bool counts_removed)
 {
     uint64_t count = 0;
     for (uint32_t i = 0; i < vector->count; i++) {
@@ -51,7 +53,8 @@ static uint64_t count_wanted(const struct question *question, const struct versi
         uint64_t start = behind ? version_vector_get(behind, entry.actor) : 0;
         for (uint32_t k = history_event_above(strand, start);
              k < strand->events_count && strand->events[k].counter <= entry.counter; k++) {
-            count += wanted_has(&question->wanted, &strand->events[k]);
+            count += wanted_has(&question->wanted, &strand->events[k]) &&
+                     (counts_removed || strand->events[k].removed_ns == 0);
         }
     }
     return count;
@@ -61,9 +64,9 @@ static void judge_last_start(const struct question *question, const struct versi
                              const struct version_vector *now)
 {
     uint64_t asked = question->request.subscribe.start_last;
-    uint64_t all = count_wanted(question, NULL, &question->floor);
-    uint64_t low = count_wanted(question, start, &question->floor);
-    uint64_t high = count_wanted(question, start, now);
+    uint64_t all = count_wanted(question, NULL, &question->floor, false);
+    uint64_t low = count_wanted(question, start, &question->floor, false);
+    uint64_t high = count_wanted(question, start, now, true);
     if (low > asked || high < (all < asked ? all : asked)) {
         world_violation(question->world, "start",
                         "%s at m%u begins with the last %" PRIu64 " to %" PRIu64
@@ -114,6 +117,10 @@ static void begin(struct question *question, const struct reply *reply)
     judge_start(question, &start, &now);
     stream_pass(&question->stream, &start);
     question->has_begun = true;
+    enum start_kind kind = question->request.subscribe.start;
+    if (kind != START_AT_CURSOR && kind != START_AT_ID && kind != START_AT_AFTER_ID) {
+        question->stream.fresh_ns = question->world->schedule.now.ns;
+    }
     if (question->request.subscribe.end == END_NOW) {
         memory_must(version_vector_copy(&question->end, &now));
     }
@@ -200,6 +207,9 @@ bool question_judge_stream(struct question *question, const struct reply *reply)
     case DELIVERY_MARK:
     case DELIVERY_END:
         question->is_live |= reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_CAUGHT_UP;
+        if (reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_GONE) {
+            stream_take_notice(&question->stream, &reply->mark.gone);
+        }
         decode_cursor(reply->cursor, &cursor);
         stream_check_cursor(&question->stream, &cursor);
         version_vector_deinit(&cursor);

@@ -22,9 +22,26 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_SERIES_CONTINUED] = "a new series continues a sealed one",
     [RARE_TAIL_CUT] = "a seal cuts off slots that no majority held",
     [RARE_LOSS_EXCUSED] = "excused: a majority of the voters lost their disks, and events",
+    [RARE_THIN_RECEIVED] = "a node receives a thin chunk",
+    [RARE_RANGE_RECEIVED] = "a node receives an empty range of several chunks",
+    [RARE_RANGE_CUT] = "an empty range is cut at the head of its receiver",
+    [RARE_THIN_REPAIR] = "a damaged chunk is repaired from a copy with holes",
+    [RARE_HOLE_BEFORE_REMOVAL] = "a hole arrives before its removal",
+    [RARE_START_WITH_PENDING] = "a node starts with pending removals",
+    [RARE_STUB_DROPPED] = "a numbered or keyed event leaves no stub",
+    [RARE_INDEX_SWAPPED] = "a second index replaces the first",
+    [RARE_REMOVAL_SWEPT] = "a superseded removal is swept",
+    [RARE_CHECKPOINT_SWEPT] = "a superseded checkpoint is swept",
+    [RARE_PARKED_COPY_ERASED] = "a parked copy is erased",
+    [RARE_GONE_PASSED] = "a consumer passes a removed event after a notice",
+    [RARE_ERASED_NOW] = "an erasure is awaited and checked",
+    [RARE_TTL_ENDED] = "a time to live ends",
+    [RARE_KEEPER_CLOCK_AHEAD] = "a keeper whose clock is ahead removes events",
+    [RARE_BACKUP_WITH_HOLES] = "a backup has holes",
+    [RARE_FULL_DISK_FREED] = "a full node frees itself",
 };
 
-void rare_counts_add(struct rare_counts *counts, uint32_t seen)
+void rare_counts_add(struct rare_counts *counts, uint64_t seen)
 {
     counts->seeds++;
     for (unsigned i = 0; i < RARE_COUNT; i++) {
@@ -32,10 +49,11 @@ void rare_counts_add(struct rare_counts *counts, uint32_t seen)
     }
 }
 
-bool rare_counts_report(const struct rare_counts *counts)
+bool rare_counts_report(const struct rare_counts *counts, enum run_kind kind)
 {
     bool is_well = true;
-    for (unsigned i = 0; i < RARE_COUNT; i++) {
+    unsigned end = kind == RUN_FORGETTING ? RARE_COUNT : RARE_LOSS_EXCUSED + 1;
+    for (unsigned i = kind == RUN_FORGETTING ? RARE_LOSS_EXCUSED + 1 : 0; i < end; i++) {
         double percent = 100.0 * (double)counts->seeds_with[i] / (double)counts->seeds;
         const char *fault = "";
         if (i != RARE_LOSS_EXCUSED && percent < PERCENT_MIN) {

@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "tests/simulation/options.h"
+
 enum rare {
     RARE_LEADER_CHANGED,
     RARE_SLOT_PROPOSED_AGAIN,
@@ -23,6 +25,24 @@ enum rare {
     RARE_TAIL_CUT,
     // The checks are weaker in runs with this situation, so it must not be frequent.
     RARE_LOSS_EXCUSED,
+    // The rest occurs only in runs that forget.
+    RARE_THIN_RECEIVED,
+    RARE_RANGE_RECEIVED,
+    RARE_RANGE_CUT,
+    RARE_THIN_REPAIR,
+    RARE_HOLE_BEFORE_REMOVAL,
+    RARE_START_WITH_PENDING,
+    RARE_STUB_DROPPED,
+    RARE_INDEX_SWAPPED,
+    RARE_REMOVAL_SWEPT,
+    RARE_CHECKPOINT_SWEPT,
+    RARE_PARKED_COPY_ERASED,
+    RARE_GONE_PASSED,
+    RARE_ERASED_NOW,
+    RARE_TTL_ENDED,
+    RARE_KEEPER_CLOCK_AHEAD,
+    RARE_BACKUP_WITH_HOLES,
+    RARE_FULL_DISK_FREED,
     RARE_COUNT,
 };
 
@@ -33,7 +53,8 @@ struct rare_counts {
 };
 
 // `seen` has a bit for each situation of one run.
-void rare_counts_add(struct rare_counts *counts, uint32_t seen);
+void rare_counts_add(struct rare_counts *counts, uint64_t seen);
 
-// Prints the share of each situation. Returns false if one is too rare, or an excuse too frequent.
-bool rare_counts_report(const struct rare_counts *counts);
+// Prints the share of each situation of this kind of run. Returns false if one is too rare, or an
+// excuse too frequent.
+bool rare_counts_report(const struct rare_counts *counts, enum run_kind kind);

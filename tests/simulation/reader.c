@@ -95,6 +95,9 @@ static void connect_somewhere(struct reader *reader)
     unsigned machine = (unsigned)below(reader, world->machines_count);
     static const uint32_t FEATURES[] = {0, FEATURE_CHUNKS, FEATURE_CHUNKS | FEATURE_LZ4};
     reader->client.features = FEATURES[below(reader, 3)];
+    if (world->options.forgets && below(reader, 4) > 0) {
+        reader->client.features |= FEATURE_GONE;
+    }
     if (is_judged(world->machines[machine])) {
         plain_client_connect(&reader->client, machine);
     }
@@ -117,6 +120,7 @@ static void ask(struct reader *reader)
         struct question *question = &reader->questions[i];
         if (question->id == 0) {
             question_choose(question, world, machine, ++reader->id, &reader->held, &reader->random);
+            question->takes_notices = reader->client.features & FEATURE_GONE;
             world_trace(world, "ask", machine->index, question->id, question->request.kind);
             plain_client_send(&reader->client, &question->request);
             left--;

@@ -25,6 +25,7 @@
 #include "tests/simulation/pauses.h"
 #include "tests/simulation/producer.h"
 #include "tests/simulation/reader.h"
+#include "tests/simulation/remover.h"
 #include "tests/simulation/restores.h"
 #include "tests/simulation/scenario.h"
 #include "tests/simulation/tokens.h"
@@ -42,7 +43,8 @@ enum {
     TOKENS_MS = 10000,
     MENDED_MS = 15000, // the scrub comes round, and finds the next damage behind what was mended
     MENDED_POLL_MS = 200,
-    STABLE_MS = 4000, // promises go round once a second, and not everybody has a link to everybody
+    STABLE_MS = 4000,  // promises go round once a second, and not everybody has a link to everybody
+    EXPIRED_MS = 8000, // keepers write removals until the last events have expired
     POLL_MS = 20,
     LOOK_MS = 250,
 };
@@ -230,7 +232,8 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
     }
     // In a large cluster who starts waits in full before it promises: it has no links to all.
     int64_t stable_ms =
-        STABLE_MS + (world->machines_count > LINKS_FULL_MESH ? world->options.start_wait_ms : 0);
+        STABLE_MS + (world->machines_count > LINKS_FULL_MESH ? world->options.start_wait_ms : 0) +
+        (world->options.forgets ? EXPIRED_MS : 0);
     if (world_pass_until(world, check_is_all_stable, stable_ms, POLL_MS) < 0) {
         check_stability_failed(world, stable_ms);
         return false;
@@ -257,10 +260,12 @@ static void run_steady(struct world *world)
     if (world_pass(world, world->options.steady_ms) && come_to_rest(world, &converged_ms)) {
         check_redundancy(world, before);
         check_availability(world);
+        check_swept(world);
         check_disks(world);
         upgrade_check_done(world);
         check_reading(world);
         check_numbered(world);
+        check_space_returns(world);
     }
 }
 
@@ -300,9 +305,11 @@ static void run_course(struct world *world, struct run_result *result)
         pauses_start(pauses);
         restores_start(restores);
         ambush_start(world->ambush);
+        remover_start(world->remover);
         run_faults(world, faults);
     }
     ambush_end(world->ambush);
+    remover_end(world->remover);
     upgrade_end(world);
     upkeep_end(world->upkeep);
     scenario_end(scenario);

@@ -9,7 +9,7 @@ struct run_result {
     double at_s; // virtual
     char text[600];
     uint64_t trace;
-    uint32_t seen; // a bit for each `enum rare`
+    uint64_t seen; // a bit for each `enum rare`
     double virtual_s;
     double converged_s; // after healing
     uint64_t happenings;

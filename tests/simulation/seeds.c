@@ -16,6 +16,9 @@ static const unsigned SIZES[] = {0, 3, 2, 1};
 
 static enum run_kind kind_for(enum planted plant)
 {
+    if (plant > PLANTED_FENCED_VOTES) {
+        return RUN_FORGETTING;
+    }
     bool is_of_series = plant >= PLANTED_VOTE_BEFORE_SYNC && plant <= PLANTED_FENCED_VOTES;
     return is_of_series ? RUN_NUMBERED : RUN_PLAIN;
 }
@@ -91,10 +94,14 @@ static uint64_t count_finds(enum planted plant, uint64_t first, uint64_t last, u
     return finds;
 }
 
-int seeds_print_rates(uint64_t first, uint64_t last, unsigned nodes)
+int seeds_print_rates(uint64_t first, uint64_t last, unsigned nodes, enum run_kind kind)
 {
-    enum planted from = planted != PLANTED_NONE ? planted : PLANTED_VOTE_BEFORE_SYNC;
-    enum planted to = planted != PLANTED_NONE ? planted : PLANTED_FENCED_VOTES;
+    enum planted from =
+        kind == RUN_FORGETTING ? PLANTED_FENCED_VOTES + 1 : PLANTED_VOTE_BEFORE_SYNC;
+    enum planted to = kind == RUN_FORGETTING ? PLANTED_COUNT - 1 : PLANTED_FENCED_VOTES;
+    if (planted != PLANTED_NONE) {
+        from = to = planted;
+    }
     enum control *controls = memory_new(last - first + 1, sizeof *controls);
     bool are_found = true;
     for (enum planted plant = from; plant <= to; plant++) {

@@ -11,6 +11,7 @@
 #include "server/frontend/frontend.h"
 #include "server/turn.h"
 #include "tests/simulation/ambush.h"
+#include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/tap.h"
@@ -114,13 +115,15 @@ static bool is_peer(const struct socket *socket)
 }
 
 // Another chunk with the same events' ids: sound in itself, but not the one that was issued.
-static void forge(struct bytes chunk)
+static void forge(struct machine *machine, struct bytes chunk)
 {
     struct chunk_header header;
-    uint8_t *bytes = (uint8_t *)chunk.data;
-    if (chunk_header_parse(chunk, &header) == 0) {
+    // Nothing can expose the forgery of a thin chunk, which carries its original's hash, or of a
+    // chunk before a damaged empty range, whose hash of it is lost.
+    if (chunk_header_parse(chunk, &header) == 0 && header.gone == 0 &&
+        !check_precedes_range(machine, &header)) {
         header.timestamp_ms++;
-        chunk_header_encode(&header, bytes);
+        chunk_header_encode(&header, (uint8_t *)chunk.data);
     }
 }
 
@@ -145,7 +148,7 @@ static void spoil(struct socket *socket)
     } else if (machine->gets_forged && frame.data[1] == PEER_ANSWER &&
                world_chance(machine->world, 50) &&
                peer_decode(frame, &scratch, &message, &reason) == 0) {
-        forge(message.answer.chunk);
+        forge(machine, message.answer.chunk);
     }
     peer_scratch_deinit(&scratch);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "client/core/events.h"
+#include "proto/model/gone_notice.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/narration.h"
@@ -42,13 +43,18 @@ void stream_deinit(struct stream *stream)
     free(stream->positions);
     stream->positions = NULL;
     stream->positions_capacity = 0;
+    free(stream->dues);
+    stream->dues = NULL;
+    stream->dues_capacity = 0;
+    for (unsigned name = 0; name < NAMES_COUNT; name++) {
+        version_vector_deinit(&stream->told[name]);
+    }
 }
 
 void stream_start_over(struct stream *stream)
 {
-    for (uint32_t i = 0; i < stream->positions_capacity; i++) {
-        stream->positions[i] = 0;
-    }
+    stream_deinit(stream);
+    stream->fresh_ns = 0;
     stream->last = (struct event_id){0};
 }
 
@@ -60,6 +66,44 @@ void stream_pass(struct stream *stream, const struct version_vector *vector)
         uint32_t index = history_event_above(history_strand(&stream->world->history, actor),
                                              vector->entries[i].counter);
         *position = index > *position ? index : *position;
+    }
+}
+
+void stream_take_notice(struct stream *stream, const struct gone_notice *notice)
+{
+    struct version_vector up_to = {0};
+    struct bytes rest = notice->up_to;
+    uint32_t names = names_matching(&(struct filter_entry){.text = notice->names});
+    memory_must(version_vector_decode(&rest, &up_to));
+    for (unsigned name = 0; name < NAMES_COUNT; name++) {
+        if ((names >> name & 1) || (notice->flags & GONE_SEVERAL)) {
+            memory_must(version_vector_merge(&stream->told[name], &up_to));
+        }
+    }
+    version_vector_deinit(&up_to);
+}
+
+static bool may_be_left_out(const struct stream *stream, uint16_t actor,
+                            const struct history_event *event)
+{
+    if (!wanted_has(stream->wanted, event)) {
+        return true;
+    }
+    return event->removed_ns > 0 &&
+           (event->removed_ns <= stream->fresh_ns ||
+            event->counter <= version_vector_get(&stream->told[event->name], actor));
+}
+
+// Passes the removed events that may be left out before the one that has come.
+static void pass_removed(struct stream *stream, struct event_id id)
+{
+    const struct history_event *next;
+    while ((next = stream_next(stream, id.actor)) && next->counter < id.counter &&
+           may_be_left_out(stream, id.actor, next)) {
+        if (next->removed_ns > stream->fresh_ns) {
+            world_note(stream->world, RARE_GONE_PASSED);
+        }
+        (*position_of(stream, id.actor))++;
     }
 }
 
@@ -77,7 +121,15 @@ const struct history_event *stream_next(struct stream *stream, uint16_t actor)
 const struct history_event *stream_due(struct stream *stream, uint16_t actor)
 {
     const struct history_strand *strand = history_strand(&stream->world->history, actor);
-    const struct history_event *next = stream_next(stream, actor);
+    (void)stream_next(stream, actor);
+    stream->dues =
+        memory_grow(stream->dues, &stream->dues_capacity, actor + 1U, sizeof *stream->dues);
+    uint32_t *due = &stream->dues[actor];
+    *due = *due > stream->positions[actor] ? *due : stream->positions[actor];
+    while (*due < strand->events_count && may_be_left_out(stream, actor, &strand->events[*due])) {
+        (*due)++;
+    }
+    const struct history_event *next = *due < strand->events_count ? &strand->events[*due] : NULL;
     bool is_lost = next && strand->is_lossy && next->counter > machines_hold(stream->world, actor);
     return is_lost ? NULL : next;
 }
@@ -116,6 +168,7 @@ static void check_stable(struct stream *stream, struct event_id id)
 void stream_take(struct stream *stream, const struct received_event *event)
 {
     struct world *world = stream->world;
+    pass_removed(stream, event->id);
     const struct history_event *next = stream_next(stream, event->id.actor);
     char wanted[200];
     if (!next || event->id.counter < next->counter) {
@@ -129,15 +182,23 @@ void stream_take(struct stream *stream, const struct received_event *event)
     } else if (event->id.counter > next->counter) {
         wanted_describe(stream->wanted, wanted, sizeof wanted);
         world_violation(world, "subscription",
-                        "%s at m%u misses event %" PRIu64 ".%u (%s): it gets %" PRIu64
+                        "%s at m%u misses event %" PRIu64 ".%u (%s%s): it gets %" PRIu64
                         ".%u, a later one of the same actor; it wants %s",
                         stream->who, stream->machine, next->counter, event->id.actor,
-                        HISTORY_NAMES[next->name], event->id.counter, event->id.actor, wanted);
+                        HISTORY_NAMES[next->name],
+                        next->removed_ns > 0 ? ", removed without a notice" : "", event->id.counter,
+                        event->id.actor, wanted);
     } else if (!event_is_known(next, event->timestamp_ms, &event->fields)) {
         world_violation(world, "identity",
                         "%s at m%u gets another event as %" PRIu64 ".%u than was issued",
                         stream->who, stream->machine, event->id.counter, event->id.actor);
     } else {
+        const struct serving serving = {.machine = stream->machine,
+                                        .host = stream->machine,
+                                        .asked_ns = stream->asked_ns,
+                                        .is_held_up = stream->is_held_up,
+                                        .who = stream->who};
+        removal_book_check_served(world, &serving, event->id.actor, next);
         (*position_of(stream, event->id.actor))++;
         if (world_is_told(world)) {
             narrate_events(world, event->id, event->id.counter, "comes to %s at m%u", stream->who,
@@ -157,8 +218,9 @@ void stream_check_cursor(struct stream *stream, const struct version_vector *cur
         if (next && next->counter <= entry.counter) {
             world_violation(stream->world, "subscription",
                             "the cursor of %s at m%u covers event %" PRIu64
-                            ".%u, which did not come",
-                            stream->who, stream->machine, next->counter, entry.actor);
+                            ".%u, which did not come%s",
+                            stream->who, stream->machine, next->counter, entry.actor,
+                            next->removed_ns > 0 ? ", and was removed without a notice" : "");
         }
     }
 }

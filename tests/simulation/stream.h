@@ -7,6 +7,7 @@
 #include "tests/simulation/wanted.h"
 #include "tests/simulation/world.h"
 
+struct gone_notice;
 struct received_event;
 
 struct stream {
@@ -16,6 +17,12 @@ struct stream {
     unsigned machine;    // where it is connected
     uint32_t *positions; // by actor: index of the next event of the strand that did not come yet
     uint32_t positions_capacity;
+    uint32_t *dues; // by actor: no event from its position up to this index must come
+    uint32_t dues_capacity;
+    int64_t asked_ns;                        // when the current request was sent
+    bool is_held_up;                         // its client has paused since then
+    int64_t fresh_ns;                        // events that were removed by then need no notice
+    struct version_vector told[NAMES_COUNT]; // the notices of removed events
     bool is_stable;
     struct event_id last; // in stable order
 };
@@ -31,10 +38,13 @@ void stream_start_over(struct stream *stream);
 // All of the vector is behind it. Positions only rise.
 void stream_pass(struct stream *stream, const struct version_vector *vector);
 
+// From now on the removed events that the notice covers need not come.
+void stream_take_notice(struct stream *stream, const struct gone_notice *notice);
+
 // The next event of the strand that is wanted and did not come; NULL: there is none yet. What is
 // lost with a disk may still come, when it was on its way.
 const struct history_event *stream_next(struct stream *stream, uint16_t actor);
-// The same, but only what must come.
+// The same, but only an event that must come. A removed one must, until a notice has covered it.
 const struct history_event *stream_due(struct stream *stream, uint16_t actor);
 
 void stream_take(struct stream *stream, const struct received_event *event);

@@ -6,6 +6,8 @@
 #include "proto/base/limits.h"
 #include "proto/model/peer_message.h"
 #include "proto/wire/frame.h"
+#include "proto/wire/peer_wire.h"
+#include "tests/simulation/branch.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/narration.h"
 
@@ -33,9 +35,47 @@ static uint64_t read_bin_length(const uint8_t *front, size_t at)
                                : load_be32(front + at + 1);
 }
 
-static bool is_watched(const struct world *world, uint8_t kind)
+static bool is_of_voting(const struct world *world, uint8_t kind)
 {
     return world->numbered_count > 0 && (kind == PEER_VOTING || kind == PEER_PROMISES);
+}
+
+static bool may_have_removed(const struct world *world, uint8_t kind)
+{
+    return world->options.forgets && (kind == PEER_CHUNKS || kind == PEER_ANSWER);
+}
+
+static bool is_watched(const struct world *world, uint8_t kind)
+{
+    return is_of_voting(world, kind) || may_have_removed(world, kind);
+}
+
+static void check_sent_chunks(const struct tap *tap, struct world *world, struct bytes frame)
+{
+    const struct serving serving = {
+        .machine = tap->machine, .host = tap->other, .asked_ns = tap->opened_ns, .who = "a peer"};
+    struct peer_scratch scratch = {0};
+    struct peer_message message;
+    struct reason reason;
+    struct chunk_header header;
+    struct bytes chunk;
+    if (tap->machine >= world->machines_count || tap->other >= world->machines_count) {
+        return;
+    }
+    memory_must(peer_decode(frame, &scratch, &message, &reason));
+    struct bytes rest = message.kind == PEER_CHUNKS ? message.chunks.chunks : message.answer.chunk;
+    while (rest.length > 0 && chunk_next(&rest, &header, &chunk) == 0) {
+        const struct history_strand *strand =
+            branch_strand(world->machines[tap->machine], header.actor);
+        uint32_t first = history_event_above(strand, header.first - 1);
+        for (uint32_t i = 0; i < header.count && first + i < strand->events_count; i++) {
+            if (!(header.gone >> i & 1)) {
+                removal_book_check_served(world, &serving, header.actor,
+                                          &strand->events[first + i]);
+            }
+        }
+    }
+    peer_scratch_deinit(&scratch);
 }
 
 static void take_frame(struct tap *tap, struct world *world, const struct tap_stream *stream)
@@ -49,7 +89,10 @@ static void take_frame(struct tap *tap, struct world *world, const struct tap_st
     if (world_is_told(world) && stream == &tap->out) {
         narrate_message(world, tap->machine, tap->other, buffer_bytes(&stream->message));
     }
-    if (stream == &tap->out && is_watched(world, kind)) {
+    if (stream == &tap->out && may_have_removed(world, kind)) {
+        check_sent_chunks(tap, world, buffer_bytes(&stream->message));
+    }
+    if (stream == &tap->out && is_of_voting(world, kind)) {
         voting_watch_message(&world->voting, tap->machine, tap->other,
                              buffer_bytes(&stream->message));
     }
@@ -108,6 +151,7 @@ void tap_deinit(struct tap *tap)
 
 void tap_sends(struct tap *tap, struct world *world, struct bytes bytes)
 {
+    tap->opened_ns = tap->opened_ns > 0 ? tap->opened_ns : world->schedule.now.ns;
     listen(tap, world, &tap->out, bytes);
 }
 

@@ -1,4 +1,5 @@
-// Listens to one side of a link between members: chunks go out only against credit.
+// Listens to one side of a link between members: chunks go out only against credit, and
+// without removed events.
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -21,8 +22,9 @@ struct tap {
     unsigned other;
     struct tap_stream in;
     struct tap_stream out;
-    uint64_t granted; // beyond the first window
-    uint64_t sent;    // bytes of chunks
+    int64_t opened_ns; // when it first sent something
+    uint64_t granted;  // beyond the first window
+    uint64_t sent;     // bytes of chunks
 };
 
 void tap_deinit(struct tap *tap);

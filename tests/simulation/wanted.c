@@ -6,6 +6,7 @@
 
 #include "proto/model/event.h"
 #include "proto/model/glob.h"
+#include "proto/model/ttl.h"
 #include "tests/simulation/memory.h"
 
 static const char *const PATTERNS[] = {"/orders/**", "/orders/eu/*", "/users/?", "/metrics/*",
@@ -94,36 +95,39 @@ void wanted_describe(const struct wanted *wanted, char *text, size_t length)
     }
 }
 
-void event_append_attribute(uint32_t produce, uint32_t place, struct buffer *out)
+void event_append_attribute(uint32_t produce, uint32_t place, uint64_t ttl_ms, struct buffer *out)
 {
     char value = event_attribute(produce, place);
-    if (value != '\0') {
-        const struct attribute attribute = {
-            .key = bytes_of_text(EVENT_ATTRIBUTE),
-            .value = bytes_of(&value, 1),
-            .value_is_text = true,
-        };
-        memory_must(attributes_append(out, &attribute, 1, (struct event_id){0}));
+    const struct attribute attribute = {
+        .key = bytes_of_text(EVENT_ATTRIBUTE),
+        .value = bytes_of(&value, 1),
+        .value_is_text = true,
+    };
+    if (value != '\0' || ttl_ms > 0) {
+        memory_must(
+            attributes_append_ttl(out, &attribute, value != '\0', (struct event_id){0}, ttl_ms));
     }
 }
 
+// The node's own attributes begin with a dollar sign.
 static bool has_attribute(const struct event *event, char value)
 {
-    struct buffer stripped = {0};
-    struct event plain = *event;
-    struct event_number number;
-    struct event_origin origin;
-    if (event_number_of(event, &number) || event_origin_of(event, &origin)) {
-        memory_must(event_append_stripped(&stripped, event));
-        struct bytes rest = buffer_bytes(&stripped);
-        event_next_trusted(&rest, &plain);
+    struct bytes rest = event->attributes;
+    size_t left = 0;
+    unsigned count = 0;
+    memory_must(rest.length > 0 ? attributes_begin(&rest, &left) : 0);
+    for (; left > 0; left--) {
+        struct attribute attribute;
+        memory_must(attributes_next(&rest, &attribute));
+        if (attribute.key.data[0] == '$') {
+            continue;
+        }
+        if (!bytes_equal(attribute.value, bytes_of(&value, 1))) {
+            return false;
+        }
+        count++;
     }
-    struct bytes attributes = plain.attributes;
-    bool has = attributes.length == 0
-                   ? value == '\0'
-                   : value != '\0' && attributes.data[attributes.length - 1] == (uint8_t)value;
-    buffer_deinit(&stripped);
-    return has;
+    return count == (value != '\0');
 }
 
 bool event_is_known(const struct history_event *known, uint64_t timestamp_ms,

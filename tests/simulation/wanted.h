@@ -41,7 +41,7 @@ static inline char event_attribute(uint32_t produce, uint32_t place) // '\0': it
     return number % 2 == 0 ? (char)('a' + number % ATTRIBUTE_VALUES) : '\0';
 }
 
-void event_append_attribute(uint32_t produce, uint32_t place, struct buffer *out);
+void event_append_attribute(uint32_t produce, uint32_t place, uint64_t ttl_ms, struct buffer *out);
 
 static inline bool wanted_has(const struct wanted *wanted, const struct history_event *event)
 {

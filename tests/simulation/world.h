@@ -7,6 +7,7 @@
 #include "tests/simulation/network.h"
 #include "tests/simulation/options.h"
 #include "tests/simulation/rare.h"
+#include "tests/simulation/removal_book.h"
 #include "tests/simulation/schedule.h"
 #include "tests/simulation/series_book.h"
 #include "tests/simulation/voting_watch.h"
@@ -22,6 +23,7 @@ struct tokens;
 struct access_book;
 struct numbered_client;
 struct ambush;
+struct remover;
 
 enum { MESSAGE_KINDS = 128 };
 
@@ -54,7 +56,9 @@ struct world {
     struct series_book series;
     struct voting_watch voting;
     struct ambush *ambush;
-    uint32_t seen; // a bit for each `enum rare` that has occurred
+    struct removal_book removals;
+    struct remover *remover;
+    uint64_t seen; // a bit for each `enum rare` that has occurred
     struct reader *reader;
     struct upkeep *upkeep;
     struct ledger **ledgers; // of durable subscriptions
@@ -85,7 +89,7 @@ void world_trace(struct world *world, const char *what, uint64_t a, uint64_t b, 
 
 static inline void world_note(struct world *world, enum rare situation)
 {
-    world->seen |= 1U << situation;
+    world->seen |= (uint64_t)1 << situation;
 }
 
 static inline struct instant world_after(const struct world *world, int64_t ns)

@@ -14,6 +14,7 @@
 #include "tests/simulation/numbered_client.h"
 #include "tests/simulation/producer.h"
 #include "tests/simulation/reader.h"
+#include "tests/simulation/remover.h"
 #include "tests/simulation/tokens.h"
 #include "tests/simulation/upkeep.h"
 
@@ -44,7 +45,8 @@ struct world *world_new(const struct options *options, bool is_traced)
     for (unsigned i = 0; i < options->consumers; i++) {
         world->consumers[i] = consumer_new(world, i);
     }
-    world->series.world = world->voting.world = world;
+    world->series.world = world->voting.world = world->removals.world = world;
+    world->remover = remover_new(world);
     world->ambush = ambush_new(world);
     world->numbered = memory_new(options->numbered + 1, sizeof *world->numbered);
     world->numbered_count = options->numbered;
@@ -73,6 +75,7 @@ void world_free(struct world *world)
         numbered_client_free(world->numbered[i]);
     }
     reader_free(world->reader);
+    remover_free(world->remover);
     tokens_free(world->tokens);
     upkeep_free(world->upkeep);
     for (unsigned i = 0; i < world->ledgers_count; i++) {
@@ -89,6 +92,7 @@ void world_free(struct world *world)
     }
     ambush_free(world->ambush);
     series_book_deinit(&world->series);
+    removal_book_deinit(&world->removals);
     operations_deinit(&world->operations);
     free(world->numbered);
     admin_free(world->admin);

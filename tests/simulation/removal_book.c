@@ -1,0 +1,307 @@
+// An event is marked as removed as soon as any disk holds a removal that takes it. From then on it
+// may be missing anywhere, and it must be missing at the machines that hold such a removal.
+#include "tests/simulation/removal_book.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "proto/model/glob.h"
+#include "proto/model/subscription_event.h"
+#include "proto/model/ttl.h"
+#include "tests/simulation/branch.h"
+#include "tests/simulation/machine.h"
+#include "tests/simulation/memory.h"
+
+#define LEARNT_NS ((int64_t)1000000)       // a loop learns of a commit within this time
+#define IN_FLIGHT_NS ((int64_t)1000000000) // an undisturbed event arrives within this time
+#define STORED_NS ((int64_t)200000000) // an event that was read is stored again within this time
+
+void removal_book_deinit(struct removal_book *book)
+{
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        removal_deinit(&book->removals[i].removal);
+    }
+    free(book->removals);
+    free(book->policies);
+    free(book->requests);
+}
+
+void removal_book_note_request(struct removal_book *book, const struct request_remove *request)
+{
+    book->requests = memory_grow(book->requests, &book->requests_capacity, book->requests_count + 1,
+                                 sizeof *request);
+    book->requests[book->requests_count++] = *request;
+}
+
+static bool has_prefix(struct bytes name, const char *prefix)
+{
+    return name.length >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
+}
+
+uint32_t names_matching(const struct filter_entry *entry)
+{
+    struct glob *glob = NULL;
+    struct reason reason;
+    uint32_t names = 0;
+    if (has_prefix(entry->text, PARKED_NAMESPACE)) {
+        return 1U << NAME_SYSTEM;
+    }
+    if (!entry->is_exact) {
+        memory_must(glob_compile(entry->text, &glob, &reason));
+    }
+    for (unsigned i = 0; i < NAMES_COUNT; i++) {
+        struct bytes name = bytes_of_text(HISTORY_NAMES[i]);
+        names |= (uint32_t)(glob ? glob_matches(glob, name) : bytes_equal(entry->text, name)) << i;
+    }
+    glob_free(glob);
+    return names;
+}
+
+bool known_removal_takes(const struct known_removal *known, uint16_t actor,
+                         const struct history_event *event)
+{
+    uint64_t due_ms = known->removal.due_ms;
+    return (known->names >> event->name & 1) &&
+           (event->name != NAME_SYSTEM || event->kind == KIND_PARKED) &&
+           (due_ms == 0 || (event->due_ms != 0 && event->due_ms <= due_ms)) &&
+           position_is_done(&known->removal.position, (struct event_id){event->counter, actor});
+}
+
+const struct known_removal *removal_book_find_held(const struct machine *machine, uint16_t actor,
+                                                   const struct history_event *event,
+                                                   int64_t before_ns)
+{
+    const struct removal_book *book = &machine->world->removals;
+    for (uint32_t i = 0; event->removed_ns > 0 && i < book->removals_count; i++) {
+        int64_t held_ns = book->removals[i].held_ns[machine->index];
+        if (held_ns > 0 && held_ns < before_ns &&
+            known_removal_takes(&book->removals[i], actor, event)) {
+            return &book->removals[i];
+        }
+    }
+    return NULL;
+}
+
+// --- New events ----------------------------------------------------------------------------------
+
+static void mark_event(struct world *world, const struct known_removal *known, uint16_t actor,
+                       struct history_event *event)
+{
+    if (!known_removal_takes(known, actor, event)) {
+        return;
+    }
+    event->removed_ns = event->removed_ns > 0 ? event->removed_ns : known->at_ns;
+    event->is_erased |= known->removal.is_erasure;
+    if (event->produce < world->history.produces_count) {
+        world->history.produces[event->produce].removed[event->place / 64] |= (uint64_t)1
+                                                                              << event->place % 64;
+    }
+}
+
+static void mark_strand(struct world *world, const struct known_removal *known,
+                        struct history_strand *strand, uint16_t actor)
+{
+    for (uint32_t i = 0; strand && i < strand->events_count; i++) {
+        mark_event(world, known, actor, &strand->events[i]);
+    }
+}
+
+// A removal on a branch names the ids of that branch, not those of the other machines' copy.
+static void mark_events(struct world *world, const struct known_removal *known,
+                        const struct machine *writer)
+{
+    for (uint32_t actor = 1; actor < world->history.strands_count; actor++) {
+        struct history_strand *strand = world->history.strands[actor];
+        for (uint32_t i = 0; strand && i < strand->events_count; i++) {
+            struct event_id id = {strand->events[i].counter, (uint16_t)actor};
+            if (!known->is_on_branch || !branch_lacks(writer, id)) {
+                mark_event(world, known, id.actor, &strand->events[i]);
+            }
+        }
+    }
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        mark_strand(world, known, world->machines[i]->branch, world->machines[i]->branch_actor);
+    }
+}
+
+static void take_removal(struct removal_book *book, const struct machine *writer,
+                         struct known_removal known, struct bytes data)
+{
+    memory_must(removal_decode(data, &known.removal));
+    known.names = names_matching(&known.removal.names);
+    known.removal.names.text = bytes_of(NULL, 0);
+    known.at_ns = book->world->schedule.now.ns;
+    world_trace(book->world, "removal", known.id.actor, known.id.counter, known.names);
+    removal_check_cause(book, writer, &known);
+    mark_events(book->world, &known, writer);
+    book->removals = memory_grow(book->removals, &book->removals_capacity, book->removals_count + 1,
+                                 sizeof known);
+    book->removals[book->removals_count++] = known;
+}
+
+static void take_policy(struct removal_book *book, struct event_id id, struct bytes data)
+{
+    struct known_policy known = {.id = id};
+    memory_must(policy_next(&data, &known.policy));
+    known.names = names_matching(&(struct filter_entry){.text = known.policy.glob});
+    known.policy.glob = bytes_of(NULL, 0);
+    book->policies = memory_grow(book->policies, &book->policies_capacity, book->policies_count + 1,
+                                 sizeof known);
+    book->policies[book->policies_count++] = known;
+}
+
+static void check_reissued(const struct machine *writer, const struct history_event *again)
+{
+    struct world *world = writer->world;
+    const struct history_strand *strand = branch_strand(writer, again->was.actor);
+    uint32_t index = history_event_above(strand, again->was.counter - 1);
+    int64_t before_ns = world->schedule.now.ns - STORED_NS;
+    if (index == strand->events_count || writer->frozen_until.ns > before_ns) {
+        return;
+    }
+    const struct known_removal *known =
+        removal_book_find_held(writer, again->was.actor, &strand->events[index], before_ns);
+    if (known) {
+        world_violation(world, "removed",
+                        "m%u issues event %" PRIu64 ".%u again, although it holds removal %" PRIu64
+                        ".%u",
+                        writer->index, again->was.counter, again->was.actor, known->id.counter,
+                        known->id.actor);
+    }
+}
+
+static enum event_kind kind_of(const struct event *event)
+{
+    struct subscription_event about;
+    if (bytes_equal(event->name, bytes_of_text(REMOVALS_NAMESPACE))) {
+        return KIND_REMOVAL;
+    }
+    if (has_prefix(event->name, PARKED_NAMESPACE)) {
+        return KIND_PARKED;
+    }
+    bool is_checkpoint = has_prefix(event->name, SUBSCRIPTIONS_NAMESPACE) &&
+                         subscription_event_decode(event->data, &about) == 0 &&
+                         about.kind == SUBSCRIPTION_CHECKPOINT;
+    return is_checkpoint ? KIND_CHECKPOINT : KIND_OTHER;
+}
+
+void removal_book_take(struct removal_book *book, const struct machine *writer,
+                       struct history_strand *strand, uint16_t actor, const struct event *event)
+{
+    struct history_event *added = &strand->events[strand->events_count - 1];
+    struct event_id id = {.counter = added->counter, .actor = actor};
+    added->kind = added->name == NAME_SYSTEM ? kind_of(event) : KIND_OTHER;
+    added->due_ms = event_due_ms(event, added->timestamp_ms);
+    added->length = (uint32_t)event->encoded.length;
+    if (added->kind == KIND_REMOVAL) {
+        added->removal = book->removals_count;
+        take_removal(book, writer,
+                     (struct known_removal){.id = id, .is_on_branch = strand->is_branch},
+                     event->data);
+    } else if (bytes_equal(event->name, bytes_of_text(RETENTION_NAMESPACE))) {
+        take_policy(book, id, event->data);
+    } else if (added->name != NAME_SYSTEM && added->was.actor != 0) {
+        check_reissued(writer, added);
+    }
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        mark_event(book->world, &book->removals[i], actor, added);
+    }
+}
+
+// --- Machines ------------------------------------------------------------------------------------
+
+// Only a later event of the same writer replaces a checkpoint or a removal.
+static bool may_be_superseded(const struct history_strand *strand, uint32_t index)
+{
+    uint8_t kind = strand->events[index].kind;
+    if (kind != KIND_CHECKPOINT && kind != KIND_REMOVAL) {
+        return false;
+    }
+    for (uint32_t i = index + 1; i < strand->events_count; i++) {
+        if (strand->events[i].kind == kind) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void removal_book_check_holes(const struct machine *machine, const struct history_strand *strand,
+                              uint16_t actor, uint32_t chunk, uint64_t gone)
+{
+    const struct history_chunk *known = &strand->chunks[chunk];
+    for (uint32_t i = 0; gone != 0 && !known->is_lost && i <= known->last - known->first; i++) {
+        const struct history_event *event = &strand->events[known->event_first + i];
+        if (!(gone >> i & 1) || event->removed_ns > 0) {
+            continue;
+        }
+        if (may_be_superseded(strand, known->event_first + i)) {
+            world_note(machine->world,
+                       event->kind == KIND_REMOVAL ? RARE_REMOVAL_SWEPT : RARE_CHECKPOINT_SWEPT);
+        } else {
+            world_violation(machine->world, "kept",
+                            "m%u has a hole in place of event %" PRIu64
+                            ".%u, which no removal takes",
+                            machine->index, event->counter, actor);
+        }
+    }
+}
+
+void removal_book_hold(struct removal_book *book, const struct machine *machine,
+                       const struct history_strand *strand, uint16_t actor, uint32_t chunk,
+                       uint64_t gone)
+{
+    const struct history_chunk *known = &strand->chunks[chunk];
+    removal_book_check_holes(machine, strand, actor, chunk, gone);
+    for (uint32_t i = 0; book->removals_count > 0 && i <= known->last - known->first; i++) {
+        const struct history_event *event = &strand->events[known->event_first + i];
+        if (event->kind == KIND_REMOVAL) {
+            book->removals[event->removal].held_ns[machine->index] =
+                gone >> i & 1 ? 0 : book->world->schedule.now.ns;
+        }
+    }
+}
+
+void removal_book_begin_life(struct removal_book *book, const struct machine *machine)
+{
+    const struct version_vector *held = &machine->store->published.vector;
+    bool may_be_clone = book->world->options.cloned_disks && machine->may_have_lost;
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        if (may_be_clone || !version_vector_covers(held, book->removals[i].id)) {
+            book->removals[i].held_ns[machine->index] = 0;
+        }
+    }
+}
+
+// --- Readers -------------------------------------------------------------------------------------
+
+static bool is_undisturbed(struct world *world, unsigned from, unsigned to, int64_t since_ns)
+{
+    const struct path *path = network_path(&world->network, from, to);
+    return world->machines[to]->frozen_until.ns < since_ns && !path->is_blocked &&
+           path->blocked_until.ns < since_ns && path->latency_ns == world->network.sound.latency_ns;
+}
+
+void removal_book_check_served(struct world *world, const struct serving *serving, uint16_t actor,
+                               const struct history_event *event)
+{
+    if (event->removed_ns == 0) {
+        return;
+    }
+    const struct machine *machine = world->machines[serving->machine];
+    int64_t since_ns = world->schedule.now.ns - IN_FLIGHT_NS;
+    int64_t before_ns = serving->asked_ns - LEARNT_NS;
+    if (since_ns > before_ns && !serving->is_held_up &&
+        is_undisturbed(world, serving->machine, serving->host, since_ns) &&
+        is_undisturbed(world, serving->host, serving->machine, since_ns) &&
+        is_undisturbed(world, serving->host, serving->host, since_ns)) {
+        before_ns = since_ns;
+    }
+    const struct known_removal *known = removal_book_find_held(machine, actor, event, before_ns);
+    if (known && machine->frozen_until.ns < before_ns) {
+        world_violation(world, "removed",
+                        "%s gets event %" PRIu64 ".%u from m%u, which has held removal %" PRIu64
+                        ".%u since %.6f s",
+                        serving->who, event->counter, actor, machine->index, known->id.counter,
+                        known->id.actor, (double)known->held_ns[machine->index] / 1e9);
+    }
+}

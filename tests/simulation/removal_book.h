@@ -1,0 +1,91 @@
+// The removals as the observer knows them: which events each one takes, and since when each machine
+// holds it. The model shares only the codec with the server.
+//
+// removal_book.c keeps the model. removal_causes.c checks that each removal has a cause.
+#pragma once
+
+#include "proto/model/policy.h"
+#include "proto/model/removal.h"
+#include "proto/model/request.h"
+#include "tests/simulation/history.h"
+#include "tests/simulation/network.h"
+
+struct machine;
+
+struct known_removal {
+    struct event_id id;
+    struct removal removal; // without its names
+    uint32_t names;         // a bit for each of HISTORY_NAMES; NAME_SYSTEM stands for parked events
+    bool is_on_branch;
+    int64_t at_ns;
+    int64_t held_ns[HOSTS_WITH_PATHS_MAX]; // by machine; 0 if it does not hold the removal
+};
+
+struct known_policy {
+    struct event_id id;
+    struct policy policy; // without its glob
+    uint32_t names;
+};
+
+struct removal_book {
+    struct world *world;
+    struct known_removal *removals;
+    uint32_t removals_count;
+    uint32_t removals_capacity;
+    struct known_policy *policies; // every version, also the deletions
+    uint32_t policies_count;
+    uint32_t policies_capacity;
+    struct request_remove *requests; // all that were sent
+    uint32_t requests_count;
+    uint32_t requests_capacity;
+};
+
+void removal_book_deinit(struct removal_book *book);
+
+void removal_book_note_request(struct removal_book *book, const struct request_remove *request);
+
+// Takes an event that `writer` is the first to hold. It must be the last one of its strand.
+void removal_book_take(struct removal_book *book, const struct machine *writer,
+                       struct history_strand *strand, uint16_t actor, const struct event *event);
+
+// Notes that the machine holds a chunk from now on, without the events in `gone`, and checks that
+// these events may be missing.
+void removal_book_hold(struct removal_book *book, const struct machine *machine,
+                       const struct history_strand *strand, uint16_t actor, uint32_t chunk,
+                       uint64_t gone);
+
+// Checks that the events in `gone` may be missing from the machine's copy of a chunk.
+void removal_book_check_holes(const struct machine *machine, const struct history_strand *strand,
+                              uint16_t actor, uint32_t chunk, uint64_t gone);
+
+// Forgets the removals that a machine's recovered log lacks.
+void removal_book_begin_life(struct removal_book *book, const struct machine *machine);
+
+bool known_removal_takes(const struct known_removal *known, uint16_t actor,
+                         const struct history_event *event);
+
+// Returns a removal that takes the event and that the machine has held since before `before_ns`,
+// or NULL if there is no such removal.
+const struct known_removal *removal_book_find_held(const struct machine *machine, uint16_t actor,
+                                                   const struct history_event *event,
+                                                   int64_t before_ns);
+
+// The way by which an event came from a machine.
+struct serving {
+    unsigned machine;
+    unsigned host;    // of the receiver; a client is on the host of the machine that it asks
+    int64_t asked_ns; // the machine began to serve later than this
+    bool is_held_up;  // the receiver has paused, so only `asked_ns` says when the event left
+    const char *who;
+};
+
+// Fails the run if the machine must have held a removal of the event before it sent the event.
+void removal_book_check_served(struct world *world, const struct serving *serving, uint16_t actor,
+                               const struct history_event *event);
+
+// Returns the bits of the names that a name or a pattern matches, as in struct known_removal.
+uint32_t names_matching(const struct filter_entry *entry);
+
+// Checks a new removal against the requests, policies and clocks, before its events are marked.
+void removal_check_cause(const struct removal_book *book, const struct machine *writer,
+                         const struct known_removal *known);

@@ -1,0 +1,162 @@
+// Each event that a new removal is the first to take needs a cause: a request, a policy that was
+// ever set, a time to live, or the erasure of the original of a parked copy. The rules restate
+// docs/retention.md. Ages count from an event's timestamp to the true time.
+#include <inttypes.h>
+
+#include "tests/simulation/branch.h"
+#include "tests/simulation/machine.h"
+#include "tests/simulation/removal_book.h"
+
+enum {
+    CLOCK_SLACK_MS = 2,  // for rounding
+    CONFIRMED_MS = 3000, // a keeper's pass, and its commit, take less time
+    DAY_MS = 24 * 3600 * 1000,
+};
+
+// The matching events that lie outside a removal.
+struct survivors {
+    uint64_t events;
+    uint64_t bytes;
+};
+
+struct judging {
+    const struct removal_book *book;
+    const struct machine *writer;
+    const struct known_removal *known;
+    uint64_t now_ms; // the highest time that the writer may believe
+    struct survivors survivors;
+};
+
+// A clock that is ahead may be believed only while no linked member has a right one.
+static uint64_t highest_time_ms(const struct machine *writer)
+{
+    const struct world *world = writer->world;
+    int64_t now_ns = world->schedule.now.ns;
+    uint64_t true_ms = world->wall_ms + (uint64_t)(now_ns / 1000000) + CLOCK_SLACK_MS;
+    int64_t since_ns = writer->sweeping.unconfirmed_ns > writer->frozen_until.ns
+                           ? writer->sweeping.unconfirmed_ns
+                           : writer->frozen_until.ns;
+    if (writer->sweeping.ahead_ms == 0 || now_ns > since_ns + (int64_t)CONFIRMED_MS * 1000000) {
+        return true_ms;
+    }
+    // Only after a start can the log's own timestamps confirm a jump of more than a day.
+    bool is_doubted =
+        writer->sweeping.ahead_ms > DAY_MS && writer->sweeping.ahead_life == writer->life;
+    return is_doubted ? true_ms : true_ms + (uint64_t)writer->sweeping.ahead_ms;
+}
+
+static void count_survivors(struct judging *judging, const struct history_strand *strand,
+                            uint16_t actor)
+{
+    for (uint32_t i = 0; i < strand->events_count; i++) {
+        const struct history_event *event = &strand->events[i];
+        // A lost event has no name any more, and may have matched.
+        bool is_lost = event->name == NAME_SYSTEM && event->produce != UINT32_MAX;
+        if (is_lost || ((judging->known->names >> event->name & 1) &&
+                        !known_removal_takes(judging->known, actor, event))) {
+            judging->survivors.events++;
+            judging->survivors.bytes += event->length;
+        }
+    }
+}
+
+static bool is_requested(const struct judging *judging, struct event_id id,
+                         const struct history_event *event)
+{
+    for (uint32_t i = 0; i < judging->book->requests_count; i++) {
+        const struct request_remove *request = &judging->book->requests[i];
+        if (!event_id_is_none(request->event)) {
+            if (event_id_compare(request->event, id) == 0 ||
+                (event->now.actor != 0 && event_id_compare(request->event, event->now) == 0)) {
+                return true;
+            }
+        } else if (bytes_equal(request->name, bytes_of_text(HISTORY_NAMES[event->name])) &&
+                   (event_id_is_none(request->before_id) ||
+                    event_id_compare(id, request->before_id) < 0) &&
+                   (request->before_time_ms == 0 ||
+                    event->timestamp_ms < request->before_time_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_over_limit(const struct judging *judging, const struct known_policy *known,
+                          const struct history_event *event)
+{
+    const struct policy *policy = &known->policy;
+    const struct survivors *survivors = &judging->survivors;
+    if (judging->known->removal.names.is_exact) {
+        return (known->names >> event->name & 1) && policy->last > 0 &&
+               survivors->events >= policy->last;
+    }
+    return known->names == judging->known->names &&
+           ((policy->age_ms > 0 && event->timestamp_ms + policy->age_ms <= judging->now_ms) ||
+            (policy->events > 0 && survivors->events >= policy->events) ||
+            (policy->bytes > 0 && survivors->bytes >= policy->bytes));
+}
+
+static bool has_cause(const struct judging *judging, struct event_id id,
+                      const struct history_event *event)
+{
+    const struct removal_book *book = judging->book;
+    if (event->kind == KIND_PARKED) {
+        const struct history_event *original = history_find(&book->world->history, event->was);
+        world_note(book->world, RARE_PARKED_COPY_ERASED);
+        return original && original->is_erased;
+    }
+    if (judging->known->removal.due_ms != 0) {
+        world_note(book->world, RARE_TTL_ENDED);
+        return event->due_ms <= judging->now_ms;
+    }
+    if (judging->known->removal.is_erasure) {
+        return is_requested(judging, id, event);
+    }
+    for (uint32_t i = 0; i < book->policies_count; i++) {
+        if (is_over_limit(judging, &book->policies[i], event)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void judge_strand(const struct judging *judging, const struct history_strand *strand,
+                         uint16_t actor)
+{
+    const struct known_removal *known = judging->known;
+    for (uint32_t i = 0; i < strand->events_count; i++) {
+        const struct history_event *event = &strand->events[i];
+        struct event_id id = {.counter = event->counter, .actor = actor};
+        if (event->removed_ns == 0 && known_removal_takes(known, actor, event) &&
+            !has_cause(judging, id, event)) {
+            world_violation(
+                judging->book->world, "kept",
+                "event %" PRIu64 ".%u is taken by removal %" PRIu64
+                ".%u of m%u without a cause; %" PRIu64 " events of %" PRIu64 " bytes stay",
+                id.counter, id.actor, known->id.counter, known->id.actor, judging->writer->index,
+                judging->survivors.events, judging->survivors.bytes);
+            return;
+        }
+    }
+}
+
+void removal_check_cause(const struct removal_book *book, const struct machine *writer,
+                         const struct known_removal *known)
+{
+    const struct history *history = &book->world->history;
+    struct judging judging = {
+        .book = book, .writer = writer, .known = known, .now_ms = highest_time_ms(writer)};
+    if (writer->wall_offset_ms > 0 && !known->removal.is_erasure) {
+        world_note(book->world, RARE_KEEPER_CLOCK_AHEAD);
+    }
+    for (uint32_t actor = 1; actor < history->strands_count; actor++) {
+        if (history->strands[actor]) {
+            count_survivors(&judging, branch_strand(writer, (uint16_t)actor), (uint16_t)actor);
+        }
+    }
+    for (uint32_t actor = 1; actor < history->strands_count; actor++) {
+        if (history->strands[actor]) {
+            judge_strand(&judging, branch_strand(writer, (uint16_t)actor), (uint16_t)actor);
+        }
+    }
+}

@@ -1,0 +1,247 @@
+// One request is under way at a time. The answers are not judged, except that the bytes must be
+// gone after an erasure; removal_causes.c judges the removals that the requests cause.
+//
+// Keys and producers are remembered for some minutes only, and a wrong clock can skip these. So a
+// run with wrong clocks removes no numbered or keyed events.
+#include "tests/simulation/remover.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "tests/simulation/checks.h"
+#include "tests/simulation/machine.h"
+#include "tests/simulation/memory.h"
+#include "tests/simulation/plain_client.h"
+
+#define HOUR_MS ((int64_t)3600000)
+
+enum { RANDOM_SALT = 0x4e307e, REQUEST_ID = 2, PATIENCE_MS = 4000, PLAIN_GLOBS = 4 };
+
+// No two of these match the same names. The first PLAIN_GLOBS match no numbered or keyed name.
+static const char *const GLOBS[] = {"/metrics/**", "/orders/*/[12]", "/users/[123]", "/a/**",
+                                    "/orders/**",  "/users/*",       "**",           "/log"};
+
+struct remover {
+    struct plain_client client;
+    struct random random;
+    struct happening next;
+    struct request request;
+    int64_t sent_ns;
+    struct version_vector held; // by the machine when the request was sent
+    uint16_t actor;             // of the machine
+};
+
+static uint64_t below(struct remover *remover, uint64_t bound)
+{
+    return random_below(&remover->random, bound);
+}
+
+static bool spares_numbered(const struct world *world)
+{
+    return world->numbered_count > 0 && (world->options.clock_jumps || world->options.wrong_clock);
+}
+
+static bool may_remove(const struct world *world, unsigned name)
+{
+    return name < NAMES_COUNT &&
+           (!spares_numbered(world) || (name < NAMES_PLAIN && name != NAME_KEYED));
+}
+
+// Returns an event that the machine holds, often a parked one's original; or the none id.
+static struct event_id choose_event(struct remover *remover, const struct machine *machine)
+{
+    const struct version_vector *held = &machine->store->published.vector;
+    if (held->count == 0) {
+        return (struct event_id){0};
+    }
+    struct history *history = &machine->world->history;
+    struct version_entry entry = held->entries[below(remover, held->count)];
+    const struct history_strand *strand = history_strand(history, entry.actor);
+    uint32_t count = history_event_above(strand, entry.counter);
+    if (count == 0) {
+        return (struct event_id){0};
+    }
+    uint32_t index = count - 1 - (uint32_t)below(remover, below(remover, 2) ? count : 1);
+    struct event_id id = {.counter = strand->events[index].counter, .actor = entry.actor};
+    for (uint32_t i = 0; i < count; i++) {
+        if (strand->events[i].kind == KIND_PARKED && strand->events[i].removed_ns == 0) {
+            id = strand->events[i].was;
+        }
+    }
+    const struct history_event *event = history_find(history, id);
+    return event && may_remove(machine->world, event->name) ? id : (struct event_id){0};
+}
+
+static struct request choose_remove(struct remover *remover, const struct machine *machine)
+{
+    const struct world *world = machine->world;
+    struct request request = {.kind = REQUEST_REMOVE};
+    struct event_id id = choose_event(remover, machine);
+    uint64_t kind = below(remover, 10);
+    unsigned name = (unsigned)below(remover, NAMES_COUNT);
+    request.remove.is_now = below(remover, 3) == 0;
+    if (kind < 4 && !event_id_is_none(id)) {
+        request.remove.event = id;
+        return request;
+    }
+    request.remove.name = bytes_of_text(HISTORY_NAMES[may_remove(world, name) ? name : 0]);
+    if (kind == 4) {
+        request.remove.before_id = id;
+    } else if (kind == 5) {
+        request.remove.before_time_ms =
+            world->wall_ms + (uint64_t)(world->schedule.now.ns / 1000000) - below(remover, 3000);
+    }
+    return request;
+}
+
+static struct request choose_retention(struct remover *remover)
+{
+    size_t globs =
+        spares_numbered(remover->client.world) ? PLAIN_GLOBS : sizeof GLOBS / sizeof *GLOBS;
+    struct request request = {.kind = REQUEST_RETENTION};
+    struct policy *policy = &request.retention.policy;
+    uint64_t kind = below(remover, 8);
+    policy->glob = bytes_of_text(GLOBS[below(remover, globs)]);
+    policy->age_ms = kind <= 2 ? 300 + below(remover, 4000) : 0;
+    policy->events = kind == 2 || kind == 3 ? 1 + below(remover, 100) : 0;
+    policy->bytes = kind == 4 ? 1 + below(remover, 5000) : 0;
+    policy->last = kind == 5 ? 1 + below(remover, 10) : 0;
+    request.retention.which = policy_has_limit(policy) ? RETENTION_SET : RETENTION_DELETE;
+    request.retention.is_dry_run = policy_has_limit(policy) && below(remover, 10) == 0;
+    return request;
+}
+
+void remover_send(struct remover *remover, unsigned machine, const struct request *request)
+{
+    struct world *world = remover->client.world;
+    plain_client_close(&remover->client);
+    if (!plain_client_connect(&remover->client, machine)) {
+        return;
+    }
+    remover->request = *request;
+    remover->request.id = REQUEST_ID;
+    remover->sent_ns = world->schedule.now.ns;
+    remover->actor = world->machines[machine]->identity.actor;
+    memory_must(
+        version_vector_copy(&remover->held, &world->machines[machine]->store->published.vector));
+    if (request->kind == REQUEST_REMOVE) {
+        removal_book_note_request(&world->removals, &request->remove);
+    }
+    world_trace(world, request->kind == REQUEST_REMOVE ? "rm" : "retention", machine, 0, 0);
+    plain_client_send(&remover->client, &remover->request);
+}
+
+static void check_answered_erasure(struct remover *remover)
+{
+    struct world *world = remover->client.world;
+    struct machine *machine = world->machines[remover->client.machine];
+    if (machine->life != remover->client.life || !machine->is_up) {
+        return;
+    }
+    // An earlier request that was given up may have written a removal too, but before this one.
+    for (uint32_t i = world->removals.removals_count; i > 0; i--) {
+        const struct known_removal *known = &world->removals.removals[i - 1];
+        if (known->at_ns >= remover->sent_ns && known->id.actor == remover->actor &&
+            known->removal.is_erasure && known->removal.names.is_exact &&
+            !known->removal.is_behind_seals) {
+            check_erased(machine, known, &remover->held);
+            world_note(world, RARE_ERASED_NOW);
+            return;
+        }
+    }
+}
+
+static void on_reply(struct plain_client *client, const struct reply *reply)
+{
+    struct remover *remover = container_of(client, struct remover, client);
+    if (reply->id != REQUEST_ID) {
+        return;
+    }
+    uint32_t code = reply->kind == REPLY_ERROR ? reply->error.code : 0;
+    world_trace(client->world, "remover's answer", client->machine, code, 0);
+    if (code != 0 && client->world->is_traced) {
+        printf("    %.*s\n", (int)reply->error.text.length, reply->error.text.data);
+    }
+    if (code == WIRE_DISK_FULL) {
+        world_violation(client->world, "freed", "m%u refuses to remove events from its full disk",
+                        client->machine);
+    } else if (reply->kind == REPLY_REMOVED && remover->request.remove.is_now) {
+        check_answered_erasure(remover);
+    }
+    plain_client_close(client);
+}
+
+static void on_closed(struct plain_client *client)
+{
+}
+
+static const struct plain_client_ops OPS = {.take = on_reply, .closed = on_closed};
+
+static void disturb(struct remover *remover, struct machine *machine)
+{
+    static const int64_t AHEAD_MS[] = {87600 * HOUR_MS, HOUR_MS};
+    struct world *world = machine->world;
+    if (below(remover, 6) == 0) {
+        uint64_t ms = below(remover, 6000);
+        world_trace(world, "slow sweep", machine->index, ms, 0);
+        machine->sweeping.rests_until = world_after_ms(world, (int64_t)ms);
+    }
+    if (world->options.wrong_clock && below(remover, 5) == 0) {
+        uint64_t kind = below(remover, 6);
+        int64_t ms = kind < 4 ? AHEAD_MS[world->options.seed / 2 % 2] : kind == 4 ? -HOUR_MS : 0;
+        world_trace(world, "wrong clock", world->machines_count - 1,
+                    ms > 0 ? (uint64_t)(ms / HOUR_MS) : 0, ms < 0);
+        machine_set_clock(world->machines[world->machines_count - 1], ms);
+    }
+}
+
+static void on_next(struct happening *happening)
+{
+    struct remover *remover = container_of(happening, struct remover, next);
+    struct world *world = remover->client.world;
+    struct machine *machine = world->machines[below(remover, world->machines_count)];
+    bool is_waiting = plain_client_is_connected(&remover->client) &&
+                      world->schedule.now.ns < remover->sent_ns + (int64_t)PATIENCE_MS * 1000000;
+    disturb(remover, machine);
+    if (!is_waiting && machine->is_up) {
+        struct request request = world->options.policies && below(remover, 4) == 0
+                                     ? choose_retention(remover)
+                                     : choose_remove(remover, machine);
+        remover_send(remover, machine->index, &request);
+    }
+    schedule_set(&world->schedule, happening, world_after_ms(world, (int64_t)below(remover, 800)));
+}
+
+struct remover *remover_new(struct world *world)
+{
+    struct remover *remover = memory_new(1, sizeof *remover);
+    remover->next.happen = on_next;
+    random_init(&remover->random, world->options.seed ^ RANDOM_SALT);
+    plain_client_init(&remover->client, world, &OPS, "remover");
+    return remover;
+}
+
+void remover_free(struct remover *remover)
+{
+    schedule_clear(&remover->client.world->schedule, &remover->next);
+    plain_client_deinit(&remover->client);
+    version_vector_deinit(&remover->held);
+    free(remover);
+}
+
+void remover_start(struct remover *remover)
+{
+    struct world *world = remover->client.world;
+    if (world->options.forgets) {
+        schedule_set(&world->schedule, &remover->next, world_after_ms(world, 500));
+    }
+}
+
+void remover_end(struct remover *remover)
+{
+    struct world *world = remover->client.world;
+    schedule_clear(&world->schedule, &remover->next);
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        world->machines[i]->sweeping.rests_until = world->schedule.now;
+    }
+}
