@@ -30,6 +30,7 @@ model_sources = files(
   'model/filter.c',
   'model/glob.c',
   'model/kept_notice.c',
+  'model/lease.c',
   'model/member_event.c',
   'model/namespace.c',
   'model/namespace_row.c',

@@ -127,6 +127,8 @@ static bool fits(const struct client_subscription *subscription, uint32_t kind)
     case REPLY_STRAND:
     case REPLY_REMOVED:
     case REPLY_RETENTION:
+    case REPLY_TAKEN:
+    case REPLY_SETTLED:
         break;
     }
     return false;

@@ -35,6 +35,8 @@ enum reply_kind {
     REPLY_VERSION = 87,
     REPLY_REMOVED = 88,
     REPLY_RETENTION = 89,
+    REPLY_TAKEN = 90, // slices
+    REPLY_SETTLED = 91,
 };
 
 // Errors on the wire: frozen numbers, never reused (docs/protocol.md).
@@ -208,6 +210,16 @@ struct reply_retention {
     struct bytes rows;          // LIST: policies back to back (policy_next)
 };
 
+// The lease of an event is {generation, holder, the event's id}.
+struct reply_taken {
+    struct event_id generation;
+    uint64_t holder;
+    uint32_t ack_wait_ms;    // the time until the first of these leases ends
+    struct bytes attempts;   // for each slice 4 bytes, big-endian: the attempt of its events
+    struct gone_notice gone; // the names are empty if there is no notice
+    struct bytes slices;     // a session's item has them in its block, which is NULL without events
+};
+
 struct reply {
     uint32_t kind;       // enum reply_kind
     uint64_t id;         // of the request or subscription
@@ -231,6 +243,10 @@ struct reply {
         struct reply_access access;
         struct reply_removed removed;
         struct reply_retention retention;
+        struct reply_taken taken;
+        struct {
+            struct bytes outcomes; // for each lease one byte: enum lease_outcome
+        } settled;
         struct {
             struct bytes entries; // the request named none: what its token may read, one a line;
                                   // empty: everything

@@ -7,6 +7,7 @@
 #include "proto/model/attribute_match.h"
 #include "proto/model/event_id.h"
 #include "proto/model/filter.h"
+#include "proto/model/lease.h"
 #include "proto/model/numbered.h"
 #include "proto/model/policy.h"
 #include "proto/model/subscription_definition.h"
@@ -38,6 +39,8 @@ enum request_kind {
     REQUEST_PAGE = 23,      // numbered events of a namespace, up to a number
     REQUEST_REMOVE = 24,    // an event, or events of a namespace
     REQUEST_RETENTION = 25, // list, set, delete policies
+    REQUEST_TAKE = 26,      // lease events of a durable subscription
+    REQUEST_SETTLE = 27,    // acknowledge, refuse or extend leases
 };
 
 // Features that a client announces in hello; bits.
@@ -238,6 +241,34 @@ struct request_extend {
     bool is_leaving; // it has read nothing else of what is in flight, and wants nothing more
 };
 
+// The session checks the ranges of these fields. It also overwrites `client` and `rights`.
+struct request_take {
+    struct request_after after;
+    struct bytes name;   // of the subscription
+    struct bytes holder; // at most LEASE_HOLDER_NAME_BYTES_MAX; empty: a random name
+    uint32_t events_max; // 1 .. TAKE_EVENTS_MAX
+    uint32_t wait_ms;    // for the first event; at most TAKE_WAIT_MS_MAX
+    struct bytes client; // as in request_attach
+    struct bytes rights; // as in request_attach
+};
+
+enum settle_kind {
+    SETTLE_ACK = 0,
+    SETTLE_NACK = 1, // delay_ms, reason
+    SETTLE_EXTEND = 2,
+    SETTLE_RETURN = 3, // no worker has seen the holder's events: all go back without an attempt
+};
+
+struct request_settle {
+    struct request_after after;
+    struct bytes name; // of the subscription
+    enum settle_kind which;
+    struct bytes leases; // back to back (lease_encode); at most TAKE_EVENTS_MAX
+    uint32_t delay_ms;
+    struct bytes reason; // as in request_nack
+    struct bytes rights; // as in request_attach
+};
+
 enum subscriptions_request_kind {
     SUBSCRIPTIONS_LIST = 0,   // names behind after_name, in byte order
     SUBSCRIPTIONS_SHOW = 1,   // name
@@ -329,5 +360,7 @@ struct request {
         struct request_page page;
         struct request_remove remove;
         struct request_retention retention;
+        struct request_take take;
+        struct request_settle settle;
     };
 };

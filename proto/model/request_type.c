@@ -131,6 +131,16 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
         .name = "retention", .elements = 7, .reply = REPLY_RETENTION,
         .permission = PERMISSION_ADMINISTRATOR, .handler = HANDLER_FIRST_LOOP,
     },
+    [REQUEST_TAKE] = {
+        .name = "take", .elements = 7, .reply = REPLY_TAKEN,
+        .permission = PERMISSION_CLIENT, .handler = HANDLER_NONE,
+        .after_offset = AFTER(take),
+    },
+    [REQUEST_SETTLE] = {
+        .name = "settle", .elements = 7, .reply = REPLY_SETTLED,
+        .permission = PERMISSION_CLIENT, .handler = HANDLER_NONE,
+        .after_offset = AFTER(settle),
+    },
 };
 // clang-format on
 

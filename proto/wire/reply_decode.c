@@ -194,6 +194,19 @@ static void unpack_gone(struct unpack *unpack, struct gone_notice *gone)
     unpack_skip(unpack, more, "gone");
 }
 
+static void unpack_taken(struct unpack *unpack, struct reply_taken *taken)
+{
+    taken->generation = envelope_unpack_event_id(unpack, "generation");
+    taken->holder = unpack_u64(unpack, "holder");
+    taken->ack_wait_ms = unpack_u32(unpack, "ack wait");
+    taken->attempts = unpack_bin(unpack, "attempts");
+    taken->gone = (struct gone_notice){0};
+    if (!unpack_take_nil(unpack)) {
+        unpack_gone(unpack, &taken->gone);
+    }
+    taken->slices = unpack_bin(unpack, "events");
+}
+
 static void unpack_namespaces(struct unpack *unpack, struct reply *reply)
 {
     reply->namespaces.more = unpack_bool(unpack, "more");
@@ -229,7 +242,8 @@ static const char *describe(uint64_t kind, uint32_t *elements_out)
         [REPLY_ACCESS] = {"access", 5},        [REPLY_STRAND] = {"strand", 2},
         [REPLY_NUMBERED] = {"numbered", 9},    [REPLY_BARRIER] = {"barrier", 1},
         [REPLY_VERSION] = {"version", 5},      [REPLY_REMOVED] = {"removed", 6},
-        [REPLY_RETENTION] = {"retention", 6},
+        [REPLY_RETENTION] = {"retention", 6},  [REPLY_TAKEN] = {"taken", 7},
+        [REPLY_SETTLED] = {"settled", 2},
     };
     if (kind >= sizeof KINDS / sizeof KINDS[0]) {
         return NULL;
@@ -238,10 +252,16 @@ static const char *describe(uint64_t kind, uint32_t *elements_out)
     return KINDS[kind].name;
 }
 
-static void unpack_removing(struct unpack *unpack, struct reply *reply)
+static void unpack_other(struct unpack *unpack, struct reply *reply)
 {
     if (reply->kind == REPLY_REMOVED) {
         unpack_removed(unpack, &reply->removed);
+    } else if (reply->kind == REPLY_ACCESS) {
+        unpack_access(unpack, &reply->access);
+    } else if (reply->kind == REPLY_TAKEN) {
+        unpack_taken(unpack, &reply->taken);
+    } else if (reply->kind == REPLY_SETTLED) {
+        reply->settled.outcomes = unpack_bin(unpack, "outcomes");
     } else {
         unpack_retention(unpack, &reply->retention);
     }
@@ -287,11 +307,11 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
         unpack_attached(unpack, &reply->attached);
         return;
     case REPLY_ACCESS:
-        unpack_access(unpack, &reply->access);
-        return;
     case REPLY_REMOVED:
     case REPLY_RETENTION:
-        unpack_removing(unpack, reply);
+    case REPLY_TAKEN:
+    case REPLY_SETTLED:
+        unpack_other(unpack, reply);
         return;
     case REPLY_ACKED:
         reply->acked.count = unpack_u64(unpack, "count");

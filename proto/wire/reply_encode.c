@@ -164,15 +164,43 @@ static void pack_access(struct pack *pack, const struct reply_access *access)
     pack_bin(pack, access->rows);
 }
 
+static void pack_taken_head(struct pack *pack, const struct reply *reply, size_t events_length,
+                            struct buffer *out)
+{
+    const struct reply_taken *taken = &reply->taken;
+    pack_front(pack, reply, 6, out);
+    envelope_pack_event_id(pack, taken->generation);
+    pack_uint(pack, taken->holder);
+    pack_uint(pack, taken->ack_wait_ms);
+    pack_bin(pack, taken->attempts);
+    if (taken->gone.names.length == 0) {
+        pack_nil(pack);
+    } else {
+        pack_gone(pack, &taken->gone);
+    }
+    pack_bin_head(pack, events_length);
+}
+
 static void pack_events_head(struct pack *pack, const struct reply *reply, size_t events_length,
                              struct buffer *out)
 {
+    if (reply->kind == REPLY_TAKEN) {
+        pack_taken_head(pack, reply, events_length, out);
+        return;
+    }
     bool is_assigned = reply->kind == DELIVERY_ASSIGNED || reply->kind == DELIVERY_ASSIGNED_CHUNKS;
     pack_front(pack, reply, is_assigned ? 2 : 1, out);
     if (is_assigned) {
         pack_uint(pack, reply->assigned.attempt);
     }
     pack_bin_head(pack, events_length);
+}
+
+static void pack_events(struct pack *pack, const struct reply *reply, struct bytes events,
+                        struct buffer *out)
+{
+    pack_events_head(pack, reply, events.length, out);
+    pack_raw(pack, events);
 }
 
 static void pack_small(struct pack *pack, const struct reply *reply, struct buffer *out)
@@ -214,6 +242,11 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
         pack_front(pack, reply, 1, out);
         pack_uint(pack, reply->acked.count);
         return;
+    case REPLY_SETTLED:
+        pack_front(pack, reply, 1, out);
+        pack_bin(pack, reply->settled.outcomes);
+        return;
+    case REPLY_TAKEN:
     case REPLY_HELLO:
     case REPLY_PRODUCED:
     case REPLY_EVENTS:
@@ -292,8 +325,7 @@ int reply_encode(const struct reply *reply, struct buffer *out)
     case REPLY_STRAND:
     case DELIVERY_CHUNKS:
     case DELIVERY_SLICES:
-        pack_events_head(&pack, reply, reply->events.length, out);
-        pack_raw(&pack, reply->events);
+        pack_events(&pack, reply, reply->events, out);
         break;
     case REPLY_NAMESPACES:
         pack_namespaces(&pack, reply, out);
@@ -326,9 +358,12 @@ int reply_encode(const struct reply *reply, struct buffer *out)
         break;
     case DELIVERY_ASSIGNED:
     case DELIVERY_ASSIGNED_CHUNKS:
-        pack_events_head(&pack, reply, reply->assigned.slices.length, out);
-        pack_raw(&pack, reply->assigned.slices);
+        pack_events(&pack, reply, reply->assigned.slices, out);
         break;
+    case REPLY_TAKEN:
+        pack_events(&pack, reply, reply->taken.slices, out);
+        break;
+    case REPLY_SETTLED:
     case REPLY_PONG:
     case REPLY_NUMBERED:
     case REPLY_BARRIER:
@@ -348,7 +383,8 @@ int reply_encode_head(const struct reply *reply, size_t events_length, struct bu
 {
     assert(reply->kind == REPLY_EVENTS || reply->kind == REPLY_STRAND ||
            reply->kind == DELIVERY_CHUNKS || reply->kind == DELIVERY_SLICES ||
-           reply->kind == DELIVERY_ASSIGNED || reply->kind == DELIVERY_ASSIGNED_CHUNKS);
+           reply->kind == DELIVERY_ASSIGNED || reply->kind == DELIVERY_ASSIGNED_CHUNKS ||
+           reply->kind == REPLY_TAKEN);
     struct pack pack;
     pack_events_head(&pack, reply, events_length, out);
     return envelope_finish(&pack, events_length);

@@ -551,6 +551,33 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     unpack_durable_options(unpack, NULL, &subscriptions->definition, &subscriptions->start);
 }
 
+static void unpack_take(struct unpack *unpack, struct request_take *take)
+{
+    unpack_after(unpack, &take->after);
+    take->name = unpack_text(unpack, "name");
+    take->holder = unpack_bin(unpack, "holder");
+    take->events_max = unpack_u32(unpack, "number of events");
+    take->wait_ms = unpack_u32(unpack, "wait");
+    take->client = unpack_text(unpack, "the client");
+    take->rights = unpack_bin(unpack, "the client's rights");
+}
+
+static void unpack_settle(struct unpack *unpack, struct request_settle *settle)
+{
+    unpack_after(unpack, &settle->after);
+    settle->name = unpack_text(unpack, "name");
+    uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
+    if (which > SETTLE_RETURN) {
+        unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
+        return;
+    }
+    settle->which = (enum settle_kind)which;
+    settle->leases = unpack_bin(unpack, "leases");
+    settle->delay_ms = unpack_u32(unpack, "delay");
+    settle->reason = unpack_text(unpack, "reason");
+    settle->rights = unpack_bin(unpack, "the client's rights");
+}
+
 static void unpack_access(struct unpack *unpack, struct request_access *access)
 {
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
@@ -612,10 +639,16 @@ static void unpack_strand(struct unpack *unpack, struct request_strand *strand)
 
 // --- All of them -------------------------------------------------------------------------------
 
-static void unpack_removing(struct unpack *unpack, struct request *request)
+static void unpack_other(struct unpack *unpack, struct request *request)
 {
     if (request->kind == REQUEST_REMOVE) {
         unpack_remove(unpack, &request->remove);
+    } else if (request->kind == REQUEST_ACCESS) {
+        unpack_access(unpack, &request->access);
+    } else if (request->kind == REQUEST_TAKE) {
+        unpack_take(unpack, &request->take);
+    } else if (request->kind == REQUEST_SETTLE) {
+        unpack_settle(unpack, &request->settle);
     } else {
         unpack_retention(unpack, &request->retention);
     }
@@ -680,15 +713,15 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
     case REQUEST_EXTEND:
         unpack_extend(unpack, &request->extend);
         return;
-    case REQUEST_ACCESS:
-        unpack_access(unpack, &request->access);
-        return;
     case REQUEST_STRAND:
         unpack_strand(unpack, &request->strand);
         return;
+    case REQUEST_ACCESS:
     case REQUEST_REMOVE:
     case REQUEST_RETENTION:
-        unpack_removing(unpack, request);
+    case REQUEST_TAKE:
+    case REQUEST_SETTLE:
+        unpack_other(unpack, request);
         return;
     }
 }

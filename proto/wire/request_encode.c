@@ -482,6 +482,32 @@ static void pack_extend(struct pack *pack, const struct request *request, struct
     pack_bool(pack, extend->is_leaving);
 }
 
+static void pack_take(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    const struct request_take *take = &request->take;
+    pack_envelope(pack, request, out, 0);
+    pack_after(pack, &take->after);
+    pack_text(pack, take->name);
+    pack_bin(pack, take->holder);
+    pack_uint(pack, take->events_max);
+    pack_uint(pack, take->wait_ms);
+    pack_text(pack, take->client);
+    pack_bin(pack, take->rights);
+}
+
+static void pack_settle(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    const struct request_settle *settle = &request->settle;
+    pack_envelope(pack, request, out, 0);
+    pack_after(pack, &settle->after);
+    pack_text(pack, settle->name);
+    pack_uint(pack, settle->which);
+    pack_bin(pack, settle->leases);
+    pack_uint(pack, settle->delay_ms);
+    pack_text(pack, settle->reason);
+    pack_bin(pack, settle->rights);
+}
+
 static void pack_access(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_access *access = &request->access;
@@ -527,10 +553,16 @@ static void pack_retention(struct pack *pack, const struct request *request, str
 
 // --- All of them -------------------------------------------------------------------------------
 
-static void pack_removing(struct pack *pack, const struct request *request, struct buffer *out)
+static void pack_other(struct pack *pack, const struct request *request, struct buffer *out)
 {
     if (request->kind == REQUEST_REMOVE) {
         pack_remove(pack, request, out);
+    } else if (request->kind == REQUEST_ACCESS) {
+        pack_access(pack, request, out);
+    } else if (request->kind == REQUEST_TAKE) {
+        pack_take(pack, request, out);
+    } else if (request->kind == REQUEST_SETTLE) {
+        pack_settle(pack, request, out);
     } else {
         pack_retention(pack, request, out);
     }
@@ -596,15 +628,15 @@ static void pack_request(struct pack *pack, const struct request *request, struc
     case REQUEST_EXTEND:
         pack_extend(pack, request, out);
         break;
-    case REQUEST_ACCESS:
-        pack_access(pack, request, out);
-        break;
     case REQUEST_STRAND:
         pack_strand(pack, request, out);
         break;
+    case REQUEST_ACCESS:
     case REQUEST_REMOVE:
     case REQUEST_RETENTION:
-        pack_removing(pack, request, out);
+    case REQUEST_TAKE:
+    case REQUEST_SETTLE:
+        pack_other(pack, request, out);
     }
 }
 

@@ -135,6 +135,11 @@ static size_t views_length(const struct reply *reply)
         return reply->removed.text.length + reply->removed.unreached.length;
     case REPLY_RETENTION:
         return reply->retention.text.length + reply->retention.rows.length;
+    case REPLY_TAKEN:
+        return reply->taken.attempts.length + reply->taken.gone.names.length +
+               reply->taken.gone.up_to.length;
+    case REPLY_SETTLED:
+        return reply->settled.outcomes.length;
     case DELIVERY_MARK:
         return reply->mark.kind == MARK_GONE
                    ? reply->mark.gone.names.length + reply->mark.gone.up_to.length
@@ -165,7 +170,8 @@ static bool has_events(const struct reply *reply)
 {
     return reply->kind == REPLY_EVENTS || reply->kind == REPLY_STRAND ||
            reply->kind == DELIVERY_CHUNKS || reply->kind == DELIVERY_SLICES ||
-           reply->kind == DELIVERY_ASSIGNED || reply->kind == DELIVERY_ASSIGNED_CHUNKS;
+           reply->kind == DELIVERY_ASSIGNED || reply->kind == DELIVERY_ASSIGNED_CHUNKS ||
+           reply->kind == REPLY_TAKEN;
 }
 
 static int send_item(struct native *native, const struct session_item *item)

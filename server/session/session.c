@@ -81,6 +81,8 @@ static void answer_release(struct answer *answer)
     case REPLY_ACCESS:
     case REPLY_REMOVED:
     case REPLY_RETENTION:
+    case REPLY_TAKEN:
+    case REPLY_SETTLED:
         letter_free(answer->letter);
         break;
     case REPLY_HELLO:
@@ -472,6 +474,8 @@ static void fill_head(struct session *session, struct session_item *item)
     case REPLY_ACCESS:
     case REPLY_REMOVED:
     case REPLY_RETENTION:
+    case REPLY_TAKEN:
+    case REPLY_SETTLED:
         letter_fill(answer->letter, 0, head);
         return;
     case REPLY_ERROR:

@@ -337,6 +337,8 @@ static void record_stream(struct stream *stream, const struct session_item *item
     case REPLY_STRAND:
     case REPLY_REMOVED:
     case REPLY_RETENTION:
+    case REPLY_TAKEN:
+    case REPLY_SETTLED:
     case DELIVERY_ASSIGNED:
     case DELIVERY_ASSIGNED_CHUNKS:
         break;

@@ -286,6 +286,41 @@ static void assert_same_removing(const struct request *a, const struct request *
     }
 }
 
+static void assert_same_take(const struct request_take *a, const struct request_take *b)
+{
+    assert_same_after(&a->after, &b->after);
+    assert_same_bytes(a->name, b->name);
+    assert_same_bytes(a->holder, b->holder);
+    ck_assert_uint_eq(a->events_max, b->events_max);
+    ck_assert_uint_eq(a->wait_ms, b->wait_ms);
+    assert_same_bytes(a->client, b->client);
+    assert_same_bytes(a->rights, b->rights);
+}
+
+static void assert_same_settle(const struct request_settle *a, const struct request_settle *b)
+{
+    assert_same_after(&a->after, &b->after);
+    assert_same_bytes(a->name, b->name);
+    ck_assert_int_eq(a->which, b->which);
+    assert_same_bytes(a->leases, b->leases);
+    ck_assert_uint_eq(a->delay_ms, b->delay_ms);
+    assert_same_bytes(a->reason, b->reason);
+    assert_same_bytes(a->rights, b->rights);
+}
+
+static void assert_same_other(const struct request *a, const struct request *b)
+{
+    if (a->kind == REQUEST_TAKE) {
+        assert_same_take(&a->take, &b->take);
+    } else if (a->kind == REQUEST_ACCESS) {
+        assert_same_access_request(&a->access, &b->access);
+    } else if (a->kind == REQUEST_SETTLE) {
+        assert_same_settle(&a->settle, &b->settle);
+    } else {
+        assert_same_removing(a, b);
+    }
+}
+
 static void assert_same_fields(const struct request *a, const struct request *b)
 {
     switch (a->kind) {
@@ -336,9 +371,6 @@ static void assert_same_fields(const struct request *a, const struct request *b)
     case REQUEST_EXTEND:
         assert_same_extend(&a->extend, &b->extend);
         return;
-    case REQUEST_ACCESS:
-        assert_same_access_request(&a->access, &b->access);
-        return;
     case REQUEST_NUMBERED:
         assert_same_numbered(&a->numbered, &b->numbered);
         return;
@@ -351,9 +383,12 @@ static void assert_same_fields(const struct request *a, const struct request *b)
     case REQUEST_STRAND:
         assert_same_strand(&a->strand, &b->strand);
         return;
+    case REQUEST_ACCESS:
     case REQUEST_REMOVE:
     case REQUEST_RETENTION:
-        assert_same_removing(a, b);
+    case REQUEST_TAKE:
+    case REQUEST_SETTLE:
+        assert_same_other(a, b);
         return;
     }
 }
@@ -527,10 +562,26 @@ static void assert_same_namespaces_reply(const struct reply *a, const struct rep
     ck_assert_int_eq(a->namespaces.more, b->namespaces.more);
 }
 
-static void assert_same_removing_reply(const struct reply *a, const struct reply *b)
+static void assert_same_taken(const struct reply_taken *a, const struct reply_taken *b)
+{
+    assert_same_id(a->generation, b->generation);
+    ck_assert_uint_eq(a->holder, b->holder);
+    ck_assert_uint_eq(a->ack_wait_ms, b->ack_wait_ms);
+    assert_same_bytes(a->attempts, b->attempts);
+    assert_same_gone(&a->gone, &b->gone);
+    assert_same_bytes(a->slices, b->slices);
+}
+
+static void assert_same_other_reply(const struct reply *a, const struct reply *b)
 {
     if (a->kind == REPLY_REMOVED) {
         assert_same_removed_reply(a, b);
+    } else if (a->kind == REPLY_ACCESS) {
+        assert_same_access(&a->access, &b->access);
+    } else if (a->kind == REPLY_TAKEN) {
+        assert_same_taken(&a->taken, &b->taken);
+    } else if (a->kind == REPLY_SETTLED) {
+        assert_same_bytes(a->settled.outcomes, b->settled.outcomes);
     } else {
         assert_same_retention_reply(a, b);
     }
@@ -576,15 +627,15 @@ static void assert_same_reply_fields(const struct reply *a, const struct reply *
     case REPLY_ATTACHED:
         assert_same_attached_reply(a, b);
         return;
+    case REPLY_ACCESS:
     case REPLY_REMOVED:
     case REPLY_RETENTION:
-        assert_same_removing_reply(a, b);
+    case REPLY_TAKEN:
+    case REPLY_SETTLED:
+        assert_same_other_reply(a, b);
         return;
     case REPLY_ACKED:
         ck_assert_uint_eq(a->acked.count, b->acked.count);
-        return;
-    case REPLY_ACCESS:
-        assert_same_access(&a->access, &b->access);
         return;
     case REPLY_SUBSCRIPTIONS:
         assert_same_subscriptions_reply(a, b);

@@ -17,6 +17,7 @@ const enum request_kind REQUEST_KINDS[] = {
     REQUEST_STATUS,        REQUEST_CLUSTER, REQUEST_ATTACH,  REQUEST_ACK,       REQUEST_NACK,
     REQUEST_SUBSCRIPTIONS, REQUEST_EXTEND,  REQUEST_ACCESS,  REQUEST_STRAND,    REQUEST_NUMBERED,
     REQUEST_BARRIER,       REQUEST_VERSION, REQUEST_PAGE,    REQUEST_REMOVE,    REQUEST_RETENTION,
+    REQUEST_TAKE,          REQUEST_SETTLE,
 };
 const size_t REQUEST_KINDS_COUNT = sizeof REQUEST_KINDS / sizeof REQUEST_KINDS[0];
 
@@ -29,7 +30,7 @@ const enum reply_kind REPLY_KINDS[] = {
     REPLY_SUBSCRIPTIONS, DELIVERY_ASSIGNED, DELIVERY_ASSIGNED_CHUNKS,
     REPLY_ACCESS,        REPLY_STRAND,      REPLY_NUMBERED,
     REPLY_BARRIER,       REPLY_VERSION,     REPLY_REMOVED,
-    REPLY_RETENTION,
+    REPLY_RETENTION,     REPLY_TAKEN,       REPLY_SETTLED,
 };
 const size_t REPLY_KINDS_COUNT = sizeof REPLY_KINDS / sizeof REPLY_KINDS[0];
 
@@ -373,10 +374,38 @@ static void sample_retention(struct sample *sample, struct request_retention *re
     retention->is_dry_run = toss(sample);
 }
 
-static void sample_removing(struct sample *sample, struct request *request_out)
+static void sample_take(struct sample *sample, struct request_take *take)
+{
+    take->after = after(sample);
+    take->name = bytes_up_to(sample, 300);
+    take->holder = bytes_up_to(sample, 300);
+    take->events_max = number32(sample);
+    take->wait_ms = number32(sample);
+    take->client = bytes_up_to(sample, 300);
+    take->rights = bytes_up_to(sample, 300);
+}
+
+static void sample_settle(struct sample *sample, struct request_settle *settle)
+{
+    settle->after = after(sample);
+    settle->name = bytes_up_to(sample, 300);
+    settle->which = (enum settle_kind)random_below(&sample->random, SETTLE_RETURN + 1);
+    settle->leases = bytes_up_to(sample, 65536);
+    settle->delay_ms = number32(sample);
+    settle->reason = bytes_up_to(sample, 300);
+    settle->rights = bytes_up_to(sample, 300);
+}
+
+static void sample_other(struct sample *sample, struct request *request_out)
 {
     if (request_out->kind == REQUEST_REMOVE) {
         sample_remove(sample, &request_out->remove);
+    } else if (request_out->kind == REQUEST_ACCESS) {
+        sample_access(sample, &request_out->access);
+    } else if (request_out->kind == REQUEST_TAKE) {
+        sample_take(sample, &request_out->take);
+    } else if (request_out->kind == REQUEST_SETTLE) {
+        sample_settle(sample, &request_out->settle);
     } else {
         sample_retention(sample, &request_out->retention);
     }
@@ -432,9 +461,6 @@ static void sample_fields(struct sample *sample, struct request *request_out)
     case REQUEST_EXTEND:
         sample_extend(sample, &request_out->extend);
         return;
-    case REQUEST_ACCESS:
-        sample_access(sample, &request_out->access);
-        return;
     case REQUEST_NUMBERED:
         sample_numbered(sample, &request_out->numbered);
         return;
@@ -447,9 +473,12 @@ static void sample_fields(struct sample *sample, struct request *request_out)
     case REQUEST_STRAND:
         sample_strand(sample, request_out);
         return;
+    case REQUEST_ACCESS:
     case REQUEST_REMOVE:
     case REQUEST_RETENTION:
-        sample_removing(sample, request_out);
+    case REQUEST_TAKE:
+    case REQUEST_SETTLE:
+        sample_other(sample, request_out);
         return;
     }
 }
@@ -640,10 +669,26 @@ static void sample_mark(struct sample *sample, struct reply *reply_out)
     }
 }
 
-static void sample_removing_reply(struct sample *sample, struct reply *reply_out)
+static void sample_taken(struct sample *sample, struct reply_taken *taken)
+{
+    taken->generation = event_id(sample);
+    taken->holder = number(sample, 64);
+    taken->ack_wait_ms = number32(sample);
+    taken->attempts = bytes_up_to(sample, 300);
+    taken->gone = toss(sample) ? sample_gone(sample) : (struct gone_notice){0};
+    taken->slices = bytes_up_to(sample, 65536);
+}
+
+static void sample_other_reply(struct sample *sample, struct reply *reply_out)
 {
     if (reply_out->kind == REPLY_REMOVED) {
         reply_out->removed = reply_removed(sample);
+    } else if (reply_out->kind == REPLY_ACCESS) {
+        sample_access_reply(sample, &reply_out->access);
+    } else if (reply_out->kind == REPLY_TAKEN) {
+        sample_taken(sample, &reply_out->taken);
+    } else if (reply_out->kind == REPLY_SETTLED) {
+        reply_out->settled.outcomes = bytes_up_to(sample, 300);
     } else {
         reply_out->retention = reply_retention(sample);
     }
@@ -680,9 +725,12 @@ static void sample_reply_fields(struct sample *sample, enum reply_kind kind,
     case REPLY_NAMESPACES:
         sample_namespaces_reply(sample, reply_out);
         return;
+    case REPLY_ACCESS:
     case REPLY_REMOVED:
     case REPLY_RETENTION:
-        sample_removing_reply(sample, reply_out);
+    case REPLY_TAKEN:
+    case REPLY_SETTLED:
+        sample_other_reply(sample, reply_out);
         return;
     case REPLY_STATUS:
         reply_out->status = reply_status(sample);
@@ -695,9 +743,6 @@ static void sample_reply_fields(struct sample *sample, enum reply_kind kind,
         return;
     case REPLY_ACKED:
         reply_out->acked.count = number(sample, 64);
-        return;
-    case REPLY_ACCESS:
-        sample_access_reply(sample, &reply_out->access);
         return;
     case REPLY_SUBSCRIPTIONS:
         sample_subscriptions_reply(sample, reply_out);
