@@ -27,6 +27,7 @@
 
 enum {
     LAST_BYTES_MAX = 16 * MIB, // of the reply to LAST, or one larger event
+    LAST_RESTARTS_MAX = 3,     // after removals; then the reply may have fewer events
     STRAND_BYTES = 1 * MIB,    // about, of a reply to STRAND, or one larger produce
 };
 
@@ -43,6 +44,9 @@ struct query {
     struct filter *filter;        // NULL for GET, STRAND and VERSION
     struct buffer gathered;       // LAST: slices
     size_t gathered_start;        // LAST: what is before it was left out
+    uint64_t gone_serial;         // when the bounds were set
+    uint32_t events_max;          // LAST
+    uint32_t restarts;            // LAST
     struct version_vector before; // PAGE: everything before its first number
     struct buffer name;           // VERSION, PAGE: the namespace
     struct buffer producer;       // VERSION
@@ -119,6 +123,7 @@ static int query_prepare(struct query *query)
     const struct service *service = query->session->service;
     query->read.filter = query->filter ? filter_ref(query->filter) : NULL;
     query->read.ordinal_end = service->ordinal;
+    query->gone_serial = store_port_gone_serial(service->port);
     query->read.slices_only = true;
     query->read.tells_versions = query->kind == REQUEST_NAMESPACES &&
                                  session_takes_numbers(query->session) &&
@@ -360,6 +365,33 @@ static int last_gather(struct query *query)
     return err;
 }
 
+// A removal between the steps may have taken events that the search had counted.
+static bool last_may_be_short(const struct query *query)
+{
+    if (query->kind != REQUEST_LAST || query->restarts == LAST_RESTARTS_MAX ||
+        query->gone_serial == store_port_gone_serial(query->session->service->port)) {
+        return false;
+    }
+    struct bytes rest = buffer_bytes(&query->gathered);
+    struct slice slice;
+    uint64_t events = 0;
+    while (rest.length > 0 && slice_next(&rest, &slice) == 0) {
+        events += slice.count;
+    }
+    return events < query->events_max;
+}
+
+static int last_restart(struct query *query)
+{
+    query->restarts++;
+    query->gathered_start = 0;
+    buffer_clear(&query->gathered);
+    read_deinit(&query->read);
+    read_init(&query->read, READ_LAST);
+    query->read.events_max = query->events_max;
+    return query_prepare(query);
+}
+
 // Positive: the reply is complete.
 static int last_advance(struct query *query)
 {
@@ -376,6 +408,9 @@ static int last_advance(struct query *query)
     int err = last_gather(query);
     if (err || !query->read.done) {
         return err;
+    }
+    if (last_may_be_short(query)) {
+        return last_restart(query);
     }
     bool is_all_gone = query->kind == REQUEST_PAGE && query->gathered.length == 0 &&
                        !query->page.has_skipped && page_first_number(query) > 1;
@@ -569,7 +604,7 @@ static int query_fill(struct query *query, const struct request *request, struct
     }
     if (request->kind == REQUEST_LAST) {
         read_init(&query->read, READ_LAST);
-        query->read.events_max = request->last.events_max;
+        query->read.events_max = query->events_max = request->last.events_max;
         return access_filter(session, request->last.entries, request->last.entries_count, &all,
                              &query->filter, reason);
     }

@@ -146,6 +146,23 @@ START_TEST(an_older_client_gets_an_error_whose_cursor_skips_no_survivor)
 }
 END_TEST
 
+START_TEST(last_is_complete_although_a_removal_comes_between_its_steps)
+{
+    for (unsigned steps = 0; steps < 12; steps++) {
+        struct request request = {.kind = REQUEST_LAST, .id = 1, .last.events_max = 20};
+        begin(0);
+        client_submit(&client, &request);
+        for (unsigned i = 0; i < steps; i++) {
+            node_settle_step(&fixture);
+        }
+        remove_kind0();
+        client_run(&client);
+        ck_assert_uint_eq(client_answer(&client, 1)->events.count, 20);
+        end();
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("service_gone");
@@ -154,5 +171,6 @@ int main(void)
     suite_add(suite, live_blocks_that_wait_are_dropped);
     suite_add(suite, a_subscription_that_has_caught_up_is_not_disturbed);
     suite_add(suite, an_older_client_gets_an_error_whose_cursor_skips_no_survivor);
+    suite_add(suite, last_is_complete_although_a_removal_comes_between_its_steps);
     return check_main(suite);
 }
