@@ -182,14 +182,6 @@ static int chunk_whole(struct store *store, uint16_t actor, uint64_t first)
     return result;
 }
 
-static void unlist_system_chunk(struct store *store, const struct chunk_place *place)
-{
-    uint8_t key[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH] = META_SYSTEM;
-    event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor},
-                        key + SYSTEM_PREFIX_LENGTH);
-    disk_batch_delete(store->commit.batch, LOG_META, bytes_of(key, sizeof key));
-}
-
 // Puts a thin chunk into this record's place, and lists it for the sweep like one from a peer.
 static void put_thin_chunk(struct store *store, struct bytes chunk,
                            const struct strand_record *record)
@@ -216,7 +208,7 @@ static int put_thin_copy(struct store *store, const struct append *append,
     }
     chunk_header_load(chunk.data, &header);
     if (chunk_is_empty(&header)) {
-        unlist_system_chunk(store, place);
+        strand_unlist_system_chunk(store->commit.batch, place);
     }
     put_thin_chunk(store, buffer_bytes(&chunk), &place->record);
     err = ttl_list_add(&store->ttl, store->commit.batch, &header, buffer_bytes(&chunk));
@@ -353,7 +345,7 @@ static int rebuild_put(struct rebuild *rebuild, const struct append *append)
     while (result == 0 && place.first <= range->last) {
         had_events |= !place.record.is_empty;
         strand_delete_chunk(store->commit.batch, &place);
-        unlist_system_chunk(store, &place);
+        strand_unlist_system_chunk(store->commit.batch, &place);
         disk_iterator_next(rebuild->strands);
         result = strand_at(rebuild->strands, range->actor, &place);
     }

@@ -308,6 +308,8 @@ enum { STRAND_NONE = 1 };
 // Puts the chunk, its strand record and its arrival into the batch, and lists a system chunk.
 void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *header,
                       struct bytes chunk, uint64_t timestamp_ms_max, uint64_t ordinal);
+// Takes the chunk off the list of system chunks, if it is there.
+void strand_unlist_system_chunk(struct disk_batch *batch, const struct chunk_place *place);
 // Deletes the chunk, its strand record and its arrival.
 void strand_delete_chunk(struct disk_batch *batch, const struct chunk_place *place);
 

@@ -68,6 +68,14 @@ void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *heade
     }
 }
 
+void strand_unlist_system_chunk(struct disk_batch *batch, const struct chunk_place *place)
+{
+    uint8_t key[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH] = META_SYSTEM;
+    event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor},
+                        key + SYSTEM_PREFIX_LENGTH);
+    disk_batch_delete(batch, LOG_META, bytes_of(key, sizeof key));
+}
+
 void strand_delete_chunk(struct disk_batch *batch, const struct chunk_place *place)
 {
     uint8_t key[EVENT_ID_KEY_LENGTH];

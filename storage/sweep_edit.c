@@ -183,9 +183,7 @@ static void delete_chunk(struct sweep_edit *edit, const struct loaded_chunk *chu
     edit->ledger.tombstones++;
     strand_delete_chunk(edit->batch, &chunk->place);
     if (chunk->header.flags & CHUNK_HAS_SYSTEM) {
-        uint8_t key[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH] = META_SYSTEM;
-        event_id_encode_key(id_of(&chunk->place), key + SYSTEM_PREFIX_LENGTH);
-        disk_batch_delete(edit->batch, LOG_META, bytes_of(key, sizeof key));
+        strand_unlist_system_chunk(edit->batch, &chunk->place);
     }
 }
 
