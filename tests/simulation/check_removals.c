@@ -277,6 +277,20 @@ void check_swept(struct world *world)
 
 // --- A full disk ---------------------------------------------------------------------------------
 
+static bool add_length(void *context, unsigned family, struct bytes value)
+{
+    *(uint64_t *)context += value.length;
+    return false;
+}
+
+// Includes the replaced values that are not compacted yet.
+static uint64_t log_bytes(const struct machine *machine)
+{
+    uint64_t bytes = 0;
+    (void)disk_medium_search(machine->log_medium, add_length, &bytes);
+    return bytes;
+}
+
 // The disk stays full until the log has shrunk. Meanwhile the node refuses the others' removals.
 static void check_frees_itself(struct world *world)
 {
@@ -289,19 +303,18 @@ static void check_frees_itself(struct world *world)
             FREED_EVENTS_MIN + LIMIT_SLACK_EVENTS) {
         return;
     }
-    uint64_t used = disk_used_bytes(machine->log);
+    uint64_t used = log_bytes(machine);
     world_trace(world, "disk full", machine->index, used, 0);
     disk_medium_set_free(machine->log_medium, machine->store->config.reserve_bytes / 2);
     world_pass(world, POLL_MS);
     remover_send(world->remover, machine->index, &request);
-    for (int64_t ms = 0; world_pass(world, POLL_MS) && disk_used_bytes(machine->log) >= used;
-         ms += POLL_MS) {
+    for (int64_t ms = 0; world_pass(world, POLL_MS) && log_bytes(machine) >= used; ms += POLL_MS) {
         if (ms >= SWEPT_MS) {
             world_violation(
                 world, "freed",
                 "the full disk of m%u has no more room after %d ms: its log had %" PRIu64
                 " bytes, and has %" PRIu64,
-                machine->index, SWEPT_MS, used, disk_used_bytes(machine->log));
+                machine->index, SWEPT_MS, used, log_bytes(machine));
         }
     }
     world_note(world, RARE_FULL_DISK_FREED);
@@ -315,8 +328,7 @@ void check_space_returns(struct world *world)
         return;
     }
     check_erased_in_time(world);
-    // The stubs of numbered events stay for ten minutes, and take more space than these events.
-    if (world->options.policies && world->numbered_count == 0 && !world->violation.check) {
+    if (world->options.policies && world_chance(world, 30) && !world->violation.check) {
         check_frees_itself(world);
     }
 }

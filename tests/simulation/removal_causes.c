@@ -100,14 +100,14 @@ static bool has_cause(const struct judging *judging, struct event_id id,
                       const struct history_event *event)
 {
     const struct removal_book *book = judging->book;
+    if (judging->known->removal.due_ms != 0) {
+        world_note(book->world, RARE_TTL_ENDED);
+        return event->due_ms <= judging->now_ms;
+    }
     if (event->kind == KIND_PARKED) {
         const struct history_event *original = history_find(&book->world->history, event->was);
         world_note(book->world, RARE_PARKED_COPY_ERASED);
         return original && original->is_erased;
-    }
-    if (judging->known->removal.due_ms != 0) {
-        world_note(book->world, RARE_TTL_ENDED);
-        return event->due_ms <= judging->now_ms;
     }
     if (judging->known->removal.is_erasure) {
         return is_requested(judging, id, event);
