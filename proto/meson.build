@@ -107,6 +107,7 @@ text_library = static_library(
     'text/moment.c',
     'text/parse.c',
     'text/status_json.c',
+    'text/subscription_json.c',
   ),
   dependencies: [model, dependency('jansson')],
 )

@@ -12,6 +12,7 @@
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
 #include "proto/text/parse.h"
+#include "proto/text/subscription_json.h"
 
 enum { OPTION_AGE = 0x200, OPTION_EVENTS, OPTION_BYTES, OPTION_LAST, OPTION_DRY_RUN, OPTION_JSON };
 enum { LIMIT_TEXT_SIZE = 32, QUESTION_SIZE = PATTERN_BYTES_MAX + 256 };
@@ -193,18 +194,14 @@ static int print_policy(struct output *output, const struct weir_policy *policy)
 
 static int print_policy_json(struct output *output, const struct weir_policy *policy)
 {
-    static const char *const keys[] = {"age_ms", "events", "bytes", "last"};
-    const uint64_t limits[] = {policy->age_ms, policy->events, policy->bytes, policy->last};
+    const struct policy limits = {.glob = bytes_from(policy->pattern),
+                                  .age_ms = policy->age_ms,
+                                  .events = policy->events,
+                                  .bytes = policy->bytes,
+                                  .last = policy->last};
     struct json_writer to = {.out = &output->buffer};
-    json_write_field(&to, "{\"pattern\":", bytes_from(policy->pattern));
-    for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
-        if (limits[i] != 0) {
-            json_write_format(&to, ",\"%s\":%" PRIu64, keys[i], limits[i]);
-        } else {
-            json_write_format(&to, ",\"%s\":null", keys[i]);
-        }
-    }
-    json_write(&to, "}\n");
+    policy_json_write(&to, &limits);
+    json_write(&to, "\n");
     return to.err;
 }
 

@@ -8,13 +8,9 @@
 
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/status_text.h"
+#include "client-cli/common/views.h"
 #include "proto/text/calendar.h"
-#include "proto/text/json.h"
-
-static struct bytes bytes_of_weir(struct weir_bytes bytes)
-{
-    return bytes_of(bytes.data, bytes.length);
-}
+#include "proto/text/subscription_json.h"
 
 static int seconds(struct output *output, uint64_t ms)
 {
@@ -208,162 +204,106 @@ int subscriptions_print_whole(struct output *output, const struct weir_subscript
 
 // --- JSON --------------------------------------------------------------------------------------
 
-static int json_text(struct output *output, struct weir_bytes value)
+static void convert_definition(const struct weir_definition *from,
+                               struct subscription_definition *to)
 {
-    return weir_is_text(value) ? json_append_string(&output->buffer, bytes_of_weir(value))
-                               : ERR_INVALID;
-}
-
-static int json_texts(struct output *output, const char *key, const char *const *texts,
-                      size_t count)
-{
-    int err = output_text(output, ",\"%s\":[", key);
-    for (size_t i = 0; err == 0 && i < count; i++) {
-        err = i > 0 ? output_text(output, ",") : 0;
-        err = err != 0 ? err : json_text(output, weir_text(texts[i]));
+    static const enum group_key_kind keys[] = {[WEIR_KEY_NONE] = GROUP_KEY_NONE,
+                                               [WEIR_KEY_NAMESPACE] = GROUP_KEY_NAMESPACE,
+                                               [WEIR_KEY_COMPONENTS] = GROUP_KEY_COMPONENTS,
+                                               [WEIR_KEY_ATTRIBUTE] = GROUP_KEY_ATTRIBUTE};
+    *to = (struct subscription_definition){
+        .entries_count = (uint32_t)(from->patterns_count + from->names_count),
+        .attributes_count = (uint32_t)from->attributes_count,
+        .timestamp_min_ms = from->time_min_ms,
+        .is_stable_order = from->order == WEIR_ORDER_STABLE,
+        .is_transient = from->is_transient,
+        .key = keys[from->key],
+        .key_components = from->key_components,
+        .key_attribute = bytes_of_text(from->key_attribute ? from->key_attribute : ""),
+        .concurrency = from->concurrency,
+        .attempts = from->attempts == WEIR_ATTEMPTS_FOR_EVER ? 0 : from->attempts,
+        .ack_wait_ms = from->ack_wait_ms,
+        .checkpoint_every = from->checkpoint_every,
+        .checkpoint_after_ms = from->checkpoint_after_ms,
+        .queue = from->queue,
+    };
+    assert(to->entries_count <= PATTERNS_MAX && to->attributes_count <= ATTRIBUTE_MATCHES_MAX);
+    for (size_t i = 0; i < to->entries_count; i++) {
+        bool is_exact = i >= from->patterns_count;
+        const char *text = is_exact ? from->names[i - from->patterns_count] : from->patterns[i];
+        to->entries[i] = (struct filter_entry){.text = bytes_of_text(text), .is_exact = is_exact};
     }
-    return err != 0 ? err : output_text(output, "]");
-}
-
-static int json_attributes(struct output *output, const struct weir_definition *definition)
-{
-    int err = output_text(output, ",\"attributes\":[");
-    for (size_t i = 0; err == 0 && i < definition->attributes_count; i++) {
-        const struct weir_attribute *attribute = &definition->attributes[i];
-        bool is_text = weir_is_text(attribute->value);
-        err = output_text(output, i > 0 ? ",{\"key\":" : "{\"key\":");
-        err = err != 0 ? err : json_text(output, attribute->key);
-        err = err != 0 ? err : output_text(output, is_text ? ",\"value\":" : ",\"value_base64\":");
-        if (err == 0) {
-            err = is_text ? json_text(output, attribute->value)
-                          : json_append_base64(&output->buffer, bytes_of_weir(attribute->value));
-        }
-        err = err != 0 ? err : output_text(output, "}");
+    for (size_t i = 0; i < to->attributes_count; i++) {
+        to->attributes[i] =
+            (struct attribute_match){.name = bytes_from(from->attributes[i].key),
+                                     .value = bytes_from(from->attributes[i].value)};
     }
-    return err != 0 ? err : output_text(output, "]");
 }
 
-static int json_key(struct output *output, const struct weir_definition *definition)
+static void json_consumers(struct json_writer *to, const struct weir_result *result)
 {
-    if (definition->key != WEIR_KEY_ATTRIBUTE) {
-        int err = output_text(output, ",\"group_key\":\"");
-        err = err != 0 ? err : print_key(output, definition);
-        return err != 0 ? err : output_text(output, "\"");
+    const struct weir_subscription_consumer *from;
+    const char *comma = "";
+    int outcome;
+    json_write(to, ",\"attached\":[");
+    while ((outcome = weir_result_consumer(result, &from)) == 0) {
+        const struct subscription_consumer consumer = {.id = from->number,
+                                                       .actor = from->actor,
+                                                       .in_flight = from->in_flight,
+                                                       .attached_ms = from->attached_ms,
+                                                       .delivered = from->delivered,
+                                                       .acked = from->acked,
+                                                       .client = bytes_from(from->client)};
+        json_write(to, comma);
+        subscription_json_write_consumer(to, &consumer);
+        comma = ",";
     }
-    struct output key = {0};
-    int err = output_text(output, ",\"group_key\":");
-    err = err != 0 ? err : output_text(&key, "attribute:%s", definition->key_attribute);
-    err = err != 0 ? err
-                   : json_text(output, (struct weir_bytes){.data = key.buffer.data,
-                                                           .length = key.buffer.length});
-    buffer_deinit(&key.buffer);
-    return err;
+    json_write(to, "]");
+    if (to->err == 0 && outcome != WEIR_NOTHING) {
+        to->err = outcome;
+    }
 }
 
-static int json_definition(struct output *output, const struct weir_definition *definition)
-{
-    int err = json_texts(output, "patterns", definition->patterns, definition->patterns_count);
-    err = err != 0 ? err : json_texts(output, "names", definition->names, definition->names_count);
-    err = err != 0 ? err : json_attributes(output, definition);
-    if (err == 0 && definition->time_min_ms > 0) {
-        char time[TIMESTAMP_TEXT_LENGTH + 1];
-        timestamp_format(definition->time_min_ms, time);
-        err = output_text(output, ",\"not_before\":\"%s\"", time);
-    } else if (err == 0) {
-        err = output_text(output, ",\"not_before\":null");
-    }
-    err = err != 0 ? err
-                   : output_text(output, ",\"order\":\"%s\"",
-                                 definition->order == WEIR_ORDER_STABLE ? "stable" : "arrival");
-    err = err != 0 ? err : json_key(output, definition);
-    uint32_t attempts = definition->attempts == WEIR_ATTEMPTS_FOR_EVER ? 0 : definition->attempts;
-    return err != 0 ? err
-                    : output_text(output,
-                                  ",\"concurrency\":%" PRIu32 ",\"attempts\":%" PRIu32
-                                  ",\"ack_wait_ms\":%" PRIu32 ",\"checkpoint_every\":%" PRIu32
-                                  ",\"checkpoint_after_ms\":%" PRIu32 ",\"queue\":%" PRIu32
-                                  ",\"transient\":%s",
-                                  definition->concurrency, attempts, definition->ack_wait_ms,
-                                  definition->checkpoint_every, definition->checkpoint_after_ms,
-                                  definition->queue, definition->is_transient ? "true" : "false");
-}
-
-static int json_coordinated(struct output *output, const struct weir_subscription_row *row)
-{
-    if (!row->is_coordinated) {
-        return output_text(
-            output, ",\"lag_ms\":null,\"coordinator\":null,\"consumers\":null,"
-                    "\"in_flight\":null,\"waiting\":null,\"delivered\":null,\"redelivered\":null,"
-                    "\"acknowledged\":null,\"parked\":null");
-    }
-    return output_text(output,
-                       ",\"lag_ms\":%" PRIu64 ",\"coordinator\":%u,\"consumers\":%" PRIu32
-                       ",\"in_flight\":%" PRIu64 ",\"waiting\":%" PRIu64 ",\"delivered\":%" PRIu64
-                       ",\"redelivered\":%" PRIu64 ",\"acknowledged\":%" PRIu64
-                       ",\"parked\":%" PRIu64,
-                       row->lag_ms, row->coordinator, row->consumers, row->in_flight, row->waiting,
-                       row->delivered, row->redelivered, row->acked, row->parked);
-}
-
-static int json_consumers(struct output *output, const struct weir_result *result)
-{
-    const struct weir_subscription_consumer *consumer;
-    int err = output_text(output, ",\"attached\":[");
-    const char *between = "";
-    while (err == 0 && (err = weir_result_consumer(result, &consumer)) == 0) {
-        err = output_text(output, "%s{\"client\":", between);
-        err = err != 0 ? err : json_text(output, consumer->client);
-        err = err != 0 ? err
-                       : output_text(output,
-                                     ",\"number\":%" PRIu64 ",\"actor\":%u,\"in_flight\":%" PRIu32
-                                     ",\"attached_ms\":%" PRIu64 ",\"delivered\":%" PRIu64
-                                     ",\"acknowledged\":%" PRIu64 "}",
-                                     consumer->number, consumer->actor, consumer->in_flight,
-                                     consumer->attached_ms, consumer->delivered, consumer->acked);
-        between = ",";
-    }
-    return err == WEIR_NOTHING ? output_text(output, "]") : err;
-}
-
-static int json_gone(struct output *output, const struct weir_gone *gone)
+static void json_gone(struct json_writer *to, const struct weir_gone *gone)
 {
     if (!gone) {
-        return output_text(output, ",\"gone\":null");
+        json_write(to, ",\"gone\":null");
+        return;
     }
-    struct json_writer to = {.out = &output->buffer};
-    json_write_field(&to, ",\"gone\":{\"names\":", bytes_of_weir(gone->names));
-    json_write_field(&to, ",\"up_to\":", bytes_of_text(gone->up_to));
-    json_write_format(&to, ",\"partial\":%s,\"lost\":%s,\"others\":%s}",
-                      gone->is_partial ? "true" : "false", gone->is_lost ? "true" : "false",
-                      gone->has_others ? "true" : "false");
-    return to.err;
+    json_write(to, ",\"gone\":{");
+    gone_json_write_keys(to, bytes_from(gone->names), bytes_of_text(gone->up_to),
+                         (gone->is_partial ? GONE_PARTLY : 0U) | (gone->is_lost ? GONE_LOST : 0U) |
+                             (gone->has_others ? GONE_SEVERAL : 0U));
+    json_write(to, "}");
 }
 
 int subscriptions_print_json(struct output *output, const struct weir_subscription_row *row,
                              const struct weir_result *result)
 {
-    char generation[WEIR_ID_TEXT_SIZE];
-    char void_last[WEIR_ID_TEXT_SIZE];
-    weir_id_format(row->generation, generation);
-    weir_id_format(row->void_last, void_last);
-    int err = output_text(output, "{\"name\":");
-    err = err != 0 ? err : json_text(output, row->name);
-    err = err != 0 ? err : output_text(output, ",\"generation\":\"%s\"", generation);
-    err = err != 0 ? err : json_definition(output, row->definition);
-    err = err != 0 ? err
-                   : output_text(output,
-                                 ",\"cursor\":\"%s\",\"lag_events\":%" PRIu64
-                                 ",\"void_creations\":%" PRIu32,
-                                 row->cursor, row->lag_events, row->voids);
-    err = err != 0         ? err
-          : row->voids > 0 ? output_text(output, ",\"void_last\":\"%s\"", void_last)
-                           : output_text(output, ",\"void_last\":null");
-    err = err != 0 ? err : json_coordinated(output, row);
-    if (err == 0 && result) {
-        err = json_consumers(output, result);
+    struct json_writer to = {.out = &output->buffer};
+    struct subscription_row converted = {
+        .name = bytes_from(row->name),
+        .generation = id_from(row->generation),
+        .lag_events = row->lag_events,
+        .lag_ms = row->lag_ms,
+        .voids = row->voids,
+        .void_last = id_from(row->void_last),
+        .flags = row->is_coordinated ? SUBSCRIPTION_ROW_COORDINATED : 0,
+        .coordinator = row->coordinator,
+        .consumers = row->consumers,
+        .in_flight = row->in_flight,
+        .waiting = row->waiting,
+        .delivered = row->delivered,
+        .redelivered = row->redelivered,
+        .acked = row->acked,
+        .parked = row->parked,
+    };
+    convert_definition(row->definition, &converted.definition);
+    subscription_json_open(&to, &converted, bytes_of_text(row->cursor));
+    if (result) {
+        json_consumers(&to, result);
+        json_gone(&to, row->gone);
     }
-    if (err == 0 && result) {
-        err = json_gone(output, row->gone);
-    }
-    return err != 0 ? err : output_text(output, "}\n");
+    json_write(&to, "}\n");
+    return to.err;
 }

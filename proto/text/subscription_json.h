@@ -1,0 +1,22 @@
+// Durable subscriptions, notices and policies as JSON, for the command line and HTTP. Callers give
+// cursors as text, because their form differs.
+#pragma once
+
+#include "proto/model/gone_notice.h"
+#include "proto/model/policy.h"
+#include "proto/model/subscription_row.h"
+#include "proto/text/json_writer.h"
+
+// Opens the object of a subscription, and writes all keys but `attached` and `gone`.
+void subscription_json_open(struct json_writer *to, const struct subscription_row *row,
+                            struct bytes cursor_text);
+
+// Writes one element of `attached`.
+void subscription_json_write_consumer(struct json_writer *to,
+                                      const struct subscription_consumer *consumer);
+
+// Writes the keys of a notice, without braces. `flags` are of enum gone_flag.
+void gone_json_write_keys(struct json_writer *to, struct bytes names, struct bytes up_to_text,
+                          uint32_t flags);
+
+void policy_json_write(struct json_writer *to, const struct policy *policy);
