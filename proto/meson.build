@@ -103,6 +103,7 @@ text_library = static_library(
     'text/event_json_plain.c',
     'text/event_text.c',
     'text/json.c',
+    'text/json_members.c',
     'text/json_writer.c',
     'text/moment.c',
     'text/parse.c',

@@ -184,6 +184,7 @@ frontend_sources = files(
   'frontend/http/backwards.c',
   'frontend/http/conditions.c',
   'frontend/http/cursor.c',
+  'frontend/http/definition.c',
   'frontend/http/event.c',
   'frontend/http/gate.c',
   'frontend/http/http.c',
@@ -197,6 +198,7 @@ frontend_sources = files(
   'frontend/http/remove.c',
   'frontend/http/routes.c',
   'frontend/http/stream.c',
+  'frontend/http/subscriptions.c',
   'frontend/http/target.c',
 )
 http_parser = dependency('libllhttp', required: false)

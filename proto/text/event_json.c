@@ -1,4 +1,4 @@
-// The only file that sees jansson. It reads a whole object at once; what is needed is copied out of
+// jansson reads a whole object at once; what is needed is copied out of
 // it into one buffer that has room for all of it from the start, so that views stay where they are.
 // Keys that mean nothing are refused: a misspelt "data" would be an event without data.
 

@@ -241,6 +241,9 @@ const struct denial *access_refuses(const struct session *session, const struct 
         "only administrators may do that: use a token of one, or none on the node's own machine, "
         "as its user or as root"};
     enum request_permission permission = request_type_of(request->kind)->permission;
+    if (request->kind == REQUEST_RETENTION && request->retention.which == RETENTION_LIST) {
+        permission = PERMISSION_UNRESTRICTED;
+    }
     bool is_socket_path = request->kind == REQUEST_ACCESS && request->access.which == ACCESS_SOCKET;
     if (permission == PERMISSION_ANYBODY || (is_socket_path && session->is_local)) {
         return NULL;

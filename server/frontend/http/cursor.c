@@ -3,6 +3,7 @@
 #include "proto/base/base64.h"
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
+#include "proto/text/subscription_json.h"
 #include "server/frontend/http/answer.h"
 
 enum {
@@ -170,6 +171,22 @@ int http_cursor_append(const struct http *http, struct bytes encoded, struct buf
     err = err != 0 ? err : cursor_format(http_cursor_mark(http), &vector, out);
     version_vector_deinit(&vector);
     return err;
+}
+
+void http_notice_write(uint32_t mark, const struct gone_notice *notice, struct json_writer *to)
+{
+    struct version_vector up_to = {0};
+    struct bytes encoded = notice->up_to;
+    struct buffer text = {0};
+    if (to->err == 0) {
+        to->err = version_vector_decode(&encoded, &up_to);
+    }
+    if (to->err == 0) {
+        to->err = cursor_format(mark, &up_to, &text);
+    }
+    gone_json_write_keys(to, notice->names, buffer_bytes(&text), notice->flags);
+    buffer_deinit(&text);
+    version_vector_deinit(&up_to);
 }
 
 int http_cursor_read(struct http *http, const char *parameter, struct bytes text,

@@ -8,6 +8,7 @@
 #pragma once
 
 #include "proto/model/version_vector.h"
+#include "proto/text/json_writer.h"
 #include "server/frontend/http/http.h"
 
 // Which cluster, in the text: 24 bits.
@@ -29,6 +30,9 @@ uint32_t http_cursor_mark(const struct http *http);
 // Appends the text of a cursor as replies have it. ERR_MEMORY, ERR_INVALID.
 int http_cursor_append(const struct http *http, struct bytes encoded,
                        struct buffer *out) MUST_CHECK;
+
+// Writes the keys of a notice about removed events, without braces.
+void http_notice_write(uint32_t mark, const struct gone_notice *notice, struct json_writer *to);
 
 // Appends what a request needs of the parameter's value, encoded. HTTP_ANSWERED: it is no cursor of
 // this cluster, and the client was told so. ERR_MEMORY.

@@ -134,7 +134,8 @@ static int judge_page(struct http *http, struct http_request *request)
 // What a browser asks before a page's request; it sends no token with that.
 static int answer_preflight(struct http *http)
 {
-    http_add_header(http, "Access-Control-Allow-Methods", bytes_of_text("GET, HEAD, POST"));
+    http_add_header(http, "Access-Control-Allow-Methods",
+                    bytes_of_text("GET, HEAD, POST, PUT, DELETE"));
     http_add_header(http, "Access-Control-Allow-Headers", bytes_of_text("Authorization, *"));
     http_add_header(http, "Access-Control-Max-Age", bytes_of_text("7200"));
     http_answer(http, 204, NULL, bytes_of(NULL, 0));
@@ -294,9 +295,9 @@ static int refuse_conditions(struct http *http, const struct http_request *reque
     if (http_route_find(head->verb, request->target.raw_path, &rest) == NULL) {
         return 0; // 404 and 405 take precedence
     }
-    const char *change = head->verb == HTTP_VERB_POST     ? "stored"
-                         : head->verb == HTTP_VERB_DELETE ? "removed"
-                                                          : NULL;
+    const char *change = head->verb == HTTP_VERB_POST || head->verb == HTTP_VERB_PUT ? "stored"
+                         : head->verb == HTTP_VERB_DELETE                            ? "removed"
+                                                                                     : NULL;
     for (unsigned i = 0; i < head->headers_count; i++) {
         const struct http_header *header = &head->headers[i];
         if (is_condition(header->name) && (change != NULL || !allows_full_answer(header))) {

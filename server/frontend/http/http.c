@@ -333,15 +333,15 @@ static int ask_route(struct http *http, struct http_request *request)
     static const struct http_route barrier = {
         .ask = ask_barrier, .take = take_barrier, .end = end_barrier};
     struct bytes path = request->target.raw_path;
-    const char *verbs = http_route_verbs(path);
+    char verbs[HTTP_VERBS_SIZE];
     http->keeps_alive = request->head.keeps_alive && !readiness_is_stopping(http->config.service);
-    if (verbs == NULL) {
+    http->route = http_route_find(request->head.verb, path, &request->rest);
+    if (http->route == NULL && !http_route_verbs(path, verbs)) {
         return http_answer_problem(
             http, &HTTP_NOT_FOUND,
             "there is nothing at this path: events are at /events/NAMESPACE, the state of "
             "the node is at /status");
     }
-    http->route = http_route_find(request->head.verb, path, &request->rest);
     if (http->route == NULL) {
         http_add_header(http, "Allow", bytes_of_text(verbs));
         return http_answer_problem(http, &HTTP_WRONG_METHOD, "this path takes only %s", verbs);

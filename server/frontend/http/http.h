@@ -53,6 +53,9 @@ struct http_route {
     void (*end)(struct http *http);
 
     bool reads_events; // it takes ?linearizable
+
+    // If not NULL, the path continues with one segment, which becomes `rest`, and ends with this.
+    const char *suffix;
 };
 
 struct http {
@@ -96,7 +99,9 @@ struct http {
 // Everything that is answered; the table is in routes.c.
 const struct http_route *http_route_find(enum http_verb verb, struct bytes path,
                                          struct bytes *rest_out);
-const char *http_route_verbs(struct bytes path); // "GET, HEAD"; NULL: there is nothing
+// Lists the methods that the path takes, as in "GET, HEAD". Returns false if there are none.
+enum { HTTP_VERBS_SIZE = 32 };
+bool http_route_verbs(struct bytes path, char verbs_out[HTTP_VERBS_SIZE]);
 
 // gate.c. Whether the request may come in at all, by its head: where it comes from, Host, Origin,
 // its token, for which http->session is made if need be. 0: it may; positive: it is answered.

@@ -1,8 +1,9 @@
-// What a node says of itself: /livez, /readyz, /namespaces, /status, /cluster.
+// What a node says of itself: /livez, /readyz, /namespaces, /status, /cluster, /retention.
 
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/text/subscription_json.h"
 #include "server/frontend/http/info_json.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/parameter.h"
@@ -92,6 +93,41 @@ void http_cluster_take(struct http *http, struct session_item *item)
     }
 }
 
+// --- Retention ---------------------------------------------------------------------------------
+
+int http_retention(struct http *http, struct http_request *asked)
+{
+    const struct request request = {
+        .kind = REQUEST_RETENTION, .id = http->request_id, .retention.which = RETENTION_LIST};
+    int err = http_parameters_end(http, &asked->target);
+    http->note = http_accepts(&asked->head, "application/json");
+    return err != 0 ? err : session_submit(http->session, &request, asked->now);
+}
+
+void http_retention_take(struct http *http, struct session_item *item)
+{
+    const struct reply *reply = &item->head;
+    bool is_document = http->note;
+    if (reply->kind == REPLY_ERROR) {
+        http_answer_error(http, reply->error.code, reply->error.text);
+        return;
+    }
+    if (!http_begin(http, 200, is_document ? "application/json" : "application/x-ndjson")) {
+        return;
+    }
+    struct json_writer to = http_piece(http);
+    json_write(&to, is_document ? "{\"policies\":[" : "");
+    for (struct bytes rows = reply->retention.rows; to.err == 0 && rows.length > 0;) {
+        struct policy policy = {0};
+        to.err = policy_next(&rows, &policy);
+        policy_json_write(&to, &policy);
+        json_write(&to, !is_document ? "\n" : rows.length > 0 ? "," : "");
+    }
+    json_write(&to, is_document ? "]}\n" : "");
+    http_piece_end(http, &to);
+    http_end(http);
+}
+
 // --- Namespaces --------------------------------------------------------------------------------
 
 enum { PAGE_MAX = 64 }; // a page is a piece of the answer
@@ -100,6 +136,7 @@ enum { PAGE_MAX = 64 }; // a page is a piece of the answer
 struct listing {
     struct request request;
     struct buffer pattern; // empty: everything
+    uint64_t left;         // rows that may still be sent
     bool is_array;         // one JSON document, not one a line
 };
 
@@ -127,7 +164,12 @@ int http_namespaces(struct http *http, struct http_request *asked)
     listing->is_array = http_accepts(&asked->head, "application/json");
     int err = pattern != NULL ? buffer_append(&listing->pattern, pattern->value) : 0;
     namespaces->pattern = buffer_bytes(&listing->pattern);
-    namespaces->page_max = PAGE_MAX;
+    const struct http_parameter *after = http_parameter_find(&asked->target, "after");
+    namespaces->after_name = after != NULL ? after->value : bytes_of(NULL, 0);
+    listing->left = UINT64_MAX;
+    err = err != 0 ? err
+                   : http_number_read(http, &asked->target, "limit", 1, INT64_MAX, &listing->left);
+    namespaces->page_max = listing->left < PAGE_MAX ? (uint32_t)listing->left : PAGE_MAX;
     err = err != 0 ? err : http_after_read(http, &asked->target, &cursor, &namespaces->after);
     err = err != 0 ? err : http_parameters_end(http, &asked->target);
     if (err == 0) {
@@ -168,11 +210,14 @@ void http_namespaces_take(struct http *http, struct session_item *item)
                            &to);
         json_write(&to, is_array ? "" : "\n");
         is_first = false;
+        listing->left--;
     }
-    bool has_more = reply->namespaces.more;
+    bool has_more = reply->namespaces.more && listing->left > 0;
     json_write(&to, is_array && !has_more ? "]}\n" : "");
     if (to.err == 0 && has_more) {
         listing->request.namespaces.after_name = row.name;
+        listing->request.namespaces.page_max =
+            listing->left < PAGE_MAX ? (uint32_t)listing->left : PAGE_MAX;
         to.err =
             session_submit(http->session, &listing->request, service_now(http->config.service));
     }

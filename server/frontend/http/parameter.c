@@ -94,6 +94,25 @@ int http_number_read(struct http *http, struct http_target *target, const char *
     return refuse_value(http, parameter, what);
 }
 
+int http_duration_read(struct http *http, struct http_target *target, const char *name,
+                       uint64_t min_ms, uint64_t max_ms, uint64_t *ms_out)
+{
+    char text[VALUE_LENGTH_MAX + 1];
+    char what[96];
+    uint64_t ms;
+    const struct http_parameter *parameter = http_parameter_find(target, name);
+    if (parameter == NULL) {
+        return 0;
+    }
+    if (parse_duration_ms(text_of(parameter->value, text), &ms) && ms >= min_ms && ms <= max_ms) {
+        *ms_out = ms;
+        return 0;
+    }
+    snprintf(what, sizeof what, "a duration like 500ms or 20s, from %" PRIu64 "ms to %" PRIu64 "s",
+             min_ms, max_ms / 1000);
+    return refuse_value(http, parameter, what);
+}
+
 int http_moment_read(struct http *http, struct http_target *target, const char *name,
                      uint64_t *ms_out)
 {
@@ -147,4 +166,68 @@ int http_namespace_read(struct http *http, struct http_request *request, struct 
     int err = http_path_name(path, name, &reason);
     return err == ERR_INVALID ? http_answer_problem(http, &HTTP_BAD_REQUEST, "%s", reason.text)
                               : err;
+}
+
+// --- Parameters in the body --------------------------------------------------------------------
+
+struct body_reading {
+    struct http *http;
+    struct http_target *target;
+    json_member_found *lease_found;
+    void *context;
+};
+
+// The buffer was reserved, so earlier views stay valid.
+static struct bytes keep_text(struct buffer *kept, struct bytes text)
+{
+    uint8_t *at = kept->data + kept->length;
+    memcpy(at, text.data, text.length);
+    kept->length += text.length;
+    return bytes_of(at, text.length);
+}
+
+static int add_member(void *context, struct bytes name, struct bytes value)
+{
+    const struct body_reading *reading = context;
+    struct http_target *target = reading->target;
+    struct buffer *kept = &target->body_text;
+    if (reading->lease_found != NULL && bytes_are(name, "leases")) {
+        return reading->lease_found(reading->context, name, value);
+    }
+    if (target->parameters_count == HTTP_PARAMETERS_MAX ||
+        name.length + value.length > kept->capacity - kept->length) {
+        return http_answer_problem(reading->http, &HTTP_BAD_REQUEST,
+                                   "the body has too many options");
+    }
+    size_t name_at = kept->length;
+    struct http_parameter *parameter = &target->parameters[target->parameters_count++];
+    *parameter = (struct http_parameter){.name = keep_text(kept, name)};
+    for (size_t i = name_at; i < kept->length; i++) {
+        kept->data[i] = kept->data[i] == '_' ? '-' : kept->data[i];
+    }
+    parameter->value = keep_text(kept, value);
+    return 0;
+}
+
+int http_body_parameters_read(struct http *http, struct http_request *request,
+                              json_member_found *lease_found, void *context)
+{
+    enum { NAME_ROOM = 16 }; // a list repeats its name for each value
+    struct body_reading reading = {http, &request->target, lease_found, context};
+    struct reason reason;
+    size_t length = request->body.length;
+    if (length == 0) {
+        return 0;
+    }
+    length = length < JSON_MEMBERS_BYTES_MAX ? length : JSON_MEMBERS_BYTES_MAX;
+    int err = buffer_reserve(&request->target.body_text,
+                             length + (size_t)HTTP_PARAMETERS_MAX * NAME_ROOM);
+    if (err == 0) {
+        err = json_members_read(request->body, add_member, &reading, &reason);
+    }
+    if (err != ERR_INVALID && err != ERR_LIMIT) {
+        return err;
+    }
+    return http_answer_problem(http, err == ERR_LIMIT ? &HTTP_TOO_LARGE : &HTTP_BAD_REQUEST,
+                               "the body: %s", reason.text);
 }

@@ -2,6 +2,7 @@
 // is answered here, with its name: HTTP_ANSWERED then.
 #pragma once
 
+#include "proto/text/json_members.h"
 #include "server/frontend/http/http.h"
 
 // Takes the first of that name behind another one, or of all (NULL). NULL: there is no more.
@@ -24,6 +25,8 @@ int http_flag_read(struct http *http, struct http_target *target, const char *na
                    bool *out) MUST_CHECK;
 int http_number_read(struct http *http, struct http_target *target, const char *name, uint64_t min,
                      uint64_t max, uint64_t *out) MUST_CHECK;
+int http_duration_read(struct http *http, struct http_target *target, const char *name,
+                       uint64_t min_ms, uint64_t max_ms, uint64_t *ms_out) MUST_CHECK;
 int http_moment_read(struct http *http, struct http_target *target, const char *name,
                      uint64_t *ms_out) MUST_CHECK;
 
@@ -34,3 +37,9 @@ int http_after_read(struct http *http, struct http_target *target, struct buffer
 // Appends the one namespace that the path or the parameter `namespace` names, if any. ERR_MEMORY.
 int http_namespace_read(struct http *http, struct http_request *request,
                         struct buffer *name) MUST_CHECK;
+
+// Adds the members of a JSON object in the body to the parameters; an empty body has none. An
+// underscore in a name counts as a dash. The values of a member called `leases` go to `lease_found`
+// instead, if that is not NULL. ERR_MEMORY.
+int http_body_parameters_read(struct http *http, struct http_request *request,
+                              json_member_found *lease_found, void *context) MUST_CHECK;

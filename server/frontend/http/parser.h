@@ -17,6 +17,7 @@ enum http_verb {
     HTTP_VERB_POST,
     HTTP_VERB_OPTIONS,
     HTTP_VERB_DELETE,
+    HTTP_VERB_PUT,
 };
 
 struct http_header {

@@ -1,5 +1,7 @@
 // GET /events: parameters become a subscription, in the words of `weir consume`.
 
+#include "server/frontend/http/read.h"
+
 #include "proto/base/limits.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cursor.h"
@@ -18,6 +20,7 @@ struct reading {
     struct buffer start;
     struct buffer end;
     struct buffer after;
+    uint8_t parent[EVENT_ID_KEY_LENGTH];
     bool is_backwards;
     bool is_over; // the client has all that it asked for
 };
@@ -91,6 +94,51 @@ static int read_order(struct reading *reading)
                    bytes_are(order->value, "arrival")
                ? 0
                : refuse_read(reading, "order: it is arrival or stable");
+}
+
+static int read_selection(struct reading *reading)
+{
+    int err = read_patterns(reading);
+    if (err == 0) {
+        err = read_attributes(reading);
+    }
+    if (err == 0) {
+        err = read_order(reading);
+    }
+    return err != 0 ? err
+                    : http_moment_read(reading->http, reading->target, "not-before",
+                                       &reading->subscribe->timestamp_min_ms);
+}
+
+int http_read_selection(struct http *http, struct http_target *target,
+                        struct request_subscribe *subscribe)
+{
+    return read_selection(
+        &(struct reading){.http = http, .target = target, .subscribe = subscribe});
+}
+
+// The parent is an attribute, whose value is the id's key.
+static int read_parent(struct reading *reading)
+{
+    const struct http_parameter *parent = http_parameter_find(reading->target, "parent");
+    struct request_subscribe *subscribe = reading->subscribe;
+    struct event_id id;
+    struct reason reason;
+    if (parent == NULL) {
+        return 0;
+    }
+    if (event_id_parse(parent->value, &id, &reason) != 0) {
+        return http_answer_problem(reading->http, &HTTP_BAD_PARAMETER, "parent: %s", reason.text);
+    }
+    if (subscribe->attributes_count == ATTRIBUTE_MATCHES_MAX) {
+        return refuse_read(reading, "attr: at most 15 of them together with parent");
+    }
+    event_id_encode_key(id, reading->parent);
+    subscribe->attributes[subscribe->attributes_count++] = (struct attribute_match){
+        .name = bytes_of_text(ATTRIBUTE_PARENT),
+        .value = bytes_of(reading->parent, sizeof reading->parent),
+    };
+    return 0;
 }
 
 // The session's features decide whether removed events cause a mark or an error.
@@ -168,6 +216,15 @@ static int read_start(struct reading *reading)
                : http_number_read(http, target, "last", 1, LAST_EVENTS_MAX, &subscribe->start_last);
 }
 
+int http_read_start(struct http *http, struct http_target *target, struct buffer *cursor,
+                    struct request_subscribe *subscribe)
+{
+    struct reading reading = {.http = http, .target = target, .subscribe = subscribe};
+    int err = read_start(&reading);
+    *cursor = reading.start;
+    return err;
+}
+
 static int end_at_cursor(struct reading *reading, struct bytes text)
 {
     struct request_subscribe *subscribe = reading->subscribe;
@@ -236,11 +293,8 @@ static int read_request(struct reading *reading, struct http_request *asked)
     if (err == 0 && asked->rest.data != NULL) {
         err = read_path(reading, asked->rest);
     }
-    err = err != 0 ? err : read_patterns(reading);
-    err = err != 0 ? err : read_attributes(reading);
-    err = err != 0 ? err : read_order(reading);
-    err =
-        err != 0 ? err : http_moment_read(http, target, "not-before", &subscribe->timestamp_min_ms);
+    err = err != 0 ? err : read_selection(reading);
+    err = err != 0 ? err : read_parent(reading);
     err = err != 0 ? err : http_number_read(http, target, "limit", 1, INT64_MAX, &options->limit);
     err = err != 0 ? err : http_flag_read(http, target, "follow", &options->is_followed);
     err = err != 0 ? err : http_after_read(http, target, &reading->after, &subscribe->after);
@@ -256,8 +310,8 @@ static int read_request(struct reading *reading, struct http_request *asked)
 // Reads from-number and backwards. Reading backwards has no cursors and no filters.
 static int read_numbers(struct reading *reading, const struct http_head *head)
 {
-    static const char *const forwards_only[] = {"follow", "cursors", "from",       "since",
-                                                "last",   "attr",    "not-before", "order"};
+    static const char *const forwards_only[] = {"follow", "cursors",    "from",  "since", "last",
+                                                "attr",   "not-before", "order", "parent"};
     struct http *http = reading->http;
     int err = http_flag_read(http, reading->target, "backwards", &reading->is_backwards);
     if (err != 0) {

@@ -2,6 +2,8 @@
 
 #include "server/frontend/http/routes.h"
 
+#include <stdio.h>
+
 // A path that ends with a slash stands for whatever begins so.
 static const struct http_route routes[] = {
     {"/events", HTTP_VERB_POST, http_produce, http_produce_take, NULL, http_produce_end},
@@ -17,38 +19,72 @@ static const struct http_route routes[] = {
     {"/event/", HTTP_VERB_DELETE, http_remove_event, http_remove_take},
     {"/namespaces", HTTP_VERB_GET, http_namespaces, http_namespaces_take, NULL, http_namespaces_end,
      true},
+    {"/subscriptions", HTTP_VERB_GET, http_subscriptions_list, http_subscriptions_take, NULL,
+     http_subscriptions_end},
+    {"/subscriptions/", HTTP_VERB_GET, http_subscription_show, http_subscriptions_take, NULL,
+     http_subscriptions_end, .suffix = ""},
+    {"/subscriptions/", HTTP_VERB_PUT, http_subscription_create, http_subscriptions_take, NULL,
+     http_subscriptions_end, .suffix = ""},
+    {"/subscriptions/", HTTP_VERB_DELETE, http_subscription_delete, http_subscriptions_take, NULL,
+     http_subscriptions_end, .suffix = ""},
+    {"/subscriptions/", HTTP_VERB_POST, http_subscription_reset, http_subscriptions_take, NULL,
+     http_subscriptions_end, .suffix = "/reset"},
+    {"/retention", HTTP_VERB_GET, http_retention, http_retention_take},
     {"/status", HTTP_VERB_GET, http_status, http_status_take},
     {"/cluster", HTTP_VERB_GET, http_cluster, http_cluster_take},
     {"/livez", HTTP_VERB_GET, http_alive},
     {"/readyz", HTTP_VERB_GET, http_ready},
 };
 
+// Returns whether the route takes the path, and sets the part that the route leaves open.
+static bool route_matches(const struct http_route *route, struct bytes path, struct bytes *rest_out)
+{
+    size_t length = strlen(route->path);
+    bool is_open = route->path[length - 1] == '/' && length > 1;
+    if ((is_open ? path.length < length : path.length != length) ||
+        memcmp(path.data, route->path, length) != 0) {
+        return false;
+    }
+    struct bytes rest = bytes_of(is_open ? path.data + length : NULL, path.length - length);
+    if (route->suffix == NULL) {
+        *rest_out = rest;
+        return true;
+    }
+    const uint8_t *slash = memchr(rest.data, '/', rest.length);
+    size_t segment = slash != NULL ? (size_t)(slash - rest.data) : rest.length;
+    *rest_out = bytes_of(rest.data, segment);
+    return bytes_are(bytes_of(rest.data + segment, rest.length - segment), route->suffix);
+}
+
 const struct http_route *http_route_find(enum http_verb verb, struct bytes path,
                                          struct bytes *rest_out)
 {
     for (size_t i = 0; i < sizeof routes / sizeof *routes; i++) {
         const struct http_route *route = &routes[i];
-        size_t length = strlen(route->path);
-        bool is_open = route->path[length - 1] == '/';
         if (route->verb == (verb == HTTP_VERB_HEAD ? HTTP_VERB_GET : verb) &&
-            (is_open ? path.length >= length : path.length == length) &&
-            memcmp(path.data, route->path, length) == 0) {
-            *rest_out = bytes_of(is_open ? path.data + length : NULL, path.length - length);
+            route_matches(route, path, rest_out)) {
             return route;
         }
     }
     return NULL;
 }
 
-const char *http_route_verbs(struct bytes path)
+bool http_route_verbs(struct bytes path, char verbs_out[HTTP_VERBS_SIZE])
 {
+    static const struct {
+        enum http_verb verb;
+        const char *text;
+    } verbs[] = {{HTTP_VERB_GET, "GET, HEAD"},
+                 {HTTP_VERB_POST, "POST"},
+                 {HTTP_VERB_PUT, "PUT"},
+                 {HTTP_VERB_DELETE, "DELETE"}};
     struct bytes rest;
-    bool has_get = http_route_find(HTTP_VERB_GET, path, &rest) != NULL;
-    bool has_post = http_route_find(HTTP_VERB_POST, path, &rest) != NULL;
-    bool has_delete = http_route_find(HTTP_VERB_DELETE, path, &rest) != NULL;
-    if (!has_get) {
-        return NULL;
+    int length = 0;
+    for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++) {
+        if (http_route_find(verbs[i].verb, path, &rest) != NULL) {
+            length += snprintf(verbs_out + length, (size_t)(HTTP_VERBS_SIZE - length), "%s%s",
+                               length > 0 ? ", " : "", verbs[i].text);
+        }
     }
-    // Every path that takes POST takes DELETE too, and every path takes GET.
-    return has_post ? "GET, HEAD, POST, DELETE" : has_delete ? "GET, HEAD, DELETE" : "GET, HEAD";
+    return length > 0;
 }

@@ -25,7 +25,18 @@ int http_remove_event(struct http *http, struct http_request *request);
 int http_remove_events(struct http *http, struct http_request *request);
 void http_remove_take(struct http *http, struct session_item *item);
 
-// info.c: GET /livez, /readyz, /status, /cluster, /namespaces
+// subscriptions.c: /subscriptions, /subscriptions/NAME and its /reset
+int http_subscriptions_list(struct http *http, struct http_request *request);
+int http_subscription_show(struct http *http, struct http_request *request);
+int http_subscription_create(struct http *http, struct http_request *request);
+int http_subscription_reset(struct http *http, struct http_request *request);
+int http_subscription_delete(struct http *http, struct http_request *request);
+void http_subscriptions_take(struct http *http, struct session_item *item);
+void http_subscriptions_end(struct http *http);
+
+// info.c: GET /livez, /readyz, /status, /cluster, /retention, /namespaces
+int http_retention(struct http *http, struct http_request *request);
+void http_retention_take(struct http *http, struct session_item *item);
 int http_alive(struct http *http, struct http_request *request);
 int http_ready(struct http *http, struct http_request *request);
 int http_status(struct http *http, struct http_request *request);

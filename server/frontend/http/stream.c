@@ -137,27 +137,6 @@ static void put_id(const struct http_stream *stream, struct json_writer *to)
     }
 }
 
-// Writes the keys of a notice, without braces.
-static void put_notice(const struct http_stream *stream, const struct gone_notice *notice,
-                       struct json_writer *to)
-{
-    struct version_vector up_to = {0};
-    struct bytes encoded = notice->up_to;
-    json_write_field(to, "\"names\":", notice->names);
-    json_write(to, ",\"up_to\":\"");
-    if (to->err == 0) {
-        to->err = version_vector_decode(&encoded, &up_to);
-    }
-    if (to->err == 0) {
-        to->err = cursor_format(stream->mark, &up_to, to->out);
-    }
-    json_write_format(to, "\",\"partial\":%s,\"lost\":%s,\"others\":%s",
-                      notice->flags & GONE_PARTLY ? "true" : "false",
-                      notice->flags & GONE_LOST ? "true" : "false",
-                      notice->flags & GONE_SEVERAL ? "true" : "false");
-    version_vector_deinit(&up_to);
-}
-
 static void put_gone(struct http_stream *stream, const struct gone_notice *notice,
                      struct json_writer *to)
 {
@@ -173,7 +152,7 @@ static void put_gone(struct http_stream *stream, const struct gone_notice *notic
         put_id(stream, to);
     }
     json_write(to, is_sse ? "\nevent: gone\ndata: {" : "{\"mark\":\"gone\",");
-    put_notice(stream, notice, to);
+    http_notice_write(stream->mark, notice, to);
     json_write(to, ",");
     put_cursor_key(stream, to);
     json_write(to, is_sse ? "\n" : "");
@@ -195,7 +174,7 @@ static void put_place(struct http_stream *stream, enum place place, struct json_
         json_write(to, place == PLACE_END ? "]," : "\n"); // white space means nothing there
         if (place == PLACE_END && stream->gone.notice.names.length > 0) {
             json_write(to, "\"gone\":{");
-            put_notice(stream, &stream->gone.notice, to);
+            http_notice_write(stream->mark, &stream->gone.notice, to);
             json_write(to, "},");
         }
         if (place == PLACE_END) {

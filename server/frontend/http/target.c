@@ -5,6 +5,7 @@
 void http_target_deinit(struct http_target *target)
 {
     buffer_deinit(&target->text);
+    buffer_deinit(&target->body_text);
 }
 
 static int hex_digit(uint8_t byte)

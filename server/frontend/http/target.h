@@ -14,8 +14,9 @@ struct http_parameter {
 // Owns `text`, which the views point into. Zero-initialised is valid.
 struct http_target {
     struct buffer text;
-    struct bytes host;     // "db1:3000" of "http://db1:3000/events"; data NULL: it names none
-    struct bytes raw_path; // as it came: a view into the request
+    struct buffer body_text; // of parameters that came in the body
+    struct bytes host;       // "db1:3000" of "http://db1:3000/events"; data NULL: it names none
+    struct bytes raw_path;   // as it came: a view into the request
     struct http_parameter parameters[HTTP_PARAMETERS_MAX];
     unsigned parameters_count;
 };

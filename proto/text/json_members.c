@@ -1,0 +1,67 @@
+// jansson needs many times the memory of the text, so the text's length is limited.
+
+#include "proto/text/json_members.h"
+
+#include <jansson.h>
+#include <stdio.h>
+
+static int visit_value(const char *name, json_t *value, json_member_found *found, void *context,
+                       struct reason *reason)
+{
+    char digits[24];
+    struct bytes text;
+    if (json_is_string(value)) {
+        text = bytes_of(json_string_value(value), json_string_length(value));
+    } else if (json_is_integer(value)) {
+        (void)snprintf(digits, sizeof digits, "%" JSON_INTEGER_FORMAT, json_integer_value(value));
+        text = bytes_of_text(digits);
+    } else if (json_is_boolean(value)) {
+        text = bytes_of_text(json_is_true(value) ? "true" : "false");
+    } else {
+        return reason_set(reason, ERR_INVALID,
+                          "%.100s must be a string, a whole number, true or false, or a list of "
+                          "these",
+                          name);
+    }
+    return found(context, bytes_of_text(name), text);
+}
+
+static int visit_object(json_t *object, json_member_found *found, void *context,
+                        struct reason *reason)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach(object, name, value)
+    {
+        bool is_list = json_is_array(value);
+        size_t count = is_list ? json_array_size(value) : !json_is_null(value);
+        for (size_t i = 0; i < count; i++) {
+            int result = visit_value(name, is_list ? json_array_get(value, i) : value, found,
+                                     context, reason);
+            if (result != 0) {
+                return result;
+            }
+        }
+    }
+    return 0;
+}
+
+int json_members_read(struct bytes text, json_member_found *found, void *context,
+                      struct reason *reason)
+{
+    json_error_t error;
+    if (text.length > JSON_MEMBERS_BYTES_MAX) {
+        return reason_set(reason, ERR_LIMIT, "the JSON has %zu bytes, the maximum is %d",
+                          text.length, JSON_MEMBERS_BYTES_MAX);
+    }
+    json_t *object =
+        json_loadb((const char *)text.data, text.length, JSON_REJECT_DUPLICATES, &error);
+    if (!object && json_error_code(&error) == json_error_out_of_memory) {
+        return ERR_MEMORY;
+    }
+    int result = json_is_object(object) ? visit_object(object, found, context, reason)
+                                        : reason_set(reason, ERR_INVALID, "not a JSON object%s%s",
+                                                     object ? "" : ": ", object ? "" : error.text);
+    json_decref(object);
+    return result;
+}

@@ -1,0 +1,117 @@
+// The parameters that a read has too are read by read.c, so that they mean the same.
+
+#include "server/frontend/http/definition.h"
+
+#include "server/frontend/http/answer.h"
+#include "server/frontend/http/parameter.h"
+#include "server/frontend/http/read.h"
+
+int http_start_read(struct http *http, struct http_target *target,
+                    struct http_definition_text *text, struct request_start *start_out)
+{
+    struct request_subscribe subscribe = {0};
+    uint64_t number = 0;
+    bool has_place =
+        http_parameter_find(target, "from") != NULL || http_parameter_find(target, "since") != NULL;
+    int err = http_read_start(http, target, &text->cursor, &subscribe);
+    if (err == 0) {
+        err = http_number_read(http, target, "from-number", 1, SEQUENCE_MAX, &number);
+    }
+    if (err != 0) {
+        return err;
+    }
+    if (subscribe.start == START_LAST || (has_place && number != 0)) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "a subscription starts at one of from, since and from-number");
+    }
+    text->has_start = has_place || number != 0;
+    *start_out = (struct request_start){.kind = number != 0 ? START_AT_NUMBER : subscribe.start,
+                                        .id = subscribe.start_id,
+                                        .cursor = subscribe.start_cursor,
+                                        .time_ms = subscribe.start_time_ms,
+                                        .number = number};
+    return 0;
+}
+
+static int read_group_key(struct http *http, struct http_target *target,
+                          struct subscription_definition *definition)
+{
+    const struct http_parameter *key = http_parameter_find(target, "group-key");
+    uint64_t components;
+    struct bytes kind;
+    if (key == NULL || bytes_are(key->value, "none")) {
+        return 0;
+    }
+    struct bytes attribute = key->value;
+    if (bytes_are(key->value, "namespace")) {
+        definition->key = GROUP_KEY_NAMESPACE;
+    } else if (http_is_number(key->value, 1, GROUP_COMPONENTS_MAX, &components)) {
+        definition->key = GROUP_KEY_COMPONENTS;
+        definition->key_components = (uint32_t)components;
+    } else if (http_take_until(&attribute, ':', &kind) && bytes_are(kind, "attribute")) {
+        definition->key = GROUP_KEY_ATTRIBUTE;
+        definition->key_attribute = attribute;
+    } else {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "group-key: it is none, namespace, a number of components from "
+                                   "1 to %d, or attribute:NAME",
+                                   GROUP_COMPONENTS_MAX);
+    }
+    return 0;
+}
+
+static int read_sharing(struct http *http, struct http_target *target,
+                        struct subscription_definition *definition)
+{
+    const struct {
+        const char *name;
+        uint32_t *value;
+        uint32_t min;
+        uint32_t max;
+        int (*read)(struct http *, struct http_target *, const char *, uint64_t, uint64_t,
+                    uint64_t *);
+    } options[] = {
+        {"attempts", &definition->attempts, 0, INT32_MAX, http_number_read},
+        {"concurrency", &definition->concurrency, 1, GROUP_CONSUMERS_MAX, http_number_read},
+        {"queue", &definition->queue, 1, UINT32_MAX, http_number_read},
+        {"checkpoint-every", &definition->checkpoint_every, 1, UINT32_MAX, http_number_read},
+        {"checkpoint-after", &definition->checkpoint_after_ms, 1, UINT32_MAX, http_duration_read},
+        {"ack-wait", &definition->ack_wait_ms, 1, UINT32_MAX, http_duration_read},
+    };
+    for (size_t i = 0; i < sizeof options / sizeof options[0]; i++) {
+        uint64_t value = *options[i].value;
+        int err =
+            options[i].read(http, target, options[i].name, options[i].min, options[i].max, &value);
+        if (err != 0) {
+            return err;
+        }
+        *options[i].value = (uint32_t)value;
+    }
+    int err = http_flag_read(http, target, "transient", &definition->is_transient);
+    return err != 0 ? err : read_group_key(http, target, definition);
+}
+
+int http_definition_read(struct http *http, struct http_target *target,
+                         struct subscription_definition *definition_out)
+{
+    struct request_subscribe wanted = {0};
+    struct reason reason;
+    subscription_definition_init(definition_out);
+    int err = http_read_selection(http, target, &wanted);
+    if (err == 0) {
+        err = read_sharing(http, target, definition_out);
+    }
+    if (err != 0) {
+        return err;
+    }
+    static_assert(sizeof wanted.entries == sizeof definition_out->entries, "both hold as many");
+    memcpy(definition_out->entries, wanted.entries, sizeof wanted.entries);
+    memcpy(definition_out->attributes, wanted.attributes, sizeof wanted.attributes);
+    definition_out->entries_count = wanted.entries_count;
+    definition_out->attributes_count = wanted.attributes_count;
+    definition_out->timestamp_min_ms = wanted.timestamp_min_ms;
+    definition_out->is_stable_order = wanted.is_stable_order;
+    return subscription_definition_check(definition_out, &reason) == 0
+               ? 0
+               : http_answer_problem(http, &HTTP_BAD_PARAMETER, "%s", reason.text);
+}

@@ -1,0 +1,18 @@
+// Reads the start and the options of a durable subscription from parameters, in the words of
+// `weir subscriptions create`. HTTP_ANSWERED if one is wrong; ERR_MEMORY.
+#pragma once
+
+#include "server/frontend/http/http.h"
+
+// Zero-initialised is valid. The caller frees `cursor`, into which the start may point.
+struct http_definition_text {
+    struct buffer cursor;
+    bool has_start; // a parameter has said where to start
+};
+
+int http_start_read(struct http *http, struct http_target *target,
+                    struct http_definition_text *text, struct request_start *start_out) MUST_CHECK;
+
+// The views point into the target.
+int http_definition_read(struct http *http, struct http_target *target,
+                         struct subscription_definition *definition_out) MUST_CHECK;

@@ -1,0 +1,13 @@
+// The parameters of GET /events that durable subscriptions have too. The functions return
+// HTTP_ANSWERED if a parameter is wrong, or ERR_MEMORY.
+#pragma once
+
+#include "server/frontend/http/http.h"
+
+// Reads namespace, attr, order and not-before. The views point into the target.
+int http_read_selection(struct http *http, struct http_target *target,
+                        struct request_subscribe *subscribe) MUST_CHECK;
+
+// Reads from, since and last. A start cursor is encoded into `cursor`, which the caller frees.
+int http_read_start(struct http *http, struct http_target *target, struct buffer *cursor,
+                    struct request_subscribe *subscribe) MUST_CHECK;

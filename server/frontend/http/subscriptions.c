@@ -1,0 +1,291 @@
+// /subscriptions and /subscriptions/NAME: lists, shows, creates, resets and deletes durable
+// subscriptions. A creation and a reset are answered with what a GET would show next.
+
+#include "server/frontend/http/subscriptions.h"
+
+#include <stdlib.h>
+
+#include "proto/text/subscription_json.h"
+#include "server/frontend/http/answer.h"
+#include "server/frontend/http/cursor.h"
+#include "server/frontend/http/definition.h"
+#include "server/frontend/http/media.h"
+#include "server/frontend/http/parameter.h"
+#include "server/frontend/http/routes.h"
+
+struct managing {
+    struct http_subscription_name name; // LIST: the last that was sent
+    enum subscriptions_request_kind asked;
+    enum subscriptions_request_kind waiting; // the request that is under way
+    bool is_document;                        // LIST: one JSON document, not one object per line
+    bool has_existed;                        // CREATE
+    struct buffer definition;                // CREATE: encoded
+};
+
+int http_subscription_name_read(struct http *http, const struct http_request *request,
+                                struct http_subscription_name *name_out)
+{
+    struct buffer name = {0};
+    struct reason reason;
+    int err = http_percent_decode(request->rest, false, &name);
+    if (err == ERR_INVALID) {
+        err = http_answer_problem(http, &HTTP_BAD_REQUEST, "the path has a wrong %%: write %%25");
+    } else if (err == 0 && !subscription_name_is_valid(buffer_bytes(&name), &reason)) {
+        err = http_answer_problem(http, &HTTP_BAD_REQUEST, "%s", reason.text);
+    } else if (err == 0) {
+        memcpy(name_out->bytes, name.data, name.length);
+        name_out->length = name.length;
+    }
+    buffer_deinit(&name);
+    return err;
+}
+
+bool http_submit_next(struct http *http, const struct request *request)
+{
+    if (session_submit(http->session, request, service_now(http->config.service)) == 0) {
+        return true;
+    }
+    if (http->has_begun) {
+        http_cut(http);
+    } else {
+        http_answer_error(http, WIRE_BUSY, bytes_of_text(TEXT_NO_MEMORY));
+    }
+    return false;
+}
+
+void http_subscriptions_end(struct http *http)
+{
+    struct managing *managing = http->kept;
+    if (managing != NULL) {
+        buffer_deinit(&managing->definition);
+        free(managing);
+        http->kept = NULL;
+    }
+}
+
+// --- Requests ----------------------------------------------------------------------------------
+
+static int read_change(struct http *http, struct http_request *asked,
+                       struct request_subscriptions *change, struct http_definition_text *text)
+{
+    struct managing *managing = http->kept;
+    int err = http_body_parameters_read(http, asked, NULL, NULL);
+    if (err == 0) {
+        err = http_start_read(http, &asked->target, text, &change->start);
+    }
+    if (err != 0 || change->which == SUBSCRIPTIONS_RESET) {
+        return err;
+    }
+    err = http_definition_read(http, &asked->target, &change->definition);
+    return err != 0 ? err
+                    : subscription_definition_encode(&change->definition, &managing->definition);
+}
+
+static int ask_about(struct http *http, struct http_request *asked,
+                     enum subscriptions_request_kind which)
+{
+    struct request request = {
+        .kind = REQUEST_SUBSCRIPTIONS, .id = http->request_id, .subscriptions.which = which};
+    struct request_subscriptions *about = &request.subscriptions;
+    struct http_definition_text text = {0};
+    struct buffer after = {0};
+    struct managing *managing = http->kept = calloc(1, sizeof *managing);
+    if (managing == NULL) {
+        return ERR_MEMORY;
+    }
+    managing->asked = which;
+    managing->waiting = which;
+    managing->is_document = http_accepts(&asked->head, "application/json");
+    int err =
+        which == SUBSCRIPTIONS_LIST ? 0 : http_subscription_name_read(http, asked, &managing->name);
+    about->name = http_name_bytes(&managing->name);
+    if (err == 0 && (which == SUBSCRIPTIONS_CREATE || which == SUBSCRIPTIONS_RESET)) {
+        err = read_change(http, asked, about, &text);
+    }
+    if (err == 0) {
+        err = http_after_read(http, &asked->target, &after, &about->after);
+    }
+    if (err == 0) {
+        err = http_parameters_end(http, &asked->target);
+    }
+    if (err == 0 && which == SUBSCRIPTIONS_RESET && !text.has_start) {
+        err = http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                  "say where to start: from=beginning, from=end, an id, a cursor, "
+                                  "since=TIME or from-number=N");
+    }
+    if (err == 0) {
+        err = session_submit(http->session, &request, asked->now);
+    }
+    buffer_deinit(&text.cursor);
+    buffer_deinit(&after);
+    return err;
+}
+
+int http_subscriptions_list(struct http *http, struct http_request *request)
+{
+    return ask_about(http, request, SUBSCRIPTIONS_LIST);
+}
+
+int http_subscription_show(struct http *http, struct http_request *request)
+{
+    return ask_about(http, request, SUBSCRIPTIONS_SHOW);
+}
+
+int http_subscription_create(struct http *http, struct http_request *request)
+{
+    return ask_about(http, request, SUBSCRIPTIONS_CREATE);
+}
+
+int http_subscription_reset(struct http *http, struct http_request *request)
+{
+    return ask_about(http, request, SUBSCRIPTIONS_RESET);
+}
+
+int http_subscription_delete(struct http *http, struct http_request *request)
+{
+    return ask_about(http, request, SUBSCRIPTIONS_DELETE);
+}
+
+// --- Answers -----------------------------------------------------------------------------------
+
+static void open_row(const struct http *http, const struct subscription_row *row,
+                     struct json_writer *to)
+{
+    struct buffer cursor = {0};
+    if (to->err == 0) {
+        to->err = http_cursor_append(http, row->cursor, &cursor);
+    }
+    subscription_json_open(to, row, buffer_bytes(&cursor));
+    buffer_deinit(&cursor);
+}
+
+static void take_page(struct http *http, const struct reply *reply)
+{
+    struct managing *managing = http->kept;
+    bool is_document = managing->is_document;
+    bool is_first = !http->has_begun;
+    if (is_first &&
+        !http_begin(http, 200, is_document ? "application/json" : "application/x-ndjson")) {
+        return;
+    }
+    struct json_writer to = http_piece(http);
+    json_write(&to, is_document && is_first ? "{\"subscriptions\":[" : "");
+    for (struct bytes rows = reply->subscriptions.rows; to.err == 0 && rows.length > 0;) {
+        struct subscription_row row;
+        to.err = subscription_row_next(&rows, &row);
+        if (to.err != 0 || row.name.length > sizeof managing->name.bytes) {
+            to.err = ERR_INVALID;
+            break;
+        }
+        json_write(&to, is_document && managing->name.length > 0 ? "," : "");
+        open_row(http, &row, &to);
+        json_write(&to, is_document ? "}" : "}\n");
+        memcpy(managing->name.bytes, row.name.data, row.name.length);
+        managing->name.length = row.name.length;
+    }
+    json_write(&to, is_document && !reply->subscriptions.more ? "]}\n" : "");
+    http_piece_end(http, &to);
+    const struct request next = {
+        .kind = REQUEST_SUBSCRIPTIONS,
+        .id = http->request_id,
+        .subscriptions = {.which = SUBSCRIPTIONS_LIST,
+                          .after_name = http_name_bytes(&managing->name)},
+    };
+    if (to.err != 0) {
+        http_cut(http);
+    } else if (reply->subscriptions.more) {
+        (void)http_submit_next(http, &next);
+    } else {
+        http_end(http);
+    }
+}
+
+static bool has_definition(const struct managing *managing, const struct subscription_row *row)
+{
+    struct subscription_definition wanted;
+    struct bytes encoded = buffer_bytes(&managing->definition);
+    return subscription_definition_decode(&encoded, &wanted) == 0 &&
+           subscription_definition_equal(&wanted, &row->definition);
+}
+
+static void take_shown(struct http *http, const struct reply *reply)
+{
+    static const struct http_problem OTHER_OPTIONS = {409, "exists"};
+    const struct managing *managing = http->kept;
+    struct bytes rows = reply->subscriptions.rows;
+    struct subscription_row row;
+    if (subscription_row_next(&rows, &row) != 0) {
+        http_answer_error(http, WIRE_INTERNAL,
+                          bytes_of_text("the coordinator's answer is malformed"));
+        return;
+    }
+    if (managing->has_existed && !has_definition(managing, &row)) {
+        http_answer_problem(http, &OTHER_OPTIONS,
+                            "a subscription of that name exists with other options: GET shows "
+                            "them. Use the same, or delete it first");
+        return;
+    }
+    bool is_new = managing->asked == SUBSCRIPTIONS_CREATE && !managing->has_existed;
+    if (!http_begin(http, is_new ? 201 : 200, "application/json")) {
+        return;
+    }
+    struct json_writer to = http_piece(http);
+    const char *comma = "";
+    open_row(http, &row, &to);
+    json_write(&to, ",\"attached\":[");
+    for (struct bytes rest = reply->subscriptions.consumers; to.err == 0 && rest.length > 0;) {
+        struct subscription_consumer consumer;
+        to.err = subscription_consumer_next(&rest, &consumer);
+        if (to.err == 0) {
+            json_write(&to, comma);
+            subscription_json_write_consumer(&to, &consumer);
+        }
+        comma = ",";
+    }
+    if (reply->subscriptions.gone.names.length > 0) {
+        json_write(&to, "],\"gone\":{");
+        http_notice_write(http_cursor_mark(http), &reply->subscriptions.gone, &to);
+        json_write(&to, "}}\n");
+    } else {
+        json_write(&to, "],\"gone\":null}\n");
+    }
+    http_piece_end(http, &to);
+    http_end(http);
+}
+
+// The node's cursor makes the answer wait until the change is known.
+static void show_change(struct http *http, const struct reply *reply)
+{
+    struct managing *managing = http->kept;
+    const struct request show = {
+        .kind = REQUEST_SUBSCRIPTIONS,
+        .id = http->request_id,
+        .subscriptions = {.after.cursor = reply->cursor,
+                          .which = SUBSCRIPTIONS_SHOW,
+                          .name = http_name_bytes(&managing->name)},
+    };
+    managing->has_existed = reply->kind == REPLY_ERROR;
+    managing->waiting = SUBSCRIPTIONS_SHOW;
+    (void)http_submit_next(http, &show);
+}
+
+void http_subscriptions_take(struct http *http, struct session_item *item)
+{
+    const struct reply *reply = &item->head;
+    const struct managing *managing = http->kept;
+    bool has_failed = reply->kind == REPLY_ERROR && !(managing->waiting == SUBSCRIPTIONS_CREATE &&
+                                                      reply->error.code == WIRE_EXISTS);
+    if (has_failed && http->has_begun) {
+        http_cut(http);
+    } else if (has_failed) {
+        http_answer_error(http, reply->error.code, reply->error.text);
+    } else if (managing->waiting == SUBSCRIPTIONS_LIST) {
+        take_page(http, reply);
+    } else if (managing->waiting == SUBSCRIPTIONS_SHOW) {
+        take_shown(http, reply);
+    } else if (managing->waiting == SUBSCRIPTIONS_DELETE) {
+        http_answer(http, 204, NULL, bytes_of(NULL, 0));
+    } else {
+        show_change(http, reply);
+    }
+}
