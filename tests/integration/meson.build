@@ -40,6 +40,7 @@ integration_tests = {
   'http_produce': 120,
   'http_read': 120,
   'http_remove': 120,
+  'http_workers': 180,
   'identity': 240,
   'import_once': 180,
   'index_damage': 180,

@@ -34,6 +34,24 @@ int http_subscription_delete(struct http *http, struct http_request *request);
 void http_subscriptions_take(struct http *http, struct session_item *item);
 void http_subscriptions_end(struct http *http);
 
+// replay.c: POST /subscriptions/NAME/replay
+int http_replay(struct http *http, struct http_request *request);
+void http_replay_take(struct http *http, struct session_item *item);
+void http_replay_end(struct http *http);
+
+// next.c: POST /subscriptions/NAME/next
+int http_next(struct http *http, struct http_request *request);
+void http_next_take(struct http *http, struct session_item *item);
+bool http_next_make_more(struct http *http);
+void http_next_end(struct http *http);
+
+// settle.c: POST /subscriptions/NAME/ack, /nack and /extend
+int http_ack(struct http *http, struct http_request *request);
+int http_nack(struct http *http, struct http_request *request);
+int http_extend(struct http *http, struct http_request *request);
+void http_settle_take(struct http *http, struct session_item *item);
+void http_settle_end(struct http *http);
+
 // info.c: GET /livez, /readyz, /status, /cluster, /retention, /namespaces
 int http_retention(struct http *http, struct http_request *request);
 void http_retention_take(struct http *http, struct session_item *item);

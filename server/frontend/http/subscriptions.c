@@ -215,8 +215,7 @@ static void take_shown(struct http *http, const struct reply *reply)
     struct bytes rows = reply->subscriptions.rows;
     struct subscription_row row;
     if (subscription_row_next(&rows, &row) != 0) {
-        http_answer_error(http, WIRE_INTERNAL,
-                          bytes_of_text("the coordinator's answer is malformed"));
+        http_answer_error(http, WIRE_INTERNAL, bytes_of_text(TEXT_COORDINATOR_MALFORMED));
         return;
     }
     if (managing->has_existed && !has_definition(managing, &row)) {

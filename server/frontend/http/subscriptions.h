@@ -4,6 +4,8 @@
 #include "proto/model/subscription_event.h"
 #include "server/frontend/http/http.h"
 
+#define TEXT_COORDINATOR_MALFORMED "the coordinator's answer is malformed: this is a bug in weir"
+
 struct http_subscription_name {
     uint8_t bytes[SUBSCRIPTION_NAME_BYTES_MAX];
     size_t length;

@@ -1,0 +1,233 @@
+#!/usr/bin/env python3
+"""HTTP: managing durable subscriptions, and working on their events with leases."""
+
+import json
+import socket
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster import Cluster
+from http_requests import ask, post
+from weir_test import Server, expect, expect_equal, main, test, wait_until
+
+DOCUMENT = {"Accept": "application/json"}
+
+
+def create(server, name, status=201, headers=None, **options):
+    return ask(server, "PUT", f"/subscriptions/{name}", json.dumps(options), headers, status).json()
+
+
+def show(server, name="s"):
+    return ask(server, "GET", f"/subscriptions/{name}").json()
+
+
+def take(server, query="", headers=None):
+    return post(server, f"/subscriptions/s/next?{query}", b"", headers, 200).json()["events"]
+
+
+def settle(server, action, events, status=200, **options):
+    body = json.dumps({"leases": [event["lease"] for event in events], **options})
+    return post(server, f"/subscriptions/s/{action}", body, status=status).json()
+
+
+def data_of(events):
+    return [event["data"] for event in events]
+
+
+def lines(server, target):
+    return [json.loads(line) for line in ask(server, "GET", target).body.splitlines()]
+
+
+@test
+def subscriptions_are_managed_as_on_the_command_line(folder):
+    server = Server(folder)
+    server.produce("/orders/1", "a", "b", options=("--attr", "kind=paid"))
+    options = {
+        "namespace": ["/orders/**", "/b"],
+        "attr": "kind=paid",
+        "attempts": 0,
+        "ack_wait": "2m",
+        "group-key": "attribute:user",
+        "transient": False,
+    }
+    made = create(server, "s", **options)
+    expect_equal((made["ack_wait_ms"], made["attempts"], made["lag_events"]), (120000, 0, 2))
+    expect_equal(create(server, "s", 200, **options)["generation"], made["generation"])
+    expect_equal(create(server, "s", 409, attempts=3)["type"], "urn:weir:exists")
+    printed = server.weir("subscriptions", "show", "s", "--output", "json").json_lines()[0]
+    varying = {"cursor": None, "lag_ms": None}
+    expect_equal({**show(server), **varying}, {**printed, **varying})
+    expect_equal(post(server, "/subscriptions/s/reset?from=end", status=200).json()["lag_events"], 0)
+    post(server, "/subscriptions/s/reset", status=400)
+    ask(server, "DELETE", "/subscriptions/s", status=204)
+    for method, path in (("GET", ""), ("DELETE", ""), ("POST", "/next"), ("POST", "/replay")):
+        ask(server, method, f"/subscriptions/s{path}", status=404)
+
+
+@test
+def a_list_has_every_subscription_in_both_formats(folder):
+    server = Server(folder)
+    expect_equal(ask(server, "GET", "/subscriptions", None, DOCUMENT).json(), {"subscriptions": []})
+    names = ['<b>"ä', "a b", "c"]
+    for name in ("%3Cb%3E%22%C3%A4", "a%20b", "c"):
+        create(server, name)
+    expect_equal([row["name"] for row in lines(server, "/subscriptions")], names)
+    listed = ask(server, "GET", "/subscriptions", None, DOCUMENT).json()["subscriptions"]
+    expect_equal([row["name"] for row in listed], names)
+
+
+@test
+def wrong_options_create_nothing(folder):
+    server = Server(folder)
+    wrong = ['{"atempts":1}', '{"attempts":1.5}', '{"ack_wait":30}', '{"namespace":"/**x"}', "[]"]
+    wrong += ['{"group_key":"x"}', '{"last":3}', '{"from":"end","from_number":1}', "{", '{"a":{}}']
+    wrong += [json.dumps({"namespace": ["/a"] * 300}), json.dumps({"n" * 900: [1] * 200})]
+    for body in wrong:
+        ask(server, "PUT", "/subscriptions/s", body, status=400)
+    ask(server, "PUT", "/subscriptions/s", " " * 300000, status=413)
+    for name in ("", ".s", "a%2Fb", "%zz"):
+        ask(server, "PUT", f"/subscriptions/{name}", status=400)
+    expect_equal(ask(server, "GET", "/subscriptions/s/next", status=405).headers["allow"], "POST")
+    ask(server, "POST", "/subscriptions/s/other", status=404)
+    expect_equal(lines(server, "/subscriptions"), [])
+    create(server, "s")
+    for body in ("", '{"leases":[]}', '{"leases":["x"]}'):
+        post(server, "/subscriptions/s/ack", body, status=400)
+
+
+@test
+def a_worker_takes_refuses_and_acknowledges(folder):
+    server = Server(folder)
+    create(server, "s", attempts=2)
+    expect_equal(take(server), [])
+    large = "é" * 30000
+    server.produce("/a", "one", large, "three")
+    events = take(server, "limit=10&request=r1")
+    expect_equal(data_of(events), ["one", large, "three"])
+    expect_equal(take(server, "limit=10&request=r1"), events, "the repeated answer")
+    expect_equal(take(server), [], "events for another worker")
+    expect_equal(settle(server, "extend", events)["settled"], 3)
+    settle(server, "nack", events[:1])
+    again = take(server, "wait=10s")
+    expect_equal([(event["data"], event["attempt"]) for event in again], [("one", 2)])
+    lost = settle(server, "ack", events, 409)
+    expect_equal(lost["settled"], 2, "leases that still held")
+    expect_equal([(one["lease"], one["type"]) for one in lost["failed"]], [(events[0]["lease"], "taken_over")])
+    settle(server, "ack", events[1:])
+    settle(server, "nack", again, reason="no <carrier>")
+    parked = wait_until(lambda: server.events("-n", "/$weir/parked/s"), "the parked event")
+    expect_equal(parked[0]["attributes"]["reason"], "no <carrier>")
+
+
+@test
+def a_waiting_worker_gets_the_event_and_one_that_left_does_not(folder):
+    server = Server(folder)
+    create(server, "s")
+    with socket.create_connection(("127.0.0.1", server.port)) as left:
+        left.sendall(b"POST /subscriptions/s/next?wait=60s HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        wait_until(lambda: show(server)["consumers"] == 1, "the waiting worker")
+    wait_until(lambda: show(server)["consumers"] == 0, "the end of its request")
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(take, server, "wait=15s")
+        wait_until(lambda: show(server)["consumers"] == 1, "the second worker")
+        server.produce("/a", "x")
+        expect_equal([(one["data"], one["attempt"]) for one in waiting.result()], [("x", 1)])
+
+
+@test
+def a_replay_puts_each_parked_event_back_once(folder):
+    server = Server(folder)
+    create(server, "s", attempts=1, namespace="/a")
+    expect_equal(post(server, "/subscriptions/s/replay", status=200).json()["replayed"], 0)
+    parent = server.produce("/p", "parent")[0]
+    options = ("--attr", "from=me", "--parent", parent, "--ttl", "1h")
+    server.produce("/a", "one", "two", "three", options=options)
+    settle(server, "nack", take(server, "limit=3"))
+    wait_until(lambda: len(server.events("-n", "/$weir/parked/s")) == 3, "parked events")
+    answer = post(server, "/subscriptions/s/replay?limit=1", status=200).json()
+    expect_equal(answer, {"replayed": 1, "skipped": 0})
+    server.weir("subscriptions", "replay", "s", "--limit", "1")
+    expect_equal(post(server, "/subscriptions/s/replay", status=200).json()["replayed"], 1)
+    expect_equal(post(server, "/subscriptions/s/replay", status=200).json()["replayed"], 0)
+    copies = server.events("-n", "/a")[3:]
+    expect_equal(sorted(data_of(copies)), ["one", "three", "two"])
+    for copy in copies:
+        expect_equal((copy["attributes"], copy["parent"]), ({"from": "me"}, parent))
+        expect(0 < copy["ttl_ms"] < 3600000, "the time to live begins again", copy)
+
+
+@test
+def tokens_have_the_rights_of_the_command_line(folder):
+    server = Server(folder)
+
+    def token(name, *rights):
+        text = server.weir("access", "add", name, *rights).lines[0]
+        return {"Authorization": f"Bearer {text}"}
+
+    worker = token("worker", "--consume", "/a/**")
+    other = token("other", "--consume", "/b/**")
+    server.produce("/a/1", "x")
+    server.weir("access", "on")
+    create(server, "s", 401)
+    create(server, "s", 403, worker, namespace="/b/**")
+    create(server, "s", 201, worker, namespace="/a/**", attempts=1)
+    post(server, "/subscriptions/s/next", b"", other, 403)
+    body = json.dumps({"leases": [event["lease"] for event in take(server, "", worker)]})
+    post(server, "/subscriptions/s/ack", body, other, 403)
+    post(server, "/subscriptions/s/nack", body, worker, 200)
+    parked = "/events/$weir/parked/s"
+    wait_until(lambda: b'"x"' in ask(server, "GET", parked, None, worker).body, "the parked event")
+    post(server, "/subscriptions/s/replay", b"", worker, 403)
+    ask(server, "GET", "/retention", None, worker, 403)
+
+
+@test
+def leases_hold_at_every_node_and_nothing_is_lost_with_the_coordinator(folder):
+    with Cluster(folder, 3) as cluster:
+        create(cluster[1], "s", ack_wait="2s")
+        wanted = [str(number) for number in range(30)]
+        cluster[2].produce("/a", *wanted)
+        cluster.wait_equal()
+        done = []
+        for number in (1, 2, 3):
+            events = take(cluster[number], "limit=5")
+            expect_equal(settle(cluster[number % 3 + 1], "ack", events)["settled"], 5)
+            done += data_of(events)
+        expect_equal(sorted(done), sorted(wanted[:15]))
+        coordinator = show(cluster[1])["coordinator"]
+        survivor = cluster[coordinator % 3 + 1]
+        take(survivor, "limit=5")
+        cluster[coordinator].kill()
+
+        def work():
+            events = take(survivor, "limit=5&wait=1s")
+            if events:
+                settle(survivor, "ack", events)
+            done.extend(data_of(events))
+            return set(done) == set(wanted)
+
+        wait_until(work, "all events", 30)
+
+
+@test
+def pages_parents_and_policies_can_be_read(folder):
+    server = Server(folder)
+    body = "".join(json.dumps({"namespace": f"/n/{i:03}", "data": ""}) + "\n" for i in range(150))
+    post(server, "/events", body, {"Content-Type": "application/x-ndjson"})
+    page = lines(server, "/namespaces?limit=70&after=/n/009")
+    expect_equal([row["namespace"] for row in page], [f"/n/{i:03}" for i in range(10, 80)])
+    page = ask(server, "GET", "/namespaces?limit=5&after=/n/147", None, DOCUMENT).json()
+    expect_equal(len(page["namespaces"]), 2, "rows of the last page")
+    first, second = server.produce("/p", "1", "2")
+    server.produce("/c", "of the first", options=("--parent", first))
+    server.produce("/c", "of the second", options=("--parent", second))
+    expect_equal(data_of(lines(server, f"/events?parent={first}")[:-1]), ["of the first"])
+    ask(server, "GET", "/events?parent=x", status=400)
+    for pattern in ("/m/**", "/z"):
+        server.weir("retention", "set", pattern, "--age", "7d", "--yes")
+    printed = server.weir("retention", "list", "--output", "json").json_lines()
+    expect_equal(lines(server, "/retention"), printed)
+    expect_equal(ask(server, "GET", "/retention", None, DOCUMENT).json(), {"policies": printed})
+
+
+if __name__ == "__main__":
+    main()
