@@ -89,6 +89,7 @@ node_sources = files(
   'cluster/peer_out.c',
   'cluster/peer_parcel.c',
   'cluster/peer_proof.c',
+  'cluster/peer_queue.c',
   'cluster/reissued_before.c',
   'cluster/reissued_events.c',
   'durable/attachment_asks.c',

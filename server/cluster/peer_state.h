@@ -136,16 +136,15 @@ struct peer {
     bool is_member;             // false: not known yet
 };
 
-// --- peer.c ------------------------------------------------------------------------------------
+static inline size_t slot_length(const struct peer_message *message)
+{
+    return message->kind == PEER_VOTING ? message->voting.slot.length : 0;
+}
 
-// Queues a message. Without memory, or beyond what may wait, the link ends.
-void peer_send(struct peer *peer, const struct peer_message *message);
+// --- peer.c ------------------------------------------------------------------------------------
 
 // Sends a HEARTBEAT if the other side needs this node's clock again.
 void peer_tell_clock(struct peer *peer);
-
-// Ends the link from inside: says why, if `refusal` is not 0.
-void peer_end(struct peer *peer, uint32_t refusal, const char *text);
 
 // Ends all links, because the hellos of this node are out of date.
 void peers_end(struct cluster *cluster, const char *text);
@@ -163,8 +162,16 @@ static inline bool peer_tells_lost(const struct peer *peer)
     return peer->hello && (peer->hello->message.hello.abilities & PEER_TELLS_LOST) != 0;
 }
 
+// --- peer_queue.c ------------------------------------------------------------------------------
+
+// Queues a message. Without memory, or beyond what may wait, the link ends.
+void peer_send(struct peer *peer, const struct peer_message *message);
+
+// Ends the link from inside: says why, if `refusal` is not 0.
+void peer_end(struct peer *peer, uint32_t refusal, const char *text);
 void peer_landed(struct peer *peer);  // one thing less is in flight; may free the peer
 void peer_release(struct peer *peer); // frees it, if nobody needs it any more
+void peer_clear_queue(struct peer *peer);
 
 // --- peer_proof.c ------------------------------------------------------------------------------
 
