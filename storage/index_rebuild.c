@@ -46,7 +46,7 @@ static bool is_worthwhile(struct store *store)
            status.disk_free_bytes >= room;
 }
 
-static void begin(struct store *store)
+static void begin_second(struct store *store)
 {
     struct reason why;
     if (disk_open_spare(store->index_disk, &store->rebuild.disk, &why)) {
@@ -141,7 +141,7 @@ static int add_some(struct store *store)
 }
 
 // No read is in the middle of a step meanwhile, and every read opens its cursors again afterwards.
-static void replace(struct store *store)
+static void replace_first(struct store *store)
 {
     struct reason why;
     const struct timespec deadline = store_deadline(CLOCK_REALTIME, LOCK_WAIT_MS);
@@ -181,7 +181,7 @@ bool index_rebuild_step(struct store *store)
     }
     if (!store->rebuild.index) {
         if (atomic_exchange(&store->rebuild.is_look_due, false) && is_worthwhile(store)) {
-            begin(store);
+            begin_second(store);
         }
         return store->rebuild.index != NULL;
     }
@@ -198,7 +198,7 @@ bool index_rebuild_step(struct store *store)
     if (result < 0) {
         give_up(store, err_text(result));
     } else if (result == HAS_CAUGHT_UP) {
-        replace(store);
+        replace_first(store);
     }
     return true;
 }

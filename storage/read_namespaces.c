@@ -16,7 +16,7 @@ struct checked_row {
     struct version_vector removed; // the namespace has no event up to here
 };
 
-struct page {
+struct checked_page {
     struct checked_row *rows;
     size_t count;
 };
@@ -53,7 +53,7 @@ static int check_row(void *context, const struct pending_removal *found)
 
 static int check_rows(void *context, const struct pending_removal *found)
 {
-    const struct page *page = context;
+    const struct checked_page *page = context;
     int err = 0;
     for (size_t i = 0; err == 0 && i < page->count; i++) {
         err = check_row(&page->rows[i], found);
@@ -61,7 +61,7 @@ static int check_rows(void *context, const struct pending_removal *found)
     return err;
 }
 
-static int find_removals(struct store *store, struct page *page)
+static int find_removals(struct store *store, struct checked_page *page)
 {
     const struct filter_entry patterns = {0};
     int err = gone_each_settled(store, &patterns, false, check_rows, page);
@@ -117,7 +117,7 @@ static bool is_empty(struct store *store, const struct read *read,
 // Replaces the read's rows with those that have events left, and sets their flags.
 static int apply_removals(struct store *store, struct read *read)
 {
-    struct page page = {.rows = calloc(read->page_max, sizeof *page.rows)};
+    struct checked_page page = {.rows = calloc(read->page_max, sizeof *page.rows)};
     struct buffer kept = {0};
     int err = page.rows ? 0 : ERR_MEMORY;
     for (struct bytes rest = buffer_bytes(&read->names); err == 0 && rest.length > 0;) {

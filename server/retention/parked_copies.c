@@ -13,7 +13,7 @@ enum {
 
 static const char PARKED_PATTERN[] = PARKED_NAMESPACE "*";
 
-static void schedule(struct retention *retention, uint32_t delay_ms)
+static void schedule_search(struct retention *retention, uint32_t delay_ms)
 {
     struct parked_copies *parked = &retention->parked;
     parked->due =
@@ -21,7 +21,7 @@ static void schedule(struct retention *retention, uint32_t delay_ms)
     service_wake(retention->service);
 }
 
-static void finish(struct retention *retention, int err)
+static void end_search(struct retention *retention, int err)
 {
     struct parked_copies *parked = &retention->parked;
     if (err && err != parked->error) {
@@ -31,7 +31,7 @@ static void finish(struct retention *retention, int err)
                     why[0] != '\0' ? why : err_text(err));
     }
     if (err) {
-        schedule(retention, RETRY_MS);
+        schedule_search(retention, RETRY_MS);
     } else if (parked->reading.read.done) {
         parked->searched_serial = parked->searching_serial;
     }
@@ -49,17 +49,17 @@ static void go_on(struct retention *retention)
         err = version_vector_merge(&parked->checked, &parked->reading.read.upper);
     }
     if (err || parked->reading.read.done || retention->is_over) {
-        finish(retention, err);
+        end_search(retention, err);
     } else {
         retention_read_step(retention, &parked->reading);
     }
 }
 
-static void written(struct event_writer *writer, int err)
+static void removal_written(struct event_writer *writer, int err)
 {
     struct retention *retention = container_of(writer, struct retention, parked.writer);
     if (err) {
-        finish(retention, err);
+        end_search(retention, err);
     } else {
         go_on(retention);
     }
@@ -96,13 +96,13 @@ static void step_done(struct retention_read *reading)
                   : add_removal(&retention->parked.writer, ranges);
     }
     if (err) {
-        finish(retention, err);
+        end_search(retention, err);
     } else {
         event_writer_submit(&retention->parked.writer, retention->service);
     }
 }
 
-static void begin(struct retention *retention)
+static void begin_search(struct retention *retention)
 {
     struct parked_copies *parked = &retention->parked;
     struct read *read = &parked->reading.read;
@@ -119,7 +119,7 @@ static void begin(struct retention *retention)
     if (filter_new(&entry, 1, &read->filter, &read->reason) ||
         version_vector_copy(&read->lower, &parked->checked) ||
         version_vector_copy(&read->upper, store_port_vector(retention->service->port))) {
-        finish(retention, ERR_MEMORY);
+        end_search(retention, ERR_MEMORY);
     } else {
         retention_read_step(retention, &parked->reading);
     }
@@ -135,7 +135,7 @@ void parked_copies_init(struct retention *retention)
     bool has_removals = store_port_gone_serial(retention->service->port) > 0;
     retention->parked = (struct parked_copies){
         .reading.done = step_done,
-        .writer.done = written,
+        .writer.done = removal_written,
         .timer.expired = timer_expired,
         .due = has_removals ? retention->service->now : INSTANT_NEVER,
     };
@@ -152,13 +152,13 @@ void parked_copies_deinit(struct retention *retention)
 void parked_copies_note_erasure(struct retention *retention)
 {
     retention->parked.has_new_erasure = true;
-    schedule(retention, 0);
+    schedule_search(retention, 0);
 }
 
 void parked_copies_note_parking(struct retention *retention)
 {
     if (store_port_gone_serial(retention->service->port) > 0) {
-        schedule(retention, PARKING_PAUSE_MS);
+        schedule_search(retention, PARKING_PAUSE_MS);
     }
 }
 
@@ -172,7 +172,7 @@ void parked_copies_turn(struct retention *retention)
         return;
     }
     if (instant_reached(parked->due, service->now)) {
-        begin(retention);
+        begin_search(retention);
     } else if (timer_set(&service->timers, &parked->timer, parked->due)) {
         service_wake(service);
     }

@@ -46,7 +46,7 @@ static void removing_free(struct removing *removing)
     free(removing);
 }
 
-static void refuse(struct removing *removing, enum wire_error error, const char *text)
+static void refuse_request(struct removing *removing, enum wire_error error, const char *text)
 {
     retention_refuse(removing->retention, removing->letter, error, text);
     removing_free(removing);
@@ -54,10 +54,10 @@ static void refuse(struct removing *removing, enum wire_error error, const char 
 
 static void refuse_without_memory(struct removing *removing)
 {
-    refuse(removing, WIRE_BUSY, TEXT_NO_MEMORY);
+    refuse_request(removing, WIRE_BUSY, TEXT_NO_MEMORY);
 }
 
-static void answer(struct removing *removing)
+static void answer_request(struct removing *removing)
 {
     struct letter *letter = removing->letter;
     letter->kind = LETTER_ANSWERED;
@@ -72,7 +72,7 @@ static void fail_late(struct removing *removing, const char *what, const char *w
 {
     struct reason text;
     reason_set(&text, 0, "the events are removed, but %s: %s", what, why);
-    refuse(removing, WIRE_INTERNAL, text.text);
+    refuse_request(removing, WIRE_INTERNAL, text.text);
 }
 
 static int list_unreached(struct removing *removing)
@@ -94,7 +94,7 @@ static void answer_written(struct removing *removing)
     if (list_unreached(removing)) {
         fail_late(removing, "the members that lack the removal cannot be listed", "out of memory");
     } else {
-        answer(removing);
+        answer_request(removing);
     }
 }
 
@@ -156,7 +156,7 @@ static void waited_enough(struct timer *timer)
     service_wake(container_of(timer, struct removing, timer)->retention->service);
 }
 
-static void written(struct event_writer *writer, int err)
+static void removal_written(struct event_writer *writer, int err)
 {
     struct removing *removing = container_of(writer, struct removing, writer);
     struct retention *retention = removing->retention;
@@ -165,7 +165,7 @@ static void written(struct event_writer *writer, int err)
         struct reason text;
         reason_set(&text, 0, "the removal may not be stored (%s): run the command again",
                    err_text(err));
-        refuse(removing, WIRE_UNKNOWN_OUTCOME, text.text);
+        refuse_request(removing, WIRE_UNKNOWN_OUTCOME, text.text);
         return;
     }
     removing->stage = REMOVE_SPREADING;
@@ -190,9 +190,9 @@ static void write_removal(struct removing *removing)
     struct reason why_not;
     enum wire_error error = retention_check_node(removing->retention, &why_not);
     if (error) {
-        refuse(removing, error, why_not.text);
+        refuse_request(removing, error, why_not.text);
     } else if (removing->letter->request.remove.is_dry_run || is_empty(&removing->removal)) {
-        answer(removing);
+        answer_request(removing);
     } else if (event_writer_add_removal(&removing->writer, &removing->removal) ||
                (!is_empty(&removing->behind_seals) &&
                 event_writer_add_removal(&removing->writer, &removing->behind_seals))) {
@@ -209,17 +209,19 @@ static bool may_go_on(struct removing *removing)
 {
     const struct read *read = &removing->reading.read;
     if (removing->retention->is_over) {
-        refuse(removing, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+        refuse_request(removing, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
         return false;
     }
     if (read->result == STORE_NOT_FOUND) {
-        refuse(removing, WIRE_NOT_FOUND,
-               "this node has no event with that id: check the id; the event may be removed "
-               "already");
+        refuse_request(
+            removing, WIRE_NOT_FOUND,
+            "this node has no event with that id: check the id; the event may be removed "
+            "already");
         return false;
     }
     if (read->result != 0) {
-        refuse(removing, read->result == ERR_CORRUPT ? WIRE_CORRUPT : WIRE_BUSY, read->reason.text);
+        refuse_request(removing, read->result == ERR_CORRUPT ? WIRE_CORRUPT : WIRE_BUSY,
+                       read->reason.text);
         return false;
     }
     return true;
@@ -292,14 +294,14 @@ static void event_found(struct retention_read *reading)
         add_earlier_ids(removing, &event)) {
         refuse_without_memory(removing);
     } else if (removal_names_check(&removing->removal.names, &why_not)) {
-        refuse(removing, WIRE_INVALID_ARGUMENT, why_not.text);
+        refuse_request(removing, WIRE_INVALID_ARGUMENT, why_not.text);
     } else {
         write_removal(removing);
     }
 }
 
 // A damaged chunk ends the count, but must not prevent the removal.
-static void counted(struct retention_read *reading)
+static void count_step_done(struct retention_read *reading)
 {
     struct removing *removing = container_of(reading, struct removing, reading);
     struct removal_count *count = &removing->letter->removed.count;
@@ -329,7 +331,7 @@ static void count_events(struct removing *removing)
     read_deinit(read);
     read_init(read, READ_CANONICAL);
     read->slices_only = true;
-    removing->reading.done = counted;
+    removing->reading.done = count_step_done;
     int err = filter_new(&removing->removal.names, 1, &read->filter, &read->reason);
     for (uint32_t i = 0; err == 0 && i < position->count; i++) {
         const struct version_entry *entry = &position->entries[i];
@@ -410,7 +412,7 @@ static void look_up(struct removing *removing, void (*done)(struct retention_rea
     }
 }
 
-static void begin(struct removing *removing)
+static void find_events(struct removing *removing)
 {
     const struct request_remove *request = &removing->letter->request.remove;
     struct read *read = &removing->reading.read;
@@ -479,7 +481,7 @@ void removes_take_request(struct retention *retention, struct letter *letter)
     *removing = (struct removing){
         .retention = retention,
         .letter = letter,
-        .writer.done = written,
+        .writer.done = removal_written,
         .removal.is_erasure = true,
         .behind_seals = {.is_erasure = true, .is_behind_seals = true},
         .timer.expired = waited_enough,
@@ -487,5 +489,5 @@ void removes_take_request(struct retention *retention, struct letter *letter)
     list_init(&removing->link);
     list_append(&retention->removes, &removing->link);
     retention->removes_count++;
-    begin(removing);
+    find_events(removing);
 }

@@ -56,7 +56,8 @@ def subscriptions_are_managed_as_on_the_command_line(folder):
     printed = server.weir("subscriptions", "show", "s", "--output", "json").json_lines()[0]
     varying = {"cursor": None, "lag_ms": None}
     expect_equal({**show(server), **varying}, {**printed, **varying})
-    expect_equal(post(server, "/subscriptions/s/reset?from=end", status=200).json()["lag_events"], 0)
+    reset = post(server, "/subscriptions/s/reset?from=end", status=200).json()
+    expect_equal(reset["lag_events"], 0)
     post(server, "/subscriptions/s/reset", status=400)
     ask(server, "DELETE", "/subscriptions/s", status=204)
     for method, path in (("GET", ""), ("DELETE", ""), ("POST", "/next"), ("POST", "/replay")):
@@ -111,7 +112,8 @@ def a_worker_takes_refuses_and_acknowledges(folder):
     expect_equal([(event["data"], event["attempt"]) for event in again], [("one", 2)])
     lost = settle(server, "ack", events, 409)
     expect_equal(lost["settled"], 2, "leases that still held")
-    expect_equal([(one["lease"], one["type"]) for one in lost["failed"]], [(events[0]["lease"], "taken_over")])
+    failed = [(one["lease"], one["type"]) for one in lost["failed"]]
+    expect_equal(failed, [(events[0]["lease"], "taken_over")])
     settle(server, "ack", events[1:])
     settle(server, "nack", again, reason="no <carrier>")
     parked = wait_until(lambda: server.events("-n", "/$weir/parked/s"), "the parked event")

@@ -117,7 +117,10 @@ LIBRARIES = {
         4,
     ),
     "systemd/": (("server/",), 2),
-    "jansson.h": (("proto/text/event_json.c", "proto/text/json_members.c", "client/weir_json.h"), 3),
+    "jansson.h": (
+        ("proto/text/event_json.c", "proto/text/json_members.c", "client/weir_json.h"),
+        3,
+    ),
     "argp.h": (("server/config/", "server/main.c", "client-cli/"), None),
     "sys/socket.h": (("proto/tls/tls.c", "server/net/", "client/", "examples/"), None),
     "netinet/": (("server/net/", "client/"), None),

@@ -4,7 +4,7 @@
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
 
-static int submit(struct http *http, struct http_request *asked, struct request *request)
+static int submit_removal(struct http *http, struct http_request *asked, struct request *request)
 {
     struct request_remove *remove = &request->remove;
     struct buffer cursor = {0};
@@ -32,7 +32,7 @@ int http_remove_event(struct http *http, struct http_request *asked)
     if (event_id_parse(asked->rest, &request.remove.event, &reason) != 0) {
         return http_answer_problem(http, &HTTP_BAD_REQUEST, "%s", reason.text);
     }
-    return submit(http, asked, &request);
+    return submit_removal(http, asked, &request);
 }
 
 // `before` is an id if it can be read as one, and otherwise a time.
@@ -66,7 +66,7 @@ int http_remove_events(struct http *http, struct http_request *asked)
         err = read_bound(http, &asked->target, &request.remove);
     }
     if (err == 0) {
-        err = submit(http, asked, &request);
+        err = submit_removal(http, asked, &request);
     }
     buffer_deinit(&name);
     return err;

@@ -121,7 +121,7 @@ static void answer_replay(struct http *http, enum wire_error error, struct bytes
 
 // --- Steps -------------------------------------------------------------------------------------
 
-static void ask(struct http *http, enum replay_stage stage, struct request *request)
+static void begin_stage(struct http *http, enum replay_stage stage, struct request *request)
 {
     ((struct replay *)http->kept)->stage = stage;
     request->id = http->request_id;
@@ -131,7 +131,8 @@ static void ask(struct http *http, enum replay_stage stage, struct request *requ
 static void ask_to_show(struct http *http, enum replay_stage stage, struct bytes name,
                         struct bytes after)
 {
-    ask(http, stage,
+    begin_stage(
+        http, stage,
         &(struct request){
             .kind = REQUEST_SUBSCRIPTIONS,
             .subscriptions = {.after.cursor = after, .which = SUBSCRIPTIONS_SHOW, .name = name}});
@@ -140,7 +141,8 @@ static void ask_to_show(struct http *http, enum replay_stage stage, struct bytes
 static void ask_to_settle(struct http *http, enum replay_stage stage, enum settle_kind which)
 {
     const struct replay *replay = http->kept;
-    ask(http, stage,
+    begin_stage(
+        http, stage,
         &(struct request){.kind = REQUEST_SETTLE,
                           .settle = {.name = buffer_bytes(&replay->progress),
                                      .which = which,
@@ -163,7 +165,8 @@ static void take_next(struct http *http)
         answer_replay(http, 0, bytes_of_text(""));
         return;
     }
-    ask(http, REPLAY_TAKING,
+    begin_stage(
+        http, REPLAY_TAKING,
         &(struct request){.kind = REQUEST_TAKE,
                           .take = {.name = buffer_bytes(&replay->progress), .events_max = 1}});
 }
@@ -183,7 +186,7 @@ static void create_progress(struct http *http, struct bytes cursor)
     subscription_definition_init(definition);
     definition->entries[definition->entries_count++] = parked_entry(replay);
     definition->attempts = 0;
-    ask(http, REPLAY_CREATING, &create);
+    begin_stage(http, REPLAY_CREATING, &create);
 }
 
 // Somebody's own subscription may have that name, and its events must not be acknowledged.
@@ -204,13 +207,13 @@ static void check_progress(struct http *http, struct bytes rows)
 }
 
 // The event as it was before it was parked.
-struct original {
+struct unparked {
     struct bytes name;
     struct attribute attributes[ATTRIBUTES_MAX];
     size_t count;
 };
 
-static int find_original(const struct event *parked, struct original *original)
+static int find_original(const struct event *parked, struct unparked *original)
 {
     struct bytes rest = parked->attributes;
     size_t left = 0;
@@ -234,7 +237,7 @@ static int find_original(const struct event *parked, struct original *original)
 }
 
 static void produce_original(struct http *http, const struct event *parked, uint64_t timestamp_ms,
-                             const struct original *original)
+                             const struct unparked *original)
 {
     struct buffer attributes = {0};
     struct buffer event = {0};
@@ -247,7 +250,8 @@ static void produce_original(struct http *http, const struct event *parked, uint
         event_append(&event, original->name, parked->data, buffer_bytes(&attributes))) {
         give_back(http, WIRE_BUSY, bytes_of_text(TEXT_NO_MEMORY));
     } else {
-        ask(http, REPLAY_PRODUCING,
+        begin_stage(
+            http, REPLAY_PRODUCING,
             &(struct request){.kind = REQUEST_PRODUCE,
                               .produce = {.events_count = 1, .events = buffer_bytes(&event)}});
     }
@@ -259,7 +263,7 @@ static void put_back(struct http *http, const struct session_item *item)
 {
     struct replay *replay = http->kept;
     struct bytes slices = bytes_of(item->block->data + item->offset, item->length);
-    struct original original = {0};
+    struct unparked original = {0};
     struct slice slice;
     struct event parked;
     if (slice_next(&slices, &slice) != 0 || event_next(&slice.events, &parked) != 0) {
