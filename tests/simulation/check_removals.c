@@ -206,16 +206,24 @@ static struct remainder find_remainder(const struct machine *machine, uint32_t n
     return left;
 }
 
+static bool is_held(const struct machine *machine, const struct known_policy *known)
+{
+    return known->chunk != UINT32_MAX &&
+           !machine->world->history.strands[known->id.actor]->chunks[known->chunk].is_lost &&
+           version_vector_covers(&machine->store->published.vector, known->id);
+}
+
 static bool is_in_force(const struct machine *machine, const struct known_policy *known)
 {
     const struct removal_book *book = &machine->world->removals;
     for (uint32_t i = 0; i < book->policies_count; i++) {
         const struct known_policy *other = &book->policies[i];
-        if (other->names == known->names && event_id_compare(other->id, known->id) > 0) {
+        if (other->names == known->names && event_id_compare(other->id, known->id) > 0 &&
+            is_held(machine, other)) {
             return false;
         }
     }
-    return version_vector_covers(&machine->store->published.vector, known->id);
+    return is_held(machine, known);
 }
 
 // A wrong clock may delay removals for as long as it is wrong.

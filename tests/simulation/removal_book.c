@@ -139,9 +139,10 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     book->removals[book->removals_count++] = known;
 }
 
-static void take_policy(struct removal_book *book, struct event_id id, struct bytes data)
+static void take_policy(struct removal_book *book, struct event_id id, uint32_t chunk,
+                        struct bytes data)
 {
-    struct known_policy known = {.id = id};
+    struct known_policy known = {.id = id, .chunk = chunk};
     memory_must(policy_next(&data, &known.policy));
     known.names = names_matching(&(struct filter_entry){.text = known.policy.glob});
     known.policy.glob = bytes_of(NULL, 0);
@@ -199,7 +200,8 @@ void removal_book_take(struct removal_book *book, const struct machine *writer,
                      (struct known_removal){.id = id, .is_on_branch = strand->is_branch},
                      event->data);
     } else if (bytes_equal(event->name, bytes_of_text(RETENTION_NAMESPACE))) {
-        take_policy(book, id, event->data);
+        take_policy(book, id, strand->is_branch ? UINT32_MAX : strand->chunks_count - 1,
+                    event->data);
     } else if (added->name != NAME_SYSTEM && added->was.actor != 0) {
         check_reissued(writer, added);
     }

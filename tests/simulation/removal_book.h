@@ -24,6 +24,7 @@ struct known_removal {
 struct known_policy {
     struct event_id id;
     struct policy policy; // without its glob
+    uint32_t chunk;       // of its strand; UINT32_MAX on a branch
     uint32_t names;
 };
 

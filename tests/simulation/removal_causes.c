@@ -45,19 +45,29 @@ static uint64_t highest_time_ms(const struct machine *writer)
     return is_doubted ? true_ms : true_ms + (uint64_t)writer->sweeping.ahead_ms;
 }
 
-static void count_survivors(struct judging *judging, const struct history_strand *strand,
-                            uint16_t actor)
+// Counts the matching events that lie outside the removal, or after `after` unless that is none.
+static struct survivors count_survivors(const struct judging *judging, struct event_id after)
 {
-    for (uint32_t i = 0; i < strand->events_count; i++) {
-        const struct history_event *event = &strand->events[i];
-        // A lost event has no name any more, and may have matched.
-        bool is_lost = event->name == NAME_SYSTEM && event->produce != UINT32_MAX;
-        if (is_lost || ((judging->known->names >> event->name & 1) &&
-                        !known_removal_takes(judging->known, actor, event))) {
-            judging->survivors.events++;
-            judging->survivors.bytes += event->length;
+    const struct history *history = &judging->book->world->history;
+    struct survivors survivors = {0};
+    for (uint16_t actor = 1; actor < history->strands_count; actor++) {
+        const struct history_strand *strand =
+            history->strands[actor] ? branch_strand(judging->writer, actor) : NULL;
+        for (uint32_t i = 0; strand && i < strand->events_count; i++) {
+            const struct history_event *event = &strand->events[i];
+            struct event_id id = {.counter = event->counter, .actor = actor};
+            // A lost event has no name any more, and may have matched.
+            bool is_lost = event->name == NAME_SYSTEM && event->produce != UINT32_MAX;
+            bool stays = event_id_is_none(after)
+                             ? !known_removal_takes(judging->known, actor, event)
+                             : event_id_compare(id, after) > 0;
+            if (is_lost || (stays && (judging->known->names >> event->name & 1))) {
+                survivors.events++;
+                survivors.bytes += event->length;
+            }
         }
     }
+    return survivors;
 }
 
 static bool is_requested(const struct judging *judging, struct event_id id,
@@ -81,19 +91,29 @@ static bool is_requested(const struct judging *judging, struct event_id id,
     return false;
 }
 
+static bool reaches_size(const struct policy *policy, struct survivors survivors)
+{
+    return (policy->events > 0 && survivors.events >= policy->events) ||
+           (policy->bytes > 0 && survivors.bytes >= policy->bytes);
+}
+
 static bool is_over_limit(const struct judging *judging, const struct known_policy *known,
-                          const struct history_event *event)
+                          struct event_id id, const struct history_event *event)
 {
     const struct policy *policy = &known->policy;
-    const struct survivors *survivors = &judging->survivors;
     if (judging->known->removal.names.is_exact) {
         return (known->names >> event->name & 1) && policy->last > 0 &&
-               survivors->events >= policy->last;
+               judging->survivors.events >= policy->last;
     }
-    return known->names == judging->known->names &&
-           ((policy->age_ms > 0 && event->timestamp_ms + policy->age_ms <= judging->now_ms) ||
-            (policy->events > 0 && survivors->events >= policy->events) ||
-            (policy->bytes > 0 && survivors->bytes >= policy->bytes));
+    if (known->names != judging->known->names) {
+        return false;
+    }
+    if (policy->age_ms == 0) {
+        return reaches_size(policy, judging->survivors);
+    }
+    // The age limit may take the later events that made this one exceed the size limit.
+    return event->timestamp_ms + policy->age_ms <= judging->now_ms ||
+           reaches_size(policy, count_survivors(judging, id));
 }
 
 static bool has_cause(const struct judging *judging, struct event_id id,
@@ -113,7 +133,7 @@ static bool has_cause(const struct judging *judging, struct event_id id,
         return is_requested(judging, id, event);
     }
     for (uint32_t i = 0; i < book->policies_count; i++) {
-        if (is_over_limit(judging, &book->policies[i], event)) {
+        if (is_over_limit(judging, &book->policies[i], id, event)) {
             return true;
         }
     }
@@ -149,11 +169,7 @@ void removal_check_cause(const struct removal_book *book, const struct machine *
     if (writer->wall_offset_ms > 0 && !known->removal.is_erasure) {
         world_note(book->world, RARE_KEEPER_CLOCK_AHEAD);
     }
-    for (uint32_t actor = 1; actor < history->strands_count; actor++) {
-        if (history->strands[actor]) {
-            count_survivors(&judging, branch_strand(writer, (uint16_t)actor), (uint16_t)actor);
-        }
-    }
+    judging.survivors = count_survivors(&judging, (struct event_id){0});
     for (uint32_t actor = 1; actor < history->strands_count; actor++) {
         if (history->strands[actor]) {
             judge_strand(&judging, branch_strand(writer, (uint16_t)actor), (uint16_t)actor);

@@ -186,7 +186,9 @@ static void disturb(struct remover *remover, struct machine *machine)
         world_trace(world, "slow sweep", machine->index, ms, 0);
         machine->sweeping.rests_until = world_after_ms(world, (int64_t)ms);
     }
-    if (world->options.wrong_clock && below(remover, 5) == 0) {
+    // A founder that is still alone would take its counters from a wrong clock.
+    if (world->options.wrong_clock && below(remover, 5) == 0 &&
+        world->machines[0]->identity.actor != 0) {
         uint64_t kind = below(remover, 6);
         int64_t ms = kind < 4 ? AHEAD_MS[world->options.seed / 2 % 2] : kind == 4 ? -HOUR_MS : 0;
         world_trace(world, "wrong clock", world->machines_count - 1,

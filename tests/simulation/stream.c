@@ -204,7 +204,9 @@ void stream_take(struct stream *stream, const struct received_event *event)
             narrate_events(world, event->id, event->id.counter, "comes to %s at m%u", stream->who,
                            stream->machine);
         }
-        if (stream->is_stable) {
+        // A member that lacks the removal still serves an event that another member has left out.
+        if (stream->is_stable &&
+            (next->removed_ns == 0 || event_id_compare(event->id, stream->last) > 0)) {
             check_stable(stream, event->id);
         }
     }
