@@ -151,7 +151,7 @@ static int make_room(struct newest_events *table, struct newest_entry *entry)
     if (entry->start + entry->count < entry->capacity) {
         return 0;
     }
-    if (entry->capacity == capacity_max || entry->start > entry->count / 4) {
+    if (entry->start > 0 && (entry->capacity == capacity_max || entry->start > entry->count / 4)) {
         memmove(entry->events, entry->events + entry->start, entry->count * sizeof *entry->events);
         entry->start = 0;
         return 0;

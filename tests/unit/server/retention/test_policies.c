@@ -112,10 +112,8 @@ START_TEST(a_member_that_was_away_does_not_enforce_a_deleted_policy)
     produce_to(0, "/b", 1, 20000);
     ck_assert_uint_eq(delete_policy(0, "/a"), 0);
     cluster_pass_ms(&cluster, 30000);
-    cluster.nodes[1].is_store_frozen = true;
+    cluster.nodes[0].next_read = instant_add(cluster.now, duration_ms(4000)); // delays the catch-up
     keeper_node_open(1);
-    cluster_pass_ms(&cluster, 4000);
-    cluster.nodes[1].is_store_frozen = false;
     cluster_pass_ms(&cluster, 10000);
     ck_assert(cluster_is_equal(&cluster));
     ck_assert_uint_eq(count_of(0, "/a"), 10);
