@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "server/cluster/cluster_state.h"
+#include "server/retention/retention.h"
 
 struct hollow_append {
     struct append append;
@@ -35,6 +36,9 @@ static void forget(struct cluster *cluster, uint16_t actor, uint64_t first, uint
 void cluster_hollow_appended(struct cluster *cluster, struct append *append)
 {
     struct hollow_append *filling = container_of(append, struct hollow_append, append);
+    if (append->result == 0) {
+        retention_take_loss(cluster->retention, append->actor, append->first, append->last);
+    }
     if (append->result < 0) {
         service_log(cluster->service, LOG_WARNING,
                     "cannot give up events %llu to %llu of actor %u on this node: %s",

@@ -189,6 +189,17 @@ int policies_take_removal(struct retention *retention, struct bytes data)
     return err;
 }
 
+void retention_take_loss(struct retention *retention, uint16_t actor, uint64_t first, uint64_t last)
+{
+    struct done_range range = {.actor = actor, .first = first, .last = last};
+    const struct removal removal = {.position = {.ranges = &range, .ranges_count = 1}};
+    LIST_FOR_EACH(&retention->enforcements, link)
+    {
+        struct enforcement *enforcement = container_of(link, struct enforcement, link);
+        enforcement_note_removal(enforcement, &removal, enforcement->glob, NULL);
+    }
+}
+
 bool policies_have(const struct retention *retention, struct bytes glob)
 {
     const struct policy_entry *entry = find_entry(retention, glob);

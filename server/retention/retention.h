@@ -25,6 +25,10 @@ void retention_free(struct retention *retention); // NULL is fine; nothing may b
 int retention_take_event(struct retention *retention, struct bytes name, struct event_id id,
                          struct bytes data) MUST_CHECK;
 
+// Takes a range of events that this log has given up as lost, so that no policy counts them.
+void retention_take_loss(struct retention *retention, uint16_t actor, uint64_t first,
+                         uint64_t last);
+
 // Call it once, after the replica has read the members from the log.
 void retention_start_clock(struct retention *retention);
 

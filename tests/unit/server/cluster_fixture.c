@@ -622,3 +622,14 @@ uint64_t cluster_held(struct cluster_fixture *fixture, unsigned index, uint16_t 
     store_port_close(port);
     return held;
 }
+
+void cluster_lose_chunk(struct cluster_fixture *fixture, unsigned index, struct event_id first)
+{
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    struct cluster_node *node = &fixture->nodes[index];
+    event_id_encode_key(first, key);
+    ck_assert_int_eq(disk_medium_remove(node->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key)),
+                     0);
+    while (store_step_scrub(node->store)) {
+    }
+}

@@ -104,6 +104,9 @@ void cluster_produce(struct cluster_fixture *fixture, unsigned index, unsigned c
 void cluster_remove(struct cluster_fixture *fixture, unsigned index, uint16_t actor, uint64_t first,
                     uint64_t last);
 
+// Takes the chunk off the node's disk, and lets its scrub find the damage.
+void cluster_lose_chunk(struct cluster_fixture *fixture, unsigned index, struct event_id first);
+
 // Ends both sides of every pipe between two nodes (of all nodes: UINT_MAX), unsent bytes are lost.
 void cluster_cut(struct cluster_fixture *fixture, unsigned a, unsigned b);
 void cluster_part(struct cluster_fixture *fixture, unsigned a, unsigned b, bool is_parted);

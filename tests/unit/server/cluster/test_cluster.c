@@ -352,17 +352,6 @@ START_TEST(a_turn_answers_a_bounded_number_of_requests)
 }
 END_TEST
 
-static void lose_chunk(struct cluster_fixture *fixture, unsigned index, struct event_id first)
-{
-    uint8_t key[EVENT_ID_KEY_LENGTH];
-    struct cluster_node *node = &fixture->nodes[index];
-    event_id_encode_key(first, key);
-    ck_assert_int_eq(disk_medium_remove(node->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key)),
-                     0);
-    while (store_step_scrub(node->store)) {
-    }
-}
-
 // The alarm names a range that all can pass over, whatever gaps the counters have.
 START_TEST(a_newcomer_passes_over_what_was_given_up)
 {
@@ -384,8 +373,8 @@ START_TEST(a_newcomer_passes_over_what_was_given_up)
     lost.counter = cluster_held(&fixture, 0, lost.actor);
     cluster_produce(&fixture, 0, 1, 10);
     await_equal(&fixture);
-    lose_chunk(&fixture, 0, lost);
-    lose_chunk(&fixture, 1, lost);
+    cluster_lose_chunk(&fixture, 0, lost);
+    cluster_lose_chunk(&fixture, 1, lost);
     ck_assert_int_eq(session_open(fixture.nodes[1].service, &fixture.nodes[1], &session), 0);
     ask(&fixture, session, &request);
     cluster_settle(&fixture);

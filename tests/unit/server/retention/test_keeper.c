@@ -59,6 +59,31 @@ START_TEST(events_that_another_removal_took_do_not_count)
 }
 END_TEST
 
+START_TEST(events_that_were_given_up_as_lost_do_not_count)
+{
+    const struct policy limits[] = {{.events = 100}, {.last = 100}};
+    keeper_cluster_open(1);
+    set_policy(0, "**", limits[_i]);
+    produce_to(0, "/a", 1, 50);
+    produce_to(0, "/a", 1, 40);
+    struct event_id last = remains_of(0, "/a").newest;
+    produce_to(0, "/a", 1, 10);
+    cluster_pass_ms(&cluster, ROUNDS_MS);
+    const struct request lost = {.kind = REQUEST_CLUSTER,
+                                 .cluster = {.which = CLUSTER_LOST,
+                                             .actor = last.actor,
+                                             .first = last.counter - 39,
+                                             .last = last.counter}};
+    cluster_lose_chunk(&cluster, 0,
+                       (struct event_id){.counter = lost.cluster.first, .actor = last.actor});
+    ck_assert_uint_eq(ask(0, lost).error, 0);
+    produce_to(0, "/a", 1, 45);
+    cluster_pass_ms(&cluster, ROUNDS_MS);
+    ck_assert_uint_eq(count_of(0, "/a"), 100);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(after_a_partition_the_newest_events_of_both_sides_remain)
 {
     keeper_cluster_open(2);
@@ -316,6 +341,7 @@ int main(void)
     suite_add(suite, a_large_limit_of_bytes_is_counted_by_chunks);
     suite_add_loop(suite, events_that_another_removal_took_do_not_count, 0, 2);
     suite_add(suite, after_a_partition_the_newest_events_of_both_sides_remain);
+    suite_add_loop(suite, events_that_were_given_up_as_lost_do_not_count, 0, 2);
     suite_add(suite, a_restart_repeats_no_removal);
     suite_add_loop(suite, a_long_log_is_cut_before_all_of_it_is_read, 0, 3);
     suite_add(suite, events_expire_within_a_hundredth_of_their_age);
