@@ -80,15 +80,6 @@ void gone_state_deinit(struct gone_state *state)
     version_vector_deinit(&state->needed);
 }
 
-void rwlock_init_writer_first(pthread_rwlock_t *lock)
-{
-    pthread_rwlockattr_t attributes;
-    pthread_rwlockattr_init(&attributes);
-    pthread_rwlockattr_setkind_np(&attributes, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
-    pthread_rwlock_init(lock, &attributes);
-    pthread_rwlockattr_destroy(&attributes);
-}
-
 int gone_init(struct gone *gone, uint64_t seed)
 {
     *gone = (struct gone){.buckets_count = BUCKETS_FIRST, .seed = seed};
@@ -198,28 +189,9 @@ uint64_t gone_serial(struct gone *gone)
     return serial;
 }
 
-int gone_each_pending(struct gone *gone, struct bytes name, removal_found *found, void *context)
+const struct pending_removal *gone_chain(struct gone *gone, struct bytes name)
 {
-    int result = 0;
-    pthread_rwlock_rdlock(&gone->lock);
-    for (const struct pending_removal *pending = *bucket_of(gone, name); pending && result == 0;
-         pending = pending->next) {
-        result = bytes_equal(pending->removal.names.text, name) ? found(context, pending) : 0;
-    }
-    pthread_rwlock_unlock(&gone->lock);
-    return result;
-}
-
-int gone_each_pattern(struct gone *gone, removal_found *found, void *context)
-{
-    int result = 0;
-    pthread_rwlock_rdlock(&gone->lock);
-    for (const struct pending_removal *pending = gone->patterns; pending && result == 0;
-         pending = pending->next) {
-        result = found(context, pending);
-    }
-    pthread_rwlock_unlock(&gone->lock);
-    return result;
+    return name.length == 0 ? gone->patterns : *bucket_of(gone, name);
 }
 
 // The positions of the chunk that lie inside the removal's position and are not swept yet.

@@ -76,10 +76,26 @@ uint64_t gone_serial(struct gone *gone);
 // A result other than 0 ends the walk, which returns it. The removal lives during the call.
 typedef int removal_found(void *context, const struct pending_removal *removal);
 
-// Visit, under the lock, the pending removals that have this exact name, or that have a pattern.
-int gone_each_pending(struct gone *gone, struct bytes name, removal_found *found,
-                      void *context) MUST_CHECK;
-int gone_each_pattern(struct gone *gone, removal_found *found, void *context) MUST_CHECK;
+// Returns the first of a chain that has all pending removals of this exact name, and perhaps
+// others. An empty name gives those with a pattern. The caller holds the lock.
+const struct pending_removal *gone_chain(struct gone *gone, struct bytes name);
+
+// Visits, under the lock, the pending removals of this exact name, or all with a pattern if the
+// name is empty.
+static inline MUST_CHECK int gone_each_pending(struct gone *gone, struct bytes name,
+                                               removal_found *found, void *context)
+{
+    int result = 0;
+    pthread_rwlock_rdlock(&gone->lock);
+    for (const struct pending_removal *pending = gone_chain(gone, name); pending && result == 0;
+         pending = pending->next) {
+        if (name.length == 0 || bytes_equal(pending->removal.names.text, name)) {
+            result = found(context, pending);
+        }
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    return result;
+}
 
 // False if no pending removal can take an event of this chunk. Does not look at the body.
 bool gone_may_hide(struct gone *gone, const struct chunk_header *header);

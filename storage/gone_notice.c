@@ -229,7 +229,7 @@ static int search_memory_locked(struct search *search, struct gone *gone)
 static int search_by_name(struct search *search, struct store *store)
 {
     struct filter_entry names = {.text = bytes_of_text("")};
-    int result = gone_each_settled(store, &names, false, search_removal, search);
+    int result = gone_each_settled(store->log, &names, false, search_removal, search);
     size_t count = search->filter ? filter_globs_count(search->filter) : 1;
     names.is_exact = true;
     for (size_t i = 0; i < count && result == 0; i++) {
@@ -237,7 +237,7 @@ static int search_by_name(struct search *search, struct store *store)
         if (search->filter) {
             names.text = glob_prefix(filter_glob(search->filter, i), &is_whole_name);
         }
-        result = gone_each_settled(store, &names, is_whole_name, search_removal, search);
+        result = gone_each_settled(store->log, &names, is_whole_name, search_removal, search);
     }
     return result;
 }
@@ -258,7 +258,13 @@ static int search_all(struct search *search, struct store *store)
     if (search->newest - search->after > BY_SERIAL_MAX) {
         return search_by_name(search, store);
     }
-    return gone_each_settled_after(store, search->after, search_removal, search);
+    struct record_reader reader = {0};
+    result = record_reader_seek_serial(&reader, store->log, search->after);
+    if (result == 0) {
+        result = record_reader_visit(&reader, search_removal, search);
+    }
+    record_reader_deinit(&reader);
+    return result;
 }
 
 // The search was cut short, so the notice must include every event that is gone.

@@ -160,127 +160,84 @@ void gone_put_lost(struct disk_batch *batch, struct done_range range, uint64_t s
 
 // --- Reading -------------------------------------------------------------------------------------
 
-// Takes over the removal.
-typedef int record_found(void *context, struct pending_removal *removal);
-
-struct record_visitor {
-    record_found *found;
-    void *context;
-};
-
-static int record_visit(void *context, struct bytes key, struct bytes value)
+void record_reader_deinit(struct record_reader *reader)
 {
-    const struct record_visitor *visitor = context;
-    struct pending_removal *removal;
+    disk_iterator_close(reader->iterator);
+    buffer_deinit(&reader->prefix);
+    *reader = (struct record_reader){0};
+}
+
+// Stands the reader at `from`. No seek is needed if it has passed an earlier prefix, and found no
+// key between the two.
+static int reader_seek(struct record_reader *reader, struct disk *log, struct bytes prefix,
+                       struct bytes from)
+{
+    int err = reader->iterator
+                  ? 0
+                  : disk_iterator_open(log, LOG_META, DISK_READ_POINT, &reader->iterator);
+    if (err) {
+        return err;
+    }
+    if (!reader->has_passed || bytes_compare(from, buffer_bytes(&reader->prefix)) <= 0 ||
+        (disk_iterator_is_valid(reader->iterator) &&
+         bytes_compare(disk_iterator_key(reader->iterator), from) < 0)) {
+        disk_iterator_seek(reader->iterator, from);
+    }
+    reader->has_passed = false;
+    buffer_clear(&reader->prefix);
+    return buffer_append(&reader->prefix, prefix);
+}
+
+// Returns 0 if the reader stands at a key with its prefix, RECORDS_END, or an error.
+static int reader_settle(struct record_reader *reader)
+{
+    if (!disk_iterator_is_valid(reader->iterator)) {
+        int err = disk_iterator_status(reader->iterator);
+        reader->has_passed = err == 0;
+        return err ? err : RECORDS_END;
+    }
+    struct bytes key = disk_iterator_key(reader->iterator);
+    reader->has_passed = key.length < reader->prefix.length ||
+                         memcmp(key.data, reader->prefix.data, reader->prefix.length) != 0;
+    return reader->has_passed ? RECORDS_END : 0;
+}
+
+int record_reader_seek_name(struct record_reader *reader, struct disk *log,
+                            const struct filter_entry *names, bool is_whole_name)
+{
+    struct key key;
+    struct bytes prefix = settled_prefix(&key, names, is_whole_name);
+    reader->has_passed &= is_whole_name && reader->is_whole_name;
+    reader->is_whole_name = is_whole_name;
+    return reader_seek(reader, log, prefix, prefix);
+}
+
+int record_reader_seek_serial(struct record_reader *reader, struct disk *log, uint64_t after)
+{
+    struct key key;
+    reader->has_passed = false;
+    reader->is_whole_name = false;
+    return reader_seek(reader, log, bytes_of_text(META_BY_SERIAL),
+                       serial_key(&key, META_BY_SERIAL, after + 1));
+}
+
+int record_reader_next(struct record_reader *reader, struct pending_removal **removal_out)
+{
+    int result = reader_settle(reader);
+    if (result != 0) {
+        return result;
+    }
+    struct bytes key = disk_iterator_key(reader->iterator);
+    struct bytes value = disk_iterator_value(reader->iterator);
     if (key.length < PREFIX_LENGTH + SERIAL_LENGTH || value.length < EVENT_ID_KEY_LENGTH) {
         return ERR_CORRUPT;
     }
     struct bytes data =
         bytes_of(value.data + EVENT_ID_KEY_LENGTH, value.length - EVENT_ID_KEY_LENGTH);
-    int err = pending_removal_new(load_be64(key.data + key.length - SERIAL_LENGTH),
-                                  event_id_decode_key(value.data), data, &removal);
-    if (err) {
-        return err == ERR_INVALID ? ERR_CORRUPT : err;
-    }
-    return visitor->found(visitor->context, removal);
-}
-
-// Visits the keys with this prefix from the iterator's place on.
-static int visit_keys(struct disk_iterator *iterator, struct bytes prefix,
-                      store_record_found *found, void *context)
-{
-    for (; disk_iterator_is_valid(iterator); disk_iterator_next(iterator)) {
-        struct bytes key = disk_iterator_key(iterator);
-        if (key.length < prefix.length || memcmp(key.data, prefix.data, prefix.length) != 0) {
-            break;
-        }
-        int result = found(context, key, disk_iterator_value(iterator));
-        if (result != 0) {
-            return result;
-        }
-    }
-    return disk_iterator_status(iterator);
-}
-
-// Visits the keys with this prefix, beginning at `from`.
-static int each_key(struct store *store, struct bytes prefix, struct bytes from,
-                    store_record_found *found, void *context)
-{
-    struct disk_iterator *iterator;
-    int result = disk_iterator_open(store->log, LOG_META, DISK_READ_POINT, &iterator);
-    if (result != 0) {
-        return result;
-    }
-    disk_iterator_seek(iterator, from);
-    result = visit_keys(iterator, prefix, found, context);
-    disk_iterator_close(iterator);
-    return result;
-}
-
-static int each_record(struct store *store, struct bytes prefix, record_found *found, void *context)
-{
-    struct record_visitor visitor = {.found = found, .context = context};
-    return each_key(store, prefix, prefix, record_visit, &visitor);
-}
-
-struct visitor {
-    removal_found *found;
-    void *context;
-};
-
-static int lend_removal(void *context, struct pending_removal *removal)
-{
-    const struct visitor *visitor = context;
-    int result = visitor->found(visitor->context, removal);
-    pending_removal_free(removal);
-    return result;
-}
-
-int gone_each_settled(struct store *store, const struct filter_entry *names, bool is_whole_name,
-                      removal_found *found, void *context)
-{
-    struct key key;
-    struct visitor visitor = {.found = found, .context = context};
-    return each_record(store, settled_prefix(&key, names, is_whole_name), lend_removal, &visitor);
-}
-
-void settled_reader_deinit(struct settled_reader *reader)
-{
-    disk_iterator_close(reader->iterator);
-    buffer_deinit(&reader->passed);
-}
-
-int settled_reader_visit(struct settled_reader *reader, struct disk *log,
-                         const struct filter_entry *names, removal_found *found, void *context)
-{
-    struct key key;
-    struct bytes prefix = settled_prefix(&key, names, true);
-    struct visitor visitor = {.found = found, .context = context};
-    struct record_visitor lender = {.found = lend_removal, .context = &visitor};
-    int result = reader->iterator
-                     ? 0
-                     : disk_iterator_open(log, LOG_META, DISK_READ_POINT, &reader->iterator);
-    if (result != 0) {
-        return result;
-    }
-    if (reader->passed.length == 0 || bytes_compare(prefix, buffer_bytes(&reader->passed)) <= 0 ||
-        (disk_iterator_is_valid(reader->iterator) &&
-         bytes_compare(disk_iterator_key(reader->iterator), prefix) < 0)) {
-        disk_iterator_seek(reader->iterator, prefix);
-    }
-    buffer_clear(&reader->passed);
-    result = visit_keys(reader->iterator, prefix, record_visit, &lender);
-    return result != 0 ? result : buffer_append(&reader->passed, prefix);
-}
-
-int gone_each_settled_after(struct store *store, uint64_t after, removal_found *found,
-                            void *context)
-{
-    struct key key;
-    struct visitor visitor = {.found = found, .context = context};
-    struct record_visitor lender = {.found = lend_removal, .context = &visitor};
-    return each_key(store, bytes_of_text(META_BY_SERIAL),
-                    serial_key(&key, META_BY_SERIAL, after + 1), record_visit, &lender);
+    result = pending_removal_new(load_be64(key.data + key.length - SERIAL_LENGTH),
+                                 event_id_decode_key(value.data), data, removal_out);
+    disk_iterator_next(reader->iterator);
+    return result == ERR_INVALID ? ERR_CORRUPT : result;
 }
 
 int gone_find_lost(struct store *store, struct done_range range)
@@ -292,45 +249,34 @@ int gone_find_lost(struct store *store, struct done_range range)
     return result;
 }
 
-struct lost_visitor {
-    lost_range_found *found;
-    void *context;
-};
-
-static int lost_visit(void *context, struct bytes key, struct bytes value)
-{
-    const struct lost_visitor *visitor = context;
-    struct bytes rest = bytes_of(key.data + strlen(META_LOST), key.length - strlen(META_LOST));
-    struct done_range range;
-    if (value.length != SERIAL_LENGTH || done_range_next(&rest, &range)) {
-        return ERR_CORRUPT;
-    }
-    return visitor->found(visitor->context, load_be64(value.data), range);
-}
-
 int gone_each_lost(struct store *store, lost_range_found *found, void *context)
 {
-    struct lost_visitor visitor = {.found = found, .context = context};
+    struct record_reader reader = {0};
     struct bytes prefix = bytes_of_text(META_LOST);
-    return each_key(store, prefix, prefix, lost_visit, &visitor);
+    int result = reader_seek(&reader, store->log, prefix, prefix);
+    while (result == 0 && (result = reader_settle(&reader)) == 0) {
+        struct bytes key = disk_iterator_key(reader.iterator);
+        struct bytes value = disk_iterator_value(reader.iterator);
+        struct bytes rest = bytes_of(key.data + prefix.length, key.length - prefix.length);
+        struct done_range range;
+        bool is_sound = value.length == SERIAL_LENGTH && done_range_next(&rest, &range) == 0;
+        result = is_sound ? found(context, load_be64(value.data), range) : ERR_CORRUPT;
+        disk_iterator_next(reader.iterator);
+    }
+    bool has_ended = reader.has_passed;
+    record_reader_deinit(&reader);
+    return has_ended ? 0 : result;
 }
 
-struct unsettling {
-    struct disk *log;
-    struct disk_batch *batch;
-};
-
-static int unsettle_removal(void *context, struct pending_removal *removal)
+static int unsettle_removal(struct disk *log, struct disk_batch *batch,
+                            const struct pending_removal *removal)
 {
-    const struct unsettling *unsettling = context;
-    struct disk_batch *batch = unsettling->batch;
     int err = gone_put_pending(batch, removal);
     if (err == 0) {
         gone_delete_settled(batch, removal);
     }
-    pending_removal_free(removal);
     if (err == 0 && disk_batch_bytes(batch) >= BATCH_BYTES) {
-        err = disk_write(unsettling->log, batch);
+        err = disk_write(log, batch);
         disk_batch_clear(batch);
     }
     return err;
@@ -341,16 +287,21 @@ int gone_unsettle_all(struct store *store)
     if (IS_PLANTED(PLANTED_SETTLED_AFTER_LOSS)) {
         return 0;
     }
-    struct unsettling unsettling = {.log = store->log, .batch = disk_batch_new(store->log)};
-    if (!unsettling.batch) {
-        return ERR_MEMORY;
+    struct record_reader reader = {0};
+    struct pending_removal *removal;
+    struct bytes prefix = bytes_of_text(META_SETTLED);
+    struct disk_batch *batch = disk_batch_new(store->log);
+    int result = batch ? reader_seek(&reader, store->log, prefix, prefix) : ERR_MEMORY;
+    while (result == 0 && (result = record_reader_next(&reader, &removal)) == 0) {
+        result = unsettle_removal(store->log, batch, removal);
+        pending_removal_free(removal);
     }
-    int err = each_record(store, bytes_of_text(META_SETTLED), unsettle_removal, &unsettling);
-    if (err == 0) {
-        err = disk_write(store->log, unsettling.batch);
+    record_reader_deinit(&reader);
+    if (result == RECORDS_END) {
+        result = disk_write(store->log, batch);
     }
-    disk_batch_free(unsettling.batch);
-    return err;
+    disk_batch_free(batch);
+    return result;
 }
 
 static int state_decode(struct bytes value, struct gone_state *state)
@@ -373,10 +324,17 @@ static int state_decode(struct bytes value, struct gone_state *state)
     return 0;
 }
 
-static int collect_removal(void *context, struct pending_removal *removal)
+static int load_pending(struct disk *log, struct list_node *removals)
 {
-    list_append(context, &removal->link);
-    return 0;
+    struct record_reader reader = {0};
+    struct pending_removal *removal;
+    struct bytes prefix = bytes_of_text(META_PENDING);
+    int result = reader_seek(&reader, log, prefix, prefix);
+    while (result == 0 && (result = record_reader_next(&reader, &removal)) == 0) {
+        list_append(removals, &removal->link);
+    }
+    record_reader_deinit(&reader);
+    return result == RECORDS_END ? 0 : result;
 }
 
 int gone_load(struct store *store)
@@ -390,7 +348,7 @@ int gone_load(struct store *store)
         result = state_decode(buffer_bytes(&value), &state);
     }
     if (result == 0) {
-        result = each_record(store, bytes_of_text(META_PENDING), collect_removal, &removals);
+        result = load_pending(store->log, &removals);
     }
     if (result == 0) {
         store->published.gone_serial = state.serial;

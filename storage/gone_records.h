@@ -21,26 +21,60 @@ int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pen
 void gone_delete_pending(struct disk_batch *batch, const struct pending_removal *pending);
 void gone_delete_settled(struct disk_batch *batch, const struct pending_removal *settled);
 
-// Visits the settled removals of one kind whose name begins with `names->text`, or equals it if
-// `is_whole_name`. Those of one name come in order of their serials. ERR_*.
-int gone_each_settled(struct store *store, const struct filter_entry *names, bool is_whole_name,
-                      removal_found *found, void *context) MUST_CHECK;
-
-// Looks up many whole names with one iterator, and with few seeks if they come in order. It sees
-// the records as they were at its first use. Zero-initialised is ready for use.
-struct settled_reader {
+// Reads settled removals. It sees the records as they were at its first use, and needs few seeks
+// for whole names that come in order. Zero-initialised is ready for a seek.
+struct record_reader {
     struct disk_iterator *iterator;
-    struct buffer passed; // the iterator stands at the first key after those with this prefix
+    struct buffer prefix;
+    bool is_whole_name;
+    bool has_passed; // the iterator stands at the first key after those with the prefix
 };
 
-void settled_reader_deinit(struct settled_reader *reader);
-int settled_reader_visit(struct settled_reader *reader, struct disk *log,
-                         const struct filter_entry *names, removal_found *found,
-                         void *context) MUST_CHECK; // as gone_each_settled
+void record_reader_deinit(struct record_reader *reader);
 
-// Visits the settled removals with a serial above `after`, in order. ERR_*.
-int gone_each_settled_after(struct store *store, uint64_t after, removal_found *found,
-                            void *context) MUST_CHECK;
+// Selects the removals of one kind whose name begins with `names->text`, or equals it if
+// `is_whole_name`. Those of one name come in order of their serials. ERR_*.
+int record_reader_seek_name(struct record_reader *reader, struct disk *log,
+                            const struct filter_entry *names, bool is_whole_name) MUST_CHECK;
+
+// Selects the removals with a serial above `after`, in order. ERR_*.
+int record_reader_seek_serial(struct record_reader *reader, struct disk *log,
+                              uint64_t after) MUST_CHECK;
+
+// Returns 0 and a removal that the caller frees, RECORDS_END, or an error.
+enum { RECORDS_END = 1 };
+int record_reader_next(struct record_reader *reader,
+                       struct pending_removal **removal_out) MUST_CHECK;
+
+// Visits the selected removals.
+static inline MUST_CHECK int record_reader_visit(struct record_reader *reader, removal_found *found,
+                                                 void *context)
+{
+    struct pending_removal *removal;
+    int result;
+    while ((result = record_reader_next(reader, &removal)) == 0) {
+        result = found(context, removal);
+        pending_removal_free(removal);
+        if (result != 0) {
+            return result;
+        }
+    }
+    return result == RECORDS_END ? 0 : result;
+}
+
+// Selects by name and visits, with a reader of its own.
+static inline MUST_CHECK int gone_each_settled(struct disk *log, const struct filter_entry *names,
+                                               bool is_whole_name, removal_found *found,
+                                               void *context)
+{
+    struct record_reader reader = {0};
+    int result = record_reader_seek_name(&reader, log, names, is_whole_name);
+    if (result == 0) {
+        result = record_reader_visit(&reader, found, context);
+    }
+    record_reader_deinit(&reader);
+    return result;
+}
 
 // Ranges that were given up as lost. gone_find_lost returns 0, DISK_NOT_FOUND or ERR_*.
 void gone_put_lost(struct disk_batch *batch, struct done_range range, uint64_t serial);

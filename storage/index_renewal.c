@@ -11,22 +11,6 @@ enum {
     WAITED_FOR_S = 2, // readers of namespaces do not wait for a longer rest
 };
 
-bool store_has_index(const struct store *store)
-{
-    return atomic_load(&store->indexer.lost) == 0;
-}
-
-void store_lose_index(struct store *store, int error)
-{
-    int whole = 0;
-    if (error == ERR_CLOSED) {
-        return; // the reader's cursor was of an earlier index
-    }
-    if (atomic_compare_exchange_strong(&store->indexer.lost, &whole, error)) {
-        store_signal_index(store);
-    }
-}
-
 void store_step_census(struct store *store)
 {
     if (gone_serial(&store->gone) > 0 && !store->config.is_read_only) {

@@ -15,7 +15,7 @@
 #include "storage/index/rows.h"
 #include "storage/store_state.h"
 
-enum { FLUSH_AFTER_MS = 1000, CHUNKS_PER_STEP = 256, WAKE_BYTES = 32 * KIB };
+enum { FLUSH_AFTER_MS = 1000, CHUNKS_PER_STEP = 256 };
 
 // Positive outcomes of adding chunks.
 enum {
@@ -23,28 +23,6 @@ enum {
     INDEXER_PAUSES = 2,  // there is more to do than one step does
     INDEXER_WAITS = 3,   // the log cannot be read there: tried again
 };
-
-void store_signal_index(struct store *store)
-{
-    pthread_mutex_lock(&store->indexer.lock);
-    store->indexer.has_news = true;
-    pthread_mutex_unlock(&store->indexer.lock);
-    pthread_cond_signal(&store->indexer.changed);
-}
-
-// Waking the indexer for every small commit takes a processor from the next one. Readers see only
-// what is flushed, so an indexer that will wake for its next flush anyway can sleep until then.
-void store_note_commit(struct store *store, size_t bytes)
-{
-    pthread_mutex_lock(&store->indexer.lock);
-    store->indexer.unseen_bytes += bytes;
-    bool must_wake = !store->indexer.wakes_by_itself || store->indexer.unseen_bytes >= WAKE_BYTES;
-    store->indexer.has_news |= must_wake;
-    pthread_mutex_unlock(&store->indexer.lock);
-    if (must_wake) {
-        pthread_cond_signal(&store->indexer.changed);
-    }
-}
 
 static uint64_t published_ordinal(struct store *store)
 {

@@ -51,7 +51,8 @@ static int check_original(struct store *store, struct original *original)
 {
     const struct filter_entry names = {.text = original->name, .is_exact = true};
     int result = gone_each_pending(&store->gone, original->name, check_removal, original);
-    return result != 0 ? result : gone_each_settled(store, &names, true, check_removal, original);
+    return result != 0 ? result
+                       : gone_each_settled(store->log, &names, true, check_removal, original);
 }
 
 static int check_slice(struct store *store, struct slice slice, struct buffer *ranges)

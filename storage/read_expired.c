@@ -112,7 +112,7 @@ static int folder_init(struct due_walk *walk, struct expired_folder *folder, str
         err = include_pending(&walk->store->gone, removal);
     }
     if (err == 0) {
-        err = gone_each_settled(walk->store, &removal->names, true, include_earlier, removal);
+        err = gone_each_settled(walk->store->log, &removal->names, true, include_earlier, removal);
     }
     if (err) {
         folder_deinit(folder);
@@ -239,9 +239,4 @@ int read_step_expired(struct store *store, struct read *read)
     buffer_deinit(&walk.chunk);
     buffer_deinit(&walk.plain);
     return err;
-}
-
-uint64_t store_next_due_ms(struct store *store)
-{
-    return ttl_list_start(&store->ttl).time_ms;
 }

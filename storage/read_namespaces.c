@@ -64,13 +64,13 @@ static int check_rows(void *context, const struct pending_removal *found)
 static int find_removals(struct store *store, struct checked_page *page)
 {
     const struct filter_entry patterns = {0};
-    int err = gone_each_settled(store, &patterns, false, check_rows, page);
+    int err = gone_each_settled(store->log, &patterns, false, check_rows, page);
     if (err == 0) {
-        err = gone_each_pattern(&store->gone, check_rows, page);
+        err = gone_each_pending(&store->gone, patterns.text, check_rows, page);
     }
     for (size_t i = 0; err == 0 && i < page->count; i++) {
         const struct filter_entry name = {.text = page->rows[i].row.name, .is_exact = true};
-        err = gone_each_settled(store, &name, true, check_row, &page->rows[i]);
+        err = gone_each_settled(store->log, &name, true, check_row, &page->rows[i]);
         if (err == 0) {
             err = gone_each_pending(&store->gone, name.text, check_row, &page->rows[i]);
         }

@@ -14,13 +14,6 @@
 #include "storage/commit.h"
 #include "storage/gone_records.h"
 
-void totals_encode(const struct totals *totals, uint8_t out[TOTALS_LENGTH])
-{
-    store_be64(out, totals->events);
-    store_be64(out + 8, totals->bytes);
-    store_be64(out + 16, totals->chunks);
-}
-
 static int meta_get(struct store *store, const char *name, size_t length, uint8_t *out)
 {
     struct buffer value = {0};

@@ -1,35 +1,15 @@
-// A store's life: open and recover, close or abandon, and what it says of itself. The work is done
+// A store's life: open and recover, close or abandon. The work is done
 // by the steps: commit.c, reader.c (and read_*.c), indexer.c.
 #include <stdlib.h>
 
 #include "proto/base/compress.h"
 #include "proto/base/limits.h"
 #include "storage/commit.h"
-#include "storage/identity.h"
 #include "storage/sweep.h"
 
 const char *const LOG_FAMILY_NAMES[LOG_FAMILIES] = {"chunks", "strands", "arrivals", "meta"};
 const char *const INDEX_FAMILY_NAMES[INDEX_FAMILIES] = {"meta", "namespaces", "postings", "sheets",
                                                         "rows"};
-
-void store_condition_init(pthread_cond_t *condition)
-{
-    pthread_condattr_t attributes;
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(condition, &attributes);
-    pthread_condattr_destroy(&attributes);
-}
-
-struct timespec store_deadline(clockid_t clock, uint64_t wait_ms)
-{
-    struct timespec until;
-    clock_gettime(clock, &until);
-    until.tv_nsec += (long)(wait_ms % 1000) * 1000000;
-    until.tv_sec += (time_t)(wait_ms / 1000) + until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
-    return until;
-}
 
 static struct store *store_new(const struct store_config *config, struct disk *log,
                                struct disk *index)
@@ -197,58 +177,4 @@ void store_interrupt(struct store *store)
     pthread_mutex_unlock(&store->indexer.lock);
     pthread_cond_broadcast(&store->indexer.changed);
     sweep_wake(store);
-}
-
-int store_refusal(struct store *store, struct reason *reason)
-{
-    if (store->config.is_read_only) {
-        return reason_set(reason, ERR_DENIED,
-                          "this node was started with --read-only: it serves the events in its "
-                          "directory and accepts no new ones");
-    }
-    if (store->config.dir != NULL && !data_dir_is_there(store->config.dir)) {
-        return reason_set(reason, ERR_NOT_FOUND,
-                          "the data directory was removed while this node is running: new events "
-                          "would be lost when it stops. Copy the events you need (weir consume), "
-                          "then start it with an existing directory");
-    }
-    uint64_t free = disk_free_bytes(store->log);
-    if (free < store->config.reserve_bytes) {
-        return reason_set(reason, ERR_FULL,
-                          "the disk is full (%llu MB free, %llu MB reserved): no new events are "
-                          "accepted until there is more space",
-                          (unsigned long long)(free / MIB),
-                          (unsigned long long)(store->config.reserve_bytes / MIB));
-    }
-    return 0;
-}
-
-void store_status(struct store *store, struct store_status *status_out)
-{
-    struct store_status status = {0};
-    pthread_mutex_lock(&store->published.lock);
-    status.events = store->published.totals.events;
-    status.bytes = store->published.totals.bytes;
-    status.chunks = store->published.totals.chunks;
-    status.commits = store->published.commits;
-    status.counter_next = version_vector_get(&store->published.vector, store->config.actor) + 1;
-    pthread_mutex_unlock(&store->published.lock);
-    pthread_mutex_lock(&store->damage.lock);
-    status.corrupt_chunks = store->damage.found;
-    status.damaged_chunks = store->damage.open;
-    status.repaired_chunks = store->damage.repaired;
-    status.last_corruption = store->damage.last;
-    pthread_mutex_unlock(&store->damage.lock);
-    sweep_status(store, &status);
-    scrub_status(store, &status);
-    status.namespaces = index_namespaces_count(store->index);
-    status.log_disk_bytes = disk_used_bytes(store->log);
-    status.disk_used_bytes = status.log_disk_bytes + disk_used_bytes(store->index_disk);
-    status.disk_free_bytes = disk_free_bytes(store->log);
-    status.memory_bytes = disk_memory_bytes(store->log) + index_disk_memory_bytes(store->index) +
-                          recent_bytes(&store->recent) + index_memory_bytes(store->index) +
-                          atomic_load(&store->appended_bytes);
-    status.index_behind = atomic_load(&store->index_behind);
-    (void)disk_is_damaged(store->log, &status.damaged_file);
-    *status_out = status;
 }

@@ -42,6 +42,13 @@ struct totals {
 };
 enum { TOTALS_LENGTH = 24 };
 
+static inline void totals_encode(const struct totals *totals, uint8_t out[TOTALS_LENGTH])
+{
+    store_be64(out, totals->events);
+    store_be64(out + 8, totals->bytes);
+    store_be64(out + 16, totals->chunks);
+}
+
 // A first-in first-out list of appends or reads, linked through their `next`.
 struct append_list {
     struct append *first;
@@ -283,7 +290,6 @@ struct timespec store_deadline(clockid_t clock, uint64_t wait_ms);
 
 int store_recover(struct store *store, struct store_recovery *recovery, bool *lost_out,
                   struct reason *reason) MUST_CHECK;
-void totals_encode(const struct totals *totals, uint8_t out[TOTALS_LENGTH]);
 // Sets the lease back to the clock and says that the log was closed as it should be.
 int store_mark_clean(struct store *store) MUST_CHECK;
 
@@ -382,19 +388,24 @@ void indexer_flushed(struct store *store);
 // Whether the index holds everything that a read of namespaces or rows waits for.
 bool indexer_covers(const struct store *store, const struct read *read);
 
+// --- index_signals.c ---------------------------------------------------------------------------
+
+// The index gave this error, in any thread: what it said before holds, it says nothing more, and is
+// built again. INDEX_KNOWS_LOST: events that it may know were given up.
+enum { INDEX_KNOWS_LOST = 1 };
+void store_lose_index(struct store *store, int error);
+// Whether it can be asked.
+bool store_has_index(const struct store *store);
+void store_signal_index(struct store *store);
+void store_note_commit(struct store *store, size_t bytes); // wakes the indexer only if needed
+
 // --- index_renewal.c ---------------------------------------------------------------------------
 
 // Opens the index, or begins to build it again. `is_other_log`: the log has lost something.
 // ERR_MEMORY.
 int store_open_index(struct store *store, bool is_other_log) MUST_CHECK;
-// The index gave this error, in any thread: what it said before holds, it says nothing more, and is
-// built again. INDEX_KNOWS_LOST: events that it may know were given up.
-enum { INDEX_KNOWS_LOST = 1 };
-void store_lose_index(struct store *store, int error);
 // A step towards a new one. False: there is nothing to do but wait.
 bool indexer_renew(struct store *store);
-// Whether it can be asked.
-bool store_has_index(const struct store *store);
 
 // --- index_rebuild.c -----------------------------------------------------------------------------
 
@@ -469,5 +480,3 @@ int block_of_event(const struct chunk_header *header, struct bytes chunk, uint64
 // Completes a read towards its port and wakes it.
 void store_complete_read(struct store *store, struct read *read);
 void store_wake_ports(struct store *store);
-void store_signal_index(struct store *store);
-void store_note_commit(struct store *store, size_t bytes); // wakes the indexer only if needed

@@ -190,6 +190,13 @@ static int round_begin(struct store *store)
     return 0;
 }
 
+static int visit_settled(struct record_reader *reader, struct disk *log,
+                         const struct filter_entry *names, removal_found *found, void *context)
+{
+    int err = record_reader_seek_name(reader, log, names, true);
+    return err ? err : record_reader_visit(reader, found, context);
+}
+
 struct preparation {
     struct gone *gone;
     struct pending_removal *pending;
@@ -214,15 +221,15 @@ static int skip_settled(void *context, const struct pending_removal *settled)
 static int prepare_members(struct store *store)
 {
     struct sweep_round *round = &store->sweep->round;
-    struct settled_reader reader = {0};
+    struct record_reader reader = {0};
     int err = 0;
     for (unsigned i = 0; err == 0 && i < MEMBERS_PER_STEP && round->prepared < round->count; i++) {
         struct preparation preparation = {&store->gone, round->members[round->prepared]};
-        err = settled_reader_visit(&reader, store->log, &preparation.pending->removal.names,
-                                   skip_settled, &preparation);
+        err = visit_settled(&reader, store->log, &preparation.pending->removal.names, skip_settled,
+                            &preparation);
         round->prepared += err == 0;
     }
-    settled_reader_deinit(&reader);
+    record_reader_deinit(&reader);
     return err;
 }
 
@@ -359,7 +366,7 @@ static int raise_swept(struct store *store, struct pending_removal *pending)
 
 struct settling {
     struct disk_batch *batch;
-    struct settled_reader reader;
+    struct record_reader reader;
     const struct pending_removal *pending;
     struct sweep_targets targets;
 };
@@ -394,8 +401,8 @@ static int settle_member(struct store *store, struct settling *settling, size_t 
     const struct pending_removal *pending = round->members[at];
     const struct pending_removal *next = at + 1 < round->group_end ? round->members[at + 1] : NULL;
     settling->pending = pending;
-    int result = settled_reader_visit(&settling->reader, store->log, &pending->removal.names,
-                                      drop_superseded, settling);
+    int result = visit_settled(&settling->reader, store->log, &pending->removal.names,
+                               drop_superseded, settling);
     if (result != 0) {
         return result;
     }
@@ -428,7 +435,7 @@ static int settle_members(struct store *store, size_t *end_out)
         }
         at += result == 0;
     }
-    settled_reader_deinit(&settling.reader);
+    record_reader_deinit(&settling.reader);
     *end_out = at;
     return result < 0 ? result : sweep_edit_chunks(store, &settling.targets);
 }

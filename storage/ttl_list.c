@@ -4,6 +4,7 @@
 #include "storage/ttl_list.h"
 
 #include "proto/model/ttl.h"
+#include "storage/store_state.h"
 
 static uint64_t earlier_ms(uint64_t a_ms, uint64_t b_ms)
 {
@@ -115,4 +116,9 @@ int ttl_list_move(struct disk_batch *batch, const struct chunk_header *header, s
         due_list_put(batch, DUE_TTL, after);
     }
     return 0;
+}
+
+uint64_t store_next_due_ms(struct store *store)
+{
+    return ttl_list_start(&store->ttl).time_ms;
 }

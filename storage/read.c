@@ -1,0 +1,43 @@
+// Begins, parks and frees a read, whatever its kind.
+
+#include "proto/base/limits.h"
+#include "storage/store_state.h"
+
+void read_init(struct read *read, enum read_kind kind)
+{
+    *read = (struct read){.kind = kind, .bytes_max = BLOCK_BYTES_MAX};
+}
+
+void read_park(struct read *read)
+{
+    struct read_state *state = read->state;
+    if (state != NULL) {
+        read->state = NULL;
+        state->free(state);
+    }
+}
+
+void read_deinit(struct read *read)
+{
+    read_park(read);
+    filter_unref(read->filter);
+    version_vector_deinit(&read->lower);
+    version_vector_deinit(&read->upper);
+    version_vector_deinit(&read->vector);
+    version_vector_deinit(&read->removals);
+    version_vector_deinit(&read->gone.up_to);
+    buffer_deinit(&read->gone.names);
+    buffer_deinit(&read->after_name);
+    buffer_deinit(&read->names);
+    buffer_deinit(&read->versions);
+    buffer_deinit(&read->flags);
+    block_unref(read->block);
+    *read = (struct read){0};
+}
+
+int read_fail_without_index(struct read *read)
+{
+    return reason_set(&read->reason, ERR_IO,
+                      "cannot write the index of namespaces (see the server's log). Once the "
+                      "cause is gone, the index is rebuilt automatically");
+}

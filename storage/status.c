@@ -1,0 +1,34 @@
+// Collects the numbers that the parts of a store keep about themselves.
+
+#include "storage/store_state.h"
+#include "storage/sweep.h"
+
+void store_status(struct store *store, struct store_status *status_out)
+{
+    struct store_status status = {0};
+    pthread_mutex_lock(&store->published.lock);
+    status.events = store->published.totals.events;
+    status.bytes = store->published.totals.bytes;
+    status.chunks = store->published.totals.chunks;
+    status.commits = store->published.commits;
+    status.counter_next = version_vector_get(&store->published.vector, store->config.actor) + 1;
+    pthread_mutex_unlock(&store->published.lock);
+    pthread_mutex_lock(&store->damage.lock);
+    status.corrupt_chunks = store->damage.found;
+    status.damaged_chunks = store->damage.open;
+    status.repaired_chunks = store->damage.repaired;
+    status.last_corruption = store->damage.last;
+    pthread_mutex_unlock(&store->damage.lock);
+    sweep_status(store, &status);
+    scrub_status(store, &status);
+    status.namespaces = index_namespaces_count(store->index);
+    status.log_disk_bytes = disk_used_bytes(store->log);
+    status.disk_used_bytes = status.log_disk_bytes + disk_used_bytes(store->index_disk);
+    status.disk_free_bytes = disk_free_bytes(store->log);
+    status.memory_bytes = disk_memory_bytes(store->log) + index_disk_memory_bytes(store->index) +
+                          recent_bytes(&store->recent) + index_memory_bytes(store->index) +
+                          atomic_load(&store->appended_bytes);
+    status.index_behind = atomic_load(&store->index_behind);
+    (void)disk_is_damaged(store->log, &status.damaged_file);
+    *status_out = status;
+}
