@@ -1,6 +1,5 @@
 // What is read once, at a start: the records that the cluster keeps beside the log, and the events
 // of a system namespace.
-#include "proto/base/planted.h"
 #include "proto/model/chunk.h"
 #include "storage/store_state.h"
 
@@ -137,7 +136,7 @@ static uint64_t strand_first_timestamp(struct store *store, struct disk_iterator
     if (strand_find_from(strands, actor, 1, &place) != 0) {
         return 0;
     }
-    if (!place.record.is_empty || IS_PLANTED(PLANTED_IDS_RESTART)) {
+    if (!place.record.is_empty) {
         return place.record.timestamp_ms_max;
     }
     int result = chunk_load(store, actor, place.first, &chunk, &header, &ignored);

@@ -215,10 +215,7 @@ static void range_join(struct sweep_edit *edit, struct open_range *open,
         delete_chunk(edit, &next->first);
     }
     empty_range_join(&open->range, &next->range);
-    uint64_t ordinal =
-        IS_PLANTED(PLANTED_ORDINAL_RESTARTS) ? open->last.ordinal : next->last.ordinal;
     open->last = next->last;
-    open->last.ordinal = ordinal;
     open->is_changed = true;
 }
 

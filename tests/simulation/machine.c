@@ -21,6 +21,7 @@
 enum {
     TURN_NS_MAX = 20000,
     READ_NS_MAX = 200000,
+    SHORT_READ_BYTES_MAX = 2000,
     INDEX_NS = 20000000,
     SCRUB_NS = 20000000,
     SCRUB_ROUND_NS = 2000000000,
@@ -154,7 +155,8 @@ void machine_note_work(struct machine *machine)
         step_after(machine, &machine->commit, machine->commit_ns);
     }
     if (store->reads.waiting.first) {
-        step_after(machine, &machine->read, READ_NS_MAX);
+        step_after(machine, &machine->read,
+                   READ_NS_MAX * (machine->world->options.short_reads ? 5 : 1));
     }
     if (machine->index_rests_until.ns > machine->world->schedule.now.ns) {
         return;
@@ -259,10 +261,22 @@ static void on_commit(struct happening *happening)
     }
 }
 
+static void shorten_read(struct world *world, struct read *read)
+{
+    if (read->kind == READ_CANONICAL || read->kind == READ_ARRIVAL || read->kind == READ_STRAND ||
+        read->kind == READ_TALLY) {
+        size_t bytes = (size_t)world_between(world, 1, SHORT_READ_BYTES_MAX);
+        read->bytes_max = bytes < read->bytes_max ? bytes : read->bytes_max;
+    }
+}
+
 static void on_read(struct happening *happening)
 {
     struct machine *machine = container_of(happening, struct machine, read);
     if (!is_put_off(machine, happening)) {
+        if (machine->world->options.short_reads && machine->store->reads.waiting.first) {
+            shorten_read(machine->world, machine->store->reads.waiting.first);
+        }
         store_step_read(machine->store);
         machine_note_work(machine);
     }

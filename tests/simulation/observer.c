@@ -300,9 +300,6 @@ void observe_commit(struct machine *machine)
         return; // its events are those of another cluster
     }
     ledgers_look_for_mended(machine);
-    if (store->gone.state.needed.count > 0) {
-        world_note(machine->world, RARE_HOLE_BEFORE_REMOVAL);
-    }
     if (machine->observed == store->published.ordinal) {
         return;
     }
@@ -315,6 +312,7 @@ void observe_commit(struct machine *machine)
             take_arrival(machine, machine->observed + 1);
         }
     }
+    removal_book_check_commit(&machine->world->removals, machine);
     check_complete(machine);
 }
 
@@ -390,7 +388,8 @@ void observe_recovery(struct machine *machine)
                         "the ordinals of m%u go back from %" PRIu64 " to %" PRIu64, machine->index,
                         machine->observed, machine->store->published.ordinal);
     }
-    removal_book_begin_life(&machine->world->removals, machine);
+    removal_book_begin_life(&machine->world->removals, machine,
+                            machine->has_found_loss || branch_is_over(machine));
     machine->observed = machine->store->published.ordinal;
     for (uint32_t i = 0; i < vector->count; i++) {
         held_of(machine, vector->entries[i].actor);
@@ -410,6 +409,7 @@ void observe_recovery(struct machine *machine)
         branch_drop(machine);
     }
     machine->may_have_lost = false;
+    machine->world->removals.hole = (struct event_id){0}; // a backup does not tell of such holes
     ledgers_begin_life(machine);
     check_complete(machine);
 }

@@ -210,6 +210,7 @@ static void choose_forgetting(struct options *options)
     options->wrong_clock = chance(&random, 25) && !options->clock_jumps &&
                            !founds_from_backup(options) &&
                            (options->nodes > 1 || !options->old_disks);
+    options->short_reads = chance(&random, 50) && !options->is_heavy;
 }
 
 // The faults are those of a mixed run, with more damage and restores. The load is lower, and the

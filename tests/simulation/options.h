@@ -97,6 +97,7 @@ struct options {
     bool forgets;     // events are removed (remover.h)
     bool policies;    // also by policies
     bool ttls;        // and by their time to live
+    bool short_reads; // reads take many steps, so that sweeps come between them
     bool wrong_clock; // the clock of the last machine, and of no other
     struct story story;
 };

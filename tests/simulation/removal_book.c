@@ -259,12 +259,40 @@ void removal_book_hold(struct removal_book *book, const struct machine *machine,
         if (event->kind == KIND_REMOVAL) {
             book->removals[event->removal].held_ns[machine->index] =
                 gone >> i & 1 ? 0 : book->world->schedule.now.ns;
+        } else if ((gone >> i & 1) && event->name != NAME_SYSTEM &&
+                   !removal_book_find_held(machine, actor, event, INT64_MAX)) {
+            book->hole = (struct event_id){.counter = event->counter, .actor = actor};
         }
     }
 }
 
-void removal_book_begin_life(struct removal_book *book, const struct machine *machine)
+void removal_book_check_commit(struct removal_book *book, const struct machine *machine)
 {
+    struct event_id id = book->hole;
+    book->hole = (struct event_id){0};
+    if (event_id_is_none(id) || book->world->options.cloned_disks ||
+        removal_book_find_held(machine, id.actor, history_find(&book->world->history, id),
+                               INT64_MAX)) {
+        return;
+    }
+    world_note(book->world, RARE_HOLE_BEFORE_REMOVAL);
+    if (!version_vector_covers(&machine->store->gone.state.unexplained, id)) {
+        world_violation(book->world, "subscription",
+                        "m%u has a hole in place of event %" PRIu64
+                        ".%u, without a removal or a note of it",
+                        machine->index, id.counter, id.actor);
+    }
+}
+
+void removal_book_begin_life(struct removal_book *book, const struct machine *machine, bool has_cut)
+{
+    struct gone *gone = &machine->store->gone;
+    if (has_cut && gone->state.ids.count > 0 && atomic_load(&gone->pending_count) == 0) {
+        world_violation(
+            book->world, "removed",
+            "m%u has cut a strand, and no removal is pending for the chunks that it gets again",
+            machine->index);
+    }
     const struct version_vector *held = &machine->store->published.vector;
     bool may_be_clone = book->world->options.cloned_disks && machine->may_have_lost;
     for (uint32_t i = 0; i < book->removals_count; i++) {

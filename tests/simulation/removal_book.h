@@ -39,6 +39,7 @@ struct removal_book {
     struct request_remove *requests; // all that were sent
     uint32_t requests_count;
     uint32_t requests_capacity;
+    struct event_id hole; // the last one of the current commit that came without its removal
 };
 
 void removal_book_deinit(struct removal_book *book);
@@ -59,8 +60,14 @@ void removal_book_hold(struct removal_book *book, const struct machine *machine,
 void removal_book_check_holes(const struct machine *machine, const struct history_strand *strand,
                               uint16_t actor, uint32_t chunk, uint64_t gone);
 
-// Forgets the removals that a machine's recovered log lacks.
-void removal_book_begin_life(struct removal_book *book, const struct machine *machine);
+// Call after a commit. Checks that the store knows of a hole whose removal it has not got, because
+// nothing else would warn its consumers.
+void removal_book_check_commit(struct removal_book *book, const struct machine *machine);
+
+// Forgets the removals that a machine's recovered log lacks. If the start has cut a strand, the
+// other removals must be pending again.
+void removal_book_begin_life(struct removal_book *book, const struct machine *machine,
+                             bool has_cut);
 
 bool known_removal_takes(const struct known_removal *known, uint16_t actor,
                          const struct history_event *event);

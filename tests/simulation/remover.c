@@ -186,6 +186,12 @@ static void disturb(struct remover *remover, struct machine *machine)
         world_trace(world, "slow sweep", machine->index, ms, 0);
         machine->sweeping.rests_until = world_after_ms(world, (int64_t)ms);
     }
+    // A branch is issued again from the log, so its removed events must still be there.
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        if (world->machines[i]->may_fork && world->options.seed % 4 > 0) {
+            world->machines[i]->sweeping.rests_until = world_after_ms(world, 2000);
+        }
+    }
     // A founder that is still alone would take its counters from a wrong clock.
     if (world->options.wrong_clock && below(remover, 5) == 0 &&
         world->machines[0]->identity.actor != 0) {
