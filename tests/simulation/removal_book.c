@@ -8,6 +8,7 @@
 #include "proto/model/glob.h"
 #include "proto/model/subscription_event.h"
 #include "proto/model/ttl.h"
+#include "storage/gone_records.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -284,14 +285,16 @@ void removal_book_check_commit(struct removal_book *book, const struct machine *
     }
 }
 
+static int end_walk(void *context, const struct pending_removal *removal)
+{
+    return 1;
+}
+
 void removal_book_begin_life(struct removal_book *book, const struct machine *machine, bool has_cut)
 {
-    struct gone *gone = &machine->store->gone;
-    if (has_cut && gone->state.ids.count > 0 && atomic_load(&gone->pending_count) == 0) {
-        world_violation(
-            book->world, "removed",
-            "m%u has cut a strand, and no removal is pending for the chunks that it gets again",
-            machine->index);
+    if (has_cut && gone_each_settled_after(machine->store, 0, end_walk, NULL) > 0) {
+        world_violation(book->world, "removed", "m%u has cut a strand, and keeps a removal settled",
+                        machine->index);
     }
     const struct version_vector *held = &machine->store->published.vector;
     bool may_be_clone = book->world->options.cloned_disks && machine->may_have_lost;

@@ -76,8 +76,10 @@ static bool is_requested(const struct judging *judging, struct event_id id,
     for (uint32_t i = 0; i < judging->book->requests_count; i++) {
         const struct request_remove *request = &judging->book->requests[i];
         if (!event_id_is_none(request->event)) {
+            const struct history_event *named =
+                history_find(&judging->book->world->history, request->event);
             if (event_id_compare(request->event, id) == 0 ||
-                (event->now.actor != 0 && event_id_compare(request->event, event->now) == 0)) {
+                (named && event_id_compare(named->was, id) == 0)) {
                 return true;
             }
         } else if (bytes_equal(request->name, bytes_of_text(HISTORY_NAMES[event->name])) &&
