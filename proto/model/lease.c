@@ -70,6 +70,11 @@ static bool is_event_id(struct event_id id)
     return id.actor != 0 && id.counter != 0 && id.counter <= COUNTER_MAX;
 }
 
+bool lease_is_valid(const struct lease *lease)
+{
+    return is_event_id(lease->generation) && is_event_id(lease->event);
+}
+
 int lease_parse(struct bytes text, struct lease *lease_out)
 {
     uint8_t encoded[LEASE_LENGTH];
@@ -78,7 +83,7 @@ int lease_parse(struct bytes text, struct lease *lease_out)
         return ERR_INVALID;
     }
     const struct lease lease = lease_decode(encoded);
-    if (!is_event_id(lease.generation) || !is_event_id(lease.event)) {
+    if (!lease_is_valid(&lease)) {
         return ERR_INVALID;
     }
     *lease_out = lease;

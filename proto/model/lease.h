@@ -32,6 +32,9 @@ enum lease_outcome {
 const char *lease_outcome_name(enum lease_outcome outcome);
 const char *lease_outcome_text(enum lease_outcome outcome);
 
+// Whether its generation and its event are ids that an event can have.
+bool lease_is_valid(const struct lease *lease);
+
 void lease_encode(const struct lease *lease, uint8_t out[LEASE_LENGTH]);
 struct lease lease_decode(const uint8_t encoded[LEASE_LENGTH]);
 

@@ -133,12 +133,12 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
     },
     [REQUEST_TAKE] = {
         .name = "take", .elements = 7, .reply = REPLY_TAKEN,
-        .permission = PERMISSION_CLIENT, .handler = HANDLER_NONE,
+        .permission = PERMISSION_CLIENT, .handler = HANDLER_FIRST_LOOP,
         .after_offset = AFTER(take),
     },
     [REQUEST_SETTLE] = {
         .name = "settle", .elements = 7, .reply = REPLY_SETTLED,
-        .permission = PERMISSION_CLIENT, .handler = HANDLER_NONE,
+        .permission = PERMISSION_CLIENT, .handler = HANDLER_FIRST_LOOP,
         .after_offset = AFTER(settle),
     },
 };

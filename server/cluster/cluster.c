@@ -364,7 +364,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_run_leader(cluster);
     cluster_router_finish(cluster);
     move_consumers(cluster);
-    groups_turn(cluster->groups);
+    groups_turn(cluster->groups, cluster_has_all_news(cluster));
     attachments_hear_groups(cluster->attachments);
     LIST_FOR_EACH(&cluster->peers, link)
     {

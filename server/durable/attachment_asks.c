@@ -85,8 +85,8 @@ void attachments_look_up(struct attachments *attachments, struct letter *letter)
     while (err == 0 && shown < (is_list ? ROWS_PAGE_MAX : 1)) {
         struct group_row row = {0};
         err = groups_look(attachments->groups, name, is_list, &row);
-        bool is_hidden =
-            err == 0 && check_rights(attachments, request->rights, &row.definition, &denial);
+        bool is_hidden = err == 0 && check_rights(attachments, row.name, request->rights,
+                                                  &row.definition, &denial);
         if (is_hidden && !is_list) {
             err = ERR_DENIED;
         } else if (!is_hidden) {
@@ -155,6 +155,10 @@ static void show(struct attachments *attachments, struct letter *letter)
 
 void attachments_take_ask(struct attachments *attachments, struct letter *letter)
 {
+    if (letter->request.kind != REQUEST_SUBSCRIPTIONS) {
+        lease_calls_take_letter(attachments, letter);
+        return;
+    }
     switch (letter->request.subscriptions.which) {
     case SUBSCRIPTIONS_LIST:
         attachments_look_up(attachments, letter);

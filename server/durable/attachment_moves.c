@@ -90,6 +90,7 @@ static void release_ended_links(struct attachments *attachments)
         if (peer->state == FORWARDS_ENDED) {
             guests_close(peer);
             forwards_close(peer);
+            lease_calls_close_link(peer);
         }
     }
 }
@@ -105,6 +106,7 @@ void attachments_turn(struct attachments *attachments, const struct replica_link
         {
             attachment_look_soon(container_of(link, struct attachment, link));
         }
+        lease_calls_move(attachments);
     }
     struct list_node *link;
     for (int i = 0; (link = list_first(&attachments->to_look)) != NULL; i++) {
@@ -174,6 +176,7 @@ void attachment_refused(struct attachment *attachment, enum wire_error error, co
 void attachments_stop(struct attachments *attachments)
 {
     attachments->is_closed = true;
+    lease_calls_stop(attachments);
     attachments_hear_groups(attachments);
 }
 

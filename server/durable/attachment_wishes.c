@@ -5,30 +5,74 @@
 #include "server/durable/attachments_state.h"
 #include "server/session/access.h"
 
-static bool may_have(const struct attachments *attachments, struct bytes rights,
+// `weir subscriptions replay NAME` keeps its progress in the subscription NAME.replay.
+static bool is_replay(struct bytes name)
+{
+    const struct bytes suffix = bytes_of_text(".replay");
+    return name.length >= suffix.length &&
+           bytes_equal(bytes_of(name.data + name.length - suffix.length, suffix.length), suffix);
+}
+
+// Whether the entry names the parked events of one subscription that the rights cover. An earlier
+// subscription of that name may have parked other events, so each delivery is checked too.
+static bool covers_parked(const struct attachments *attachments, const struct rights_list *consume,
+                          const struct filter_entry *entry)
+{
+    size_t prefix = sizeof PARKED_NAMESPACE - 1;
+    if (!namespace_is_parked(entry->text) ||
+        !(entry->is_exact || rights_entry(entry->text).is_exact)) {
+        return false;
+    }
+    const struct durable *durable = durable_find(
+        attachments->groups, bytes_of(entry->text.data + prefix, entry->text.length - prefix));
+    if (!durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
+        return false;
+    }
+    struct subscription_definition parking;
+    subscription_fold_definition(durable->fold, &parking);
+    return rights_cover_filter(consume, parking.entries, parking.entries_count);
+}
+
+static bool may_have(const struct attachments *attachments, struct bytes name, struct bytes rights,
                      const struct subscription_definition *definition)
 {
     struct rights held;
     if (rights.length == 0) { // also from a member that does not know yet that tokens are needed
         return service_is_open(attachments->service);
     }
-    return rights_decode(&rights, &held) == 0 &&
-           (held.is_admin ||
-            rights_cover_filter(&held.consume, definition->entries, definition->entries_count));
+    if (rights_decode(&rights, &held)) {
+        return false;
+    }
+    if (held.is_admin ||
+        rights_cover_filter(&held.consume, definition->entries, definition->entries_count)) {
+        return true;
+    }
+    for (uint32_t i = 0; i < definition->entries_count; i++) {
+        const struct filter_entry *entry = &definition->entries[i];
+        if (!rights_cover_entry(&held.consume, entry) &&
+            !covers_parked(attachments, &held.consume, entry)) {
+            return false;
+        }
+    }
+    return definition->entries_count > 0 && !is_replay(name);
 }
 
-enum wire_error check_rights(const struct attachments *attachments, struct bytes rights,
-                             const struct subscription_definition *definition,
+enum wire_error check_rights(const struct attachments *attachments, struct bytes name,
+                             struct bytes rights, const struct subscription_definition *definition,
                              struct reason *reason)
 {
-    if (may_have(attachments, rights, definition)) {
+    if (may_have(attachments, name, rights, definition)) {
         return 0;
     }
     for (uint32_t i = 0; i < definition->entries_count; i++) {
         if (namespace_is_parked(definition->entries[i].text)) {
-            reason_set(reason, 0,
-                       "only administrators may replay parked events, or use a durable "
-                       "subscription to them: use a token that was made with --admin");
+            reason_set(reason, 0, "%s",
+                       is_replay(name)
+                           ? "only administrators may replay parked events: use a token that was "
+                             "made with --admin"
+                           : "a token may subscribe to " PARKED_NAMESPACE
+                             "NAME only if it may use the subscription NAME: name such a "
+                             "subscription, or use a token that was made with --admin");
             return WIRE_DENIED;
         }
     }
@@ -68,12 +112,12 @@ enum wire_error check_request(const struct attachments *attachments, struct byte
     }
     if (definition) {
         enum wire_error wrong = check_definition(definition, reason);
-        return wrong ? wrong : check_rights(attachments, rights, definition, reason);
+        return wrong ? wrong : check_rights(attachments, name, rights, definition, reason);
     }
     const struct durable *durable = durable_find(attachments->groups, name);
     if (!durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
         return 0; // whoever looks for it will not find it
     }
     subscription_fold_definition(durable->fold, &known);
-    return check_rights(attachments, rights, &known, reason);
+    return check_rights(attachments, name, rights, &known, reason);
 }

@@ -26,6 +26,8 @@ int attachments_new(struct service *service, struct groups *groups,
     list_init(&attachments->to_look);
     list_init(&attachments->ended);
     list_init(&attachments->shown);
+    list_init(&attachments->calls_in_order);
+    list_init(&attachments->finished_jobs);
     *attachments_out = attachments;
     return 0;
 }
@@ -35,6 +37,7 @@ void attachments_free(struct attachments *attachments)
     if (attachments) {
         assert(list_is_empty(&attachments->all) && attachments->kept_bytes == 0);
         assert(list_is_empty(&attachments->shown) && list_is_empty(&attachments->peers));
+        assert(list_is_empty(&attachments->calls_in_order));
         coordinators_deinit(&attachments->coordinators);
         free(attachments);
     }
@@ -64,6 +67,7 @@ struct attachment *attachment_new(struct attachments *attachments, struct letter
                 .consumer = attach->consumer,
                 .service = attach->service,
                 .client = bytes_of_text(attach->reason.text),
+                .rights = request->rights,
                 .in_flight_max = in_flight < GROUP_IN_FLIGHT_MAX ? in_flight : GROUP_IN_FLIGHT_MAX,
                 .takes_chunks = attach->takes_chunks,
                 .leaves_early = peer != NULL || request->rights.length > 0,
@@ -335,14 +339,6 @@ static void take_kept_acks(struct attachment *attachment)
 
 // --- Attaching ---------------------------------------------------------------------------------
 
-struct peer_forwards *attachments_coordinator(const struct attachments *attachments,
-                                              struct bytes name)
-{
-    link_id link = coordinators_choose(&attachments->coordinators, name);
-    struct peer_forwards *peer = link != 0 ? attachments_peer(attachments, link) : NULL;
-    return peer && peer->state == FORWARDS_LINKED ? peer : NULL;
-}
-
 // Of the position, for a client that is told for the first time. Empty without memory.
 static struct buffer position_cursor(const struct attachment *attachment)
 {
@@ -536,11 +532,14 @@ void attachments_hear_groups(struct attachments *attachments)
         list_remove(link);
         attachments_answer_show(attachments, container_of(link, struct letter, link));
     }
+    lease_calls_hear_groups(attachments);
 }
 
 void attachments_take_letter(struct attachments *attachments, struct letter *letter)
 {
-    if (attachments->is_closed) {
+    if (letter->kind == LETTER_CANCEL || letter->kind == LETTER_RETURN) {
+        lease_calls_take_letter(attachments, letter);
+    } else if (attachments->is_closed) {
         refuse(attachments, letter);
     } else if (letter->kind == LETTER_ACK || letter->kind == LETTER_NACK) {
         attachment_take_ack(attachments, consumer_attachment(letter->consumer), letter);

@@ -20,7 +20,8 @@ void attachments_hear_groups(struct attachments *attachments);
 // Takes over a letter from a consumer: any kind but ASK. Also after attachments_stop.
 void attachments_take_letter(struct attachments *attachments, struct letter *letter);
 
-// Takes over an ASK with a SUBSCRIPTIONS request, and answers it. Not after attachments_stop.
+// Takes over an ASK with a SUBSCRIPTIONS, TAKE or SETTLE request, and answers it. Not after
+// attachments_stop.
 void attachments_take_ask(struct attachments *attachments, struct letter *letter);
 
 // Moves consumers whose coordinator is another one; each turn of the driver. `links`: the members

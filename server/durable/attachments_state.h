@@ -5,7 +5,8 @@
 // groups say; attachment_moves.c: moving and leaving; attachment_asks.c: requests that no consumer
 // makes; attachment_wishes.c: what clients may ask for; forwards.c: consumers of this node that
 // another one coordinates; guests.c: consumers of others that this one does; peer_forwards.c: the
-// life of a link; peer_outbox.c: what the cluster is asked to do with it.
+// life of a link; peer_outbox.c: what the cluster is asked to do with it; lease_calls.c: TAKE and
+// SETTLE.
 #pragma once
 
 #include "server/durable/attachments.h"
@@ -28,10 +29,15 @@ struct attachments {
     struct list_node peers; // struct peer_forwards
     struct coordinators coordinators;
     struct list_node all;
-    struct list_node to_look; // whose coordinator may be another one
-    struct list_node ended;   // by groups, or created by them
-    struct list_node shown;   // answers to SHOW
-    size_t kept_bytes;        // of acknowledgements that other nodes have not answered
+    struct list_node to_look;        // whose coordinator may be another one
+    struct list_node ended;          // by groups, or created by them
+    struct list_node shown;          // answers to SHOW
+    size_t kept_bytes;               // of acknowledgements that other nodes have not answered
+    struct tree calls;               // struct lease_call, by session
+    struct list_node calls_in_order; // the same
+    struct list_node finished_jobs;  // of calls that a group has answered
+    uint64_t calls_serial;
+    size_t calls_bytes;
     bool is_closed;
 };
 
@@ -98,6 +104,15 @@ static inline struct peer_forwards *attachments_peer(const struct attachments *a
     return NULL;
 }
 
+// Returns the link to the coordinator, or NULL if this node coordinates.
+static inline struct peer_forwards *attachments_coordinator(const struct attachments *attachments,
+                                                            struct bytes name)
+{
+    link_id link = coordinators_choose(&attachments->coordinators, name);
+    struct peer_forwards *peer = link != 0 ? attachments_peer(attachments, link) : NULL;
+    return peer && peer->state == FORWARDS_LINKED ? peer : NULL;
+}
+
 // The link has something to send.
 static inline void peer_forwards_mark_ready(struct peer_forwards *peer)
 {
@@ -122,9 +137,6 @@ void attachment_say_mark(struct attachment *attachment, enum letter_kind kind);
 // The last word: a reason, or 0 and an error.
 void attachment_end(struct attachment *attachment, uint32_t reason, enum wire_error error,
                     const char *text);
-// NULL: this node.
-struct peer_forwards *attachments_coordinator(const struct attachments *attachments,
-                                              struct bytes name);
 void attachment_place(struct attachment *attachment); // one that is nowhere: here, or over a link
 
 void attachment_take_ack(struct attachments *attachments, struct attachment *attachment,
@@ -148,8 +160,8 @@ enum wire_error check_request(const struct attachments *attachments, struct byte
                               struct bytes rights, const struct subscription_definition *definition,
                               struct reason *reason);
 // DENIED unless all that the definition wants may be read.
-enum wire_error check_rights(const struct attachments *attachments, struct bytes rights,
-                             const struct subscription_definition *definition,
+enum wire_error check_rights(const struct attachments *attachments, struct bytes name,
+                             struct bytes rights, const struct subscription_definition *definition,
                              struct reason *reason);
 
 // --- attachment_moves.c ------------------------------------------------------------------------
@@ -206,6 +218,24 @@ void guests_close(struct peer_forwards *peer);
 bool guests_next(struct peer_forwards *peer,
                  struct forward_item *item_out); // to be sent: FORWARDED
 void guests_take_end(struct peer_forwards *peer, const struct peer_forward_end *end);
+
+// --- lease_calls.c -----------------------------------------------------------------------------
+
+struct lease_call;
+
+// Takes over a CANCEL, a RETURN, or an ASK with a TAKE or SETTLE.
+void lease_calls_take_letter(struct attachments *attachments, struct letter *letter);
+void lease_calls_hear_groups(struct attachments *attachments);
+void lease_calls_move(struct attachments *attachments); // the coordinators have changed
+void lease_calls_stop(struct attachments *attachments); // answers all calls
+void lease_calls_close_link(struct peer_forwards *peer);
+bool lease_calls_next(struct peer_forwards *peer, struct forward_item *item_out);
+// Takes a forwarded TAKE, SETTLE or STOP. ERR_MEMORY.
+int lease_calls_take_request(struct peer_forwards *peer, uint64_t channel,
+                             const struct request *request) MUST_CHECK;
+// Takes over `events`, a checked copy of the reply's slices; NULL without slices or memory.
+void lease_call_take_reply(struct lease_call *call, const struct reply *reply,
+                           struct block *events);
 
 // --- peer_outbox.c -----------------------------------------------------------------------------
 

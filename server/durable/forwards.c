@@ -390,8 +390,25 @@ static int take(struct peer_forwards *peer, struct attachment *attachment,
     return 0;
 }
 
+static int take_call_reply(struct peer_forwards *peer, struct lease_call *call,
+                           const struct reply *reply)
+{
+    uint64_t count = 0;
+    bool has_events = reply->kind == REPLY_TAKEN && reply->taken.slices.length > 0;
+    if (has_events && !slices_count(reply->taken.slices, &count)) {
+        peer_forwards_request_close(peer, REFUSAL_MALFORMED, "malformed events for a worker");
+        return ERR_INVALID;
+    }
+    lease_call_take_reply(call, reply, has_events ? copy_slices(reply->taken.slices, count) : NULL);
+    return 0;
+}
+
 int forwards_take_reply(struct peer_forwards *peer, uint64_t channel, const struct reply *reply)
 {
+    struct lease_call *call = channel_find(&peer->calls, channel);
+    if (call) {
+        return take_call_reply(peer, call, reply);
+    }
     struct attachment *attachment = channel_find(&peer->own, channel);
     struct letter *asked = attachment ? NULL : take_asked(peer, channel);
     if (asked) {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "proto/model/event.h"
+#include "proto/model/rights.h"
 #include "proto/model/slice.h"
 #include "server/durable/groups_state.h"
 
@@ -18,6 +19,7 @@ struct redelivery {
     bool is_read;    // and waits for those before it
     bool is_dropped; // its group is gone
     bool is_behind;  // one of its key before it was given back, and so is this
+    bool is_check;   // see deliver_check; it has no consumer
     consumer_id consumer;
     uint32_t attempt;
     struct group_run run;
@@ -88,6 +90,44 @@ static void take_back_piece(struct hosting *hosting, consumer_id consumer,
     }
 }
 
+static bool covers_events(const struct rights_list *consume, struct bytes events)
+{
+    while (events.length > 0) {
+        struct event event;
+        event_next_trusted(&events, &event);
+        if (!rights_cover_event(consume, &event)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// The right to read a parked event depends on its original namespace, which the definition does not
+// show. Returns ERR_DENIED, or an error of decoding.
+static int check_parked(const struct hosting *hosting, const struct recipient *recipient,
+                        const struct piece *piece)
+{
+    struct bytes encoded = recipient->rights;
+    struct rights rights;
+    if (encoded.length == 0 || !filter_wants_system(hosting->filter)) {
+        return 0;
+    }
+    int err = rights_decode(&encoded, &rights);
+    struct bytes rest = bytes_of(piece->block->data + piece->offset, piece->length);
+    struct buffer scratch = {0};
+    while (err == 0 && !rights.is_admin && rest.length > 0) {
+        struct block_run run;
+        struct slice slice;
+        block_run_next(piece->block->kind, &rest, &run);
+        err = block_run_slice(piece->block->kind, &run, &scratch, &slice);
+        if (err == 0 && !covers_events(&rights.consume, slice.events)) {
+            err = ERR_DENIED;
+        }
+    }
+    buffer_deinit(&scratch);
+    return err;
+}
+
 void deliver_flush(struct hosting *hosting)
 {
     struct recipient *recipient = hosting->piece_to;
@@ -97,7 +137,9 @@ void deliver_flush(struct hosting *hosting)
     const struct piece piece = hosting->piece;
     hosting->piece_to = NULL;
     hosting->piece.block = NULL;
-    struct letter *letter = recipient->is_short ? NULL : letter_new(LETTER_ASSIGNED);
+    int err = check_parked(hosting, recipient, &piece);
+    recipient->is_denied |= err == ERR_DENIED;
+    struct letter *letter = err || recipient->is_short ? NULL : letter_new(LETTER_ASSIGNED);
     if (letter) {
         letter->block = piece.block;
         letter->offset = piece.offset;
@@ -298,6 +340,13 @@ static void redelivered(struct redelivery *redelivery)
     struct hosting *hosting = redelivery->hosting;
     struct recipient *recipient = host_recipient(hosting, redelivery->consumer);
     struct block *block = redelivery->read.block;
+    if (redelivery->is_check) {
+        hosting->checks_count--;
+        if (has_read_whole_run(redelivery)) {
+            pass_missing(redelivery);
+        }
+        return;
+    }
     if (!recipient) {
         return; // it comes again elsewhere: the group knows that it is gone
     }
@@ -419,7 +468,7 @@ static struct redelivery *redelivery_new(struct hosting *hosting, const struct g
     return redelivery;
 }
 
-static void redeliver(struct hosting *hosting, struct recipient *recipient,
+void deliver_from_log(struct hosting *hosting, struct recipient *recipient,
                       const struct group_action *action)
 {
     struct redelivery *redelivery = redelivery_new(hosting, action);
@@ -432,6 +481,22 @@ static void redeliver(struct hosting *hosting, struct recipient *recipient,
     }
     list_append(&hosting->redeliveries, &redelivery->link);
     recipient->redeliveries++;
+    redeliveries_launch(hosting);
+}
+
+void deliver_check(struct hosting *hosting, const struct group_run *run)
+{
+    struct redelivery *check = redelivery_new(hosting, &(struct group_action){.run = *run});
+    if (!check) {
+        return;
+    }
+    if (prepare(check)) {
+        redelivery_free(check);
+        return;
+    }
+    check->is_check = true;
+    hosting->checks_count++;
+    list_append(&hosting->redeliveries, &check->link);
     redeliveries_launch(hosting);
 }
 
@@ -468,7 +533,7 @@ void deliver_run(struct hosting *hosting, const struct group_action *action)
         const struct event_id next = {.counter = left.run.first, .actor = left.run.actor};
         const struct held_run *held = left.attempt > 1 ? NULL : reader_find(hosting, next);
         if (!held) {
-            redeliver(hosting, recipient, &left);
+            deliver_from_log(hosting, recipient, &left);
             return;
         }
         // as much as is held as one chunk or slice
@@ -505,6 +570,7 @@ void deliver_close(struct hosting *hosting)
         }
     }
     hosting->redeliveries_reading = 0;
+    hosting->checks_count = 0;
     LIST_FOR_EACH(&hosting->recipients, link)
     {
         container_of(link, struct recipient, link)->redeliveries = 0;

@@ -58,6 +58,11 @@ void host_tell_gone(struct hosting *hosting, const struct gone_notice *notice)
 {
     struct durable *durable = hosting->durable;
     (void)!kept_notice_set(&durable->gone, notice); // without memory the older notice stays
+    if (hosting->has_leased) {
+        struct kept_notice *kept = &hosting->take_notice;
+        (void)!(kept->notice.names.length > 0 ? kept_notice_merge(kept, notice)
+                                              : kept_notice_set(kept, notice));
+    }
     if (notice->flags & GONE_LOST) {
         service_log(hosting->groups->service, LOG_WARNING,
                     "subscription \"%.*s\" skips events that are lost everywhere",

@@ -8,6 +8,11 @@
 #include "proto/base/hash.h"
 #include "proto/base/planted.h"
 #include "server/durable/groups_state.h"
+#include "server/durable/holders.h"
+
+static const char TEXT_PARKED_DENIED[] =
+    "the next parked event comes from a namespace that this token may not read: ask an "
+    "administrator to remove it, or to reset the subscription past it";
 
 static void timer_expired(struct timer *timer)
 {
@@ -54,6 +59,15 @@ static void wake(struct hosting *hosting)
         set_resting(hosting, false);
         hosting->open_at = hosting->groups->service->now;
     }
+}
+
+void host_keep_open(struct hosting *hosting)
+{
+    if (hosting->recipients_count == 0) {
+        hosting->idle_since = hosting->groups->service->now;
+    }
+    wake(hosting);
+    host_mark(hosting);
 }
 
 // --- Generations -------------------------------------------------------------------------------
@@ -119,6 +133,7 @@ int host_open(struct durable *durable)
     list_init(&hosting->held);
     list_init(&hosting->redeliveries);
     list_init(&hosting->parkings);
+    list_init(&hosting->jobs);
     int err = make_group(hosting);
     if (err) {
         filter_unref(hosting->filter);
@@ -135,6 +150,7 @@ int host_open(struct durable *durable)
 // What runs for the generation that was.
 static void stop_group(struct hosting *hosting)
 {
+    holders_close(hosting);
     reader_close(hosting);
     deliver_close(hosting);
     writer_close(hosting);
@@ -192,6 +208,7 @@ static int join(struct hosting *hosting, const struct recipient *recipient)
         .id = recipient->id,
         .in_flight_max = recipient->in_flight_max,
         .client = recipient->client_number,
+        .is_holder = recipient->is_holder,
     };
     int err = group_join(hosting->group, &consumer, hosting->groups->service->now);
     if (err == 0 && recipient->credit > 0) {
@@ -300,9 +317,10 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
     }
     recipient->id = ++groups->consumer_last;
     recipient->since = groups->service->now;
-    recipient->client_number = number_client(recipient);
-    recipient->is_told = false;
+    recipient->client_number = recipient->is_holder ? 0 : number_client(recipient);
+    recipient->is_told = recipient->is_holder;
     recipient->is_short = false;
+    recipient->is_denied = false;
     recipient->redeliveries = 0;
     int err = durable->hosting ? 0 : host_open(durable);
     struct hosting *hosting = durable->hosting;
@@ -322,7 +340,7 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
     recipient->by_id.low = recipient->id;
     tree_insert(&hosting->recipients_by_id, &recipient->by_id);
     hosting->recipients_count++;
-    hosting->untold_count++;
+    hosting->untold_count += !recipient->is_told;
     hosting->idle_since = INSTANT_NEVER;
     wake(hosting);
     host_mark(hosting);
@@ -340,6 +358,8 @@ static void leave(struct recipient *recipient, enum group_farewell how)
     if (hosting->recipients_count == 0) {
         hosting->idle_since = now;
         reader_note(hosting);
+    }
+    if (hosting->recipients_count == 0 && !recipient->is_holder) {
         group_flush(hosting->group);
     }
     host_mark(hosting);
@@ -363,7 +383,8 @@ static void detach_short(struct hosting *hosting)
         struct recipient *recipient = container_of(link, struct recipient, link);
         if (recipient->is_short) {
             leave(recipient, GROUP_MOVED);
-            recipient->ops->ended(recipient, 0, 0, "");
+            recipient->ops->ended(recipient, 0, recipient->is_denied ? WIRE_DENIED : 0,
+                                  recipient->is_denied ? TEXT_PARKED_DENIED : "");
         }
     }
 }
@@ -478,7 +499,7 @@ static struct instant idle_until(const struct hosting *hosting)
 static bool is_to_be_let_go(struct hosting *hosting)
 {
     if (hosting->idle_since.ns == INSTANT_NEVER.ns || hosting->in_flight > 0 ||
-        !group_is_covered(hosting->group) ||
+        !list_is_empty(&hosting->jobs) || !group_is_covered(hosting->group) ||
         !instant_reached(idle_until(hosting), hosting->groups->service->now)) {
         return false;
     }
@@ -494,10 +515,10 @@ static bool is_to_be_let_go(struct hosting *hosting)
     return !rests;
 }
 
-static void arm(struct hosting *hosting)
+static void arm(struct hosting *hosting, struct instant jobs_due)
 {
     struct service *service = hosting->groups->service;
-    struct instant due = group_deadline(hosting->group);
+    struct instant due = instant_earlier(jobs_due, group_deadline(hosting->group));
     if (!hosting->session) {
         due = instant_earlier(due, hosting->open_at);
     }
@@ -554,7 +575,7 @@ static void host_turn(struct hosting *hosting)
     deliver_flush(hosting);
     reader_drop_held(hosting);
     tell_caught_up(hosting);
-    arm(hosting);
+    arm(hosting, hosting->has_leased ? holders_turn(hosting) : INSTANT_NEVER);
     if (IS_CHECKED) {
         group_check(hosting->group);
     }
@@ -570,14 +591,33 @@ static void mark_readers(struct groups *groups)
     }
 }
 
-void groups_turn(struct groups *groups)
+// A removal may end leases in a group that has nothing else to do.
+static void mark_holders(struct groups *groups)
+{
+    uint64_t serial = store_port_gone_serial(groups->service->port);
+    if (groups->gone_serial == serial || groups->holders_count == 0) {
+        return;
+    }
+    groups->gone_serial = serial;
+    LIST_FOR_EACH(&groups->hostings, link)
+    {
+        struct hosting *hosting = container_of(link, struct hosting, link);
+        if (hosting->holders.first) {
+            host_mark(hosting);
+        }
+    }
+}
+
+void groups_turn(struct groups *groups, bool has_all_news)
 {
     struct list_node due; // each once: what goes on is marked again
     struct list_node *link;
     if (groups->is_over) {
         return;
     }
+    groups->has_all_news = has_all_news;
     mark_readers(groups);
+    mark_holders(groups);
     list_init(&due);
     for (int i = 0; i < HOSTS_PER_TURN_MAX && (link = list_first(&groups->ready)) != NULL; i++) {
         list_remove(link);

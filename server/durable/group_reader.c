@@ -391,7 +391,8 @@ void reader_run(struct hosting *hosting)
 {
     struct service *service = hosting->groups->service;
     hosting->has_left_some = false;
-    if (hosting->recipients_count == 0 || service->is_shutting_down) {
+    if ((hosting->recipients_count == 0 && list_is_empty(&hosting->jobs)) ||
+        service->is_shutting_down) {
         return;
     }
     if (!hosting->session) {

@@ -23,8 +23,9 @@ void groups_free(struct groups *groups); // nothing may be in flight
 // Ends every recipient and writes the last checkpoints: the log closes after them.
 void groups_shut_down(struct groups *groups);
 
-// At the end of each turn of the driver.
-void groups_turn(struct groups *groups);
+// At the end of each turn of the driver. `has_all_news`: groups_take_event has had every event that
+// is in the log.
+void groups_turn(struct groups *groups, bool has_all_news);
 
 // What the log has done for the groups. Called by service_turn alone.
 void groups_redelivery_read(struct read *read);
@@ -49,10 +50,12 @@ struct recipient {
     struct consumer *consumer; // whose connection is to this node; NULL: it gets letters by `say`
     struct service *service;   // of that connection
     struct bytes client;       // who it is, for people; as long as it is attached
+    struct bytes rights;       // of its client, encoded; empty: all
     uint32_t in_flight_max;
     uint16_t actor;    // of the node that its connection is to
     bool takes_chunks; // deliveries may be blocks of chunks
     bool leaves_early; // ends when the group begins anew, and may attach again: see rejoin
+    bool is_holder;    // of leases (holders.h)
     int64_t credit;    // given and not spent; see groups_credit
 
     struct hosting *hosting; // NULL: not attached
@@ -63,6 +66,7 @@ struct recipient {
     uint64_t client_number; // the same for all of one connection; 0: unknown
     bool is_told;           // that the group has caught up
     bool is_short;          // there was no memory for what goes to it: it is detached soon
+    bool is_denied;         // is_short, because it may not read a parked event
     bool was_moved;         // what it had in flight may be in flight again
     uint32_t redeliveries;  // to it, that have not gone out: what follows waits behind them
 };

@@ -3,7 +3,8 @@
 // groups.c: which subscriptions there are, and changes to them; group_host.c: the life of a group
 // that is coordinated here, its turns and consumers; group_reader.c: what is read for it;
 // group_deliver.c: what goes out; group_writer.c: checkpoints and parked events; group_lag.c: how
-// far it is behind; group_gone.c: removed and lost events.
+// far it is behind; group_gone.c: removed and lost events. holders.h has the consumers without a
+// connection.
 #pragma once
 
 #include "proto/base/list.h"
@@ -123,6 +124,14 @@ struct hosting {
     uint32_t redeliveries_reading;
     struct list_node parkings;
 
+    // leases (holders.h)
+    bool has_leased;                // a TAKE or SETTLE has come
+    struct tree holders;            // by number
+    struct list_node jobs;          // in the order of their arrival
+    struct kept_notice take_notice; // of removed events, for the next answer to a TAKE
+    uint64_t leases_serial;         // leased events are checked against removals up to it
+    uint32_t checks_count;          // reads of deliver_check that are not back
+
     struct checkpoint *checkpoint; // that is being written; NULL: none
 };
 
@@ -136,6 +145,9 @@ struct groups {
     struct list_node changes;    // being written
     struct list_node lag_counts; // group_lag.c
     uint32_t resting_count;      // of the hostings
+    uint64_t gone_serial;   // of the last removal for which the groups with holders were marked
+    uint32_t holders_count; // of all hostings
+    bool has_all_news;      // see groups_turn
     consumer_id consumer_last;
     uint64_t start_ordinal; // of the log when the node started
     bool is_over;
@@ -157,6 +169,9 @@ int host_open(struct durable *durable) MUST_CHECK;
 // The subscription's state has changed: another generation, or none; or what another coordinator
 // has done: `done`, else NULL.
 void host_changed(struct hosting *hosting, const struct position *done);
+
+// A request has come for the group: it reads again, and its idle time starts anew.
+void host_keep_open(struct hosting *hosting);
 
 // Something is to be looked at in this turn, or in one soon.
 void host_mark(struct hosting *hosting);
@@ -185,6 +200,11 @@ const struct held_run *reader_find(struct hosting *hosting, struct event_id even
 // --- group_deliver.c ---------------------------------------------------------------------------
 
 void deliver_run(struct hosting *hosting, const struct group_action *action);
+// Reads the run from the log, and then delivers it.
+void deliver_from_log(struct hosting *hosting, struct recipient *recipient,
+                      const struct group_action *action);
+// Reads the run from the log only to count its removed events as done. Does nothing without memory.
+void deliver_check(struct hosting *hosting, const struct group_run *run);
 void deliver_flush(struct hosting *hosting);
 // What is still being read for a consumer that leaves was no attempt. Returns how many events.
 uint64_t deliver_give_back(struct hosting *hosting, const struct recipient *recipient);

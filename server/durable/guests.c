@@ -161,6 +161,10 @@ int guests_take_request(struct peer_forwards *peer, uint64_t channel, const stru
     if (request->kind == REQUEST_SUBSCRIPTIONS) {
         return look_up(peer, channel, request);
     }
+    if (!attachment && (request->kind == REQUEST_TAKE || request->kind == REQUEST_SETTLE ||
+                        request->kind == REQUEST_STOP)) {
+        return lease_calls_take_request(peer, channel, request) ? out_of_memory(peer) : 0;
+    }
     if (!attachment) {
         return 0; // it crossed with the end
     }
@@ -279,6 +283,8 @@ void guests_close(struct peer_forwards *peer)
         list_remove(link);
         if (attachment) {
             give_back(attachment, letter);
+        } else if (letter->kind == LETTER_ANSWERED) {
+            letter_return_events(peer->attachments->node, letter);
         }
         letter_free(letter);
     }

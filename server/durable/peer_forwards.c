@@ -16,6 +16,7 @@ void peer_forwards_init(struct peer_forwards *peer, struct attachments *attachme
     list_init(&peer->ready);
     list_init(&peer->asks);
     list_init(&peer->asked);
+    list_init(&peer->calls_ready);
     list_init(&peer->outbox);
     list_append(&attachments->peers, &peer->link);
 }
@@ -32,12 +33,15 @@ void peer_forwards_deinit(struct peer_forwards *peer)
     assert(peer->state == FORWARDS_ENDED);
     guests_close(peer);
     forwards_close(peer);
+    lease_calls_close_link(peer);
     struct channel_end *end;
     while ((end = peer_forwards_steal_end(peer)) != NULL) {
         channel_end_free(end);
     }
     channel_table_deinit(&peer->own);
     channel_table_deinit(&peer->guests);
+    channel_table_deinit(&peer->calls);
+    channel_table_deinit(&peer->guest_calls);
     letter_free(peer->taken);
     peer->taken = NULL;
     list_remove(&peer->link);
@@ -46,7 +50,8 @@ void peer_forwards_deinit(struct peer_forwards *peer)
 bool peer_forwards_next(struct peer_forwards *peer, struct forward_item *item_out)
 {
     assert(list_is_empty(&peer->ends));
-    return forwards_next(peer, item_out) || guests_next(peer, item_out);
+    return forwards_next(peer, item_out) || lease_calls_next(peer, item_out) ||
+           guests_next(peer, item_out);
 }
 
 void peer_forwards_take_end(struct peer_forwards *peer, const struct peer_forward_end *end)

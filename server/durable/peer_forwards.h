@@ -44,8 +44,11 @@ struct peer_forwards {
     struct list_node asks;       // letters: requests without a consumer, to be sent
     struct list_node asked;      // and not answered
     uint32_t asks_count;
-    struct list_node outbox; // letters to the other side's consumers
-    uint32_t answers_count;  // of them without events
+    struct channel_table calls;       // TAKE and SETTLE of this node's clients
+    struct channel_table guest_calls; // those of the other side's clients
+    struct list_node calls_ready;     // those of `calls` that have a message to send
+    struct list_node outbox;          // letters to the other side's consumers
+    uint32_t answers_count;           // of them without events
     struct letter *taken;
     struct request request; // what was given out last
     struct reply reply;

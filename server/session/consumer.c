@@ -9,7 +9,7 @@
 #include "proto/base/utf8.h"
 #include "proto/model/format.h"
 #include "proto/model/request_type.h"
-#include "proto/model/rights.h"
+#include "server/session/ask.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
 #include "server/session/number_lookup.h"
@@ -19,13 +19,6 @@
 #include "server/session/waiter.h"
 
 enum { SENDING_MS = 200 }; // so often the first loop hears that a client is still being sent to
-
-// SUBSCRIPTIONS or CLUSTER, until the node holds what `after` names.
-struct waiting_ask {
-    struct list_node link; // of the session's
-    struct waiter waiter;
-    struct letter *letter;
-};
 
 struct consumer {
     struct list_node link;       // of the session's
@@ -160,20 +153,9 @@ static void consumer_close(struct consumer *consumer)
     free_if_done(consumer);
 }
 
-static void ask_free(struct waiting_ask *ask)
-{
-    list_remove(&ask->link);
-    waiter_deinit(&ask->waiter);
-    letter_free(ask->letter);
-    free(ask);
-}
-
 void consumers_close(struct session *session)
 {
-    LIST_FOR_EACH(&session->asks, link)
-    {
-        ask_free(container_of(link, struct waiting_ask, link));
-    }
+    asks_close(session);
     LIST_FOR_EACH(&session->consumers, link)
     {
         consumer_close(container_of(link, struct consumer, link));
@@ -237,6 +219,7 @@ void consumer_stop(struct consumer *consumer)
 
 void consumers_shut_down(struct session *session)
 {
+    asks_cancel_takes(session, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
     LIST_FOR_EACH(&session->consumers, link)
     {
         struct consumer *consumer = container_of(link, struct consumer, link);
@@ -254,12 +237,7 @@ void consumers_attach_anew(struct session *session)
     static const struct denial has_changed = {WIRE_BUSY,
                                               "what this token may do has changed: try again"};
     const struct denial *why = session->denied ? session->denied : &has_changed;
-    LIST_FOR_EACH(&session->asks, link)
-    {
-        struct waiting_ask *ask = container_of(link, struct waiting_ask, link);
-        session_answer_error(session, ask->letter->request.id, why->code, "%s", why->text);
-        ask_free(ask);
-    }
+    asks_deny(session, why);
     LIST_FOR_EACH(&session->consumers, link)
     {
         struct consumer *consumer = container_of(link, struct consumer, link);
@@ -292,81 +270,12 @@ static void arm_heartbeat(struct consumer *consumer)
 
 // --- Requests ----------------------------------------------------------------------------------
 
-static void answer_no_memory(struct session *session, uint64_t id)
-{
-    session_answer_error(session, id, WIRE_BUSY, TEXT_NO_MEMORY);
-}
-
-static enum wire_error closed_error(const struct service *service)
-{
-    return service->node->mailbox ? WIRE_SHUTTING_DOWN : WIRE_UNSUPPORTED;
-}
-
-static const char *closed_text(const struct service *service)
-{
-    return service->node->mailbox ? TEXT_NODE_STOPPING : "this node runs without a cluster";
-}
-
-static void answer_closed(struct session *session, uint64_t id)
-{
-    session_answer_error(session, id, closed_error(session->service), "%s",
-                         closed_text(session->service));
-}
-
-// A wait for `after` is over, and not because the node holds it.
-static enum wire_error wait_error(int result)
-{
-    return result == ERR_CLOSED ? WIRE_SHUTTING_DOWN : WIRE_TIMEOUT;
-}
-
-static const char *wait_text(int result)
-{
-    return result == ERR_CLOSED ? TEXT_NODE_STOPPING : TEXT_AFTER_LATE;
-}
-
-// It could not even begin to wait.
-static void answer_not_waiting(struct session *session, uint64_t id, int err)
-{
-    if (err == ERR_INVALID) {
-        session_answer_error(session, id, WIRE_INVALID_CURSOR, TEXT_AFTER_INVALID);
-    } else {
-        answer_no_memory(session, id);
-    }
-}
-
 static void attach_resolved(struct waiter *waiter, int result);
 
 // So that no sum overflows.
 static uint64_t sensible_credit(uint64_t bytes)
 {
     return bytes < SUBSCRIPTION_CREDIT_BYTES_MAX ? bytes : SUBSCRIPTION_CREDIT_BYTES_MAX;
-}
-
-// With the request, and what the client may do, whatever it says about that itself: nothing is said
-// of who needs no token. Where it has few rights, and makes a subscription that names nothing, that
-// wants all that it may read.
-static struct letter *letter_of_client(const struct session *session, enum letter_kind kind,
-                                       const struct request *request)
-{
-    static const struct rights everything = {.is_admin = true};
-    const struct rights *held = session->is_admin ? &everything : session->rights;
-    struct request own = *request;
-    struct buffer rights = {0};
-    bool is_attach = request->kind == REQUEST_ATTACH;
-    struct subscription_definition *definition =
-        is_attach ? &own.attach.definition : &own.subscriptions.definition;
-    if (held && rights_encode(held, &rights)) {
-        return NULL;
-    }
-    if (session->rights && definition->entries_count == 0) {
-        const struct rights_list *consume = &session->rights->consume;
-        memcpy(definition->entries, consume->entries, consume->count * sizeof *consume->entries);
-        definition->entries_count = consume->count;
-    }
-    *(is_attach ? &own.attach.rights : &own.subscriptions.rights) = buffer_bytes(&rights);
-    struct letter *letter = letter_of(kind, &own);
-    buffer_deinit(&rights);
-    return letter;
 }
 
 static struct consumer *consumer_new(struct session *session, const struct request *request)
@@ -421,7 +330,7 @@ static void post_attach(struct consumer *consumer)
 {
     const struct service *service = consumer->session->service;
     if (!letter_send(service->node, consumer->attach)) {
-        end_attach(consumer, closed_error(service), closed_text(service));
+        end_attach(consumer, ask_closed_error(service), ask_closed_text(service));
         return;
     }
     consumer->attach = NULL;
@@ -433,7 +342,7 @@ static void attach_resolved(struct waiter *waiter, int result)
 {
     struct consumer *consumer = container_of(waiter, struct consumer, waiter);
     if (result != 0) {
-        end_attach(consumer, wait_error(result), wait_text(result));
+        end_attach(consumer, ask_wait_error(result), ask_wait_text(result));
     } else {
         post_attach(consumer);
     }
@@ -458,7 +367,7 @@ void consumer_attach(struct session *session, const struct request *request)
         if (consumer) {
             consumer_free(consumer);
         }
-        answer_not_waiting(session, request->id, err);
+        ask_answer_not_waiting(session, request->id, err);
         return;
     }
     consumer->attach->until = consumer->waiter.deadline;
@@ -493,7 +402,7 @@ void consumer_ack(struct session *session, const struct request *request)
     }
     struct letter *letter = letter_of(is_nack ? LETTER_NACK : LETTER_ACK, request);
     if (!letter) {
-        answer_no_memory(session, request->id);
+        ask_answer_no_memory(session, request->id);
         return;
     }
     letter->service = session->service;
@@ -502,63 +411,7 @@ void consumer_ack(struct session *session, const struct request *request)
         consumer->acks_open++;
     } else {
         letter_free(letter);
-        answer_closed(session, request->id);
-    }
-}
-
-static void post_ask(struct waiting_ask *ask)
-{
-    struct session *session = ask->letter->session;
-    if (letter_send(session->service->node, ask->letter)) {
-        ask->letter = NULL;
-        session_launched(session);
-    } else {
-        answer_closed(session, ask->letter->request.id);
-    }
-    ask_free(ask);
-}
-
-static void ask_resolved(struct waiter *waiter, int result)
-{
-    struct waiting_ask *ask = container_of(waiter, struct waiting_ask, waiter);
-    if (result == 0) {
-        post_ask(ask);
-        return;
-    }
-    session_answer_error(ask->letter->session, ask->letter->request.id, wait_error(result), "%s",
-                         wait_text(result));
-    ask_free(ask);
-}
-
-void consumer_ask(struct session *session, const struct request *request)
-{
-    struct waiting_ask *ask = calloc(1, sizeof *ask);
-    if (!ask) {
-        answer_no_memory(session, request->id);
-        return;
-    }
-    list_init(&ask->link);
-    waiter_init(&ask->waiter, session, ask_resolved);
-    ask->letter = request->kind == REQUEST_SUBSCRIPTIONS
-                      ? letter_of_client(session, LETTER_ASK, request)
-                      : letter_of(LETTER_ASK, request);
-    const struct request_after after = request_after_of(request);
-    int err = ask->letter ? waiter_take_after(&ask->waiter, &after) : ERR_MEMORY;
-    bool waits = err == 0 && !waiter_is_covered(&ask->waiter);
-    if (waits) {
-        err = waiter_begin(&ask->waiter);
-    }
-    if (err) {
-        ask_free(ask);
-        answer_not_waiting(session, request->id, err);
-        return;
-    }
-    ask->letter->service = session->service;
-    ask->letter->session = session;
-    ask->letter->until = ask->waiter.deadline;
-    list_append(&session->asks, &ask->link);
-    if (!waits) {
-        post_ask(ask);
+        ask_answer_closed(session, request->id);
     }
 }
 
@@ -684,6 +537,7 @@ void letters_deliver(struct service *service)
         struct consumer *consumer = letter->consumer;
         struct session *session = letter->session;
         if (letter->kind == LETTER_ANSWERED) {
+            session->takes_open -= letter->request.kind == REQUEST_TAKE;
             answer_request(session, letter);
             session_landed(session);
         } else if (letter->kind == LETTER_GONE) {

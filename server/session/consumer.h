@@ -15,8 +15,6 @@ struct attachment;
 // Requests, admitted: answered now or later, once.
 void consumer_attach(struct session *session, const struct request *request);
 void consumer_ack(struct session *session, const struct request *request); // or NACK, EXTEND
-void consumer_ask(struct session *session,
-                  const struct request *request); // SUBSCRIPTIONS, CLUSTER, ACCESS
 
 struct consumer *session_consumer(const struct session *session, uint64_t id); // NULL: none
 void consumer_add_credit(struct consumer *consumer, uint64_t bytes);           // 0: nothing

@@ -7,6 +7,7 @@ static size_t letter_bytes(enum letter_kind kind)
 {
     switch (kind) {
     case LETTER_ASK:
+    case LETTER_RETURN:
         break;
     case LETTER_ATTACH:
     case LETTER_CREDIT:
@@ -16,6 +17,7 @@ static size_t letter_bytes(enum letter_kind kind)
     case LETTER_ANSWERED:
         return offsetof(struct letter, cluster);
     case LETTER_UNTAKEN:
+    case LETTER_CANCEL:
     case LETTER_DETACH:
     case LETTER_ATTACHED:
     case LETTER_ASSIGNED:
@@ -110,6 +112,15 @@ static size_t views_length(const struct request *request)
     if (request->kind == REQUEST_RETENTION) {
         return request->retention.policy.glob.length;
     }
+    if (request->kind == REQUEST_TAKE) {
+        const struct request_take *take = &request->take;
+        return take->name.length + take->holder.length + take->client.length + take->rights.length;
+    }
+    if (request->kind == REQUEST_SETTLE) {
+        const struct request_settle *settle = &request->settle;
+        return settle->name.length + settle->leases.length + settle->reason.length +
+               settle->rights.length;
+    }
     if (request->kind == REQUEST_ACK) {
         return request->ack.ranges.length;
     }
@@ -148,6 +159,16 @@ static int copy_request(struct letter *letter, const struct request *request)
         keep(text, &copy->remove.name);
     } else if (copy->kind == REQUEST_RETENTION) {
         keep(text, &copy->retention.policy.glob);
+    } else if (copy->kind == REQUEST_TAKE) {
+        keep(text, &copy->take.name);
+        keep(text, &copy->take.holder);
+        keep(text, &copy->take.client);
+        keep(text, &copy->take.rights);
+    } else if (copy->kind == REQUEST_SETTLE) {
+        keep(text, &copy->settle.name);
+        keep(text, &copy->settle.leases);
+        keep(text, &copy->settle.reason);
+        keep(text, &copy->settle.rights);
     } else if (copy->kind == REQUEST_ACK) {
         keep(text, &copy->ack.ranges);
     } else if (copy->kind == REQUEST_EXTEND) {
@@ -208,6 +229,14 @@ static void fill_answer(const struct letter *letter, struct reply *head)
     } else if (letter->request.kind == REQUEST_RETENTION) {
         head->kind = REPLY_RETENTION;
         head->retention = letter->retention;
+    } else if (letter->request.kind == REQUEST_TAKE) {
+        head->kind = REPLY_TAKEN;
+        head->taken = letter->taken;
+        head->taken.attempts = buffer_bytes(&letter->rows);
+        head->taken.gone = letter->gone.notice;
+    } else if (letter->request.kind == REQUEST_SETTLE) {
+        head->kind = REPLY_SETTLED;
+        head->settled.outcomes = buffer_bytes(&letter->rows);
     } else {
         head->kind = REPLY_SUBSCRIPTIONS;
         head->subscriptions.text = bytes_of_text(letter->reason.text);

@@ -23,7 +23,9 @@ enum letter_kind {
     LETTER_NACK,
     LETTER_UNTAKEN, // what was assigned and did not go to the client; before DETACH
     LETTER_DETACH,  // the last; comes back as GONE
-    LETTER_ASK,     // SUBSCRIPTIONS, CLUSTER; of a session, not of a consumer
+    LETTER_ASK,     // a request of a session, not of a consumer
+    LETTER_CANCEL,  // ends the open TAKEs of a session with `error`; not answered
+    LETTER_RETURN,  // a SETTLE that gives back the events of a TAKEN; not answered
     // to the consumer
     LETTER_ATTACHED,
     LETTER_ASSIGNED,
@@ -61,6 +63,7 @@ struct letter {
     uint64_t channel;        // over a link between members
     uint64_t token;          // ASK: of a command that the replica has; SHOW: the link of a guest
     bool takes_chunks;       // ATTACH
+    const char *cancel_text; // CANCEL; static
     bool is_created;
     bool more;
     struct buffer rows; // ANSWERED: what its views point into; ATTACHED: a cursor, the position
@@ -71,11 +74,12 @@ struct letter {
     // the consumer) end behind its id: there is one for each delivery.
     struct request request;
     uint8_t alone[18];                    // ACK: a range of one event (attachment_ack_alone)
-    union {                               // letters of kinds other than ASK end here
+    union {                               // letters of kinds other than ASK and RETURN end here
         struct reply_cluster cluster;     // ANSWERED, to CLUSTER
         struct reply_access access;       // the same to ACCESS
         struct reply_removed removed;     // its views point into this letter
         struct reply_retention retention; // its views point into this letter
+        struct reply_taken taken;         // without views: the attempts are in `rows`
     };
 };
 
@@ -94,6 +98,9 @@ void mailbox_free(struct node *node);
 
 // To the first loop. False: it takes no more letters; the letter stays the caller's.
 bool letter_send(struct node *node, struct letter *letter) MUST_CHECK;
+// If the letter is an answer to a TAKE that still has its events, drops them and asks the first
+// loop to give them back. Without memory they come again after their ack wait.
+void letter_return_events(struct node *node, struct letter *letter);
 // To the consumer's loop.
 void letter_reply(struct node *node, struct letter *letter);
 

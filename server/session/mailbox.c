@@ -2,6 +2,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "proto/model/request_type.h"
+#include "server/session/block_run.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
 #include "server/session/numbered_request.h"
@@ -78,6 +80,35 @@ void letter_reply(struct node *node, struct letter *letter)
     pthread_mutex_unlock(&node->mailbox->lock);
 }
 
+void letter_return_events(struct node *node, struct letter *letter)
+{
+    if (!letter->block || letter->request.kind != REQUEST_TAKE) {
+        return;
+    }
+    struct bytes slices = block_bytes(letter->block);
+    struct block_run run;
+    block_run_next(BLOCK_SLICES, &slices, &run);
+    const struct lease lease = {
+        letter->taken.generation, letter->taken.holder, {.counter = run.first, .actor = run.actor}};
+    uint8_t encoded[LEASE_LENGTH];
+    lease_encode(&lease, encoded);
+    const struct request request = {
+        .kind = REQUEST_SETTLE,
+        .id = letter->request.id,
+        .settle = {.name = letter->request.take.name,
+                   .which = SETTLE_RETURN,
+                   .leases = bytes_of(encoded, sizeof encoded),
+                   .rights = letter->request.take.rights},
+    };
+    struct letter *returning = letter_of(LETTER_RETURN, &request);
+    if (returning && !letter_send(node, returning)) {
+        letter_free(returning);
+    }
+    block_unref(letter->block);
+    letter->block = NULL;
+    letter->length = 0;
+}
+
 static struct letter *take_first(struct mailbox *mailbox, struct list_node *list)
 {
     pthread_mutex_lock(&mailbox->lock);
@@ -105,9 +136,11 @@ void mailbox_latch(struct node *node)
 static bool asks_for_after(const struct letter *letter)
 {
     const struct request *request = &letter->request;
-    return (letter->kind == LETTER_ATTACH && request->attach.after.cursor.length > 0) ||
-           (letter->kind == LETTER_ASK && request->kind == REQUEST_SUBSCRIPTIONS &&
-            request->subscriptions.after.cursor.length > 0);
+    bool is_durable = letter->kind == LETTER_ATTACH ||
+                      (letter->kind == LETTER_ASK &&
+                       (request->kind == REQUEST_SUBSCRIPTIONS || request->kind == REQUEST_TAKE ||
+                        request->kind == REQUEST_SETTLE));
+    return is_durable && request_after_of(request).cursor.length > 0;
 }
 
 static void refuse_late(struct node *node, struct letter *letter)

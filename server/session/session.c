@@ -81,8 +81,11 @@ static void answer_release(struct answer *answer)
     case REPLY_ACCESS:
     case REPLY_REMOVED:
     case REPLY_RETENTION:
-    case REPLY_TAKEN:
     case REPLY_SETTLED:
+        letter_free(answer->letter);
+        break;
+    case REPLY_TAKEN: // it still has its events if the front end has not taken it
+        letter_return_events(answer->letter->service->node, answer->letter);
         letter_free(answer->letter);
         break;
     case REPLY_HELLO:
@@ -112,6 +115,9 @@ static size_t answer_bytes(const struct answer *answer)
     if (answer->kind == REPLY_EVENTS || answer->kind == REPLY_STRAND) {
         return answer->block ? answer->block->length : 0;
     }
+    if (answer->kind == REPLY_TAKEN) {
+        return answer->letter->length;
+    }
     return answer->kind == REPLY_NAMESPACES ? answer->rows.length : 0;
 }
 
@@ -128,6 +134,7 @@ static void session_free(struct session *session)
     buffer_deinit(&session->item_cursor);
     buffer_deinit(&session->item_text);
     free(session->answers);
+    letter_free(session->takes_cancel);
     free(session->subscriptions);
     free(session);
 }
@@ -474,9 +481,14 @@ static void fill_head(struct session *session, struct session_item *item)
     case REPLY_ACCESS:
     case REPLY_REMOVED:
     case REPLY_RETENTION:
-    case REPLY_TAKEN:
     case REPLY_SETTLED:
         letter_fill(answer->letter, 0, head);
+        return;
+    case REPLY_TAKEN:
+        letter_fill(answer->letter, 0, head);
+        item->block = answer->letter->block; // the reference goes with it
+        item->length = answer->letter->length;
+        answer->letter->block = NULL;
         return;
     case REPLY_ERROR:
         head->error.code = answer->code;
@@ -515,7 +527,7 @@ static void take_answer(struct session *session, struct session_item *item_out)
     };
     item_out->head.cursor = session_cursor(session);
     fill_head(session, item_out);
-    if (item_out->head.kind == REPLY_EVENTS) {
+    if (item_out->head.kind == REPLY_EVENTS || item_out->head.kind == REPLY_TAKEN) {
         session_strip_item(session, item_out);
     }
     queries_start(session);

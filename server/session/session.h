@@ -17,6 +17,7 @@ struct subscription;
 enum {
     SESSION_WAITERS_MAX = 256,  // requests that wait for a cursor or a parent
     SESSION_QUERIES_MAX = 1024, // single reads queued or running
+    SESSION_TAKES_MAX = 64,     // open at once
     SESSION_QUERIES_WEIGHT = 8, // of those that run at once: a large one weighs this, a small one 1
     SESSION_READERS_MAX = 4,    // subscriptions that read from the disk at once
     SESSION_PATIENCE_MS = 50,   // a busy loop sends answers to acknowledgements with other things
@@ -113,6 +114,8 @@ struct session {
     struct list_node consumers_stopped; // end behind answers
     struct instant sending_at;          // they are told again that the client is being sent to
     struct list_node asks;              // about durable subscriptions, that wait for `after`
+    uint32_t takes_open;                // TAKEs that the first loop has
+    struct letter *takes_cancel;        // for them, made ahead
 };
 
 // The session is the node's own, and may do everything.

@@ -5,6 +5,7 @@
 
 #include "proto/model/request_type.h"
 #include "server/session/access.h"
+#include "server/session/ask.h"
 #include "server/session/consumer.h"
 #include "server/session/numbered.h"
 #include "server/session/produce.h"
@@ -88,7 +89,7 @@ static void submit_admitted(struct session *session, const struct request *reque
         consumer_ack(session, request);
         return;
     case HANDLER_FIRST_LOOP:
-        consumer_ask(session, request);
+        ask_submit(session, request);
         return;
     case HANDLER_NUMBERED:
         numbered_submit(session, request);

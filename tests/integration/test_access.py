@@ -323,5 +323,29 @@ def a_handler_needs_its_own_token_and_a_replay_an_administrator(folder):
     refused(server, shop, words, *replay, "--dry-run")
 
 
+@test
+def a_token_subscribes_to_the_parked_events_that_it_may_read(folder):
+    server = Server(folder)
+    shop = add(server, "shop", *ORDERS)
+    server.produce("/orders/7", "paid")
+    server.produce("/secret", "hidden")
+
+    def park(name, namespace):
+        server.weir("exec", "--subscription", name, "-n", namespace, "--attempts", "1",
+                    "--stop-when-empty", "--", "false")  # fmt: skip
+
+    def watch(name):
+        return ("consume", "--subscription", f"{name}-parked", "-n", f"/$weir/parked/{name}",
+                "--output", "raw", "-l", "1")  # fmt: skip
+
+    park("own", "/orders/7")
+    park("other", "/secret")
+    expect_equal(server.weir(*watch("own"), env=shop).lines, ["paid"])
+    refused(server, shop, "only if it may use the subscription", *watch("other"))
+    server.weir("subscriptions", "delete", "other", "--yes")
+    server.weir("subscriptions", "create", "other", "-n", "/orders/7", env=shop)
+    refused(server, shop, "a namespace that this token may not read", *watch("other"))
+
+
 if __name__ == "__main__":
     main()

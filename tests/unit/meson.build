@@ -241,6 +241,7 @@ unit_tests += {
       'group_gone',
       'group_order',
       'groups',
+      'leases',
     ],
     'sources': files('server/cluster_fixture.c', 'server/durable/groups_fixture.c'),
   },

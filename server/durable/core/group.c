@@ -337,6 +337,7 @@ int group_join(struct group *group, const struct group_consumer *joining, struct
     }
     consumer->id = joining->id;
     consumer->in_flight_max = joining->in_flight_max;
+    consumer->is_holder = joining->is_holder;
     consumer->turn = ++group->turn;
     list_init(&consumer->in_flight);
     list_init(&consumer->lanes);
@@ -414,11 +415,11 @@ void group_leave(struct group *group, consumer_id id, enum group_farewell how, s
     consumer_changed(group, consumer);
     tree_remove(&group->consumers, &consumer->by_id);
     client_remove(group, consumer);
-    free(consumer);
     group->consumers_count--;
-    if (group->consumers_count == 0) {
+    if (group->consumers_count == 0 && !consumer->is_holder) {
         due_flush(group);
     }
+    free(consumer);
 }
 
 uint32_t group_consumers(const struct group *group, struct group_consumer_counts *out, uint32_t max)

@@ -29,6 +29,7 @@ struct group_consumer {
     consumer_id id;
     uint32_t in_flight_max; // events; 1 .. GROUP_IN_FLIGHT_MAX
     uint64_t client;        // those with the same number share a connection; 0: with nobody
+    bool is_holder; // it lives for one batch of events, so its leaving asks for no checkpoint
 };
 
 // ERR_BUSY: `concurrency` consumers are attached. ERR_MEMORY.
@@ -139,6 +140,36 @@ void group_give_back_last(struct group *group, consumer_id id, uint64_t count, s
 // The parked copy is durable (GROUP_PARK): it is done. False: it could not be written; it is asked
 // for again after a second.
 void group_parked(struct group *group, struct event_id event, bool is_durable, struct instant now);
+
+// --- Holders of leases -------------------------------------------------------------------------
+
+// The holder gets no further events. It keeps those that it has.
+void group_stop_delivering(struct group *group, consumer_id id);
+
+// Returns how many events are in flight at the consumer.
+uint32_t group_in_flight(struct group *group, consumer_id id);
+
+// Returns when the first ack wait of an attached consumer ends, or INSTANT_NEVER.
+struct instant group_first_due(struct group *group, consumer_id id);
+
+// Fills in at most `max` deliveries with the events that an attached consumer has in flight, in the
+// order in which it got them. Returns their number.
+struct group_action;
+uint32_t group_list_in_flight(struct group *group, consumer_id id, struct group_action *out,
+                              uint32_t max);
+
+enum group_lease {
+    GROUP_LEASE_HELD,    // in flight at this consumer
+    GROUP_LEASE_OTHER,   // in flight at another consumer
+    GROUP_LEASE_FREE,    // nobody has the event, and group_extend can claim it
+    GROUP_LEASE_REFUSED, // nobody has the event: it was refused, or is being parked
+    GROUP_LEASE_DONE,
+    GROUP_LEASE_UNREAD, // the reader has not brought the event
+};
+
+// Returns the state of the range's first event, and shortens the range to events that share it.
+// `id` is 0 for a holder that is not attached.
+enum group_lease group_lease(struct group *group, consumer_id id, struct done_range *range);
 
 // --- What is to be done ------------------------------------------------------------------------
 

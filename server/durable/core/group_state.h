@@ -3,7 +3,7 @@
 // group.c: what comes in, who attaches, and who gets what comes next; group_open.c: what is not
 // done, by id; group_keys.c: lanes, in which order is kept; group_clients.c: which consumers fail
 // together; group_acks.c: what consumers say; group_due.c: what time brings; group_position.c: what
-// is done.
+// is done; group_leases.c: holders.
 #pragma once
 
 #include <assert.h>
@@ -155,6 +155,7 @@ struct consumer {
     uint64_t acked;
     uint64_t answered; // the turn of the last event that it has acknowledged or refused
     bool is_ready;     // is in group.ready
+    bool is_holder;
     bool is_bound;
     bool is_tried;           // is in group.silent
     bool is_silent;          // let an event go silent, and has said nothing since

@@ -1,0 +1,288 @@
+// A holder is a recipient that keeps its deliveries until its TAKE is answered. After that it keeps
+// no events, only its place in the group: a repeated TAKE reads them from the log again.
+
+#include "server/durable/holders.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+void lease_job_finish(struct lease_job *job, struct groups *groups, enum wire_error error,
+                      const char *text)
+{
+    if (job->holder) {
+        job->holder->job = NULL;
+        job->holder->recipient.rights = (struct bytes){0};
+    }
+    job->holder = NULL;
+    job->hosting = NULL;
+    job->letter->error = error;
+    reason_set(&job->letter->reason, 0, "%s", text);
+    list_remove(&job->link);
+    list_append(job->finished, &job->link);
+    service_wake(groups->service);
+}
+
+// --- Life --------------------------------------------------------------------------------------
+
+static struct holder *holder_of(struct tree_node *by_number)
+{
+    return container_of(by_number, struct holder, by_number);
+}
+
+struct holder *holder_find(struct hosting *hosting, uint64_t number)
+{
+    struct tree_node *node = tree_at_or_below(&hosting->holders, 0, number);
+    return node && node->low == number ? holder_of(node) : NULL;
+}
+
+uint32_t holder_in_flight(const struct holder *holder)
+{
+    return group_in_flight(holder->hosting->group, holder->recipient.id);
+}
+
+void holder_drop_deliveries(struct holder *holder)
+{
+    LIST_FOR_EACH(&holder->deliveries, link)
+    {
+        list_remove(link);
+        letter_free(container_of(link, struct letter, link));
+    }
+}
+
+static void holder_free(struct holder *holder)
+{
+    if (holder->job) {
+        holder->job->holder = NULL;
+    }
+    holder_drop_deliveries(holder);
+    tree_remove(&holder->hosting->holders, &holder->by_number);
+    holder->groups->holders_count--;
+    free(holder);
+}
+
+static void keep_delivery(struct recipient *recipient, struct letter *letter)
+{
+    struct holder *holder = container_of(recipient, struct holder, recipient);
+    if (letter->kind == LETTER_ASSIGNED && holder->state != HOLDER_WORKING) {
+        list_append(&holder->deliveries, &letter->link);
+    } else {
+        letter_free(letter);
+    }
+}
+
+static void end_holder(struct recipient *recipient, uint32_t reason, enum wire_error error,
+                       const char *text)
+{
+    struct holder *holder = container_of(recipient, struct holder, recipient);
+    if (holder->job) {
+        lease_job_finish(holder->job, holder->groups, error ? error : WIRE_BUSY,
+                         error ? text : TEXT_NO_MEMORY);
+    }
+    holder_free(holder);
+}
+
+static const struct recipient_ops HOLDER_OPS = {.say = keep_delivery, .ended = end_holder};
+
+int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max,
+               struct holder **holder_out, struct reason *reason)
+{
+    struct hosting *hosting = job->hosting;
+    const struct request *request = &job->letter->request;
+    assert(!holder_find(hosting, number));
+    if (hosting->groups->holders_count >= HOLDERS_MAX) {
+        return reason_set(reason, ERR_BUSY,
+                          "the coordinator has %d workers with unfinished events: finish some of "
+                          "them, or try again later",
+                          HOLDERS_MAX);
+    }
+    struct holder *holder = calloc(1, sizeof *holder);
+    if (!holder) {
+        return reason_set(reason, ERR_MEMORY, TEXT_NO_MEMORY);
+    }
+    struct bytes client = request->kind == REQUEST_TAKE ? request->take.client : bytes_of(NULL, 0);
+    int length =
+        client.length < CONSUMER_CLIENT_BYTES_MAX ? (int)client.length : CONSUMER_CLIENT_BYTES_MAX;
+    (void)snprintf(holder->client, sizeof holder->client, "lease%s%.*s", length > 0 ? " of " : "",
+                   length, length > 0 ? (const char *)client.data : "");
+    holder->recipient = (struct recipient){
+        .ops = &HOLDER_OPS,
+        .client = bytes_of_text(holder->client),
+        .in_flight_max = events_max,
+        .actor = job->actor,
+        .leaves_early = true,
+        .is_holder = true,
+    };
+    int err =
+        groups_attach(hosting->groups, durable_name(hosting->durable), &holder->recipient, reason);
+    if (err) {
+        free(holder);
+        return err;
+    }
+    holder->groups = hosting->groups;
+    holder->hosting = hosting;
+    holder->by_number.low = number;
+    list_init(&holder->deliveries);
+    tree_insert(&hosting->holders, &holder->by_number);
+    hosting->groups->holders_count++;
+    *holder_out = holder;
+    return 0;
+}
+
+void holder_release(struct holder *holder)
+{
+    groups_detach(&holder->recipient, GROUP_MOVED);
+    holder_free(holder);
+}
+
+void holder_give_back(struct holder *holder)
+{
+    groups_give_back_last(&holder->recipient, UINT32_MAX);
+    holder_release(holder);
+}
+
+// --- Events ------------------------------------------------------------------------------------
+
+// Returns the runs that the holder has in flight, to be freed, or NULL without memory.
+static struct group_action *list_runs(const struct holder *holder, uint32_t *count_out)
+{
+    uint32_t most = holder_in_flight(holder);
+    struct group_action *runs = calloc(most + 1, sizeof *runs);
+    if (runs) {
+        *count_out = group_list_in_flight(holder->hosting->group, holder->recipient.id, runs, most);
+    }
+    return runs;
+}
+
+int holder_resend(struct holder *holder)
+{
+    uint32_t count;
+    struct group_action *runs = list_runs(holder, &count);
+    if (!runs) {
+        return ERR_MEMORY;
+    }
+    holder->state = HOLDER_COLLECTING;
+    holder->was_repeated = true;
+    uint64_t bytes = 0;
+    uint64_t events = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        bytes += runs[i].run.bytes;
+        events += runs[i].run.count;
+        if (i > 0 && (bytes > TAKEN_BYTES_MAX || events > TAKE_EVENTS_MAX)) {
+            break; // EXTEND has given the holder more than a TAKE would
+        }
+        deliver_from_log(holder->hosting, &holder->recipient, &runs[i]);
+    }
+    free(runs);
+    return 0;
+}
+
+static struct bytes slices_of(const struct letter *delivery)
+{
+    assert(delivery->block->kind == BLOCK_SLICES);
+    return bytes_of(delivery->block->data + delivery->offset, delivery->length);
+}
+
+static void give_back_delivery(struct holder *holder, const struct letter *delivery)
+{
+    struct bytes rest = slices_of(delivery);
+    while (rest.length > 0) {
+        struct block_run run;
+        block_run_next(BLOCK_SLICES, &rest, &run);
+        const struct done_range range = {run.actor, run.first, run.first + run.count - 1};
+        groups_give_back(&holder->recipient, &range);
+    }
+}
+
+// A very large event after other events might not fit into a frame, so it waits for the next TAKE.
+// Returns the length of the deliveries that remain.
+static size_t trim_deliveries(struct holder *holder)
+{
+    size_t kept = 0;
+    size_t total = 0;
+    LIST_FOR_EACH(&holder->deliveries, link)
+    {
+        struct letter *delivery = container_of(link, struct letter, link);
+        total += delivery->length;
+        if (kept == 0 || total <= TAKEN_BYTES_MAX) {
+            kept = total;
+            continue;
+        }
+        if (!holder->was_repeated) {
+            give_back_delivery(holder, delivery);
+        }
+        list_remove(link);
+        letter_free(delivery);
+    }
+    return kept;
+}
+
+static int append_attempts(struct buffer *attempts, const struct letter *delivery)
+{
+    uint8_t attempt[4];
+    struct bytes rest = slices_of(delivery);
+    store_be32(attempt, delivery->attempt);
+    while (rest.length > 0) {
+        struct block_run run;
+        block_run_next(BLOCK_SLICES, &rest, &run);
+        if (buffer_append(attempts, bytes_of(attempt, sizeof attempt))) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+int holder_fill_answer(struct holder *holder, struct letter *letter)
+{
+    assert(!list_is_empty(&holder->deliveries) && !letter->block);
+    struct block *block = block_new(BLOCK_SLICES, trim_deliveries(holder));
+    if (!block) {
+        return ERR_MEMORY;
+    }
+    buffer_clear(&letter->rows);
+    LIST_FOR_EACH(&holder->deliveries, link)
+    {
+        const struct letter *delivery = container_of(link, struct letter, link);
+        if (append_attempts(&letter->rows, delivery)) {
+            block_unref(block);
+            return ERR_MEMORY;
+        }
+        memcpy(block->data + block->length, slices_of(delivery).data, delivery->length);
+        block->length += delivery->length;
+        block->events += (uint32_t)delivery->count;
+    }
+    letter->block = block;
+    letter->length = block->length;
+    letter->count = block->events;
+    return 0;
+}
+
+// --- Removed events ----------------------------------------------------------------------------
+
+// Without memory a lease lasts until its ack wait ends.
+static void check_leases(struct holder *holder)
+{
+    struct hosting *hosting = holder->hosting;
+    uint32_t count = 0;
+    struct group_action *runs = list_runs(holder, &count);
+    for (uint32_t i = 0; runs && i < count; i++) {
+        const struct group_run *run = &runs[i].run;
+        const struct done_range range = {run->actor, run->first, run->first + run->count - 1};
+        if (host_may_be_gone(hosting, range, hosting->leases_serial)) {
+            deliver_check(hosting, run);
+        }
+    }
+    free(runs);
+}
+
+void holders_watch_gone(struct hosting *hosting)
+{
+    uint64_t serial = store_port_gone_serial(hosting->groups->service->port);
+    if (hosting->leases_serial == serial || hosting->checks_count > 0) {
+        return;
+    }
+    for (struct tree_node *node = hosting->holders.first; node; node = node->next) {
+        check_leases(holder_of(node));
+    }
+    hosting->leases_serial = serial;
+}

@@ -1,0 +1,532 @@
+// A call is a TAKE or SETTLE on its way to the coordinator, at the client's node and, if it is
+// forwarded, again at the coordinator. A forwarded call has a channel of the link, and gets exactly
+// one answer on it. STOP only asks for that answer at once, so an answer that crosses it still
+// finds its call, which gives the events back. Both requests can be repeated safely, so a call
+// whose coordinator ends or changes is simply placed again.
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "proto/model/request_type.h"
+#include "server/durable/attachments_state.h"
+#include "server/durable/holders.h"
+
+enum {
+    CALLS_BYTES_MAX = 128 * 1024 * 1024, // of the open calls of a node
+    CALL_RETRY_MS = 20,
+    CALL_RETRIES_MAX = ATTACHMENT_RETRIES_MS / CALL_RETRY_MS,
+};
+
+enum call_place {
+    CALL_NOWHERE, // its timer is set
+    CALL_HERE,    // its job waits, or is finished
+    CALL_UNSENT,
+    CALL_SENT,
+    CALL_STOP_UNSENT,
+    CALL_STOP_SENT,
+};
+
+struct lease_call {
+    struct list_node link;       // of attachments.calls_in_order
+    struct tree_node by_session; // of attachments.calls: the session's address, a serial number
+    struct list_node ready_link; // of peer.calls_ready
+    struct attachments *attachments;
+    struct lease_job job; // has the letter
+    size_t bytes;
+    enum call_place place;
+    struct peer_forwards *asker; // the node that has forwarded the call, or NULL
+    struct peer_forwards *peer;  // the coordinator, while the call is forwarded
+    uint64_t channel;            // of the link to `asker` or `peer`
+    struct buffer cursor;        // job.need, encoded for `peer`
+    struct timer retry;
+    uint32_t retries;
+    enum wire_error cancel_error; // 0: the call is not cancelled
+    const char *cancel_text;      // static
+};
+
+static const struct request *request_of(const struct lease_call *call)
+{
+    return &call->job.letter->request;
+}
+
+static bool is_take(const struct lease_call *call)
+{
+    return request_of(call)->kind == REQUEST_TAKE;
+}
+
+static struct bytes name_of(const struct lease_call *call)
+{
+    return is_take(call) ? request_of(call)->take.name : request_of(call)->settle.name;
+}
+
+static struct lease_call *call_of(struct tree_node *by_session)
+{
+    return container_of(by_session, struct lease_call, by_session);
+}
+
+// --- Ending ------------------------------------------------------------------------------------
+
+// Takes over the letter. A RETURN that this node has made gets no answer.
+static void send_answer(struct attachments *attachments, struct peer_forwards *asker,
+                        struct letter *letter)
+{
+    letter->kind = LETTER_ANSWERED;
+    if (asker) {
+        guest_answer(asker, letter);
+    } else if (letter->session) {
+        letter_reply(attachments->node, letter);
+    } else {
+        letter_free(letter);
+    }
+}
+
+static void set_error(struct letter *letter, enum wire_error error, const char *text)
+{
+    letter->error = error;
+    reason_set(&letter->reason, 0, "%s", text);
+}
+
+static void call_unplace(struct lease_call *call)
+{
+    if (call->place == CALL_HERE && call->job.hosting) {
+        holders_cancel(&call->job);
+    }
+    list_remove(&call->job.link);
+    if (call->peer) {
+        channel_remove(&call->peer->calls, call->channel);
+        list_remove(&call->ready_link);
+        call->peer = NULL;
+    }
+    timer_clear(&call->attachments->service->timers, &call->retry);
+    call->place = CALL_NOWHERE;
+}
+
+// Sends the answer that the letter has, and frees the call.
+static void call_end(struct lease_call *call)
+{
+    struct attachments *attachments = call->attachments;
+    struct letter *letter = call->job.letter;
+    call_unplace(call);
+    if (call->cancel_error) {
+        letter_return_events(attachments->node, letter);
+        set_error(letter, call->cancel_error, call->cancel_text);
+    }
+    if (call->asker) {
+        channel_remove(&call->asker->guest_calls, call->channel);
+    }
+    tree_remove(&attachments->calls, &call->by_session);
+    list_remove(&call->link);
+    attachments->calls_bytes -= call->bytes;
+    send_answer(attachments, call->asker, letter);
+    version_vector_deinit(&call->job.need);
+    buffer_deinit(&call->cursor);
+    free(call);
+}
+
+static void call_fail(struct lease_call *call, enum wire_error error, const char *text)
+{
+    set_error(call->job.letter, error, text);
+    call_end(call);
+}
+
+// --- Placing -----------------------------------------------------------------------------------
+
+static void mark_ready(struct lease_call *call, enum call_place place)
+{
+    call->place = place;
+    list_append(&call->peer->calls_ready, &call->ready_link);
+    peer_forwards_mark_ready(call->peer);
+}
+
+static void call_forward(struct lease_call *call, struct peer_forwards *peer)
+{
+    buffer_clear(&call->cursor);
+    int err = is_take(call) ? version_vector_encode(&call->job.need, &call->cursor) : 0;
+    if (err == 0) {
+        err = channel_add(&peer->calls, peer->channel_last + 1, call, FORWARD_CHANNELS_MAX);
+    }
+    if (err) {
+        call_fail(call, WIRE_BUSY,
+                  err == ERR_BUSY ? "this node already forwards as many requests to the "
+                                    "coordinator as it can: use another node"
+                                  : TEXT_NO_MEMORY);
+        return;
+    }
+    call->peer = peer;
+    call->channel = ++peer->channel_last;
+    mark_ready(call, CALL_UNSENT);
+}
+
+static void call_place(struct lease_call *call)
+{
+    struct attachments *attachments = call->attachments;
+    const struct request *request = request_of(call);
+    struct bytes rights = is_take(call) ? request->take.rights : request->settle.rights;
+    struct reason reason = {0};
+    assert(call->place == CALL_NOWHERE);
+    if (attachments->is_closed || attachments->groups->is_over) {
+        call_fail(call, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+        return;
+    }
+    enum wire_error wrong = check_request(attachments, name_of(call), rights, NULL, &reason);
+    if (wrong) {
+        call_fail(call, wrong, reason.text);
+        return;
+    }
+    struct peer_forwards *peer =
+        call->asker ? NULL : attachments_coordinator(attachments, name_of(call));
+    if (peer) {
+        call_forward(call, peer);
+        return;
+    }
+    call->place = CALL_HERE;
+    holders_submit(attachments->groups, &call->job);
+}
+
+static void retry_expired(struct timer *timer)
+{
+    call_place(container_of(timer, struct lease_call, retry));
+}
+
+// Whether the error may pass: the coordinator changes, or has not heard of the subscription yet.
+static bool should_retry(const struct lease_call *call)
+{
+    enum wire_error error = call->job.letter->error;
+    if (call->asker || call->cancel_error || call->attachments->is_closed ||
+        call->retries == CALL_RETRIES_MAX) {
+        return false;
+    }
+    if (error != WIRE_NOT_FOUND) {
+        return error == WIRE_SHUTTING_DOWN;
+    }
+    const struct durable *durable = durable_find(call->attachments->groups, name_of(call));
+    return durable && !event_id_is_none(subscription_fold_generation(durable->fold));
+}
+
+// The letter has an answer or an error.
+static void call_answered(struct lease_call *call)
+{
+    struct service *service = call->attachments->service;
+    call_unplace(call);
+    if (!should_retry(call) || timer_set(&service->timers, &call->retry,
+                                         instant_add(service->now, duration_ms(CALL_RETRY_MS)))) {
+        call_end(call);
+        return;
+    }
+    call->retries++;
+}
+
+void lease_calls_hear_groups(struct attachments *attachments)
+{
+    struct list_node *link;
+    while ((link = list_first(&attachments->finished_jobs)) != NULL) {
+        call_answered(container_of(link, struct lease_call, job.link));
+    }
+}
+
+// --- Beginning ---------------------------------------------------------------------------------
+
+static bool are_leases_valid(struct bytes leases)
+{
+    if (leases.length % LEASE_LENGTH != 0) {
+        return false;
+    }
+    for (size_t at = 0; at < leases.length; at += LEASE_LENGTH) {
+        const struct lease lease = lease_decode(leases.data + at);
+        if (!lease_is_valid(&lease)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static int check_arguments(const struct request *request, struct reason *reason)
+{
+    const struct request_take *take = &request->take;
+    if (request->kind == REQUEST_SETTLE) {
+        if (request->settle.leases.length > (size_t)TAKE_EVENTS_MAX * LEASE_LENGTH) {
+            return reason_set(reason, ERR_LIMIT, "send at most %d leases at once", TAKE_EVENTS_MAX);
+        }
+        return are_leases_valid(request->settle.leases)
+                   ? 0
+                   : reason_set(reason, ERR_INVALID, "a lease is malformed: send leases unchanged");
+    }
+    if (take->events_max == 0 || take->events_max > TAKE_EVENTS_MAX) {
+        return reason_set(reason, ERR_LIMIT, "take 1 to %d events at once", TAKE_EVENTS_MAX);
+    }
+    if (take->wait_ms > TAKE_WAIT_MS_MAX) {
+        return reason_set(reason, ERR_LIMIT, "wait for at most %d s, and then ask again",
+                          TAKE_WAIT_MS_MAX / 1000);
+    }
+    if (take->holder.length > LEASE_HOLDER_NAME_BYTES_MAX) {
+        return reason_set(reason, ERR_LIMIT, "the name of a request has at most %d bytes",
+                          LEASE_HOLDER_NAME_BYTES_MAX);
+    }
+    return 0;
+}
+
+// A forwarded TAKE has the cursor of the client's node as its `after`.
+static int set_need(struct lease_call *call, struct bytes after)
+{
+    if (!is_take(call)) {
+        return 0;
+    }
+    if (call->asker && after.length > 0) {
+        return version_vector_decode(&after, &call->job.need);
+    }
+    return version_vector_copy(&call->job.need,
+                               store_port_vector(call->attachments->service->port));
+}
+
+// Returns a call that has taken over the letter, or NULL without memory.
+static struct lease_call *call_new(struct attachments *attachments, struct letter *letter,
+                                   struct peer_forwards *asker)
+{
+    struct lease_call *call = calloc(1, sizeof *call);
+    if (!call) {
+        return NULL;
+    }
+    uint32_t wait_ms = letter->request.kind == REQUEST_TAKE ? letter->request.take.wait_ms : 0;
+    call->attachments = attachments;
+    call->asker = asker;
+    call->channel = letter->channel;
+    call->retry.expired = retry_expired;
+    call->bytes = sizeof *call + sizeof *letter + letter->text.capacity;
+    call->job.letter = letter;
+    call->job.until = instant_add(attachments->service->now, duration_ms(wait_ms));
+    call->job.actor = asker ? asker->actor : node_actor(attachments->node);
+    call->job.finished = &attachments->finished_jobs;
+    list_init(&call->job.link);
+    list_init(&call->ready_link);
+    call->by_session.high = (uintptr_t)letter->session;
+    call->by_session.low = ++attachments->calls_serial;
+    tree_insert(&attachments->calls, &call->by_session);
+    list_init(&call->link);
+    list_append(&attachments->calls_in_order, &call->link);
+    attachments->calls_bytes += call->bytes;
+    return call;
+}
+
+static void call_begin(struct attachments *attachments, struct letter *letter,
+                       struct peer_forwards *asker, struct bytes after)
+{
+    struct reason reason;
+    struct lease_call *call = call_new(attachments, letter, asker);
+    if (!call) {
+        set_error(letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        send_answer(attachments, asker, letter);
+    } else if (check_arguments(&letter->request, &reason)) {
+        call_fail(call, WIRE_INVALID_ARGUMENT, reason.text);
+    } else if (attachments->calls_bytes > CALLS_BYTES_MAX) {
+        call_fail(call, WIRE_BUSY, "too many requests for events are open: try again later");
+    } else if (set_need(call, after) || (asker && channel_add(&asker->guest_calls, call->channel,
+                                                              call, FORWARD_CHANNELS_MAX))) {
+        call_fail(call, WIRE_BUSY, TEXT_NO_MEMORY);
+    } else {
+        call_place(call);
+    }
+}
+
+// --- Cancelling and moving ---------------------------------------------------------------------
+
+static void call_cancel(struct lease_call *call, enum wire_error error, const char *text)
+{
+    call->cancel_error = error;
+    call->cancel_text = text;
+    if (call->place == CALL_SENT) {
+        mark_ready(call, CALL_STOP_UNSENT);
+    } else if (call->place != CALL_STOP_UNSENT && call->place != CALL_STOP_SENT) {
+        call_end(call);
+    }
+}
+
+static void cancel_takes(struct attachments *attachments, const struct letter *cancel)
+{
+    uint64_t session = (uintptr_t)cancel->session;
+    struct tree_node *node = tree_at_or_below(&attachments->calls, session, UINT64_MAX);
+    while (node && node->high == session) {
+        struct lease_call *call = call_of(node);
+        node = node->previous;
+        if (is_take(call)) {
+            call_cancel(call, cancel->error, cancel->cancel_text);
+        }
+    }
+}
+
+void lease_calls_take_letter(struct attachments *attachments, struct letter *letter)
+{
+    if (letter->kind == LETTER_CANCEL) {
+        cancel_takes(attachments, letter);
+        letter_free(letter);
+    } else {
+        call_begin(attachments, letter, NULL, bytes_of(NULL, 0));
+    }
+}
+
+static void call_move(struct lease_call *call)
+{
+    bool is_waiting_here = call->place == CALL_HERE && call->job.hosting;
+    if (call->asker || call->peer == attachments_coordinator(call->attachments, name_of(call))) {
+        return;
+    }
+    if (is_waiting_here || call->place == CALL_UNSENT) {
+        call_unplace(call);
+        call_place(call);
+    } else if (call->place == CALL_SENT && is_take(call)) {
+        mark_ready(call, CALL_STOP_UNSENT);
+    }
+}
+
+void lease_calls_move(struct attachments *attachments)
+{
+    LIST_FOR_EACH(&attachments->calls_in_order, link)
+    {
+        call_move(container_of(link, struct lease_call, link));
+    }
+    LIST_FOR_EACH(&attachments->groups->hostings, link)
+    {
+        struct hosting *hosting = container_of(link, struct hosting, link);
+        if (hosting->durable && hosting->has_leased &&
+            attachments_coordinator(attachments, durable_name(hosting->durable))) {
+            holders_give_up(hosting);
+        }
+    }
+}
+
+void lease_calls_close_link(struct peer_forwards *peer)
+{
+    while (peer->guest_calls.count > 0) {
+        call_cancel(peer->guest_calls.channels[0].owner, WIRE_SHUTTING_DOWN, "the link has ended");
+    }
+    while (peer->calls.count > 0) {
+        struct lease_call *call = peer->calls.channels[0].owner;
+        set_error(call->job.letter, WIRE_SHUTTING_DOWN,
+                  "the link to the coordinator has ended: try again");
+        call_answered(call);
+    }
+}
+
+void lease_calls_stop(struct attachments *attachments)
+{
+    lease_calls_hear_groups(attachments);
+    LIST_FOR_EACH(&attachments->calls_in_order, link)
+    {
+        call_fail(container_of(link, struct lease_call, link), WIRE_SHUTTING_DOWN,
+                  TEXT_NODE_STOPPING);
+    }
+}
+
+// --- Over a link -------------------------------------------------------------------------------
+
+bool lease_calls_next(struct peer_forwards *peer, struct forward_item *item_out)
+{
+    struct list_node *link = list_first(&peer->calls_ready);
+    if (!link) {
+        return false;
+    }
+    struct lease_call *call = container_of(link, struct lease_call, ready_link);
+    list_remove(link);
+    *item_out = (struct forward_item){.channel = call->channel, .request = &peer->request};
+    if (call->place == CALL_STOP_UNSENT) {
+        call->place = CALL_STOP_SENT;
+        peer->request = (struct request){.kind = REQUEST_STOP, .id = request_of(call)->id};
+        return true;
+    }
+    call->place = CALL_SENT;
+    peer->request = *request_of(call);
+    request_set_after(&peer->request,
+                      (struct request_after){.cursor = buffer_bytes(&call->cursor)});
+    if (is_take(call)) {
+        int64_t left_ns = call->job.until.ns - call->attachments->service->now.ns;
+        peer->request.take.wait_ms = left_ns > 0 ? (uint32_t)((left_ns + 999999) / 1000000) : 0;
+    }
+    return true;
+}
+
+int lease_calls_take_request(struct peer_forwards *peer, uint64_t channel,
+                             const struct request *request)
+{
+    struct lease_call *call = channel_find(&peer->guest_calls, channel);
+    if (request->kind == REQUEST_STOP && call) {
+        call_cancel(call, WIRE_SHUTTING_DOWN, "the request was withdrawn");
+    }
+    if (request->kind == REQUEST_STOP || call) {
+        return 0;
+    }
+    struct letter *letter = letter_of(LETTER_ASK, request);
+    if (!letter) {
+        return ERR_MEMORY;
+    }
+    letter->channel = channel;
+    call_begin(peer->attachments, letter, peer, request_after_of(request).cursor);
+    return 0;
+}
+
+static size_t count_slices(const struct block *block)
+{
+    size_t count = 0;
+    for (struct bytes rest = block ? block_bytes(block) : bytes_of(NULL, 0); rest.length > 0;
+         count++) {
+        struct block_run run;
+        block_run_next(BLOCK_SLICES, &rest, &run);
+    }
+    return count;
+}
+
+// Returns ERR_INVALID if the reply does not fit the request, or ERR_MEMORY.
+static int copy_answer(struct letter *letter, const struct reply *reply)
+{
+    const struct request *request = &letter->request;
+    buffer_clear(&letter->rows);
+    if (request->kind == REQUEST_SETTLE) {
+        bool fits = reply->kind == REPLY_SETTLED &&
+                    reply->settled.outcomes.length * LEASE_LENGTH == request->settle.leases.length;
+        return fits ? buffer_append(&letter->rows, reply->settled.outcomes) : ERR_INVALID;
+    }
+    if (reply->kind != REPLY_TAKEN) {
+        return ERR_INVALID;
+    }
+    letter->taken = (struct reply_taken){
+        .generation = reply->taken.generation,
+        .holder = reply->taken.holder,
+        .ack_wait_ms = reply->taken.ack_wait_ms,
+    };
+    if (reply->taken.slices.length > 0 && !letter->block) {
+        return ERR_MEMORY;
+    }
+    if (reply->taken.attempts.length != 4 * count_slices(letter->block)) {
+        return ERR_INVALID;
+    }
+    if (kept_notice_set(&letter->gone, &reply->taken.gone)) {
+        return ERR_MEMORY;
+    }
+    return buffer_append(&letter->rows, reply->taken.attempts);
+}
+
+void lease_call_take_reply(struct lease_call *call, const struct reply *reply, struct block *events)
+{
+    struct letter *letter = call->job.letter;
+    set_error(letter, 0, "");
+    letter->block = events;
+    letter->length = events ? events->length : 0;
+    letter->count = events ? events->events : 0;
+    if (reply->kind == REPLY_ERROR && reply->error.code == WIRE_UNSUPPORTED) {
+        set_error(
+            letter, WIRE_UNSUPPORTED,
+            "the node that coordinates this subscription is too old for leases: upgrade all nodes");
+    } else if (reply->kind == REPLY_ERROR) {
+        struct bytes text = reply->error.text;
+        letter->error = reply->error.code != 0 ? reply->error.code : WIRE_INTERNAL;
+        reason_set(&letter->reason, 0, "%.*s",
+                   text.length < REASON_LENGTH_MAX ? (int)text.length : REASON_LENGTH_MAX,
+                   text.length > 0 ? (const char *)text.data : "");
+    } else {
+        int err = copy_answer(letter, reply);
+        if (err) {
+            letter_return_events(call->attachments->node, letter);
+            set_error(letter, err == ERR_MEMORY ? WIRE_BUSY : WIRE_INTERNAL,
+                      err == ERR_MEMORY ? TEXT_NO_MEMORY : "the coordinator's answer is malformed");
+        }
+    }
+    call_answered(call);
+}

@@ -1,0 +1,214 @@
+// An ask waits in its session until the node holds its `after`. Then the first loop owns its
+// letter, and the session stays until that letter comes back as the answer.
+
+#include "server/session/ask.h"
+
+#include <stdlib.h>
+
+#include "proto/model/request_type.h"
+#include "proto/model/rights.h"
+#include "server/session/node.h"
+#include "server/session/service_state.h"
+#include "server/session/session.h"
+#include "server/session/waiter.h"
+
+struct waiting_ask {
+    struct list_node link; // of the session's
+    struct waiter waiter;
+    struct letter *letter;
+};
+
+void ask_answer_no_memory(struct session *session, uint64_t id)
+{
+    session_answer_error(session, id, WIRE_BUSY, TEXT_NO_MEMORY);
+}
+
+enum wire_error ask_closed_error(const struct service *service)
+{
+    return service->node->mailbox ? WIRE_SHUTTING_DOWN : WIRE_UNSUPPORTED;
+}
+
+const char *ask_closed_text(const struct service *service)
+{
+    return service->node->mailbox ? TEXT_NODE_STOPPING : "this node runs without a cluster";
+}
+
+void ask_answer_closed(struct session *session, uint64_t id)
+{
+    session_answer_error(session, id, ask_closed_error(session->service), "%s",
+                         ask_closed_text(session->service));
+}
+
+// A wait for `after` is over, and not because the node holds it.
+enum wire_error ask_wait_error(int result)
+{
+    return result == ERR_CLOSED ? WIRE_SHUTTING_DOWN : WIRE_TIMEOUT;
+}
+
+const char *ask_wait_text(int result)
+{
+    return result == ERR_CLOSED ? TEXT_NODE_STOPPING : TEXT_AFTER_LATE;
+}
+
+// It could not even begin to wait.
+void ask_answer_not_waiting(struct session *session, uint64_t id, int err)
+{
+    if (err == ERR_INVALID) {
+        session_answer_error(session, id, WIRE_INVALID_CURSOR, TEXT_AFTER_INVALID);
+    } else {
+        ask_answer_no_memory(session, id);
+    }
+}
+
+// A subscription that names nothing wants everything that its creator may read.
+static void narrow_definition(const struct session *session,
+                              struct subscription_definition *definition)
+{
+    if (session->rights && definition->entries_count == 0) {
+        const struct rights_list *consume = &session->rights->consume;
+        memcpy(definition->entries, consume->entries, consume->count * sizeof *consume->entries);
+        definition->entries_count = consume->count;
+    }
+}
+
+struct letter *letter_of_client(const struct session *session, enum letter_kind kind,
+                                const struct request *request)
+{
+    static const struct rights everything = {.is_admin = true};
+    const struct rights *held = session->is_admin ? &everything : session->rights;
+    struct request own = *request;
+    struct buffer rights = {0};
+    uint8_t holder[16];
+    if (held && rights_encode(held, &rights)) {
+        return NULL;
+    }
+    if (own.kind == REQUEST_ATTACH) {
+        narrow_definition(session, &own.attach.definition);
+        own.attach.rights = buffer_bytes(&rights);
+    } else if (own.kind == REQUEST_SUBSCRIPTIONS) {
+        narrow_definition(session, &own.subscriptions.definition);
+        own.subscriptions.rights = buffer_bytes(&rights);
+    } else if (own.kind == REQUEST_SETTLE) {
+        own.settle.rights = buffer_bytes(&rights);
+    } else if (own.kind == REQUEST_TAKE) {
+        own.take.rights = buffer_bytes(&rights);
+        own.take.client = bytes_of_text(session->client);
+    }
+    if (own.kind == REQUEST_TAKE && own.take.holder.length == 0) {
+        const struct node_env *env = &session->service->env;
+        env->random(env->context, holder, sizeof holder);
+        own.take.holder = bytes_of(holder, sizeof holder);
+    }
+    struct letter *letter = letter_of(kind, &own);
+    buffer_deinit(&rights);
+    return letter;
+}
+
+static void ask_free(struct waiting_ask *ask)
+{
+    list_remove(&ask->link);
+    waiter_deinit(&ask->waiter);
+    letter_free(ask->letter);
+    free(ask);
+}
+
+static void post_ask(struct waiting_ask *ask)
+{
+    struct session *session = ask->letter->session;
+    uint64_t id = ask->letter->request.id;
+    bool is_take = ask->letter->request.kind == REQUEST_TAKE;
+    if (is_take && !session->takes_cancel) {
+        session->takes_cancel = letter_new(LETTER_CANCEL);
+    }
+    if (is_take && !session->takes_cancel) {
+        ask_answer_no_memory(session, id);
+    } else if (is_take && session->takes_open >= SESSION_TAKES_MAX) {
+        session_answer_error(session, id, WIRE_BUSY,
+                             "this connection has %d open TAKEs: wait for their answers",
+                             SESSION_TAKES_MAX);
+    } else if (letter_send(session->service->node, ask->letter)) {
+        ask->letter = NULL;
+        session->takes_open += is_take;
+        session_launched(session);
+    } else {
+        ask_answer_closed(session, id);
+    }
+    ask_free(ask);
+}
+
+static void ask_resolved(struct waiter *waiter, int result)
+{
+    struct waiting_ask *ask = container_of(waiter, struct waiting_ask, waiter);
+    if (result == 0) {
+        post_ask(ask);
+        return;
+    }
+    session_answer_error(ask->letter->session, ask->letter->request.id, ask_wait_error(result),
+                         "%s", ask_wait_text(result));
+    ask_free(ask);
+}
+
+void ask_submit(struct session *session, const struct request *request)
+{
+    struct waiting_ask *ask = calloc(1, sizeof *ask);
+    if (!ask) {
+        ask_answer_no_memory(session, request->id);
+        return;
+    }
+    list_init(&ask->link);
+    waiter_init(&ask->waiter, session, ask_resolved);
+    ask->letter = letter_of_client(session, LETTER_ASK, request);
+    const struct request_after after = request_after_of(request);
+    int err = ask->letter ? waiter_take_after(&ask->waiter, &after) : ERR_MEMORY;
+    bool waits = err == 0 && !waiter_is_covered(&ask->waiter);
+    if (waits) {
+        err = waiter_begin(&ask->waiter);
+    }
+    if (err) {
+        ask_free(ask);
+        ask_answer_not_waiting(session, request->id, err);
+        return;
+    }
+    ask->letter->service = session->service;
+    ask->letter->session = session;
+    ask->letter->until = ask->waiter.deadline;
+    list_append(&session->asks, &ask->link);
+    if (!waits) {
+        post_ask(ask);
+    }
+}
+
+void asks_cancel_takes(struct session *session, enum wire_error error, const char *text)
+{
+    struct letter *letter = session->takes_cancel;
+    if (!letter || session->takes_open == 0) {
+        return;
+    }
+    session->takes_cancel = NULL;
+    letter->session = session;
+    letter->error = error;
+    letter->cancel_text = text;
+    if (!letter_send(session->service->node, letter)) {
+        letter_free(letter); // the first loop has closed, and answers them anyway
+    }
+}
+
+void asks_deny(struct session *session, const struct denial *why)
+{
+    LIST_FOR_EACH(&session->asks, link)
+    {
+        struct waiting_ask *ask = container_of(link, struct waiting_ask, link);
+        session_answer_error(session, ask->letter->request.id, why->code, "%s", why->text);
+        ask_free(ask);
+    }
+    asks_cancel_takes(session, why->code, why->text);
+}
+
+void asks_close(struct session *session)
+{
+    LIST_FOR_EACH(&session->asks, link)
+    {
+        ask_free(container_of(link, struct waiting_ask, link));
+    }
+    asks_cancel_takes(session, WIRE_SHUTTING_DOWN, "the connection has ended");
+}

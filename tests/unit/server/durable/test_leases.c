@@ -1,0 +1,526 @@
+// TAKE and SETTLE through sessions. Most tests run twice: with the workers at the coordinator, and
+// at the node that forwards to it.
+
+#include "proto/model/slice.h"
+#include "server/durable/attachments_state.h"
+#include "tests/unit/server/durable/groups_fixture.h"
+#include "tests/unit/server/given_access.h"
+
+enum { NODES = 2, EVENTS_MAX = 128, ACK_WAIT_MS = 3000 };
+
+struct worker {
+    unsigned node;
+    struct session *session;
+    uint32_t count;
+    struct lease leases[EVENTS_MAX];
+    char
+        text[8 * EVENTS_MAX]; // "1 2#2 ": events, with attempts after the first; or "001": outcomes
+    uint32_t ack_wait_ms;
+    bool has_notice;
+};
+
+static struct cluster_fixture fixture;
+static struct subscription_definition definition;
+static unsigned coordinator;
+static struct worker first;  // at the node that the test's loop chooses
+static struct worker second; // at the other node
+static uint64_t base;        // event n has the counter base + n
+
+static void worker_open(struct worker *worker, unsigned node)
+{
+    *worker = (struct worker){.node = node};
+    ck_assert_int_eq(
+        session_open(fixture.nodes[node].service, &fixture.nodes[node], &worker->session), 0);
+}
+
+static void worker_close(struct worker *worker)
+{
+    session_close(worker->session);
+    worker->session = NULL;
+}
+
+static struct attachments *attachments_at(unsigned node)
+{
+    return fixture.nodes[node].service->cluster->attachments;
+}
+
+static void prepare(void)
+{
+    definition_begin(&definition);
+    definition.ack_wait_ms = ACK_WAIT_MS;
+}
+
+static void begin(bool is_forwarded)
+{
+    cluster_fixture_init(&fixture, NODES, test_seed());
+    for (unsigned i = 0; i < NODES; i++) {
+        cluster_node_open(&fixture, i, 0, "a secret that all members know");
+    }
+    for (unsigned i = 0; i < NODES; i++) {
+        for (unsigned waited = 0; !atomic_load(&fixture.nodes[i].node->view.may_produce);
+             waited++) {
+            ck_assert_uint_lt(waited, 200);
+            cluster_pass_ms(&fixture, 100);
+        }
+        session_set_administrator(fixture.nodes[i].session);
+    }
+    create(&fixture, &definition);
+    cluster_pass_ms(&fixture, 1000);
+    coordinator = attachments_coordinator(attachments_at(0), bytes_of_text(GROUP_NAME)) ? 1 : 0;
+    ck_assert_ptr_nonnull(
+        attachments_coordinator(attachments_at(1 - coordinator), bytes_of_text(GROUP_NAME)));
+    worker_open(&first, is_forwarded ? 1 - coordinator : coordinator);
+    worker_open(&second, 1 - first.node);
+}
+
+static void begin_with_events(bool is_forwarded, uint32_t count)
+{
+    begin(is_forwarded);
+    produce(&fixture, count);
+    base = held(&fixture) - count;
+}
+
+static void end(void)
+{
+    worker_close(&first);
+    worker_close(&second);
+    cluster_settle(&fixture);
+    cluster_fixture_deinit(&fixture);
+}
+
+static void note_events(struct worker *worker, const struct session_item *item)
+{
+    const struct reply_taken *taken = &item->head.taken;
+    struct bytes rest =
+        item->block ? bytes_of(item->block->data + item->offset, item->length) : bytes_of(NULL, 0);
+    size_t slices = 0;
+    worker->count = 0;
+    worker->ack_wait_ms = taken->ack_wait_ms;
+    worker->has_notice = taken->gone.names.length > 0;
+    for (; rest.length > 0; slices++) {
+        struct slice slice;
+        ck_assert_int_eq(slice_next(&rest, &slice), 0);
+        uint32_t attempt = load_be32(taken->attempts.data + 4 * slices);
+        for (uint64_t counter = slice.first; counter < slice.first + slice.count; counter++) {
+            ck_assert_uint_lt(worker->count, EVENTS_MAX);
+            worker->leases[worker->count++] =
+                (struct lease){taken->generation, taken->holder, {counter, slice.actor}};
+            size_t length = strlen(worker->text);
+            snprintf(worker->text + length, sizeof worker->text - length,
+                     attempt > 1 ? "%u#%u " : "%u ", (unsigned)(counter - base), attempt);
+        }
+    }
+    ck_assert_uint_eq(taken->attempts.length, 4 * slices);
+}
+
+// Returns the answer as text, the name of its error, or "open".
+static const char *answer(struct worker *worker)
+{
+    struct session_item item;
+    cluster_settle(&fixture);
+    if (!session_take(worker->session, &item)) {
+        return "open";
+    }
+    memset(worker->text, 0, sizeof worker->text);
+    if (item.head.kind == REPLY_ERROR) {
+        return wire_error_name(item.head.error.code);
+    }
+    if (item.head.kind == REPLY_TAKEN) {
+        note_events(worker, &item);
+    }
+    for (size_t i = 0; item.head.kind == REPLY_SETTLED && i < item.head.settled.outcomes.length;
+         i++) {
+        worker->text[i] = (char)('0' + item.head.settled.outcomes.data[i]);
+    }
+    block_unref(item.block);
+    return worker->text;
+}
+
+static void submit(struct worker *worker, struct request *request)
+{
+    request->id = 1;
+    ck_assert_int_eq(session_submit(worker->session, request, fixture.now), 0);
+    fixture.nodes[worker->node].is_woken = true;
+}
+
+static void ask(struct worker *worker, const char *holder, uint32_t events_max, uint32_t wait_ms)
+{
+    submit(worker, &(struct request){REQUEST_TAKE, .take = {.name = bytes_of_text(GROUP_NAME),
+                                                            .holder = bytes_of_text(holder),
+                                                            .events_max = events_max,
+                                                            .wait_ms = wait_ms}});
+}
+
+static const char *take(struct worker *worker, const char *holder, uint32_t events_max)
+{
+    ask(worker, holder, events_max, 0);
+    return answer(worker);
+}
+
+static const char *settle(struct worker *worker, enum settle_kind which, const struct lease *leases,
+                          uint32_t count)
+{
+    uint8_t encoded[EVENTS_MAX * LEASE_LENGTH];
+    for (size_t i = 0; i < count; i++) {
+        lease_encode(&leases[i], encoded + i * LEASE_LENGTH);
+    }
+    submit(worker, &(struct request){
+                       REQUEST_SETTLE,
+                       .settle = {.name = bytes_of_text(GROUP_NAME),
+                                  .which = which,
+                                  .leases = bytes_of(encoded, (size_t)count * LEASE_LENGTH)}});
+    return answer(worker);
+}
+
+static const char *settle_all(struct worker *worker, enum settle_kind which)
+{
+    return settle(worker, which, worker->leases, worker->count);
+}
+
+static struct group_row coordinated(void)
+{
+    struct group_row row = {0};
+    ck_assert_int_eq(
+        groups_look(attachments_at(coordinator)->groups, bytes_of_text(GROUP_NAME), false, &row),
+        0);
+    position_deinit(&row.position);
+    return row;
+}
+
+static void change(struct worker *worker, enum subscriptions_request_kind which)
+{
+    submit(worker,
+           &(struct request){REQUEST_SUBSCRIPTIONS,
+                             .subscriptions = {.which = which, .name = bytes_of_text(GROUP_NAME)}});
+    ck_assert_str_eq(answer(worker), "");
+}
+
+#define EXPECT ck_assert_str_eq
+
+START_TEST(a_lease_is_valid_at_any_node_and_an_ack_can_be_repeated)
+{
+    begin_with_events(_i, 5);
+    EXPECT(take(&first, "", 3), "1 2 3 ");
+    ck_assert_uint_eq(first.ack_wait_ms, ACK_WAIT_MS);
+    EXPECT(settle(&second, SETTLE_ACK, first.leases, 3), "000");
+    EXPECT(settle_all(&first, SETTLE_ACK), "000");
+    EXPECT(settle_all(&first, SETTLE_EXTEND), "444");
+    ck_assert_uint_eq(coordinated().consumers, 0);
+    EXPECT(take(&first, "", 3), "4 5 ");
+    EXPECT(settle_all(&first, SETTLE_ACK), "00");
+    cluster_pass_ms(&fixture, 2 * ACK_WAIT_MS);
+    EXPECT(take(&second, "", 3), "");
+    ck_assert_uint_eq(coordinated().counts.acked, 5); // so the group has stayed open
+}
+END_TEST
+
+START_TEST(a_lost_event_fails_alone)
+{
+    begin_with_events(_i, 3);
+    EXPECT(take(&first, "", 3), "1 2 3 ");
+    cluster_pass_ms(&fixture, ACK_WAIT_MS / 2);
+    EXPECT(settle(&first, SETTLE_EXTEND, &first.leases[2], 1), "0");
+    cluster_pass_ms(&fixture, ACK_WAIT_MS / 2 + 100);
+    EXPECT(take(&second, "", 3), "1#2 "); // a suspect comes alone
+    EXPECT(settle(&first, SETTLE_NACK, first.leases, 2), "13");
+    EXPECT(settle(&first, SETTLE_EXTEND, first.leases, 1), "1");
+    EXPECT(settle_all(&first, SETTLE_ACK), "100");
+    ck_assert_uint_eq(coordinated().counts.in_flight, 1);
+    EXPECT(settle_all(&second, SETTLE_ACK), "0");
+}
+END_TEST
+
+START_TEST(a_repeated_take_has_the_same_events_and_renews_nothing)
+{
+    begin_with_events(_i, 5);
+    EXPECT(take(&first, "a", 3), "1 2 3 ");
+    cluster_pass_ms(&fixture, 1000);
+    EXPECT(take(&second, "a", 5), "1 2 3 ");
+    ck_assert_uint_eq(second.ack_wait_ms, ACK_WAIT_MS - 1000);
+    ck_assert_uint_eq(coordinated().counts.delivered, 3);
+    EXPECT(settle(&first, SETTLE_RETURN, first.leases, 1), "0");
+    EXPECT(settle(&first, SETTLE_ACK, &first.leases[1], 1), "0");
+    EXPECT(take(&first, "a", 5), "1 3 ");
+    EXPECT(settle_all(&first, SETTLE_ACK), "00");
+    EXPECT(take(&first, "a", 5), "4 5 ");
+}
+END_TEST
+
+START_TEST(a_waiting_take_gets_a_new_event_at_once)
+{
+    begin(_i);
+    ask(&first, "a", 10, 500);
+    cluster_pass_ms(&fixture, 400);
+    EXPECT(answer(&first), "open");
+    cluster_pass_ms(&fixture, 200);
+    EXPECT(answer(&first), "");
+    ask(&first, "a", 10, 5000);
+    EXPECT(answer(&first), "open");
+    ask(&second, "a", 10, 5000);
+    EXPECT(answer(&first), "busy");
+    produce(&fixture, 1);
+    base = held(&fixture) - 1;
+    EXPECT(answer(&second), "1 ");
+}
+END_TEST
+
+START_TEST(nothing_is_answered_only_after_the_cursor_of_the_asking_node)
+{
+    begin(true);
+    fixture.nodes[coordinator].is_store_frozen = true;
+    cluster_produce(&fixture, first.node, 1, 10);
+    cluster_settle(&fixture);
+    base = cluster_held(&fixture, first.node, node_actor(fixture.nodes[first.node].node)) - 1;
+    EXPECT(take(&first, "", 1), "open");
+    cluster_pass_ms(&fixture, 7000);
+    EXPECT(answer(&first), "timeout");
+    EXPECT(take(&first, "", 1), "open");
+    fixture.nodes[coordinator].is_store_frozen = false;
+    EXPECT(answer(&first), "1 ");
+}
+END_TEST
+
+START_TEST(a_cancelled_take_counts_no_attempt)
+{
+    begin(_i);
+    ask(&first, "", 10, 5000);
+    cluster_settle(&fixture);
+    worker_close(&first);
+    cluster_settle(&fixture);
+    ck_assert_uint_eq(coordinated().consumers, 0);
+    produce(&fixture, 2);
+    base = held(&fixture) - 2;
+    for (int is_answered = 0; is_answered < 2; is_answered++) {
+        worker_open(&first, first.node);
+        ask(&first, "", 10, 5000);
+        if (is_answered) {
+            cluster_settle(&fixture);
+            ck_assert_uint_eq(coordinated().counts.in_flight, 2);
+        }
+        worker_close(&first);
+        cluster_settle(&fixture);
+    }
+    EXPECT(take(&second, "", 10), "1 2 ");
+}
+END_TEST
+
+START_TEST(an_answer_that_crosses_the_cancellation_goes_back)
+{
+    begin(true);
+    ask(&first, "", 10, 5000);
+    cluster_settle(&fixture);
+    fixture.nodes[first.node].is_frozen = true;
+    cluster_produce(&fixture, coordinator, 2, 10);
+    cluster_settle(&fixture);
+    base = cluster_held(&fixture, coordinator, node_actor(fixture.nodes[coordinator].node)) - 2;
+    ck_assert_uint_eq(coordinated().counts.in_flight, 2);
+    worker_close(&first);
+    fixture.nodes[first.node].is_frozen = false;
+    cluster_settle(&fixture);
+    EXPECT(take(&second, "", 10), "1 2 ");
+}
+END_TEST
+
+START_TEST(a_key_stays_with_one_holder)
+{
+    definition.key = GROUP_KEY_NAMESPACE;
+    definition.queue = 2;
+    begin_with_events(_i, 5);
+    EXPECT(take(&first, "", 1), "1 ");
+    EXPECT(take(&second, "", 1), ""); // although the full queue stops the reader
+    ask(&second, "", 2, 1000);
+    EXPECT(settle_all(&first, SETTLE_NACK), "0");
+    EXPECT(answer(&second), "1#2 2 ");
+}
+END_TEST
+
+START_TEST(refusals_and_silence_park_an_event)
+{
+    definition.attempts = 2;
+    begin_with_events(_i, 1);
+    EXPECT(take(&first, "", 1), "1 ");
+    EXPECT(settle_all(&first, SETTLE_NACK), "0");
+    EXPECT(settle_all(&first, SETTLE_NACK), "3");
+    EXPECT(settle_all(&first, SETTLE_EXTEND), "3");
+    EXPECT(take(&first, "", 1), "1#2 ");
+    cluster_pass_ms(&fixture, ACK_WAIT_MS + 100);
+    EXPECT(take(&first, "", 1), "1#3 ");
+    cluster_pass_ms(&fixture, ACK_WAIT_MS + 3000);
+    ck_assert_uint_eq(coordinated().counts.parked, 1);
+    EXPECT(settle_all(&first, SETTLE_EXTEND), "4");
+}
+END_TEST
+
+START_TEST(holders_share_events_and_places_with_native_consumers)
+{
+    struct taker taker = {.recipient = {.ops = &TAKER_OPS, .in_flight_max = 1},
+                          .events = calloc(TAKEN_MAX, sizeof(struct taken))};
+    definition.concurrency = 2;
+    begin_with_events(_i, 4);
+    groups_credit(&taker.recipient, 1000);
+    ck_assert_int_eq(groups_attach(attachments_at(coordinator)->groups, bytes_of_text(GROUP_NAME),
+                                   &taker.recipient, NULL),
+                     0);
+    cluster_settle(&fixture);
+    EXPECT(take(&first, "", 1), "2 ");
+    EXPECT(take(&second, "", 1), "busy");
+    ask(&second, "", 1, 1000);
+    EXPECT(answer(&second), "open");
+    first.leases[1] = first.leases[0];
+    first.leases[1].event = taker.events[0].id;
+    EXPECT(settle(&first, SETTLE_ACK, first.leases, 2), "01");
+    EXPECT(answer(&second), "3 ");
+    taker_deinit(&taker);
+}
+END_TEST
+
+START_TEST(a_reset_ends_leases_and_a_deletion_ends_takes)
+{
+    begin_with_events(_i, 1);
+    EXPECT(take(&first, "", 1), "1 ");
+    ask(&second, "", 1, 5000);
+    change(&first, SUBSCRIPTIONS_RESET);
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(answer(&second), "1 ");
+    EXPECT(settle_all(&first, SETTLE_ACK), "2");
+    ask(&second, "", 1, 5000);
+    change(&first, SUBSCRIPTIONS_DELETE);
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(answer(&second), "not_found");
+}
+END_TEST
+
+START_TEST(a_removal_ends_leases)
+{
+    begin_with_events(_i, 3);
+    EXPECT(take(&first, "a", 3), "1 2 3 ");
+    cluster_remove(&fixture, 0, node_actor(fixture.nodes[0].node), base + 2, base + 2);
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(settle_all(&first, SETTLE_EXTEND), "040");
+    EXPECT(take(&first, "a", 3), "1 3 ");
+    ck_assert(first.has_notice);
+}
+END_TEST
+
+START_TEST(the_next_coordinator_accepts_leases)
+{
+    begin_with_events(true, 4);
+    EXPECT(take(&first, "", 4), "1 2 3 4 ");
+    struct worker waiting;
+    worker_open(&waiting, first.node);
+    cluster_part(&fixture, 0, 1, true);
+    cluster_cut(&fixture, 0, 1);
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(settle(&first, SETTLE_ACK, &first.leases[0], 1), "0");
+    EXPECT(settle(&first, SETTLE_EXTEND, &first.leases[1], 2), "00");
+    EXPECT(take(&waiting, "", 4), "4 ");
+    EXPECT(settle(&first, SETTLE_ACK, &first.leases[1], 1), "0");
+    ask(&waiting, "", 4, 60000);
+    cluster_part(&fixture, 0, 1, false);
+    for (unsigned waited = 0;
+         !attachments_coordinator(attachments_at(first.node), bytes_of_text(GROUP_NAME));
+         waited++) {
+        ck_assert_uint_lt(waited, 100);
+        cluster_pass_ms(&fixture, 20);
+    }
+    ck_assert_uint_eq(attachments_at(first.node)->groups->holders_count, 0);
+    cluster_pass_ms(&fixture, ACK_WAIT_MS);
+    EXPECT(answer(&waiting), "3#2 ");
+    worker_close(&waiting);
+}
+END_TEST
+
+START_TEST(a_waiting_take_survives_its_coordinator)
+{
+    begin(true);
+    ask(&first, "", 1, 60000);
+    worker_close(&second);
+    cluster_settle(&fixture);
+    cluster_node_close(&fixture, coordinator);
+    cluster_pass_ms(&fixture, 100);
+    cluster_produce(&fixture, first.node, 1, 10);
+    cluster_settle(&fixture);
+    base = cluster_held(&fixture, first.node, node_actor(fixture.nodes[first.node].node)) - 1;
+    EXPECT(answer(&first), "1 ");
+}
+END_TEST
+
+static void grant(const char *consume)
+{
+    static const uint8_t TOKEN[TOKEN_LENGTH] = {1};
+    struct given_token token = {.rights.consume = {{rights_entry(bytes_of_text(consume))}, 1}};
+    ck_assert_int_eq(sha256(bytes_of(TOKEN, sizeof TOKEN), token.hash), 0);
+    for (unsigned i = 0; i < NODES; i++) {
+        give_access(fixture.nodes[i].node, true, false, &token, 1);
+        fixture.nodes[i].is_woken = true;
+    }
+    cluster_settle(&fixture);
+    ck_assert_int_eq(session_set_token(first.session, bytes_of(TOKEN, sizeof TOKEN)), 0);
+}
+
+START_TEST(every_request_needs_the_right_to_read)
+{
+    begin_with_events(_i, 1);
+    grant("/some/**");
+    EXPECT(take(&first, "a", 1), "1 ");
+    ask(&first, "", 1, 5000);
+    EXPECT(answer(&first), "open");
+    grant("/other");
+    EXPECT(answer(&first), "busy");
+    EXPECT(take(&first, "a", 1), "denied");
+    EXPECT(settle_all(&first, SETTLE_ACK), "denied");
+    EXPECT(take(&second, "", 1), "denied");
+}
+END_TEST
+
+START_TEST(requests_and_answers_are_bounded)
+{
+    begin(_i);
+    EXPECT(take(&first, "", 0), "invalid_argument");
+    EXPECT(take(&first, "", TAKE_EVENTS_MAX + 1), "invalid_argument");
+    EXPECT(settle(&first, SETTLE_ACK, &(struct lease){0}, 1), "invalid_argument");
+    for (int i = 0; i < SESSION_TAKES_MAX; i++) {
+        ask(&second, "", 1, 1000);
+    }
+    EXPECT(take(&second, "", 1), "busy");
+    worker_close(&second);
+    for (int i = 0; i < 20; i++) {
+        cluster_produce(&fixture, 0, 1, 30000);
+    }
+    cluster_settle(&fixture);
+    take(&first, "", 100);
+    ck_assert_uint_gt(first.count, 0);
+    ck_assert_uint_le(first.count, BLOCK_BYTES_MAX / 30000 + 1);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *at_both_nodes[] = {
+        a_lease_is_valid_at_any_node_and_an_ack_can_be_repeated,
+        a_lost_event_fails_alone,
+        a_repeated_take_has_the_same_events_and_renews_nothing,
+        a_waiting_take_gets_a_new_event_at_once,
+        a_cancelled_take_counts_no_attempt,
+        a_key_stays_with_one_holder,
+        refusals_and_silence_park_an_event,
+        holders_share_events_and_places_with_native_consumers,
+        a_reset_ends_leases_and_a_deletion_ends_takes,
+        a_removal_ends_leases,
+        every_request_needs_the_right_to_read,
+        requests_and_answers_are_bounded,
+    };
+    Suite *suite = suite_create("leases");
+    TCase *test_case = tcase_create("leases");
+    tcase_add_checked_fixture(test_case, prepare, end);
+    tcase_set_timeout(test_case, 60);
+    for (size_t i = 0; i < sizeof at_both_nodes / sizeof(const TTest *); i++) {
+        tcase_add_loop_test(test_case, at_both_nodes[i], 0, 2);
+    }
+    tcase_add_test(test_case, nothing_is_answered_only_after_the_cursor_of_the_asking_node);
+    tcase_add_test(test_case, an_answer_that_crosses_the_cancellation_goes_back);
+    tcase_add_test(test_case, the_next_coordinator_accepts_leases);
+    tcase_add_test(test_case, a_waiting_take_survives_its_coordinator);
+    suite_add_tcase(suite, test_case);
+    return check_main(suite);
+}
