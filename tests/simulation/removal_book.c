@@ -292,7 +292,8 @@ static int end_walk(void *context, const struct pending_removal *removal)
 
 void removal_book_begin_life(struct removal_book *book, const struct machine *machine, bool has_cut)
 {
-    if (has_cut && gone_each_settled_after(machine->store, 0, end_walk, NULL) > 0) {
+    const struct filter_entry every_name = {.text = bytes_of_text(""), .is_exact = true};
+    if (has_cut && gone_each_settled(machine->log, &every_name, false, end_walk, NULL) > 0) {
         world_violation(book->world, "removed", "m%u has cut a strand, and keeps a removal settled",
                         machine->index);
     }
