@@ -1,5 +1,6 @@
 // Finds parked events whose original was erased. A parked event names its original by the
 // attributes `from` and `was`, and erasures have exact names, so each costs one look-up by name.
+// An original that is itself a parked copy was erased under the pattern of all parked events.
 
 #include "proto/model/slice.h"
 #include "proto/model/subscription_event.h"
@@ -41,8 +42,9 @@ static bool find_original(const struct event *event, struct original *original_o
 static int check_removal(void *context, const struct pending_removal *removal)
 {
     const struct original *original = context;
-    bool erases =
-        removal->removal.is_erasure && position_is_done(&removal->removal.position, original->id);
+    bool erases = removal->removal.is_erasure &&
+                  position_is_done(&removal->removal.position, original->id) &&
+                  removal_matches_name(&removal->removal, removal->glob, original->name);
     return erases ? IS_ERASED : 0;
 }
 
@@ -50,9 +52,17 @@ static int check_removal(void *context, const struct pending_removal *removal)
 static int check_original(struct store *store, struct original *original)
 {
     const struct filter_entry names = {.text = original->name, .is_exact = true};
+    const struct filter_entry copies = {.text = bytes_of_text(PARKED_NAMESPACE "*")};
     int result = gone_each_pending(&store->gone, original->name, check_removal, original);
+    if (result == 0) {
+        result = gone_each_settled(store->log, &names, true, check_removal, original);
+    }
+    if (result != 0 || !namespace_is_parked(original->name)) {
+        return result;
+    }
+    result = gone_each_pending(&store->gone, bytes_of_text(""), check_removal, original);
     return result != 0 ? result
-                       : gone_each_settled(store->log, &names, true, check_removal, original);
+                       : gone_each_settled(store->log, &copies, true, check_removal, original);
 }
 
 static int check_slice(struct store *store, struct slice slice, struct buffer *ranges)

@@ -60,9 +60,12 @@ static void removal_written(struct event_writer *writer, int err)
     struct retention *retention = container_of(writer, struct retention, parked.writer);
     if (err) {
         end_search(retention, err);
-    } else {
-        go_on(retention);
+        return;
     }
+    // These copies may have been parked again, so only a later search can be the last one.
+    retention->parked.searching_serial = retention->parked.searched_serial;
+    parked_copies_note_erasure(retention);
+    go_on(retention);
 }
 
 static int add_removal(struct event_writer *writer, struct bytes ranges)

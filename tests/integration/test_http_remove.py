@@ -31,12 +31,13 @@ def data(server, *options):
     return [event["data"] for event in server.events(*options)]
 
 
-def park(server, name):
+def park(server, name, subscription="s"):
     """Parks every event of the namespace."""
-    options = ("--subscription", "s", "-n", name, "--attempts", "1")
+    options = ("--subscription", subscription, "-n", name, "--attempts", "1")
     count = len(data(server, "-n", name))
     worker = server.weir_start("exec", *options, "--", "false")
-    wait_until(lambda: len(data(server, "-n", PARKED)) == count, "parked events")
+    parked = f"/$weir/parked/{subscription}"
+    wait_until(lambda: len(data(server, "-n", parked)) == count, "parked events")
     worker.kill()
 
 
@@ -91,6 +92,17 @@ def parked_copies_go_with_their_originals(folder):
     expect_equal(sorted(data(server, "-n", PARKED)), ["three", "two"])
     delete(server, "/events/jobs/1")
     expect_equal(data(server, "-n", PARKED), ["three"])
+
+
+@test
+def a_copy_that_was_parked_again_goes_too(folder):
+    server = Server(folder)
+    server.produce("/jobs/1", "one")
+    server.produce("/jobs/2", "two")
+    park(server, "/jobs/*")
+    park(server, PARKED, "again")
+    delete(server, "/events/jobs/1")
+    expect_equal(data(server, "-n", "/$weir/parked/*"), ["two", "two"])
 
 
 @test
