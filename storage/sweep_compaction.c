@@ -20,9 +20,9 @@ enum {
 static bool is_erasure_due(struct sweep *sweep)
 {
     pthread_mutex_lock(&sweep->lock);
-    uint64_t swept = sweep->round.swept_serial;
-    bool is_wanted = sweep->erased_serial < sweep->wanted_serial && sweep->job.serial < swept &&
-                     swept >= sweep->wanted_serial;
+    uint64_t wanted = sweep->wanted_serial;
+    bool is_wanted = sweep->erased_serial < wanted && sweep->job.serial < wanted &&
+                     sweep->round.swept_serial >= wanted;
     pthread_mutex_unlock(&sweep->lock);
     return is_wanted || (sweep->ledger.needs_erasure && sweep->now_ms >= sweep->erase_ms);
 }
@@ -207,6 +207,9 @@ int sweep_step_compaction(struct store *store)
     }
     if (is_erasure_due(sweep)) {
         return job_begin(store, SWEEP_FOR_ERASURE);
+    }
+    if (job->is_leaving && sweep->now_ms - job->ended_ms < LEAVING_MS_MAX) {
+        return SWEEP_IDLE; // another job would restart the wait, and the reader keeps its space
     }
     if (is_worthwhile(store)) {
         return job_begin(store, SWEEP_FOR_SPACE);

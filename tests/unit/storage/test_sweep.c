@@ -499,6 +499,30 @@ START_TEST(erases_within_the_hour_after_a_crash_at_any_step)
 }
 END_TEST
 
+START_TEST(later_removals_do_not_restart_an_erasure_that_waits_for_an_iterator)
+{
+    struct disk_iterator *reader;
+    struct reason reason;
+    setup(1);
+    produce_with_secrets(1);
+    erase_secrets();
+    ck_assert_int_eq(disk_iterator_open(fixture.log, LOG_CHUNKS, DISK_READ_SCAN, &reader), 0);
+    store_request_erasure(fixture.store, 1);
+    for (unsigned i = 0; i < 5; i++, sweep_ms += MINUTE_MS / 4) {
+        for (unsigned j = 0; j < 200; j++) { // enough for a compaction that frees space
+            append_event(APPEND_PRODUCE, "/secret", bytes_of_text(SECRET));
+        }
+        erase_secrets();
+        sweep_all();
+    }
+    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), ERR_IO);
+    disk_iterator_close(reader);
+    sweep_all();
+    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), 0);
+    teardown();
+}
+END_TEST
+
 START_TEST(a_requested_erasure_reports_failures_and_waits_for_iterators)
 {
     struct disk_iterator *reader;
@@ -673,6 +697,7 @@ static Suite *suite(void)
     suite_add(suite, only_the_last_checkpoint_of_each_generation_stays);
     suite_add(suite, stubs_stay_as_long_as_their_rules_say);
     suite_add(suite, erases_within_the_hour_after_a_crash_at_any_step);
+    suite_add(suite, later_removals_do_not_restart_an_erasure_that_waits_for_an_iterator);
     suite_add(suite, a_requested_erasure_reports_failures_and_waits_for_iterators);
     suite_add(suite, no_file_of_rocksdb_has_the_bytes_after_an_erasure);
     suite_add(suite, rocksdb_returns_the_space_only_when_that_pays);
