@@ -39,12 +39,18 @@ int removal_names_check(const struct filter_entry *names, struct reason *reason)
     return err;
 }
 
+// position_encode might leave out ranges of a larger position.
+static bool is_too_large(const struct position *position)
+{
+    size_t entries = (size_t)position->vector.count + position->ranges_count;
+    return entries * DONE_RANGE_LENGTH > POSITION_BYTES_MAX / 2;
+}
+
 int removal_encode(const struct removal *removal, struct buffer *out)
 {
     const struct position *position = &removal->position;
-    size_t entries = (size_t)position->vector.count + position->ranges_count;
-    if (entries * DONE_RANGE_LENGTH > POSITION_BYTES_MAX / 2) {
-        return ERR_LIMIT; // position_encode might leave ranges out
+    if (is_too_large(position)) {
+        return ERR_LIMIT;
     }
     uint8_t head[HEAD_LENGTH] = {
         REMOVAL_VERSION,
@@ -86,6 +92,9 @@ int removal_decode(struct bytes data, struct removal *removal_out)
     size_t used = HEAD_LENGTH + removal.names.text.length;
     struct bytes rest = bytes_of(data.data + used, data.length - used);
     err = position_decode(&rest, &removal.position);
+    if (err == 0 && is_too_large(&removal.position)) {
+        err = ERR_INVALID;
+    }
     if (err) {
         removal_deinit(&removal);
         return err;

@@ -34,6 +34,25 @@ START_TEST(it_is_decoded_as_encoded_and_every_prefix_is_refused)
 }
 END_TEST
 
+// The commit encodes every removal that it has decoded, and would fail as a whole.
+START_TEST(a_position_that_cannot_be_encoded_is_not_decoded)
+{
+    struct removal removal = {.names = {.text = bytes_of_text("/a"), .is_exact = true}};
+    struct removal decoded;
+    struct buffer data = {0};
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    data.length = 12 + removal.names.text.length; // the position follows
+    for (uint64_t i = 1; i <= 30000; i++) {
+        ck_assert_int_eq(position_add(&removal.position, 1, 2 * i, 2 * i), 0);
+    }
+    ck_assert_int_eq(removal_encode(&removal, &data), ERR_LIMIT);
+    ck_assert_int_eq(position_encode(&removal.position, &data), 0);
+    ck_assert_int_eq(removal_decode(buffer_bytes(&data), &decoded), ERR_INVALID);
+    removal_deinit(&removal);
+    buffer_deinit(&data);
+}
+END_TEST
+
 START_TEST(positions_follow_the_vector_and_the_ranges)
 {
     struct removal removal = sample("/a", true);
@@ -135,6 +154,7 @@ int main(void)
     suite_add(suite, an_event_has_at_most_one_time_to_live_of_eight_bytes);
     suite_add(suite, a_copy_gets_the_time_that_is_left);
     suite_add(suite, it_is_decoded_as_encoded_and_every_prefix_is_refused);
+    suite_add(suite, a_position_that_cannot_be_encoded_is_not_decoded);
     suite_add(suite, positions_follow_the_vector_and_the_ranges);
     suite_add(suite, of_the_system_only_parked_events_can_be_removed);
     suite_add(suite, a_due_time_takes_only_events_whose_time_to_live_has_ended);
