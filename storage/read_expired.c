@@ -91,16 +91,8 @@ static int include_earlier(void *context, const struct pending_removal *earlier)
 
 static int include_pending(struct gone *gone, struct removal *removal)
 {
-    if (removal->names.is_exact) {
-        return gone_each_pending(gone, removal->names.text, include_earlier, removal);
-    }
-    int err = 0;
-    pthread_rwlock_rdlock(&gone->lock);
-    for (const struct pending_removal *at = gone->patterns; at && err == 0; at = at->next) {
-        err = include_earlier(removal, at);
-    }
-    pthread_rwlock_unlock(&gone->lock);
-    return err;
+    struct bytes name = removal->names.is_exact ? removal->names.text : bytes_of_text("");
+    return gone_each_pending(gone, name, include_earlier, removal);
 }
 
 static int folder_init(struct due_walk *walk, struct expired_folder *folder, struct bytes name)

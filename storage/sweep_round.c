@@ -55,7 +55,7 @@ static struct done_range span_left(const struct pending_removal *pending, uint32
     return span;
 }
 
-// Returns the part of that which the log holds.
+// Returns the part of a span that the log holds and that is not swept yet.
 static struct done_range span_held(const struct pending_removal *pending, uint32_t i,
                                    const struct version_vector *held)
 {

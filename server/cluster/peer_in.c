@@ -121,13 +121,13 @@ void peer_chunks_appended(struct append *append)
     peer_landed(peer);
 }
 
-// Whole chunks of that actor in order, of which the last ends a produce, or what is left of it.
 struct chunks_traits {
     bool has_holes; // a chunk is thin
     bool has_ttl;
 };
 
-// Fills first, last, events, and the traits.
+// Checks that these are whole chunks of that actor, in order, and that the last one ends a produce
+// or the rest of one. Fills first, last, events, and the traits.
 static int chunks_check(struct peer *peer, const struct peer_chunks *chunks,
                         struct replica_applied *out, struct chunks_traits *traits,
                         struct reason *reason)

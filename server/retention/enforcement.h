@@ -86,8 +86,7 @@ int enforcement_step(struct enforcement *enforcement, struct event_writer *write
 void enforcement_note_removal(struct enforcement *enforcement, const struct removal *removal,
                               const struct glob *glob, const struct position *known);
 
-// --- For the files of the limits. Steps have the outcomes of enforcement_step.
-// ---------------------
+// --- For the files of the limits, whose steps have the outcomes of enforcement_step --------------
 
 // Begins a scan of the policy's glob, up to the events that the first loop has heard of.
 int enforcement_begin_scan(struct enforcement *enforcement, bool tells_events,
