@@ -1,6 +1,7 @@
 """The files of a server's data directory, and damage to them."""
 
 import os
+import pathlib
 import shutil
 
 
@@ -10,6 +11,17 @@ def files(folder, part, suffix):
     names = sorted(name for name in os.listdir(path) if name.endswith(suffix))
     paths = [os.path.join(path, name) for name in names]
     return [path for path in paths if os.path.getsize(path)]
+
+
+def contents(folder):
+    """Returns the bytes of every file below the folder. Begins anew if the node deletes a file."""
+    for attempts_left in reversed(range(100)):
+        try:
+            paths = [path for path in pathlib.Path(folder).rglob("*") if not path.is_socket()]
+            return [path.read_bytes() for path in paths if not path.is_dir()]
+        except FileNotFoundError:
+            if attempts_left == 0:
+                raise
 
 
 def copy_data(source, target):

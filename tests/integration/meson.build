@@ -73,6 +73,7 @@ integration_tests = {
   'restore': 120,
   'restored': 120,
   'restored_cluster': 180,
+  'retention': 300,
   'rolling_restart': 120,
   'session': 60,
   'slow': 240,

@@ -1,10 +1,13 @@
 """A small file system of its own, for a test that fills it."""
 
 import contextlib
+import json
 import os
 import subprocess
 
-from weir_test import Skip, processes
+from weir_test import Skip, expect, processes
+
+EVENT_BYTES = 4000
 
 
 @contextlib.contextmanager
@@ -23,3 +26,38 @@ def small_disk(folder, size_mb):
         for process in processes:
             process.kill()
         subprocess.run(["umount", "-l", path], check=False, timeout=30)
+
+
+def fill(server, size_mb):
+    """Produces until not even one event is accepted; returns how many were."""
+    lines = [os.urandom(EVENT_BYTES // 2).hex() + "\n" for _ in range(size_mb * 20)]
+    accepted = 0
+    while lines:
+        result = server.weir(
+            "produce", "-n", "/a", "--lines", "-", stdin="".join(lines), status=None, seconds=60
+        )
+        accepted += len(result.lines)
+        expect(server.process.is_running(), "the node has ended", server.process.stderr.text())
+        if result.status != 0:
+            lines = lines[: len(lines) // 4]
+    return accepted
+
+
+def says_so(server):
+    """Whether the node says everywhere that it refuses: others may have made room meanwhile."""
+    cluster = json.loads(server.weir("cluster", "status", "--output", "json").stdout)
+    return (
+        "no new events are accepted until there is more space" in server.process.stderr.text()
+        and "reserve" in str(server.status()["alarms"])
+        and not cluster["may_produce"]
+        and "reserve" in cluster["why_not"]
+    )
+
+
+def fill_until_refused(server, size_mb):
+    """Fills the disk with events of /a, and returns how many were accepted."""
+    accepted = fill(server, size_mb)
+    expect(accepted > 0, "nothing was accepted")
+    while not says_so(server):
+        accepted += fill(server, 1)
+    return accepted

@@ -5,41 +5,13 @@ WEIR_TEST_DISKS="64 128 1024 2048" gives their sizes in MB.
 """
 
 import contextlib
-import json
 import os
 
-from small_disk import small_disk
+from small_disk import fill_until_refused, small_disk
 from weir_test import Process, Server, expect, expect_equal, main, test, wait_until
 
 SIZES = [int(size) for size in os.environ.get("WEIR_TEST_DISKS", "64 300").split()]
 MIB = 1 << 20
-EVENT_BYTES = 4000
-
-
-def fill(server, size_mb):
-    """Produces until not even one event is accepted; returns how many were."""
-    lines = [os.urandom(EVENT_BYTES // 2).hex() + "\n" for _ in range(size_mb * 20)]
-    accepted = 0
-    while lines:
-        result = server.weir(
-            "produce", "-n", "/a", "--lines", "-", stdin="".join(lines), status=None, seconds=60
-        )
-        accepted += len(result.lines)
-        expect(server.process.is_running(), "the node has ended", server.process.stderr.text())
-        if result.status != 0:
-            lines = lines[: len(lines) // 4]
-    return accepted
-
-
-def says_so(server):
-    """Whether the node says everywhere that it refuses: others may have made room meanwhile."""
-    cluster = json.loads(server.weir("cluster", "status", "--output", "json").stdout)
-    return (
-        "no new events are accepted until there is more space" in server.process.stderr.text()
-        and "reserve" in str(server.status()["alarms"])
-        and not cluster["may_produce"]
-        and "reserve" in cluster["why_not"]
-    )
 
 
 @test
@@ -50,10 +22,7 @@ def a_node_on_a_small_disk_refuses_in_time_and_starts_again(folder):
             with open(filler, "wb") as file:
                 os.posix_fallocate(file.fileno(), 0, size_mb * MIB // 8)
             server = Server(disk, memory=512, env={"WATCHDOG_USEC": "800000"})
-            accepted = fill(server, size_mb)
-            expect(accepted > 0, "nothing was accepted")
-            while not says_so(server):
-                accepted += fill(server, 1)
+            accepted = fill_until_refused(server, size_mb)
             for how in (server.kill, server.stop, server.kill):
                 how()
                 server.start()
