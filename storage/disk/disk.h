@@ -108,6 +108,7 @@ int disk_drop_range(struct disk *disk, unsigned family, struct bytes first,
 struct disk_compaction {
     uint64_t write_log; // the disk's: the newest files that may hold such values
     uint64_t table;
+    uint64_t flushed; // the newest table after the first flush
 };
 
 // Flushes every family. Errors of disk_flush.

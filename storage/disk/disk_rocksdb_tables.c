@@ -238,13 +238,6 @@ uint64_t tables_bytes(struct disk *base)
     return health_sum(disk_of(base), "rocksdb.live-sst-files-size");
 }
 
-// The write-ahead log leaves once every family is flushed.
-int tables_compact_begin(struct disk *base, struct disk_compaction *compaction)
-{
-    compaction->write_log = write_log_newest(disk_of(base)->directory_fd);
-    return disk_flush(base);
-}
-
 static bool table_overlaps(struct table table, struct bytes first, struct bytes last)
 {
     return key_compare(table.last, first) >= 0 && key_compare(table.first, last) <= 0;
@@ -252,6 +245,7 @@ static bool table_overlaps(struct table table, struct bytes first, struct bytes 
 
 // The tables of one column that overlap a range of keys.
 struct overlap {
+    unsigned count;
     uint64_t bytes;
     uint64_t oldest;        // the lowest number, or UINT64_MAX
     uint64_t oldest_inside; // the same for tables that begin or end inside the range
@@ -267,6 +261,7 @@ static struct overlap overlap_of(struct rocksdb_disk *disk, unsigned column, str
         struct table table = table_at(files, at);
         overlap.newest = table.number > overlap.newest ? table.number : overlap.newest;
         if (table_overlaps(table, first, last) && is_of_column(files, at, disk->columns[column])) {
+            overlap.count++;
             overlap.bytes += rocksdb_livefiles_size(files, at);
             overlap.oldest = table.number < overlap.oldest ? table.number : overlap.oldest;
             if (table.number < overlap.oldest_inside &&
@@ -277,6 +272,16 @@ static struct overlap overlap_of(struct rocksdb_disk *disk, unsigned column, str
     }
     rocksdb_livefiles_destroy(files);
     return overlap;
+}
+
+// The write-ahead log leaves once every family is flushed.
+int tables_compact_begin(struct disk *base, struct disk_compaction *compaction)
+{
+    struct rocksdb_disk *disk = disk_of(base);
+    compaction->write_log = write_log_newest(disk->directory_fd);
+    int err = disk_flush(base);
+    compaction->flushed = overlap_of(disk, 0, bytes_of("", 0), bytes_of("", 0)).newest;
+    return err;
 }
 
 // Ends the range where the next table ends, so that it has at most one table of each level. Tables
@@ -329,6 +334,9 @@ int tables_compact(struct disk *base, struct disk_compaction *compaction, unsign
     struct overlap left = overlap_of(disk, column, first, end);
     uint64_t newest = left.newest;
     compaction->table = newest > compaction->table ? newest : compaction->table;
+    if (left.count == 1 && left.oldest > compaction->flushed) {
+        return 0; // an earlier merge wrote this table, and a table has one value for each key
+    }
     for (unsigned attempt = 0; left.oldest <= newest; attempt++) {
         if (attempt == 2) {
             return reason_set(reason, ERR_IO,
