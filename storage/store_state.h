@@ -322,6 +322,8 @@ void strand_delete_chunk(struct disk_batch *batch, const struct chunk_place *pla
 // The chunk at the iterator, if it is of `actor`. 0, STRAND_NONE, ERR_*.
 int strand_at(const struct disk_iterator *strands, uint16_t actor,
               struct chunk_place *place_out) MUST_CHECK;
+// Looks up the record that begins exactly at this id. 0, STRAND_NONE, ERR_*.
+int strand_get(struct disk *log, struct event_id first, struct chunk_place *place_out) MUST_CHECK;
 // The chunk of `actor` that holds `counter`, or the last before it. 0, STRAND_NONE, ERR_*.
 int strand_find(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
                 struct chunk_place *place_out) MUST_CHECK;

@@ -5,14 +5,9 @@
 #include "proto/model/slice.h"
 #include "storage/store_state.h"
 
-int strand_at(const struct disk_iterator *strands, uint16_t actor, struct chunk_place *place_out)
+static int place_decode(struct bytes key, struct bytes value, uint16_t actor,
+                        struct chunk_place *place_out)
 {
-    if (!disk_iterator_is_valid(strands)) {
-        int result = disk_iterator_status(strands);
-        return result != 0 ? result : STRAND_NONE;
-    }
-    struct bytes key = disk_iterator_key(strands);
-    struct bytes value = disk_iterator_value(strands);
     bool is_hollow = value.length == STRAND_HOLLOW_LENGTH;
     bool is_thin = value.length == STRAND_THIN_LENGTH;
     if (key.length != STRAND_KEY_LENGTH ||
@@ -35,6 +30,31 @@ int strand_at(const struct disk_iterator *strands, uint16_t actor, struct chunk_
     }
     *place_out = place;
     return 0;
+}
+
+int strand_at(const struct disk_iterator *strands, uint16_t actor, struct chunk_place *place_out)
+{
+    if (!disk_iterator_is_valid(strands)) {
+        int result = disk_iterator_status(strands);
+        return result != 0 ? result : STRAND_NONE;
+    }
+    return place_decode(disk_iterator_key(strands), disk_iterator_value(strands), actor, place_out);
+}
+
+int strand_get(struct disk *log, struct event_id first, struct chunk_place *place_out)
+{
+    uint8_t key[STRAND_KEY_LENGTH];
+    struct buffer value = {0};
+    strand_key_encode(first.actor, first.counter, key);
+    int result = disk_get(log, LOG_STRANDS, bytes_of(key, sizeof key), &value);
+    if (result == 0) {
+        result =
+            place_decode(bytes_of(key, sizeof key), buffer_bytes(&value), first.actor, place_out);
+    } else if (result == DISK_NOT_FOUND) {
+        result = STRAND_NONE;
+    }
+    buffer_deinit(&value);
+    return result;
 }
 
 void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *header,

@@ -12,6 +12,8 @@
 
 enum {
     GARBAGE_PARTS = 5, // a job pays if it frees a fifth of the tables
+    GARBAGE_PARTS_BUSY = 2,
+    BUSY_MS = 30 * 1000, // after a job, unless the sweep is at rest
     REST_MS = 5000,
     TOMBSTONES_MAX = 256 * 1024, // a seek in a strand may have to pass them all
     LEAVING_MS_MAX = 60 * 1000,
@@ -29,6 +31,9 @@ static bool is_erasure_due(struct sweep *sweep)
 
 // A thin chunk takes space until its original is compacted away. On a nearly full disk the sweep
 // therefore stops for a job long before it could use up the reserve.
+//
+// A job also rewrites the newest events, because they share tables with the sweep's changes. Under
+// steady expiry, frequent jobs would do so again and again, and leave the sweep no time.
 static bool is_worthwhile(struct store *store)
 {
     const struct sweep *sweep = store->sweep;
@@ -45,6 +50,10 @@ static bool is_worthwhile(struct store *store)
     }
     if (garbage < GARBAGE_BYTES_MIN && !is_at_rest) {
         return false;
+    }
+    if (!is_at_rest && sweep->now_ms < sweep->job.busy_until_ms) {
+        return garbage >= reserve / 8 &&
+               garbage >= disk_table_bytes(store->log) / GARBAGE_PARTS_BUSY;
     }
     return garbage >= disk_table_bytes(store->log) / GARBAGE_PARTS;
 }
@@ -158,6 +167,7 @@ static int job_end(struct store *store)
     }
     job->is_running = false;
     job->ended_ms = sweep->now_ms;
+    job->busy_until_ms = sweep->now_ms + BUSY_MS;
     ledger.tombstones = 0;
     if (!job->has_failed && job->purpose != SWEEP_FOR_SEEKS) {
         ledger.garbage_bytes = 0;

@@ -105,6 +105,14 @@ static struct event_id id_of(const struct chunk_place *place)
     return (struct event_id){.counter = place->first, .actor = place->actor};
 }
 
+static void remember_range(struct sweep_edit *edit, const struct chunk_place *place)
+{
+    if (place->record.is_empty) {
+        edit->range = (struct empty_range){
+            .actor = place->actor, .first = place->first, .last = place->record.last};
+    }
+}
+
 // A seek backwards into a range would pass the tombstones of all its chunks.
 int sweep_edit_find(struct sweep_edit *edit, struct event_id id, struct chunk_place *place_out)
 {
@@ -116,11 +124,21 @@ int sweep_edit_find(struct sweep_edit *edit, struct event_id id, struct chunk_pl
         }
     }
     int result = strand_find(edit->strands, id.actor, id.counter, place_out);
-    if (result == 0 && place_out->record.is_empty) {
-        edit->range = (struct empty_range){
-            .actor = id.actor, .first = place_out->first, .last = place_out->record.last};
+    if (result == 0) {
+        remember_range(edit, place_out);
     }
     return result == 0 && place_out->record.last < id.counter ? STRAND_NONE : result;
+}
+
+// A seek backwards passes every version of a record, and `--last` rewrites records often.
+int sweep_edit_look_up(struct store *store, struct event_id id, struct chunk_place *place_out)
+{
+    struct sweep_edit *edit = &store->sweep->edit;
+    int result = strand_get(store->log, id, place_out);
+    if (result == 0) {
+        remember_range(edit, place_out);
+    }
+    return result == STRAND_NONE ? sweep_edit_find(edit, id, place_out) : result;
 }
 
 static int load_chunk(struct store *store, const struct chunk_place *place,
@@ -414,7 +432,7 @@ int sweep_edit_chunks(struct store *store, struct sweep_targets *targets)
     for (size_t at = 0; at < targets->count;) {
         struct event_id id = targets->items[at].id;
         struct chunk_place place;
-        int result = version_vector_covers(&edit->held, id) ? sweep_edit_find(edit, id, &place)
+        int result = version_vector_covers(&edit->held, id) ? sweep_edit_look_up(store, id, &place)
                                                             : STRAND_NONE;
         if (result == STRAND_NONE) {
             at++;

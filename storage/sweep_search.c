@@ -74,7 +74,7 @@ static uint64_t highest_counter(const struct version_vector *vector)
 }
 
 // The index still names swept events. The strand's record tells them apart without the chunk.
-static int add_hit(struct sweep_edit *edit, const struct sweep_search *search,
+static int add_hit(struct store *store, const struct sweep_search *search,
                    const struct index_hit *hit, struct sweep_targets *targets)
 {
     struct event_id id = {.counter = hit->first, .actor = hit->actor};
@@ -83,9 +83,9 @@ static int add_hit(struct sweep_edit *edit, const struct sweep_search *search,
         hit->first + CHUNK_EVENTS_MAX <= version_vector_get(&search->lower, hit->actor)) {
         return 0;
     }
-    int result = sweep_edit_find(edit, id, &place);
+    int result = sweep_edit_look_up(store, id, &place);
     if (result == STRAND_NONE) {
-        return sweep_note_damage(&edit->damaged, id);
+        return sweep_note_damage(&store->sweep->edit.damaged, id);
     }
     if (result == 0 && !place.record.is_empty && (hit->positions & ~place.record.gone) != 0) {
         sweep_targets_add(targets, id, false);
@@ -112,7 +112,7 @@ static int take_hits(struct store *store, const struct sweep_search *search,
         if (event_id_compare(id, *last) <= 0) {
             continue;
         }
-        int err = add_hit(&store->sweep->edit, search, &hit, targets);
+        int err = add_hit(store, search, &hit, targets);
         if (err) {
             return err;
         }

@@ -127,6 +127,7 @@ struct sweep_job {
     bool is_leaving; // the job is done, but old files may still be open
     bool is_resting; // after a failure
     uint64_t ended_ms;
+    uint64_t busy_until_ms; // until then, another job needs more garbage
 };
 
 // One pass over the system chunks, from the newest to the oldest.
@@ -190,6 +191,10 @@ void sweep_edit_deinit(struct sweep_edit *edit);
 // Finds the chunk or hollow range that holds this id. 0, STRAND_NONE, ERR_*.
 int sweep_edit_find(struct sweep_edit *edit, struct event_id id,
                     struct chunk_place *place_out) MUST_CHECK;
+
+// The same for an id that is probably the first of its chunk. It may leave edit.strands unmoved.
+int sweep_edit_look_up(struct store *store, struct event_id id,
+                       struct chunk_place *place_out) MUST_CHECK;
 
 // Applies all pending removals and the rules for stubs to these chunks, and merges empty ranges.
 // Sorts the targets. Damaged chunks are only noted. Call it once in an edit. ERR_*.

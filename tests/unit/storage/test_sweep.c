@@ -645,6 +645,32 @@ START_TEST(rocksdb_returns_the_space_only_when_that_pays)
 }
 END_TEST
 
+START_TEST(a_compaction_soon_after_another_waits_for_more_garbage)
+{
+    static uint8_t data[100 * KIB];
+    const char *const names[] = {"/first", "/second", "/kept", "/kept"};
+    struct disk_fixture disk;
+    setup_rocksdb(&disk);
+    for (unsigned i = 0; i < 4 * 50; i++) {
+        for (size_t at = 0; at < sizeof data; at++) {
+            data[at] = (uint8_t)draw(256);
+        }
+        append_event(APPEND_PRODUCE, names[i % 4], bytes_of(data, sizeof data));
+    }
+    fixture_remove_held(&fixture, "/first");
+    sweep_all();
+    ck_assert_uint_lt(status_now().uncompacted_bytes, MIB);
+    fixture_remove_held(&fixture, "/second");
+    sweep_all();
+    ck_assert_uint_gt(status_now().uncompacted_bytes, 4 * MIB);
+    sweep_ms += 5000;
+    sweep_all();
+    ck_assert_uint_eq(status_now().uncompacted_bytes, 0);
+    teardown();
+    disk_fixture_deinit(&disk);
+}
+END_TEST
+
 // Damages every large table. RocksDB's compaction then fails without saying so.
 static void damage_tables(const char *path)
 {
@@ -701,6 +727,7 @@ static Suite *suite(void)
     suite_add(suite, a_requested_erasure_reports_failures_and_waits_for_iterators);
     suite_add(suite, no_file_of_rocksdb_has_the_bytes_after_an_erasure);
     suite_add(suite, rocksdb_returns_the_space_only_when_that_pays);
+    suite_add(suite, a_compaction_soon_after_another_waits_for_more_garbage);
     suite_add(suite, an_erasure_fails_if_rocksdb_keeps_a_damaged_table);
     return suite;
 }
