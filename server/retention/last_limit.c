@@ -7,7 +7,10 @@
 
 enum {
     TABLES_BYTES_MAX = 32 * MIB, // of all policies together, and of each dry run
-    PASS_REMOVALS_MAX = 4096,    // less those that wait for the sweep, from any node
+    PASS_REMOVALS_MAX = 4096,
+    // Of the removals of all nodes. A round of the sweep may have to read every chunk, so it keeps
+    // up only if it can take a large share of the namespaces at once.
+    WAITING_REMOVALS_MAX = 32768,
     PASS_REMOVALS_MIN = 64,
     REMOVALS_PER_LIMIT = 100,
 };
@@ -68,9 +71,11 @@ static uint32_t find_budget(const struct enforcement *enforcement)
         return 0;
     }
     store_status(enforcement->retention->service->node->store, &status);
-    return status.removals_waiting < PASS_REMOVALS_MAX - PASS_REMOVALS_MIN
-               ? PASS_REMOVALS_MAX - (uint32_t)status.removals_waiting
-               : PASS_REMOVALS_MIN;
+    if (status.removals_waiting >= WAITING_REMOVALS_MAX - PASS_REMOVALS_MIN) {
+        return PASS_REMOVALS_MIN;
+    }
+    uint32_t room = WAITING_REMOVALS_MAX - (uint32_t)status.removals_waiting;
+    return room < PASS_REMOVALS_MAX ? room : PASS_REMOVALS_MAX;
 }
 
 static struct filter_entry names_of(const struct newest_entry *entry)
