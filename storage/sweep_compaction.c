@@ -33,7 +33,8 @@ static bool is_erasure_due(struct sweep *sweep)
 // therefore stops for a job long before it could use up the reserve.
 //
 // A job also rewrites the newest events, because they share tables with the sweep's changes. Under
-// steady expiry, frequent jobs would do so again and again, and leave the sweep no time.
+// steady expiry, frequent jobs would do so again and again, and leave the sweep no time. A job in
+// the middle of a round would even rewrite events that are about to be swept.
 static bool is_worthwhile(struct store *store)
 {
     const struct sweep *sweep = store->sweep;
@@ -52,7 +53,7 @@ static bool is_worthwhile(struct store *store)
         return false;
     }
     if (!is_at_rest && sweep->now_ms < sweep->job.busy_until_ms) {
-        return garbage >= reserve / 8 &&
+        return !sweep->round.members && garbage >= reserve / 8 &&
                garbage >= disk_table_bytes(store->log) / GARBAGE_PARTS_BUSY;
     }
     return garbage >= disk_table_bytes(store->log) / GARBAGE_PARTS;
