@@ -294,6 +294,7 @@ def versions_never_fall_even_without_the_index(folder):
     names = ("/whole", "/newest", "/expired")
     for name in names:
         number_without_keys(server, name, 5)
+    wait_until(lambda: server.status()["index_behind"] == 0, "the index")
     set_policy(server, "/expired", "--age", "1s")
     wait_until(lambda: not data(server, "-n", "/expired"), "the end of old events")
     server.weir("retention", "delete", "/expired")
