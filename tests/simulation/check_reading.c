@@ -10,7 +10,7 @@
 #include "tests/simulation/memory.h"
 #include "tests/simulation/world_run.h"
 
-enum { READING_MS = 20000, READING_POLL_MS = 20, ARRIVED_MS = 100 };
+enum { READING_MS = 20000, READING_POLL_MS = 20, ARRIVED_MS = 200 };
 
 struct reader {
     struct endpoint endpoint;

@@ -112,6 +112,14 @@ foreach name, seeds : simulated_seeds
   test(name, simulation, args: ['--seeds', seeds], suite: 'simulation', timeout: 900)
 endforeach
 
+test(
+  'forgetting',
+  simulation,
+  args: ['--forgetting', '--seeds', '1..100'],
+  suite: 'simulation',
+  timeout: 900,
+)
+
 # The checkers can fail: many seeds find these bugs. tests/simulation/long searches for all others.
 test(
   'planted',

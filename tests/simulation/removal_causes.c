@@ -70,6 +70,14 @@ static struct survivors count_survivors(const struct judging *judging, struct ev
     return survivors;
 }
 
+// No member knows the timestamps behind a seal, so the counters of that time stand in for them.
+static bool is_before_time(const struct judging *judging, const struct request_remove *request,
+                           const struct history_event *event)
+{
+    return request->before_time_ms == 0 || event->timestamp_ms < request->before_time_ms ||
+           judging->known->removal.is_behind_seals;
+}
+
 static bool is_requested(const struct judging *judging, struct event_id id,
                          const struct history_event *event)
 {
@@ -85,8 +93,7 @@ static bool is_requested(const struct judging *judging, struct event_id id,
         } else if (bytes_equal(request->name, bytes_of_text(HISTORY_NAMES[event->name])) &&
                    (event_id_is_none(request->before_id) ||
                     event_id_compare(id, request->before_id) < 0) &&
-                   (request->before_time_ms == 0 ||
-                    event->timestamp_ms < request->before_time_ms)) {
+                   is_before_time(judging, request, event)) {
             return true;
         }
     }

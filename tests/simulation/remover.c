@@ -188,7 +188,7 @@ static void disturb(struct remover *remover, struct machine *machine)
     }
     // A branch is issued again from the log, so its removed events must still be there.
     for (unsigned i = 0; i < world->machines_count; i++) {
-        if (world->machines[i]->may_fork && world->options.seed % 4 > 0) {
+        if (world->machines[i]->may_fork && world->options.seed % 2 > 0) {
             world->machines[i]->sweeping.rests_until = world_after_ms(world, 2000);
         }
     }
