@@ -1,6 +1,7 @@
 // What a cluster asks of the log: records, promises, a later actor, forks, counters from nowhere,
 // strands for peers, and where stable readers go on.
 #include "proto/base/limits.h"
+#include "proto/model/cut_record.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
 
@@ -630,6 +631,36 @@ START_TEST(clock_of_an_empty_log_is_given_up_with_its_actor)
 }
 END_TEST
 
+static int refuse_event(void *context, struct bytes space, struct event_id id, struct bytes data)
+{
+    return ERR_INVALID;
+}
+
+START_TEST(a_system_chunk_that_was_cut_off_is_not_taken_for_damage)
+{
+    struct log_fixture fixture;
+    struct store_status status;
+    uint8_t key[CUT_RECORD_KEY_BYTES] = CUT_RECORD_KEY;
+    uint8_t value[CUT_RECORD_VALUE_BYTES];
+    const struct append_record cut = {bytes_of(key, sizeof key), bytes_of(value, sizeof value)};
+    struct append append = {.kind = APPEND_RECORDS, .records = &cut, .records_count = 1};
+    fixture_init(&fixture, test_seed());
+    fixture_open(&fixture);
+    fixture_produce(&fixture, 10);
+    store_be16(key + sizeof key - 2, 1);
+    store_be64(value, fixture_produce_system(&fixture, 1) - 1);
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    fixture_abandon(&fixture);
+    fixture_open(&fixture);
+    fixture_produce(&fixture, 10);
+    ck_assert_int_eq(store_system_events(fixture.store, "/$weir/", refuse_event, NULL), 0);
+    store_status(fixture.store, &status);
+    ck_assert_uint_eq(status.damaged_chunks, 0);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("log_cluster");
@@ -648,5 +679,6 @@ int main(void)
     suite_add(suite, events_of_the_system_are_found_and_shown_to_who_asks_beside_everything);
     suite_add(suite, clock_jumps_as_far_as_it_is_told_and_stays_there);
     suite_add(suite, clock_of_an_empty_log_is_given_up_with_its_actor);
+    suite_add(suite, a_system_chunk_that_was_cut_off_is_not_taken_for_damage);
     return check_main(suite);
 }

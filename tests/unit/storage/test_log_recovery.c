@@ -657,12 +657,12 @@ START_TEST(a_strand_ends_before_a_produce_whose_rest_was_given_up)
 }
 END_TEST
 
-// Asks for the strand of the actor to end with that counter from the next start on.
-static void cut(struct log_fixture *fixture, uint16_t actor, uint64_t counter)
+// Asks for the strand of actor 2 to end with that counter from the next start on.
+static void cut(struct log_fixture *fixture, uint64_t counter)
 {
     uint8_t key[CUT_RECORD_KEY_BYTES] = CUT_RECORD_KEY;
     uint8_t value[CUT_RECORD_VALUE_BYTES];
-    store_be16(key + sizeof key - 2, actor);
+    store_be16(key + sizeof key - 2, 2);
     store_be64(value, counter);
     struct append_record record = {.key = bytes_of(key, sizeof key),
                                    .value = bytes_of(value, sizeof value)};
@@ -682,30 +682,6 @@ static void forget_branch(struct log_fixture *fixture, uint64_t counter)
     fixture->events_count = kept;
 }
 
-static int refuse_event(void *context, struct bytes space, struct event_id id, struct bytes data)
-{
-    return ERR_INVALID;
-}
-
-START_TEST(a_system_chunk_that_was_cut_off_is_not_taken_for_damage)
-{
-    struct log_fixture fixture;
-    struct store_status status;
-    fixture_init(&fixture, test_seed());
-    fixture_open(&fixture);
-    fixture_produce(&fixture, 10);
-    cut(&fixture, 1, fixture_produce_system(&fixture, 1) - 1);
-    fixture_abandon(&fixture);
-    fixture_open(&fixture);
-    fixture_produce(&fixture, 10);
-    ck_assert_int_eq(store_system_events(fixture.store, "/$weir/", refuse_event, NULL), 0);
-    store_status(fixture.store, &status);
-    ck_assert_uint_eq(status.damaged_chunks, 0);
-    fixture_close(&fixture);
-    fixture_deinit(&fixture);
-}
-END_TEST
-
 START_TEST(a_branch_that_was_given_up_makes_room_for_the_other)
 {
     for (int round = 0; round < 4; round++) {
@@ -721,7 +697,7 @@ START_TEST(a_branch_that_was_given_up_makes_room_for_the_other)
         fixture_replicate(&fixture, 1, 2);
         fixture_replicate(&fixture, 0, 2);
         fixture_index(&fixture);
-        cut(&fixture, 2, common.last);
+        cut(&fixture, common.last);
         check_all(&fixture); // until the next start all of it is there
         if (round % 2 == 0) {
             fixture_close(&fixture);
@@ -804,7 +780,6 @@ int main(void)
     suite_add(suite, an_indexer_that_meets_more_damage_than_can_be_listed_rests);
     suite_add(suite, damage_whose_record_is_gone_too_begins_where_it_does);
     suite_add(suite, a_strand_ends_before_a_produce_whose_rest_was_given_up);
-    suite_add(suite, a_system_chunk_that_was_cut_off_is_not_taken_for_damage);
     suite_add(suite, a_branch_that_was_given_up_makes_room_for_the_other);
     suite_add_loop(suite, a_cut_after_a_hole_removes_the_record_of_the_voter, 0, 2);
     return check_main(suite);
