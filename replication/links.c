@@ -280,6 +280,7 @@ void links_accepted(struct replica *replica, struct link *link)
     if (target) {
         target->was_linked = true;
         target->abilities = link->abilities;
+        target_reached(replica, target);
         target_fits(replica, target);
         gossip_changed(replica, &link->node);
     }
@@ -510,6 +511,7 @@ void links_tick(struct replica *replica)
         }
     }
     links_gossip(replica);
+    links_watch(replica);
     if (has_room(replica)) {
         links_dial(replica);
     } else {
@@ -531,5 +533,6 @@ struct instant links_deadline(const struct replica *replica)
         due = instant_earlier(due, link_announced_at(replica, link));
     }
     due = instant_earlier(due, links_gossip_deadline(replica));
+    due = instant_earlier(due, links_watch_deadline(replica));
     return instant_earlier(due, links_dial_deadline(replica));
 }

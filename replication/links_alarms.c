@@ -7,7 +7,12 @@
 #include "proto/base/hash.h"
 #include "replication/replica_state.h"
 
-enum { ANNOUNCED_MS = 250 };
+enum {
+    ANNOUNCED_MS = 250,
+    WATCH_MS = 1000,
+    UNREACHABLE_MS = 60000,
+    UNREACHABLE_DIALS = 2, // in a large cluster, so many dials in a row must have failed
+};
 
 static uint64_t subject_of(const struct target *target)
 {
@@ -47,6 +52,79 @@ void target_fits(struct replica *replica, const struct target *target)
 {
     target_proved(replica, target);
     alarm_clear(&replica->alarms, ALARM_ANOTHER_CLUSTER, subject_of(target));
+}
+
+// --- Unreachable members -----------------------------------------------------------------------
+
+static uint64_t subject_of_node(const struct target *target)
+{
+    return hash64(bytes_of(target->node.bytes, sizeof target->node.bytes));
+}
+
+static void forget_missing(struct replica *replica, struct target *target)
+{
+    if (target->is_missing) {
+        target->is_missing = false;
+        alarm_clear(&replica->alarms, ALARM_MEMBER_UNREACHABLE, subject_of_node(target));
+    }
+}
+
+void target_reached(struct replica *replica, struct target *target)
+{
+    target->failures_unlinked = 0;
+    forget_missing(replica, target);
+}
+
+static bool is_active(const struct member *member)
+{
+    return member && member_is_active_node(member);
+}
+
+static void watch_member(struct replica *replica, struct target *target, uint16_t actor)
+{
+    if (!target->is_missing) {
+        target->is_missing = true;
+        target->missing_since = replica->now;
+    }
+    replica->links_state.has_missing = true;
+    if (instant_reached(instant_add(target->missing_since, duration_ms(UNREACHABLE_MS)),
+                        replica->now)) {
+        alarm_raise(&replica->alarms, ALARM_MEMBER_UNREACHABLE, subject_of_node(target),
+                    "actor %u at %s has been unreachable for over a minute: start that node, or "
+                    "repair the network. If it is gone for good: weir cluster retire %u",
+                    (unsigned)actor,
+                    target->address[0] != '\0' ? target->address : "an unknown address",
+                    (unsigned)actor);
+    }
+}
+
+// In a large cluster a node has no link to most members, so only failed dials count there.
+void links_watch(struct replica *replica)
+{
+    struct links_state *state = &replica->links_state;
+    if (!instant_reached(state->watch_next, replica->now)) {
+        return;
+    }
+    state->watch_next = instant_add(replica->now, duration_ms(WATCH_MS));
+    state->has_missing = false;
+    bool is_member = is_active(membership_of_node(&replica->members, &replica->config.node));
+    uint32_t failures_min = is_large(replica) ? UNREACHABLE_DIALS : 0;
+    for (uint32_t i = 0; i < state->members_count; i++) {
+        struct target *target = &state->members[i];
+        const struct member *member = membership_of_node(&replica->members, &target->node);
+        if (is_member && is_active(member) && !target->is_self &&
+            target->failures_unlinked >= failures_min && !link_of_node(replica, &target->node)) {
+            watch_member(replica, target, member->actor);
+        } else {
+            forget_missing(replica, target);
+        }
+    }
+}
+
+// While no member is missing, the ticks for heartbeats and dials are frequent enough.
+struct instant links_watch_deadline(const struct replica *replica)
+{
+    return replica->links_state.has_missing ? replica->links_state.watch_next : INSTANT_NEVER;
 }
 
 // --- Lines for the log -------------------------------------------------------------------------

@@ -127,6 +127,7 @@ void target_failed(struct replica *replica, struct target *target, uint32_t refu
     int64_t ms = DIAL_FIRST_MS << (target->failures < 5 ? target->failures : 5);
     ms = ms > DIAL_BACKOFF_MAX_MS || refusal != 0 ? DIAL_BACKOFF_MAX_MS : ms;
     target->failures++;
+    target->failures_unlinked = refusal == 0 ? target->failures_unlinked + 1 : 0;
     target->next = instant_add(replica->now, duration_ms(jittered_ms(replica, ms)));
 }
 

@@ -8,15 +8,18 @@
 struct target {
     struct uuid node; // zero: not known yet
     char address[PEER_ADDRESS_BYTES_MAX + 1];
-    uint64_t address_run; // members: the run of the node that the address is known from
-    uint64_t dial;        // on its way; 0: none
-    struct instant next;  // not dialled before
-    uint32_t failures;    // in a row
-    uint32_t briefs;      // links in a row that ended within LINK_BRIEF_MS
-    uint32_t abilities;   // as its last hello said; 0: not heard
-    uint64_t version;     // members: of links_state, when something of it changed last
+    uint64_t address_run;       // members: the run of the node that the address is known from
+    uint64_t dial;              // on its way; 0: none
+    struct instant next;        // not dialled before
+    uint32_t failures;          // in a row
+    uint32_t failures_unlinked; // since the last link, whichever side dialled it
+    uint32_t briefs;            // links in a row that ended within LINK_BRIEF_MS
+    uint32_t abilities;         // as its last hello said; 0: not heard
+    uint64_t version;           // members: of links_state, when something of it changed last
     bool is_self;
     bool was_linked;
+    bool is_missing; // members: see links_watch
+    struct instant missing_since;
     struct verdict {
         int verified;
         uint16_t diverged_actor;
@@ -33,6 +36,8 @@ struct links_state {
     uint64_t dial_last;
     uint64_t version;           // rises with every change that is gossiped
     struct instant random_next; // large clusters: the next dial at a random member
+    struct instant watch_next;  // links_watch does nothing before
+    bool has_missing;           // links_watch found a member without a link
     bool must_sync;             // the table of members has changed
     uint32_t abilities;         // what every member reads, as worked out at these versions
     uint64_t abilities_members; // of the table of members
@@ -62,7 +67,11 @@ void target_refused(struct replica *replica, const struct target *target, uint32
 void target_proved(struct replica *replica,
                    const struct target *target); // who answers has the secret
 void target_fits(struct replica *replica, const struct target *target); // and is of this cluster
-void link_announce(struct replica *replica, struct link *link);         // once, when it is time
+// Raises an alarm for each member that has been unreachable for a minute.
+void links_watch(struct replica *replica);
+struct instant links_watch_deadline(const struct replica *replica);
+void target_reached(struct replica *replica, struct target *target); // clears that alarm
+void link_announce(struct replica *replica, struct link *link);      // once, when it is time
 struct instant link_announced_at(const struct replica *replica, const struct link *link);
 void link_announce_end(struct replica *replica, const struct link *link); // if it was
 

@@ -28,6 +28,7 @@
     ROW(ALARM_FORKED_STRAND, "forked_strand")                                                      \
     ROW(ALARM_INDEX_BEHIND, "index_behind")                                                        \
     ROW(ALARM_LOG_FAILED, "log_failed")                                                            \
+    ROW(ALARM_MEMBER_UNREACHABLE, "member_unreachable")                                            \
     ROW(ALARM_MEMBERS_LOST, "members_lost")                                                        \
     ROW(ALARM_NO_LEADER, "no_leader")                                                              \
     ROW(ALARM_PLAIN_TEXT, "plain_text")                                                            \

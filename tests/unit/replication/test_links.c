@@ -254,6 +254,44 @@ START_TEST(a_refusal_stands_as_an_alarm_until_the_peer_proves_itself)
 }
 END_TEST
 
+START_TEST(a_member_that_is_unreachable_for_a_minute_raises_an_alarm_until_it_is_back)
+{
+    struct network *network = network_new(2, test_seed(), true);
+    network_start_all(network);
+    network_run(network, 3000);
+    for (int round = 0; round < 2; round++) {
+        network_stop(network, 1);
+        network_run(network, 59000);
+        ck_assert_uint_eq(alarms(network, 0, "member_unreachable", ""), 0);
+        network_run(network, 5000);
+        ck_assert_uint_eq(alarms(network, 0, "member_unreachable", "actor 2 at node:1"), 1);
+        network_start(network, 1);
+        ck_assert(network_run_until(network, network_is_meshed, 10000));
+        ck_assert_uint_eq(alarms(network, 0, "member_unreachable", ""), 0);
+    }
+    network_free(network);
+}
+END_TEST
+
+START_TEST(in_a_large_cluster_only_failed_dials_make_a_member_unreachable)
+{
+    enum { COUNT = 16 };
+    struct network *network = network_new(COUNT, test_seed(), true);
+    network_start_all(network);
+    network_run(network, 3000);
+    network_stop(network, COUNT - 1);
+    network_run(network, 120000);
+    uint32_t raised = 0;
+    for (int i = 0; i < COUNT - 1; i++) {
+        uint32_t count = alarms(network, i, "member_unreachable", "actor 16 ");
+        ck_assert_uint_eq(alarms(network, i, "member_unreachable", ""), count);
+        raised += count;
+    }
+    ck_assert_uint_ge(raised, COUNT / 2);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(a_large_cluster_keeps_few_links)
 {
     struct network *network = network_new(30, test_seed(), true);
@@ -334,6 +372,8 @@ int main(void)
     suite_add(suite, addresses_travel_by_gossip);
     suite_add(suite, a_node_of_another_cluster_is_refused);
     suite_add(suite, a_refusal_stands_as_an_alarm_until_the_peer_proves_itself);
+    suite_add(suite, a_member_that_is_unreachable_for_a_minute_raises_an_alarm_until_it_is_back);
+    suite_add(suite, in_a_large_cluster_only_failed_dials_make_a_member_unreachable);
     suite_add(suite, a_large_cluster_keeps_few_links);
     suite_add(suite, members_of_a_large_cluster_know_what_each_other_can);
     suite_add(suite, a_large_cluster_that_was_parted_grows_together);
