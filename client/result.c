@@ -411,6 +411,7 @@ int weir_result_token(const struct weir_result *result, const struct weir_token 
         .trim_count = view_list(&rights.trim, asked->token_trim),
         .is_admin = rights.is_admin,
         .is_for_url = rights.is_for_url,
+        .may_monitor = rights.may_monitor,
         .expires_ms = event.expires_ms,
     };
     *token_out = &asked->token;

@@ -29,7 +29,9 @@ static int fill_list(struct rights_list *list, const char *const *texts, size_t 
 static int keep_rights(struct asked *asked, const struct weir_access_action *action,
                        struct reason *reason)
 {
-    struct rights rights = {.is_admin = action->is_admin, .is_for_url = action->is_for_url};
+    struct rights rights = {.is_admin = action->is_admin,
+                            .is_for_url = action->is_for_url,
+                            .may_monitor = action->may_monitor};
     struct buffer encoded = {0};
     int err = fill_list(&rights.produce, action->produce, action->produce_count, reason);
     err = err ? err : fill_list(&rights.consume, action->consume, action->consume_count, reason);
@@ -73,7 +75,7 @@ int weir_access(struct weir *weir, const struct weir_access_action *action,
         return weir->err;
     }
     int err = size_read(action, &read, sizeof read, &reason);
-    bool has_rights = err == 0 && (read.is_admin || read.is_for_url ||
+    bool has_rights = err == 0 && (read.is_admin || read.is_for_url || read.may_monitor ||
                                    read.produce_count + read.consume_count + read.trim_count > 0);
     err = err ? err : check_action(&read, has_rights, &reason);
     err = err ? err : asked_new(REQUEST_ACCESS, options, &asked, &reason);

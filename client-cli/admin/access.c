@@ -16,6 +16,7 @@ enum {
     OPTION_PRODUCE = 0x200,
     OPTION_CONSUME,
     OPTION_TRIM,
+    OPTION_MONITOR,
     OPTION_ADMIN,
     OPTION_EXPIRES,
     OPTION_URL
@@ -45,6 +46,7 @@ static const struct argp_option option_table[] = {
     {"consume", OPTION_CONSUME, "NAMES", 0, "It may read the events there; repeatable", 1},
     {"trim", OPTION_TRIM, "NAMES", 0,
      "The events that it produces there may have a time to live (--ttl); repeatable", 1},
+    {"monitor", OPTION_MONITOR, NULL, 0, "It may read metrics and status, but no events", 1},
     {"admin", OPTION_ADMIN, NULL, 0, "It may do everything, also change the cluster and tokens", 1},
     {"expires", OPTION_EXPIRES, "WHEN", 0,
      "After a time, such as 90d or 12h; on a day, such as 2027-01-31; or never (default: never)",
@@ -130,9 +132,9 @@ static void check_together(const struct options *options, struct argp_state *sta
     if (action->kind == WEIR_ACCESS_CHANGE && !options->given) {
         argp_error(state, "change: missing new rights or a new expiry");
     }
-    if (action->kind == WEIR_ACCESS_ADD && !action->is_admin &&
+    if (action->kind == WEIR_ACCESS_ADD && !action->is_admin && !action->may_monitor &&
         action->produce_count + action->consume_count + action->trim_count == 0) {
-        argp_error(state, "add: missing rights: --produce, --consume or --admin");
+        argp_error(state, "add: missing rights: --produce, --consume, --monitor or --admin");
     }
 }
 
@@ -155,6 +157,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_TRIM:
         options->given = "--trim";
         add_right(options->trim, &action->trim_count, argument, options->given, state);
+        return 0;
+    case OPTION_MONITOR:
+        options->given = "--monitor";
+        action->may_monitor = true;
         return 0;
     case OPTION_ADMIN:
         options->given = "--admin";
@@ -237,6 +243,7 @@ static int print_token(struct output *output, const struct weir_token *token)
     err = err != 0 ? err : print_rights(output, "produce", token->produce, token->produce_count);
     err = err != 0 ? err : print_rights(output, "consume", token->consume, token->consume_count);
     err = err != 0 ? err : print_rights(output, "trim", token->trim, token->trim_count);
+    err = err != 0 || !token->may_monitor ? err : output_text(output, "  monitor");
     err = err != 0 || !token->is_for_url ? err : output_text(output, "  in URLs");
     return err != 0 ? err : output_text(output, "\n");
 }
@@ -260,6 +267,7 @@ static int print_token_json(struct output *output, const struct weir_token *toke
     if (token->trim_count > 0) {
         write_names(&to, ",\"trim\":[", token->trim, token->trim_count);
     }
+    json_write(&to, token->may_monitor ? ",\"monitor\":true" : "");
     json_write_format(&to,
                       ",\"admin\":%s,\"url\":%s,\"expires\":", token->is_admin ? "true" : "false",
                       token->is_for_url ? "true" : "false");

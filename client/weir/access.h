@@ -42,6 +42,7 @@ struct weir_access_action {
     bool is_for_url;     // HTTP clients may send it in a URL: it may only consume, and must expire
     const char *const *trim; // where the events that it produces may have a time to live
     size_t trim_count;
+    bool may_monitor; // it may read metrics and status, also of the cluster
 };
 
 // Asks about tokens, or changes them, on all nodes of the cluster. The client must be an
@@ -72,6 +73,7 @@ struct weir_token {
     uint64_t expires_ms; // UTC; 0: never
     const struct weir_bytes *trim;
     size_t trim_count;
+    bool may_monitor;
 };
 
 // ACCESS, from LIST: takes the next token, like weir_result_event.

@@ -17,6 +17,7 @@ enum {
     // released clients could then not list the tokens any more.
     TRIM_TAG = 't',
     TRIM_HEAD_LENGTH = 2,
+    MONITOR_TAG = 'm', // for the same reason, after the rights to trim
 };
 
 static_assert(RIGHTS_ENTRIES_MAX <= PATTERNS_MAX, "a list of them is a filter");
@@ -92,8 +93,9 @@ static int check_list(const struct rights_list *list, struct reason *reason)
 
 int rights_check(const struct rights *rights, struct reason *reason)
 {
-    if (rights->is_for_url && (rights->is_admin || rights->produce.count > 0 ||
-                               rights->trim.count > 0 || rights->consume.count == 0)) {
+    if (rights->is_for_url &&
+        (rights->is_admin || rights->may_monitor || rights->produce.count > 0 ||
+         rights->trim.count > 0 || rights->consume.count == 0)) {
         return reason_set(
             reason, ERR_INVALID,
             "others may see a token for URLs, so it can have rights to consume, and no "
@@ -119,8 +121,8 @@ static bool list_equal(const struct rights_list *a, const struct rights_list *b)
 bool rights_equal(const struct rights *a, const struct rights *b)
 {
     return a->is_admin == b->is_admin && a->is_for_url == b->is_for_url &&
-           list_equal(&a->produce, &b->produce) && list_equal(&a->consume, &b->consume) &&
-           list_equal(&a->trim, &b->trim);
+           a->may_monitor == b->may_monitor && list_equal(&a->produce, &b->produce) &&
+           list_equal(&a->consume, &b->consume) && list_equal(&a->trim, &b->trim);
 }
 
 // --- Bytes -------------------------------------------------------------------------------------
@@ -151,6 +153,7 @@ int rights_encode(const struct rights *rights, struct buffer *out)
     assert(rights_check(rights, NULL) == 0);
     size_t length = HEAD_LENGTH + list_length(&rights->produce) + list_length(&rights->consume);
     length += rights->trim.count > 0 ? TRIM_HEAD_LENGTH + list_length(&rights->trim) : 0;
+    length += rights->may_monitor;
     int err = buffer_reserve(out, length);
     if (err) {
         return err;
@@ -166,6 +169,9 @@ int rights_encode(const struct rights *rights, struct buffer *out)
         store_list(&rights->trim, at + TRIM_HEAD_LENGTH);
     }
     out->length += length;
+    if (rights->may_monitor) {
+        out->data[out->length - 1] = MONITOR_TAG;
+    }
     return 0;
 }
 
@@ -217,11 +223,14 @@ int rights_decode(struct bytes *rest, struct rights *rights_out)
     rights_out->is_admin = (head[0] & FLAG_ADMIN) != 0;
     rights_out->is_for_url = (head[0] & FLAG_URL) != 0;
     if (load_list(&left, head[1], &rights_out->produce) ||
-        load_list(&left, head[2], &rights_out->consume) || load_trim(&left, &rights_out->trim) ||
-        rights_check(rights_out, NULL)) {
+        load_list(&left, head[2], &rights_out->consume) || load_trim(&left, &rights_out->trim)) {
         return ERR_INVALID;
     }
-    *rest = left;
+    rights_out->may_monitor = left.length > 0 && left.data[0] == MONITOR_TAG;
+    if (rights_check(rights_out, NULL)) {
+        return ERR_INVALID;
+    }
+    *rest = rights_out->may_monitor ? bytes_of(left.data + 1, left.length - 1) : left;
     return 0;
 }
 

@@ -253,6 +253,23 @@ START_TEST(rights_to_trim_follow_the_bytes_that_released_versions_read)
 }
 END_TEST
 
+START_TEST(the_right_to_monitor_comes_last)
+{
+    struct rights rights = {.may_monitor = true, .trim = LIST("/b")};
+    struct rights decoded;
+    struct buffer out = {0};
+    ck_assert_int_eq(rights_encode(&rights, &out), 0);
+    assert_bytes_are(buffer_bytes(&out), "00 00 00  74 01  01 0002 2f62  6d");
+    struct bytes rest = buffer_bytes(&out);
+    ck_assert_int_eq(rights_decode(&rest, &decoded), 0);
+    ck_assert(rest.length == 0 && rights_equal(&rights, &decoded));
+    rest = bytes_of(out.data, out.length - 1);
+    ck_assert_int_eq(rights_decode(&rest, &decoded), 0);
+    ck_assert(!decoded.may_monitor && !rights_equal(&rights, &decoded));
+    buffer_deinit(&out);
+}
+END_TEST
+
 START_TEST(what_is_not_understood_is_refused)
 {
     static const char *const wrong[] = {
@@ -261,6 +278,7 @@ START_TEST(what_is_not_understood_is_refused)
         "02 01 01 01 0002 2f61 01 0002 2f61",       // for URLs, and something to produce
         "03 00 01 01 0002 2f61",                    // for URLs, and everything
         "02 00 01 01 0002 2f61 74 01 01 0002 2f61", // for URLs, and something to trim
+        "02 00 01 01 0002 2f61 6d",                 // for URLs, and to monitor
         "00 00 00 74",                              // no count of rights to trim
         "00 00 00 74 01 01 0002 2f",                // a right to trim that is cut off
         "00 21 00",                                 // 33 entries
@@ -297,6 +315,7 @@ int main(void)
     suite_add(suite, what_is_covered_is_what_every_small_name_says);
     suite_add(suite, bytes_are_the_published_ones_and_come_back);
     suite_add(suite, rights_to_trim_follow_the_bytes_that_released_versions_read);
+    suite_add(suite, the_right_to_monitor_comes_last);
     suite_add(suite, what_is_not_understood_is_refused);
     return check_main(suite);
 }
