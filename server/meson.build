@@ -102,6 +102,7 @@ node_sources = files(
   'durable/channel_table.c',
   'durable/coordinators.c',
   'durable/forwards.c',
+  'durable/group_backlog.c',
   'durable/group_deliver.c',
   'durable/group_gone.c',
   'durable/group_host.c',
@@ -150,6 +151,7 @@ node_sources = files(
   'session/letter.c',
   'session/live_blocks.c',
   'session/mailbox.c',
+  'session/metrics.c',
   'session/node.c',
   'session/number_lookup.c',
   'session/numbered.c',
@@ -173,6 +175,7 @@ node_sources = files(
   'session/subscription_start.c',
   'session/timer.c',
   'session/token_log.c',
+  'session/traffic.c',
   'session/waiter.c',
 )
 node_library = static_library(
@@ -198,6 +201,7 @@ frontend_sources = files(
   'frontend/http/info.c',
   'frontend/http/info_json.c',
   'frontend/http/media.c',
+  'frontend/http/metrics.c',
   'frontend/http/next.c',
   'frontend/http/parameter.c',
   'frontend/http/parser.c',

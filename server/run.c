@@ -109,11 +109,25 @@ static int open_logger(struct server *server, struct reason *reason)
     return err;
 }
 
+static uint64_t resident_bytes(void)
+{
+    char text[64] = "";
+    FILE *file = fopen("/proc/self/statm", "re");
+    if (file == NULL) {
+        return 0;
+    }
+    const char *pages = fgets(text, sizeof text, file) != NULL ? strchr(text, ' ') : NULL;
+    (void)fclose(file);
+    return pages != NULL ? strtoull(pages, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
+}
+
 static void fill_http(struct server *server)
 {
     const struct config *config = server->config;
     struct http_settings *http = &server->http;
     http->openness = (enum http_openness)config->http;
+    http->memory_budget_bytes = server->budget.total_bytes;
+    http->resident_bytes = resident_bytes;
     http->advertised = server->advertise.text;
     const char *item;
     while ((item = config_list_item(config, CONFIG_HTTP_ORIGINS, http->origins_count)) != NULL) {

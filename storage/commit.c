@@ -327,12 +327,23 @@ static bool sync_is_put_off(const struct store *store)
            (IS_PLANTED(PLANTED_ACK_BEFORE_SYNC) && has_own);
 }
 
+// Only metrics use this clock, so it does not make a simulation differ from run to run.
+static struct instant monotonic_now(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (struct instant){(int64_t)now.tv_sec * 1000000000 + now.tv_nsec};
+}
+
 static int commit_write(struct store *store)
 {
     if (sync_is_put_off(store)) {
         return disk_write(store->log, store->commit.batch);
     }
-    return disk_write_synced(store->log, store->commit.batch);
+    struct instant begun = monotonic_now();
+    int err = disk_write_synced(store->log, store->commit.batch);
+    latency_record(&store->syncs, (struct duration){monotonic_now().ns - begun.ns});
+    return err;
 }
 
 static void commit_run(struct store *store, uint64_t now_ms)

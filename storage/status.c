@@ -28,6 +28,8 @@ void store_status(struct store *store, struct store_status *status_out)
     status.memory_bytes = disk_memory_bytes(store->log) + index_disk_memory_bytes(store->index) +
                           recent_bytes(&store->recent) + index_memory_bytes(store->index) +
                           atomic_load(&store->appended_bytes);
+    status.reserve_bytes = store->config.reserve_bytes;
+    latency_add(&status.syncs, &store->syncs);
     status.index_behind = atomic_load(&store->index_behind);
     (void)disk_is_damaged(store->log, &status.damaged_file);
     *status_out = status;

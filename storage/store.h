@@ -9,6 +9,7 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/hash.h"
+#include "proto/base/latency.h"
 #include "proto/model/block.h"
 #include "proto/model/event_id.h"
 #include "proto/model/filter.h"
@@ -453,6 +454,10 @@ struct store_status {
     uint64_t uncompacted_bytes; // swept, but still in the files
     uint64_t memory_bytes;      // caches, buffers, in flight
     uint64_t index_behind;      // events
+    uint64_t reserve_bytes;     // as in the configuration
+    uint64_t swept_events;      // since the log was made
+    uint64_t swept_bytes;
+    struct latency_totals syncs; // the writes of commits, each with its sync
     uint64_t commits;
     uint64_t counter_next;
     uint32_t corrupt_chunks; // found by reads since the start

@@ -267,6 +267,7 @@ struct store {
     uint64_t born_ms;                    // 0: not known
     atomic_uint_fast64_t appended_bytes; // queued and in commit
     atomic_uint_fast64_t index_behind;   // events published, not yet found by readers of the index
+    struct latency_recorder syncs;       // written by the thread that has the turn to commit
     atomic_int_fast64_t commit_since_us; // monotonic; 0: no commit is running
     atomic_bool may_not_compress;        // somebody in the cluster could not read it
 };

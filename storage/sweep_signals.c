@@ -14,6 +14,8 @@ void sweep_status(struct store *store, struct store_status *status)
     status->events = subtract_or_0(status->events, sweep->ledger.swept.events);
     status->bytes = subtract_or_0(status->bytes, sweep->ledger.swept.bytes);
     status->chunks = subtract_or_0(status->chunks, sweep->ledger.swept.chunks);
+    status->swept_events = sweep->ledger.swept.events;
+    status->swept_bytes = sweep->ledger.swept.bytes;
     status->uncompacted_bytes = sweep->ledger.garbage_bytes;
     pthread_mutex_unlock(&sweep->lock);
     status->removals_waiting =

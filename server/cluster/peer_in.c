@@ -113,6 +113,10 @@ void peer_chunks_appended(struct append *append)
             note_durable(peer, applied.actor, applied.last);
         }
     }
+    if (applied.outcome == APPLIED) {
+        struct loop_metrics *metrics = &peer->cluster->service->counters->metrics;
+        counter_add(&metrics->traffic[PROTOCOL_PEER].events_received, applied.events);
+    }
     version_vector_deinit(&arrival->removals);
     free(arrival);
     if (!peer->is_closed && peer->state == PEER_LINKED) {

@@ -350,6 +350,8 @@ static void read_next(struct peer *peer)
 
 static void item_fill(struct peer *peer, struct pull *pull, uint64_t last, struct peer_item *item)
 {
+    metrics_count_sent(peer->cluster->service, PROTOCOL_PEER, item->block, item->offset,
+                       item->length);
     pull->position = last;
     peer->out.credit -= (int64_t)item->length;
     item->head = (struct peer_message){.kind = PEER_CHUNKS, .chunks = {.actor = pull->actor}};

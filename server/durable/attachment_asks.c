@@ -159,6 +159,10 @@ void attachments_take_ask(struct attachments *attachments, struct letter *letter
         lease_calls_take_letter(attachments, letter);
         return;
     }
+    if (letter->wants_backlogs) {
+        groups_answer_backlogs(attachments->groups, &attachments->coordinators, letter);
+        return;
+    }
     switch (letter->request.subscriptions.which) {
     case SUBSCRIPTIONS_LIST:
         attachments_look_up(attachments, letter);

@@ -154,6 +154,12 @@ static void stop_group(struct hosting *hosting)
     reader_close(hosting);
     deliver_close(hosting);
     writer_close(hosting);
+    if (hosting->group) {
+        struct group_counts counts = group_counts(hosting->group);
+        hosting->durable->metrics.acked += counts.acked;
+        hosting->durable->metrics.redelivered += counts.redelivered;
+        hosting->durable->metrics.parked += counts.parked;
+    }
     group_free(hosting->group);
     hosting->group = NULL;
     hosting->has_caught_up = false;

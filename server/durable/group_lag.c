@@ -12,6 +12,7 @@ struct lag_count {
     struct groups *groups;
     struct position done;
     uint64_t events;
+    struct lag_bounds *bounds; // NULL without a limit, or after the answer
     groups_counted *counted;
     void *context;
     struct read read;
@@ -23,6 +24,7 @@ static void answer(struct lag_count *count, int err)
 {
     if (!list_is_empty(&count->link)) {
         list_remove(&count->link);
+        count->bounds = NULL;
         count->counted(count->context, err, count->events);
     }
 }
@@ -45,6 +47,9 @@ static void count_block(struct lag_count *count, const struct block *block)
             bool is_done;
             uint64_t alike = position_run(&count->done, run.actor, at, last, &is_done);
             count->events += is_done ? 0 : alike;
+            if (!is_done && count->bounds && run.timestamp_ms < count->bounds->oldest_ms) {
+                count->bounds->oldest_ms = run.timestamp_ms;
+            }
             at += alike;
         }
     }
@@ -72,6 +77,9 @@ void groups_lag_read(struct read *read)
     }
     block_unref(read->block);
     read->block = NULL;
+    if (count->bounds && ++count->bounds->steps >= count->bounds->steps_max && !read->done) {
+        err = ERR_LIMIT;
+    }
     if (err == 0 && !read->done && !list_is_empty(&count->link)) {
         service_read(count->groups->service, read, READ_OF_LAG_COUNT);
         return;
@@ -115,24 +123,25 @@ static int prepare(struct lag_count *count, const struct durable *durable)
     return version_vector_copy(&read->lower, group_read(hosting->group));
 }
 
-void groups_count_lag(struct groups *groups, struct bytes name, groups_counted *counted,
-                      void *context)
+void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, groups_counted *counted,
+                       void *context)
 {
-    const struct durable *durable = durable_find(groups, name);
+    struct groups *groups = durable->groups;
     const struct version_vector *held = store_port_vector(groups->service->port);
-    struct lag_count *count = durable && !groups->is_over ? calloc(1, sizeof *count) : NULL;
+    struct lag_count *count = groups->is_over ? NULL : calloc(1, sizeof *count);
     if (!count) {
-        counted(context, !durable ? ERR_NOT_FOUND : groups->is_over ? ERR_CLOSED : ERR_MEMORY, 0);
+        counted(context, groups->is_over ? ERR_CLOSED : ERR_MEMORY, 0);
         return;
     }
     count->groups = groups;
+    count->bounds = bounds;
     count->counted = counted;
     count->context = context;
     list_init(&count->link);
     list_append(&groups->lag_counts, &count->link);
     read_init(&count->read, READ_CANONICAL);
     count->read.bytes_max = BLOCK_BYTES_MAX;
-    count->read.tells_gone = true;
+    count->read.tells_gone = !bounds;
     count->read.gone_serial = durable->told_serial;
     count->name_length = durable->name_length;
     memcpy(count->name, durable->name, durable->name_length);
@@ -147,6 +156,17 @@ void groups_count_lag(struct groups *groups, struct bytes name, groups_counted *
     }
     answer(count, err);
     count_free(count);
+}
+
+void groups_count_lag(struct groups *groups, struct bytes name, groups_counted *counted,
+                      void *context)
+{
+    struct durable *durable = durable_find(groups, name);
+    if (!durable) {
+        counted(context, ERR_NOT_FOUND, 0);
+        return;
+    }
+    durable_count_lag(durable, NULL, counted, context);
 }
 
 void lag_counts_close(struct groups *groups)

@@ -11,6 +11,7 @@
 #include "server/session/letter.h"
 
 struct append;
+struct coordinators;
 struct groups;
 struct hosting;
 struct read;
@@ -145,6 +146,11 @@ int groups_look(struct groups *groups, struct bytes name, bool after,
 typedef void groups_counted(void *context, int err, uint64_t events);
 void groups_count_lag(struct groups *groups, struct bytes name, groups_counted *counted,
                       void *context);
+
+// Takes over the letter of session_ask_backlogs, and answers it within a second. `coordinators`
+// must stay until groups_shut_down.
+void groups_answer_backlogs(struct groups *groups, const struct coordinators *coordinators,
+                            struct letter *letter);
 
 // Returns the last notice of removed events that this node has for the subscription, or NULL if
 // there is no such subscription. The notice's names are empty if it has had none.

@@ -36,6 +36,40 @@ enum {
     HELD_SWEEP_BYTES = 64 * 1024, // held at least, before it is looked what of it still waits
 };
 
+// The numbers of one subscription for metrics (group_backlog.c).
+struct durable_metrics {
+    struct list_node link;      // of the survey's queue
+    struct event_id generation; // for which the lag was counted
+    uint64_t lag_events;
+    uint64_t oldest_ms; // as in struct lag_bounds
+    bool is_exact;
+    uint64_t acked; // this and the following: of the groups that this node has closed
+    uint64_t redelivered;
+    uint64_t parked;
+};
+
+// Limits a count of the lag, and receives its details.
+struct lag_bounds {
+    uint32_t steps_max;
+    uint32_t steps;
+    uint64_t oldest_ms; // lowered to the timestamp of each event that the count reads
+};
+
+// Counts the lags for metrics, one subscription at a time (group_backlog.c).
+struct survey {
+    const struct coordinators *coordinators;
+    struct list_node queue;
+    struct durable *current; // NULL if no survey is running
+    struct event_id generation;
+    struct lag_bounds bounds;
+    uint32_t steps_left;
+    bool is_advancing;
+    struct letter *letter; // the scrape that waits until `timer` expires, or NULL
+    struct timer timer;
+    struct instant begun;
+    struct instant next; // no survey begins earlier
+};
+
 // One name.
 struct durable {
     struct groups *groups;
@@ -43,6 +77,7 @@ struct durable {
     struct hosting *hosting; // NULL: not coordinated here
     struct kept_notice gone; // the last notice of removed events
     uint64_t told_serial;    // removals up to this serial need no further notice
+    struct durable_metrics metrics;
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];
 };
@@ -148,6 +183,7 @@ struct groups {
     uint64_t gone_serial;   // of the last removal for which the groups with holders were marked
     uint32_t holders_count; // of all hostings
     bool has_all_news;      // see groups_turn
+    struct survey survey;
     consumer_id consumer_last;
     uint64_t start_ordinal; // of the log when the node started
     bool is_over;
@@ -246,4 +282,8 @@ void durable_keep_report(struct durable *durable, const struct gone_report *repo
 
 // --- group_lag.c -------------------------------------------------------------------------------
 
+// As groups_count_lag. With `bounds`, which must stay until the count is answered, it may end early
+// with ERR_LIMIT, and does not look for removed events.
+void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, groups_counted *counted,
+                       void *context);
 void lag_counts_close(struct groups *groups); // answers all

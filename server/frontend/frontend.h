@@ -8,8 +8,8 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/instant.h"
+#include "server/session/service.h"
 
-struct service;
 struct frontend;
 
 struct frontend_config {
@@ -30,6 +30,7 @@ struct frontend_config {
 // Negative results of feed end the connection, after what peek still offers was sent.
 struct frontend_ops {
     const char *name; // "native"
+    enum protocol protocol;
 
     int (*open)(const struct frontend_config *config, struct frontend **frontend_out);
 

@@ -203,6 +203,7 @@ static size_t native_peek(struct frontend *frontend, struct iovec *out, size_t m
     struct session_item item;
     while (native->failure == 0 && native->output.bytes < OUTPUT_BYTES_LOW &&
            session_take(native->session, &item)) {
+        session_count_sent(native->session, &item);
         native->failure = send_item(native, &item);
         if (item.end_out) {
             *item.end_out = native->sent + native->output.bytes;
@@ -510,6 +511,7 @@ static int native_tick(struct frontend *frontend, struct instant now)
 
 const struct frontend_ops FRONTEND_NATIVE = {
     .name = "native",
+    .protocol = PROTOCOL_NATIVE,
     .open = native_open,
     .feed = native_feed,
     .sees_progress = true, // a large frame has more time, the more of it has come

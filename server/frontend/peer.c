@@ -323,6 +323,7 @@ static int peer_frontend_tick(struct frontend *frontend, struct instant now)
 
 const struct frontend_ops FRONTEND_PEER = {
     .name = "peer",
+    .protocol = PROTOCOL_PEER,
     .open = peer_frontend_open,
     .feed = peer_frontend_feed,
     .sees_progress = true,

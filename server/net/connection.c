@@ -206,9 +206,7 @@ void connection_attach(struct connection *connection, struct loop *loop, struct 
         return;
     }
     connection->state = CONNECTION_OPEN;
-    if (!connection->is_peer) {
-        service_count_connection(loop->service, 1);
-    }
+    service_count_connection(loop->service, connection->ops->protocol, 1);
     ev_io_start(loop->ev, &connection->readable);
     loop_log(loop, LOG_DEBUG, "%s connected, loop %u", connection->peer_name, loop->index);
     connection_touch(connection);
@@ -414,6 +412,7 @@ static bool send_some(struct connection *connection, size_t *sent_out)
         }
         if (sent > 0) {
             frontend->ops->sent(frontend, (size_t)sent);
+            service_count_sent(loop->service, frontend->ops->protocol, (size_t)sent);
             *sent_out += (size_t)sent;
         }
         if (tls != NULL ? tls_is_blocked(tls) : sent < 0 ? errno == EAGAIN : (size_t)sent < total) {
@@ -490,9 +489,7 @@ void connection_free(struct connection *connection)
     list_remove(&connection->work);
     if (connection->frontend != NULL) {
         connection->frontend->ops->close(connection->frontend);
-        if (!connection->is_peer) {
-            service_count_connection(loop->service, -1);
-        }
+        service_count_connection(loop->service, connection->ops->protocol, -1);
         loop_log(loop, LOG_DEBUG, "%s disconnected", connection->peer_name);
     }
     if (connection->is_counted) {

@@ -52,6 +52,7 @@ static size_t feed_some(struct connection *connection, struct bytes bytes, size_
         struct bytes rest = bytes_of(bytes.data + done, bytes.length - done);
         int err = frontend->ops->feed(frontend, rest, connection->loop->now, &taken, wanted_out);
         assert(taken <= rest.length);
+        service_count_received(connection->loop->service, frontend->ops->protocol, taken);
         done += taken;
         if (err < 0) {
             // Why a link with a peer ends is said by those who end it, and net_refuse_client has
@@ -88,6 +89,7 @@ static void show_progress(struct connection *connection)
     int err = connection->frontend->ops->feed(connection->frontend, inbox_bytes(&connection->inbox),
                                               connection->loop->now, &taken, &wanted);
     if (taken > 0) {
+        service_count_received(connection->loop->service, connection->ops->protocol, taken);
         consume_inbox(connection, taken);
     }
     if (err < 0) {

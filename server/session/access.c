@@ -229,6 +229,11 @@ const struct denial *session_denial(const struct session *session)
     return session->denied;
 }
 
+bool session_may_monitor(const struct session *session)
+{
+    return !session->rights || session->rights->may_monitor;
+}
+
 bool session_has_url_token(const struct session *session)
 {
     return session->rights && session->rights->is_for_url;
@@ -240,16 +245,22 @@ const struct denial *access_refuses(const struct session *session, const struct 
         WIRE_DENIED,
         "only administrators may do that: use a token of one, or none on the node's own machine, "
         "as its user or as root"};
+    static const struct denial NEEDS_MONITOR = {
+        WIRE_DENIED, "only administrators may do that, and tokens with the right --monitor: use "
+                     "such a token, or none on the node's own machine, as its user or as root"};
     enum request_permission permission = request_type_of(request->kind)->permission;
-    if (request->kind == REQUEST_RETENTION && request->retention.which == RETENTION_LIST) {
-        permission = PERMISSION_UNRESTRICTED;
-    }
+    bool is_monitoring =
+        (request->kind == REQUEST_RETENTION && request->retention.which == RETENTION_LIST) ||
+        (request->kind == REQUEST_CLUSTER && request->cluster.which == CLUSTER_STATUS);
     bool is_socket_path = request->kind == REQUEST_ACCESS && request->access.which == ACCESS_SOCKET;
     if (permission == PERMISSION_ANYBODY || (is_socket_path && session->is_local)) {
         return NULL;
     }
     if (session->denied) {
         return session->denied;
+    }
+    if (is_monitoring) {
+        return session_may_monitor(session) ? NULL : &NEEDS_MONITOR;
     }
     bool is_allowed = permission == PERMISSION_CLIENT || session->is_admin ||
                       (permission == PERMISSION_UNRESTRICTED && !session->rights);

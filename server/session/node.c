@@ -120,7 +120,9 @@ struct node_counters *node_take_counters(struct node *node)
 
 void node_return_counters(struct node_counters *counters)
 {
-    atomic_store(&counters->connections, 0);
+    for (unsigned i = 0; i < PROTOCOLS_COUNT; i++) {
+        atomic_store(&counters->metrics.traffic[i].connections, 0);
+    }
     atomic_store(&counters->subscriptions, 0);
     counters->is_used = false;
 }
@@ -129,7 +131,12 @@ uint64_t node_connections(const struct node *node)
 {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < node->services_max; i++) {
-        sum += atomic_load_explicit(&node->counters[i].connections, memory_order_relaxed);
+        const struct loop_metrics *metrics = &node->counters[i].metrics;
+        for (unsigned protocol = 0; protocol < PROTOCOLS_COUNT; protocol++) {
+            if (protocol != PROTOCOL_PEER) {
+                sum += counter_read(&metrics->traffic[protocol].connections);
+            }
+        }
     }
     return sum;
 }

@@ -9,6 +9,7 @@
 #include "proto/base/instant.h"
 #include "proto/model/alarm.h"
 #include "server/session/cluster_view.h"
+#include "server/session/metrics.h"
 #include "server/session/token_log.h"
 #include "storage/identity.h"
 
@@ -18,11 +19,11 @@ struct service;
 struct store;
 
 struct node_counters {
-    atomic_uint connections;
+    struct loop_metrics metrics;
     atomic_uint subscriptions;
     atomic_uint requests; // see readiness_count_request
     bool is_used;
-    uint8_t padding[48]; // two loops never write to one cache line
+    uint8_t padding[64]; // two loops never write to one cache line
 };
 
 // Who the node is, as of some moment. Never changed once it is published.
@@ -81,6 +82,6 @@ void node_remove_service(struct node *node, const struct service *service);
 struct node_counters *node_take_counters(struct node *node);
 void node_return_counters(struct node_counters *counters);
 
-uint64_t node_connections(const struct node *node);
+uint64_t node_connections(const struct node *node); // of clients
 uint64_t node_subscriptions(const struct node *node);
 uint64_t node_requests_under_way(const struct node *node);

@@ -197,12 +197,24 @@ static enum wire_error answer_request(struct numbered_request *request)
     return request->error;
 }
 
+static void record_verdict(const struct numbered_request *request)
+{
+    const struct produce_verdict *verdict = &request->verdict;
+    struct loop_metrics *metrics = &request->queued.session->service->counters->metrics;
+    metrics_count_produce(&request->queued,
+                          verdict->outcome == OUTCOME_STORED ? verdict->count : 0);
+    counter_add(&metrics->conflicts, verdict->outcome == OUTCOME_CONFLICT);
+}
+
 static void finish_request(struct numbered_request *request)
 {
     struct session *session = request->queued.session;
     enum wire_error error = answer_request(request);
     session->service->numbered_count--;
     if (!request->is_barrier) {
+        if (!request->error) {
+            record_verdict(request);
+        }
         if (request->pipeline && numbered_error_breaks(error)) {
             produces_break_pipeline(session);
         }

@@ -127,6 +127,7 @@ static void produce_answer(struct produce *produce, uint32_t nodes)
         .nodes = nodes,
         .first = {.counter = produce->append.first, .actor = produce->append.actor},
     };
+    metrics_count_produce(&produce->queued, produce->append.events);
     session_answer(session, &answer);
 }
 

@@ -1,6 +1,7 @@
 // The order and the memory of a session's produces, plain and numbered.
 #pragma once
 
+#include "proto/base/instant.h"
 #include "proto/base/list.h"
 #include "proto/model/reply.h"
 #include "proto/model/request.h"
@@ -17,6 +18,7 @@ struct queued_produce {
     struct produce_wait *wait;
     struct append *append; // of a plain produce; NULL: it is for the leader
     uint64_t id;
+    struct instant arrived;
     size_t memory_bytes; // charged to its session and to the node
     uint32_t remarks;
     bool may_wait; // selects the budget in node->append_bytes

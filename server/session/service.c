@@ -124,12 +124,6 @@ bool service_is_fatal(const struct service *service, struct reason *fatal_out)
     return true;
 }
 
-void service_count_connection(struct service *service, int change)
-{
-    atomic_fetch_add_explicit(&service->counters->connections, (unsigned)change,
-                              memory_order_relaxed);
-}
-
 void service_append(struct service *service, struct append *append, enum append_owner owner)
 {
     append->owner = owner;

@@ -17,6 +17,8 @@
 #define TEXT_SUBSCRIPTION_EXISTS                                                                   \
     "the subscription already exists: it keeps the start and options it was created with"
 
+enum protocol { PROTOCOL_NATIVE, PROTOCOL_HTTP, PROTOCOL_PEER, PROTOCOLS_COUNT };
+
 struct node_env;
 struct service;
 struct session;
@@ -72,6 +74,9 @@ bool session_is_patient(const struct session *session);
 // Who the client is, for people; kept, cut.
 void session_set_client(struct session *session, const char *text);
 
+// The protocol under which metrics count the session's events. The default is PROTOCOL_NATIVE.
+void session_set_protocol(struct session *session, enum protocol protocol);
+
 // The client's token, which decides what it may do; empty: none. Once, at hello. ERR_MEMORY.
 int session_set_token(struct session *session, struct bytes token) MUST_CHECK;
 
@@ -91,6 +96,9 @@ struct denial {
     const char *text;
 };
 const struct denial *session_denial(const struct session *session);
+
+// Whether the client may read metrics and the whole status.
+bool session_may_monitor(const struct session *session);
 
 // Whether the client's token may stand in a URL.
 bool session_has_url_token(const struct session *session);
@@ -129,6 +137,9 @@ struct session_item {
 // of blocks wait to be sent: that bound is the front end's.
 bool session_take(struct session *session, struct session_item *item_out);
 
+// Counts the events of a taken item for metrics.
+void session_count_sent(const struct session *session, const struct session_item *item);
+
 // So many bytes of the whole output have gone out, and more are to: consumers whose last events are
 // not all among them are not silent.
 void session_sending(struct session *session, uint64_t sent);
@@ -142,5 +153,7 @@ bool session_is_idle(const struct session *session);
 bool session_waits_for_cluster(const struct session *session);
 
 // --- Counters for status -----------------------------------------------------------------------
-// Net counts connections of its loop here; only the loop's thread writes.
-void service_count_connection(struct service *service, int change);
+// Net counts the connections and bytes of its loop here; only the loop's thread writes.
+void service_count_connection(struct service *service, enum protocol protocol, int change);
+void service_count_received(struct service *service, enum protocol protocol, size_t bytes);
+void service_count_sent(struct service *service, enum protocol protocol, size_t bytes);

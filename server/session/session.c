@@ -473,7 +473,7 @@ static void fill_head(struct session *session, struct session_item *item)
         head->version = answer->version;
         return;
     case REPLY_STATUS:
-        status_fill(session->service, session->rights == NULL, &head->status);
+        status_fill(session->service, session_may_monitor(session), &head->status);
         return;
     case REPLY_CLUSTER:
     case REPLY_ACKED:

@@ -55,6 +55,7 @@ struct session {
     bool congested_may_wait; // which of node->append_bytes has no room for its produce
     size_t congested_bytes;  // the length of that produce
     uint32_t features;
+    enum protocol protocol;
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
     bool is_closed;
     bool is_saturated;

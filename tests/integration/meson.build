@@ -49,6 +49,7 @@ integration_tests = {
   'lifecycle': 180,
   'links': 240,
   'membership': 240,
+  'metrics': 180,
   'numbered_cli': 180,
   'numbered_http': 120,
   'numbered_reading': 180,
@@ -61,6 +62,7 @@ integration_tests = {
   'released_members': 120,
   'policies': 120,
   'produce': 180,
+  'prometheus': 300,
   'read_only': 120,
   'readiness': 120,
   'released_tests': 300,
@@ -90,7 +92,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'kill', 'lifecycle', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'kill', 'lifecycle', 'metrics', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

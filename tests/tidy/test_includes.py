@@ -54,6 +54,7 @@ TABLE = {
     + [
         "server/cluster/peer.h",
         "server/session/access.h",
+        "server/session/metrics.h",
         "server/session/readiness.h",
         "server/session/service.h",
         "server/session/token_log.h",

@@ -57,6 +57,7 @@ int http_use_token(struct http *http, struct bytes token)
         http->session = NULL;
         return err;
     }
+    session_set_protocol(http->session, PROTOCOL_HTTP);
     session_set_unpipelined(http->session);
     session_set_features(http->session, FEATURE_NUMBERS);
     if (config->is_local) {
@@ -147,6 +148,7 @@ static bool make_some(struct http *http)
     if (http->session == NULL || !session_take(http->session, &item)) {
         return false;
     }
+    session_count_sent(http->session, &item);
     route->take(http, &item);
     return true;
 }
@@ -487,6 +489,9 @@ static struct instant http_deadline(const struct frontend *frontend)
     if (http->is_receiving) {
         return request_deadline(http);
     }
+    if (http->route != NULL && http->route->expire != NULL) {
+        return http->route_deadline;
+    }
     return http_is_idle(frontend) ? instant_add(http->since, duration_ms(IDLE_DEADLINE_MS))
                                   : INSTANT_NEVER;
 }
@@ -502,12 +507,17 @@ static int http_tick(struct frontend *frontend, struct instant now)
         http_answer_problem(http, &HTTP_SLOW, "the request did not come in time");
         return 0;
     }
+    if (http->route != NULL && http->route->expire != NULL) {
+        http->route->expire(http);
+        return 0;
+    }
     http->frontend.why = "done";
     return ERR_CLOSED;
 }
 
 const struct frontend_ops FRONTEND_HTTP = {
     .name = "http",
+    .protocol = PROTOCOL_HTTP,
     .open = http_open,
     .feed = http_feed,
     .sees_progress = true, // a large body has more time, the longer it is

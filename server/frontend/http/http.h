@@ -56,6 +56,9 @@ struct http_route {
 
     // If not NULL, the path continues with one segment, which becomes `rest`, and ends with this.
     const char *suffix;
+
+    // If not NULL, `ask` sets http->route_deadline, and this is called when it is reached.
+    void (*expire)(struct http *http);
 };
 
 struct http {
@@ -75,6 +78,7 @@ struct http {
     // The request that is being answered.
     const struct http_route *route; // NULL: none
     uint64_t request_id;
+    struct instant route_deadline;
     void *kept;    // by the route, until its `end`
     unsigned note; // the route's own: what `take` must know of the request
     bool is_1_0;

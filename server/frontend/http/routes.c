@@ -42,6 +42,8 @@ static const struct http_route routes[] = {
     {"/retention", HTTP_VERB_GET, http_retention, http_retention_take},
     {"/status", HTTP_VERB_GET, http_status, http_status_take},
     {"/cluster", HTTP_VERB_GET, http_cluster, http_cluster_take},
+    {"/metrics", HTTP_VERB_GET, http_metrics, http_metrics_take, http_metrics_make_more,
+     http_metrics_end, .expire = http_metrics_begin},
     {"/livez", HTTP_VERB_GET, http_alive},
     {"/readyz", HTTP_VERB_GET, http_ready},
 };

@@ -52,6 +52,13 @@ int http_extend(struct http *http, struct http_request *request);
 void http_settle_take(struct http *http, struct session_item *item);
 void http_settle_end(struct http *http);
 
+// metrics.c: GET /metrics
+int http_metrics(struct http *http, struct http_request *request);
+void http_metrics_take(struct http *http, struct session_item *item);
+void http_metrics_begin(struct http *http);
+bool http_metrics_make_more(struct http *http);
+void http_metrics_end(struct http *http);
+
 // info.c: GET /livez, /readyz, /status, /cluster, /retention, /namespaces
 int http_retention(struct http *http, struct http_request *request);
 void http_retention_take(struct http *http, struct session_item *item);

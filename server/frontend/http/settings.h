@@ -1,6 +1,8 @@
 // What the configuration says about HTTP; see docs/configuration.md. It outlives the connections.
 #pragma once
 
+#include <stdint.h>
+
 enum { HTTP_NAMES_MAX = 16 };
 
 enum http_openness {
@@ -17,4 +19,8 @@ struct http_settings {
     const char *names[HTTP_NAMES_MAX]; // "db1.example": of this node, without a port
     unsigned names_count;
     const char *advertised; // "db1.example:3000": one more name; NULL or "": none
+
+    // For /metrics. The function may be NULL, and returns 0 if it cannot tell.
+    uint64_t memory_budget_bytes;
+    uint64_t (*resident_bytes)(void);
 };

@@ -268,6 +268,7 @@ const struct frontend_ops FRONTEND_ECHO = {
 
 const struct frontend_ops FRONTEND_ECHO_PEER = {
     .name = "echo peer",
+    .protocol = PROTOCOL_PEER,
     .open = echo_open_peer,
     .feed = echo_feed,
     .sees_progress = true,
@@ -441,7 +442,15 @@ void *service_take_ready(struct service *service, bool is_idle)
     return container_of(node, struct echo, ready)->owner;
 }
 
-void service_count_connection(struct service *service, int change)
+void service_count_connection(struct service *service, enum protocol protocol, int change)
 {
-    atomic_fetch_add(&service->connections, change);
+    atomic_fetch_add(&service->connections, protocol == PROTOCOL_PEER ? 0 : change);
+}
+
+void service_count_received(struct service *service, enum protocol protocol, size_t bytes)
+{
+}
+
+void service_count_sent(struct service *service, enum protocol protocol, size_t bytes)
+{
 }

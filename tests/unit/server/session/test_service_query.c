@@ -251,8 +251,9 @@ END_TEST
 START_TEST(status_says_how_the_node_is)
 {
     begin();
-    service_count_connection(fixture.service, 3);
-    service_count_connection(fixture.service, -1);
+    service_count_connection(fixture.service, PROTOCOL_NATIVE, 3);
+    service_count_connection(fixture.service, PROTOCOL_PEER, 5);
+    service_count_connection(fixture.service, PROTOCOL_NATIVE, -1);
     struct request request = subscribe_request(1000, NULL);
     client_subscribe(&client, &request);
     client_run(&client);

@@ -1,0 +1,199 @@
+// The backlogs of the subscriptions that this node coordinates, for metrics.
+//
+// A lag in events has to be counted in the log (group_lag.c). A scrape starts a survey, which
+// counts one subscription after the other, and waits a moment for it. Three limits keep that cheap:
+// the number of subscriptions, the reads of one survey, and a pause after each survey that is much
+// longer than the survey took. Scrapes in between get the last counts.
+
+#include <assert.h>
+
+#include "server/durable/coordinators.h"
+#include "server/durable/groups_state.h"
+#include "server/session/metrics.h"
+
+enum {
+    SURVEY_STEPS = 1024, // of BLOCK_BYTES_MAX; a subscription may use half of those that are left
+    COUNT_STEPS_MIN = 2,
+    SURVEY_WAIT_MS = 500,
+    PAUSE_FACTOR = 100,
+    PAUSE_MS_MAX = 60000,
+};
+
+// --- Answers -----------------------------------------------------------------------------------
+
+static bool exists(const struct durable *durable)
+{
+    return !event_id_is_none(subscription_fold_generation(durable->fold));
+}
+
+// Consumers may stay here for a moment after another node has become the coordinator.
+static bool is_coordinated_here(const struct durable *durable)
+{
+    const struct coordinators *coordinators = durable->groups->survey.coordinators;
+    return exists(durable) && ((durable->hosting && durable->hosting->recipients_count > 0) ||
+                               coordinators_choose(coordinators, durable_name(durable)) == 0);
+}
+
+static int append_backlog(struct durable *durable, struct buffer *out)
+{
+    const struct node_env *env = &durable->groups->service->env;
+    const struct durable_metrics *kept = &durable->metrics;
+    struct group_row row = {0};
+    int err = groups_look(durable->groups, durable_name(durable), false, &row);
+    position_deinit(&row.position);
+    if (err) {
+        return err;
+    }
+    struct backlog backlog = {
+        .lag_events = row.open,
+        .lag_ms = row.lag_ms,
+        .in_flight = row.counts.in_flight,
+        .consumers = row.consumers,
+        .acked = kept->acked + row.counts.acked,
+        .redelivered = kept->redelivered + row.counts.redelivered,
+        .parked = kept->parked + row.counts.parked,
+        .name_length = durable->name_length,
+    };
+    memcpy(backlog.name, durable->name, durable->name_length);
+    if (event_id_compare(kept->generation, row.generation) == 0) {
+        uint64_t now_ms = env->wall_ms(env->context);
+        uint64_t age_ms = kept->oldest_ms < now_ms ? now_ms - kept->oldest_ms : 0;
+        backlog.lag_events = kept->lag_events > row.open ? kept->lag_events : row.open;
+        backlog.lag_is_exact = kept->is_exact;
+        // Without consumers nothing is read ahead, so only the survey knows the oldest event.
+        backlog.lag_ms = row.consumers == 0 && age_ms > row.lag_ms ? age_ms : row.lag_ms;
+    }
+    return buffer_append(out, bytes_of(&backlog, sizeof backlog));
+}
+
+static int append_backlogs(struct groups *groups, struct buffer *out)
+{
+    struct backlogs head = {0};
+    assert(out->length == 0);
+    if (buffer_append(out, bytes_of(&head, sizeof head))) {
+        return ERR_MEMORY;
+    }
+    for (uint32_t i = 0; i < groups->durables_count; i++) {
+        if (!is_coordinated_here(groups->durables[i])) {
+            continue;
+        }
+        if (head.count == BACKLOGS_MAX) {
+            head.omitted_count++;
+            continue;
+        }
+        int err = append_backlog(groups->durables[i], out);
+        if (err) {
+            return err;
+        }
+        head.count++;
+    }
+    memcpy(out->data, &head, sizeof head);
+    return 0;
+}
+
+static void answer_scrape(struct groups *groups, struct letter *letter)
+{
+    if (append_backlogs(groups, &letter->rows)) {
+        letter->error = WIRE_BUSY;
+        reason_set(&letter->reason, 0, TEXT_NO_MEMORY);
+    }
+    letter->kind = LETTER_ANSWERED;
+    letter_reply(groups->service->node, letter);
+}
+
+static void answer_waiting_scrape(struct groups *groups)
+{
+    struct survey *survey = &groups->survey;
+    timer_clear(&groups->service->timers, &survey->timer);
+    if (survey->letter) {
+        answer_scrape(groups, survey->letter);
+        survey->letter = NULL;
+    }
+}
+
+static void wait_expired(struct timer *timer)
+{
+    answer_waiting_scrape(container_of(timer, struct groups, survey.timer));
+}
+
+// --- The survey --------------------------------------------------------------------------------
+
+static void survey_advance(struct groups *groups);
+
+static void lag_counted(void *context, int err, uint64_t events)
+{
+    struct groups *groups = context;
+    struct survey *survey = &groups->survey;
+    struct durable_metrics *kept = &survey->current->metrics;
+    kept->generation = survey->generation;
+    kept->lag_events = events;
+    kept->oldest_ms = survey->bounds.oldest_ms;
+    kept->is_exact = err == 0;
+    uint32_t steps = survey->bounds.steps;
+    survey->steps_left -= steps < survey->steps_left ? steps : survey->steps_left;
+    survey->current = NULL;
+    if (!survey->is_advancing) {
+        survey_advance(groups);
+    }
+}
+
+static void survey_end(struct groups *groups)
+{
+    struct instant now = groups->service->now;
+    struct duration pause = {(now.ns - groups->survey.begun.ns) * PAUSE_FACTOR};
+    groups->survey.next =
+        instant_earlier(instant_add(now, pause), instant_add(now, duration_ms(PAUSE_MS_MAX)));
+    answer_waiting_scrape(groups);
+}
+
+// A count that needs no read ends at once. The loop goes on then, so that calls do not nest.
+static void survey_advance(struct groups *groups)
+{
+    struct survey *survey = &groups->survey;
+    struct list_node *link;
+    survey->is_advancing = true;
+    while (!survey->current && (link = list_first(&survey->queue)) != NULL) {
+        list_remove(link);
+        struct durable *durable = container_of(link, struct durable, metrics.link);
+        if (!exists(durable)) {
+            continue;
+        }
+        survey->current = durable;
+        survey->generation = subscription_fold_generation(durable->fold);
+        survey->bounds = (struct lag_bounds){.steps_max = survey->steps_left / 2 + COUNT_STEPS_MIN,
+                                             .oldest_ms = UINT64_MAX};
+        durable_count_lag(durable, &survey->bounds, lag_counted, groups);
+    }
+    survey->is_advancing = false;
+    if (!survey->current) {
+        survey_end(groups);
+    }
+}
+
+void groups_answer_backlogs(struct groups *groups, const struct coordinators *coordinators,
+                            struct letter *letter)
+{
+    struct survey *survey = &groups->survey;
+    struct service *service = groups->service;
+    survey->coordinators = coordinators;
+    survey->timer.expired = wait_expired;
+    if (survey->current || !instant_reached(survey->next, service->now) ||
+        timer_set(&service->timers, &survey->timer,
+                  instant_add(service->now, duration_ms(SURVEY_WAIT_MS)))) {
+        answer_scrape(groups, letter);
+        return;
+    }
+    survey->letter = letter;
+    survey->begun = service->now;
+    survey->steps_left = SURVEY_STEPS;
+    list_init(&survey->queue);
+    for (uint32_t i = 0, count = 0; i < groups->durables_count && count < BACKLOGS_MAX; i++) {
+        struct durable *durable = groups->durables[i];
+        if (is_coordinated_here(durable)) {
+            list_init(&durable->metrics.link);
+            list_append(&survey->queue, &durable->metrics.link);
+            count++;
+        }
+    }
+    survey_advance(groups);
+}

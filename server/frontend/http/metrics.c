@@ -1,0 +1,401 @@
+// GET /metrics, in the text format of Prometheus.
+//
+// Only the first loop knows the members and the subscriptions, so it is asked for them. If it does
+// not answer in time, the scrape gets the other metrics. The metrics of subscriptions are written
+// one family at a time, when the network wants more.
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "proto/model/alarm.h"
+#include "proto/model/cluster_row.h"
+#include "server/frontend/http/answer.h"
+#include "server/frontend/http/routes.h"
+#include "server/session/metrics.h"
+#include "server/session/readiness.h"
+
+enum { FIRST_LOOP_WAIT_MS = 2000 };
+
+struct scrape {
+    unsigned replies_awaited;
+    struct buffer cluster;  // the text of its metrics; empty if the node has no cluster status
+    struct buffer backlogs; // a struct backlogs, or empty
+    unsigned family_next;   // of BACKLOG_FAMILIES
+};
+
+// --- The format --------------------------------------------------------------------------------
+
+struct family {
+    const char *name;
+    const char *type;
+    const char *help;
+};
+
+static void put_family(struct json_writer *to, const struct family *family)
+{
+    json_write_format(to, "# HELP %s %s\n", family->name, family->help);
+    json_write_format(to, "# TYPE %s %s\n", family->name, family->type);
+}
+
+static void put_label_value(struct json_writer *to, struct bytes text)
+{
+    json_write(to, "\"");
+    for (size_t i = 0; i < text.length && to->err == 0; i++) {
+        uint8_t byte = text.data[i];
+        if (byte == '\\' || byte == '"' || byte == '\n') {
+            json_write(to, byte == '\n' ? "\\n" : byte == '"' ? "\\\"" : "\\\\");
+        } else {
+            to->err = buffer_append(to->out, bytes_of(&byte, 1));
+        }
+    }
+    json_write(to, "\"");
+}
+
+// Ends a sample. Integers keep all their digits, and do not depend on the locale.
+static void put_value(struct json_writer *to, uint64_t value, bool is_ms)
+{
+    if (is_ms) {
+        json_write_format(to, " %" PRIu64 ".%03" PRIu64 "\n", value / 1000, value % 1000);
+    } else {
+        json_write_format(to, " %" PRIu64 "\n", value);
+    }
+}
+
+// A family with one sample. The value of a metric in seconds is given in milliseconds.
+static void put_single(struct json_writer *to, const struct family *family, uint64_t value)
+{
+    put_family(to, family);
+    json_write(to, family->name);
+    put_value(to, value, strstr(family->name, "_seconds") != NULL);
+}
+
+static void put_gauge(struct json_writer *to, const char *name, uint64_t value, const char *help)
+{
+    put_single(to, &(struct family){name, "gauge", help}, value);
+}
+
+static void put_counter(struct json_writer *to, const char *name, uint64_t value, const char *help)
+{
+    put_single(to, &(struct family){name, "counter", help}, value);
+}
+
+// Writes microseconds as seconds, without trailing zeros.
+static void put_seconds(struct json_writer *to, uint64_t us)
+{
+    uint64_t fraction = us % 1000000;
+    int digits = 6;
+    json_write_format(to, "%" PRIu64, us / 1000000);
+    if (fraction == 0) {
+        return;
+    }
+    for (; fraction % 10 == 0; fraction /= 10) {
+        digits--;
+    }
+    json_write_format(to, ".%0*" PRIu64, digits, fraction);
+}
+
+// `label` is empty, or one label with its value.
+static void put_histogram(struct json_writer *to, const char *name, const char *label,
+                          const struct latency_totals *totals)
+{
+    bool has_label = label[0] != '\0';
+    const char *open = has_label ? "{" : "";
+    const char *close = has_label ? "}" : "";
+    uint64_t count = 0;
+    for (unsigned i = 0; i <= LATENCY_BOUNDS_COUNT; i++) {
+        count += totals->buckets[i];
+        json_write_format(to, "%s_bucket{%s%sle=\"", name, label, has_label ? "," : "");
+        if (i < LATENCY_BOUNDS_COUNT) {
+            put_seconds(to, LATENCY_BOUNDS_US[i]);
+        } else {
+            json_write(to, "+Inf");
+        }
+        json_write_format(to, "\"} %" PRIu64 "\n", count);
+    }
+    json_write_format(to, "%s_sum%s%s%s ", name, open, label, close);
+    put_seconds(to, totals->sum_us);
+    json_write_format(to, "\n%s_count%s%s%s %" PRIu64 "\n", name, open, label, close, count);
+}
+
+// --- The node ----------------------------------------------------------------------------------
+
+static void put_identity(struct json_writer *to, const struct reply_status *status)
+{
+    put_family(to, &(struct family){"weir_build_info", "gauge", "The version of weir."});
+    json_write(to, "weir_build_info{version=");
+    put_label_value(to, status->version);
+    json_write(to, "} 1\n");
+    put_family(to, &(struct family){"weir_node_info", "gauge",
+                                    "The name of the cluster and the actor of this node."});
+    json_write(to, "weir_node_info{cluster=");
+    put_label_value(to, status->cluster_name);
+    json_write_format(to, ",actor=\"%u\"} 1\n", (unsigned)status->actor);
+    put_gauge(to, "weir_uptime_seconds", status->uptime_ms, "Time since this node started.");
+}
+
+static void put_by_protocol(struct json_writer *to, const char *name, const char *type,
+                            const uint64_t values[PROTOCOLS_COUNT], const char *help)
+{
+    static const char *const PROTOCOLS[PROTOCOLS_COUNT] = {
+        [PROTOCOL_NATIVE] = "native", [PROTOCOL_HTTP] = "http", [PROTOCOL_PEER] = "peer"};
+    put_family(to, &(struct family){name, type, help});
+    for (unsigned i = 0; i < PROTOCOLS_COUNT; i++) {
+        json_write_format(to, "%s{protocol=\"%s\"} %" PRIu64 "\n", name, PROTOCOLS[i], values[i]);
+    }
+}
+
+static void put_traffic(struct json_writer *to, const struct node_metrics *metrics)
+{
+    static const struct family produces = {"weir_produce_duration_seconds", "histogram",
+                                           "Time from the arrival of a produce to its result."};
+    static const struct family syncs = {"weir_sync_duration_seconds", "histogram",
+                                        "Time to write and sync one commit."};
+    put_by_protocol(to, "weir_connections", "gauge", metrics->connections, "Open connections.");
+    put_by_protocol(to, "weir_events_received_total", "counter", metrics->events_received,
+                    "Events that this node received and stored.");
+    put_by_protocol(to, "weir_events_sent_total", "counter", metrics->events_sent,
+                    "Events that this node sent.");
+    put_by_protocol(to, "weir_network_received_bytes_total", "counter", metrics->bytes_received,
+                    "Bytes received, without the overhead of TLS.");
+    put_by_protocol(to, "weir_network_sent_bytes_total", "counter", metrics->bytes_sent,
+                    "Bytes sent, without the overhead of TLS.");
+    put_counter(to, "weir_conflicts_total", metrics->conflicts,
+                "Produces that found a namespace at another version than they expected.");
+    put_family(to, &produces);
+    put_histogram(to, produces.name, "kind=\"plain\"", &metrics->plain_produces);
+    put_histogram(to, produces.name, "kind=\"numbered\"", &metrics->numbered_produces);
+    put_family(to, &syncs);
+    put_histogram(to, syncs.name, "", &metrics->syncs);
+    put_gauge(to, "weir_commit_running_seconds", metrics->commit_ms,
+              "Time that the running commit has taken so far.");
+}
+
+static void put_storage(struct json_writer *to, const struct node_metrics *metrics)
+{
+    const struct reply_status *status = &metrics->status;
+    put_gauge(to, "weir_stored_events", status->events, "Events in the log.");
+    put_gauge(to, "weir_stored_bytes", status->bytes, "Uncompressed size of the events.");
+    put_gauge(to, "weir_namespaces", status->namespaces, "Namespaces in the index.");
+    put_gauge(to, "weir_index_lag_events", status->index_behind, "Events not yet in the index.");
+    put_gauge(to, "weir_disk_used_bytes", status->disk_used_bytes, "Size of log and index files.");
+    put_gauge(to, "weir_log_bytes", status->log_bytes, "Size of the log files.");
+    put_gauge(to, "weir_disk_free_bytes", status->disk_free_bytes, "Free space on the disk.");
+    put_gauge(to, "weir_disk_reserve_bytes", metrics->disk_reserve_bytes,
+              "Free space below which the node refuses events.");
+    put_counter(to, "weir_swept_events_total", metrics->swept_events,
+                "Removed events that have left the log.");
+    put_counter(to, "weir_swept_bytes_total", metrics->swept_bytes,
+                "Uncompressed size of the removed events that have left the log.");
+    put_gauge(to, "weir_removals_pending", status->removals_pending,
+              "Removals that wait for the sweep.");
+    put_gauge(to, "weir_compaction_pending_bytes", status->compaction_bytes,
+              "Swept bytes that are still in the files.");
+    put_gauge(to, "weir_memory_bytes", status->memory_bytes, "Memory of caches and buffers.");
+}
+
+static void put_process(struct json_writer *to, const struct http_settings *settings)
+{
+    uint64_t resident_bytes = settings->resident_bytes ? settings->resident_bytes() : 0;
+    put_gauge(to, "weir_memory_budget_bytes", settings->memory_budget_bytes,
+              "Memory that the node may use (max_memory_mb).");
+    if (resident_bytes > 0) {
+        put_gauge(to, "process_resident_memory_bytes", resident_bytes,
+                  "Resident memory of the process.");
+    }
+}
+
+static void put_alarms(struct json_writer *to, struct bytes alarms)
+{
+    put_family(to, &(struct family){"weir_alarms", "gauge", "Alarms that stand, by code."});
+    for (unsigned kind = 0; kind < ALARM_KINDS_COUNT; kind++) {
+        const char *code = alarm_code((enum alarm_kind)kind);
+        struct alarm_line line;
+        unsigned count = 0;
+        for (struct bytes rest = alarms; alarm_next_line(&rest, &line);) {
+            count += bytes_are(line.code, code);
+        }
+        json_write_format(to, "weir_alarms{code=\"%s\"} %u\n", code, count);
+    }
+}
+
+// --- The cluster -------------------------------------------------------------------------------
+
+static void put_members(struct json_writer *to, const struct family *family, struct bytes rows,
+                        bool is_lag)
+{
+    put_family(to, family);
+    while (to->err == 0 && rows.length > 0) {
+        struct cluster_row row;
+        to->err = cluster_row_next(&rows, &row);
+        if (to->err != 0 || row.state == CLUSTER_RETIRED || (row.flags & CLUSTER_ROW_SELF)) {
+            continue;
+        }
+        json_write_format(to, "%s{member=\"%u\"}", family->name, (unsigned)row.actor);
+        put_value(to, is_lag ? row.lag_ms : (row.flags & CLUSTER_ROW_CONNECTED) != 0, is_lag);
+    }
+}
+
+static void put_cluster(struct json_writer *to, const struct reply_cluster *cluster)
+{
+    static const struct family links = {"weir_member_connected", "gauge",
+                                        "Whether this node has a link to the member."};
+    static const struct family lags = {"weir_member_lag_seconds", "gauge",
+                                       "Time for which this node has lacked events of the member."};
+    put_members(to, &links, cluster->members, false);
+    put_members(to, &lags, cluster->members, true);
+    put_gauge(to, "weir_leader_actor", cluster->leader,
+              "The leader of numbered events, or 0 if this node knows none.");
+    put_gauge(to, "weir_is_leader", cluster->leader != 0 && cluster->leader == cluster->actor,
+              "Whether this node is the leader of numbered events.");
+}
+
+// --- Subscriptions -----------------------------------------------------------------------------
+
+static const struct backlog_family {
+    struct family family;
+    size_t offset; // of the value in struct backlog
+} BACKLOG_FAMILIES[] = {
+    {{"weir_subscription_lag_events", "gauge", "Matching events that are not done."},
+     offsetof(struct backlog, lag_events)},
+    {{"weir_subscription_lag_exact", "gauge", "1 if the lag was counted to its end, otherwise 0."},
+     offsetof(struct backlog, lag_is_exact)},
+    {{"weir_subscription_lag_seconds", "gauge", "Age of the oldest event that is not done."},
+     offsetof(struct backlog, lag_ms)},
+    {{"weir_subscription_in_flight_events", "gauge", "Events that consumers are working on."},
+     offsetof(struct backlog, in_flight)},
+    {{"weir_subscription_consumers", "gauge", "Attached consumers."},
+     offsetof(struct backlog, consumers)},
+    {{"weir_subscription_acked_events_total", "counter", "Events that were acknowledged."},
+     offsetof(struct backlog, acked)},
+    {{"weir_subscription_redelivered_events_total", "counter", "Events that were delivered again."},
+     offsetof(struct backlog, redelivered)},
+    {{"weir_subscription_parked_events_total", "counter", "Events that were parked."},
+     offsetof(struct backlog, parked)},
+};
+
+static const struct backlogs *backlogs_of(const struct scrape *scrape)
+{
+    return scrape->backlogs.length > 0 ? (const void *)scrape->backlogs.data : NULL;
+}
+
+static void put_backlogs(struct json_writer *to, const struct backlog_family *column,
+                         const struct backlogs *backlogs)
+{
+    put_family(to, &column->family);
+    for (uint32_t i = 0; i < backlogs->count; i++) {
+        const struct backlog *backlog = &backlogs->items[i];
+        uint64_t value;
+        memcpy(&value, (const char *)backlog + column->offset, sizeof value);
+        json_write_format(to, "%s{subscription=", column->family.name);
+        put_label_value(to, bytes_of(backlog->name, backlog->name_length));
+        json_write(to, "}");
+        put_value(to, value, column->offset == offsetof(struct backlog, lag_ms));
+    }
+}
+
+// --- The route ---------------------------------------------------------------------------------
+
+// Parameters are ignored, because scrapers may add their own.
+int http_metrics(struct http *http, struct http_request *asked)
+{
+    if (!session_may_monitor(http->session)) {
+        return http_answer_problem(http, &HTTP_FORBIDDEN,
+                                   "this token has no right to read metrics: use one that was made "
+                                   "with weir access add NAME --monitor");
+    }
+    struct scrape *scrape = http->kept = calloc(1, sizeof *scrape);
+    if (scrape == NULL) {
+        return ERR_MEMORY;
+    }
+    const struct request request = {.kind = REQUEST_CLUSTER, .id = http->request_id};
+    int err = session_submit(http->session, &request, asked->now);
+    if (err != 0) {
+        return err;
+    }
+    scrape->replies_awaited = 2;
+    http->route_deadline = instant_add(asked->now, duration_ms(FIRST_LOOP_WAIT_MS));
+    return session_ask_backlogs(http->session, http->request_id);
+}
+
+void http_metrics_begin(struct http *http)
+{
+    const struct scrape *scrape = http->kept;
+    const struct backlogs *backlogs = backlogs_of(scrape);
+    struct node_metrics metrics;
+    struct reason why_not;
+    http->route_deadline = INSTANT_NEVER;
+    if (!http_begin(http, 200, "text/plain; version=0.0.4; charset=utf-8")) {
+        return;
+    }
+    metrics_read(http->config.service, &metrics);
+    struct json_writer to = http_piece(http);
+    put_identity(&to, &metrics.status);
+    put_gauge(&to, "weir_ready", readiness_to_produce(http->config.service, &why_not),
+              "Whether /readyz reports the node as ready.");
+    put_gauge(&to, "weir_first_loop_responsive", scrape->replies_awaited == 0,
+              "Whether the thread that runs the cluster answered this scrape in time.");
+    put_alarms(&to, metrics.status.alarms);
+    put_traffic(&to, &metrics);
+    put_storage(&to, &metrics);
+    put_process(&to, http->settings);
+    if (to.err == 0) {
+        to.err = buffer_append(to.out, buffer_bytes(&scrape->cluster));
+    }
+    if (backlogs != NULL) {
+        put_gauge(&to, "weir_subscriptions_omitted", backlogs->omitted_count,
+                  "Subscriptions that this node coordinates, but has no room to report.");
+    }
+    http_piece_end(http, &to);
+}
+
+// A node that stops or only reads refuses the requests. It still has its other metrics.
+void http_metrics_take(struct http *http, struct session_item *item)
+{
+    struct scrape *scrape = http->kept;
+    const struct reply *reply = &item->head;
+    struct json_writer to = {.out = &scrape->cluster};
+    assert(!http->has_begun && scrape->replies_awaited > 0);
+    if (reply->kind == REPLY_CLUSTER) {
+        put_cluster(&to, &reply->cluster_status);
+    } else if (reply->kind == REPLY_SUBSCRIPTIONS) {
+        to.err = buffer_append(&scrape->backlogs, reply->subscriptions.rows);
+    } else if (reply->error.code == WIRE_BUSY || reply->error.code == WIRE_DENIED) {
+        http_answer_error(http, reply->error.code, reply->error.text);
+        return;
+    }
+    if (to.err != 0) {
+        http_answer_error(http, WIRE_BUSY, bytes_of_text(TEXT_NO_MEMORY));
+    } else if (--scrape->replies_awaited == 0) {
+        http_metrics_begin(http);
+    }
+}
+
+bool http_metrics_make_more(struct http *http)
+{
+    struct scrape *scrape = http->kept;
+    const struct backlogs *backlogs = backlogs_of(scrape);
+    if (!http->has_begun) {
+        return false;
+    }
+    if (backlogs == NULL ||
+        scrape->family_next == sizeof BACKLOG_FAMILIES / sizeof *BACKLOG_FAMILIES) {
+        http_end(http);
+        return true;
+    }
+    struct json_writer to = http_piece(http);
+    put_backlogs(&to, &BACKLOG_FAMILIES[scrape->family_next++], backlogs);
+    http_piece_end(http, &to);
+    return true;
+}
+
+void http_metrics_end(struct http *http)
+{
+    struct scrape *scrape = http->kept;
+    if (scrape != NULL) {
+        buffer_deinit(&scrape->cluster);
+        buffer_deinit(&scrape->backlogs);
+        free(scrape);
+        http->kept = NULL;
+    }
+}

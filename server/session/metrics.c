@@ -1,0 +1,64 @@
+// Each loop counts in its own memory, and a scrape adds up all loops. Nothing is computed for
+// metrics until somebody asks.
+
+#include "server/session/metrics.h"
+
+#include "server/session/letter.h"
+#include "server/session/node.h"
+#include "server/session/service_state.h"
+#include "server/session/session.h"
+#include "server/session/status.h"
+
+static void add_loop(struct node_metrics *sums, const struct loop_metrics *loop)
+{
+    for (unsigned i = 0; i < PROTOCOLS_COUNT; i++) {
+        sums->connections[i] += counter_read(&loop->traffic[i].connections);
+        sums->events_received[i] += counter_read(&loop->traffic[i].events_received);
+        sums->events_sent[i] += counter_read(&loop->traffic[i].events_sent);
+        sums->bytes_received[i] += counter_read(&loop->traffic[i].bytes_received);
+        sums->bytes_sent[i] += counter_read(&loop->traffic[i].bytes_sent);
+    }
+    sums->conflicts += counter_read(&loop->conflicts);
+    latency_add(&sums->plain_produces, &loop->plain_produces);
+    latency_add(&sums->numbered_produces, &loop->numbered_produces);
+}
+
+void metrics_read(struct service *service, struct node_metrics *metrics_out)
+{
+    const struct node *node = service->node;
+    struct store_status store;
+    store_status(node->store, &store);
+    *metrics_out = (struct node_metrics){
+        .syncs = store.syncs,
+        .commit_ms = store_commit_ms(node->store),
+        .disk_reserve_bytes = store.reserve_bytes,
+        .swept_events = store.swept_events,
+        .swept_bytes = store.swept_bytes,
+    };
+    for (uint32_t i = 0; i < node->services_max; i++) {
+        add_loop(metrics_out, &node->counters[i].metrics);
+    }
+    status_fill(service, true, &metrics_out->status);
+}
+
+int session_ask_backlogs(struct session *session, uint64_t id)
+{
+    const struct request request = {
+        .kind = REQUEST_SUBSCRIPTIONS, .id = id, .subscriptions.which = SUBSCRIPTIONS_LIST};
+    struct letter *letter = letter_of(LETTER_ASK, &request);
+    if (!letter || session_admit(session)) {
+        letter_free(letter);
+        return ERR_MEMORY;
+    }
+    letter->service = session->service;
+    letter->session = session;
+    letter->until = INSTANT_NEVER;
+    letter->wants_backlogs = true;
+    if (letter_send(session->service->node, letter)) {
+        session_launched(session);
+        return 0;
+    }
+    letter_free(letter);
+    session_answer_error(session, id, WIRE_REFUSED, "this node coordinates no subscriptions");
+    return 0;
+}

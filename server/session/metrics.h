@@ -1,0 +1,77 @@
+// The numbers that a node keeps for monitoring (docs/monitoring.md).
+#pragma once
+
+#include "proto/base/latency.h"
+#include "proto/model/subscription_event.h"
+#include "server/session/service.h"
+
+struct queued_produce;
+
+// The counters of one loop. Only that loop writes them.
+struct loop_metrics {
+    struct {
+        atomic_uint_fast64_t connections;
+        atomic_uint_fast64_t events_received;
+        atomic_uint_fast64_t events_sent;
+        atomic_uint_fast64_t bytes_received;
+        atomic_uint_fast64_t bytes_sent;
+    } traffic[PROTOCOLS_COUNT];
+    atomic_uint_fast64_t conflicts;
+    struct latency_recorder plain_produces;
+    struct latency_recorder numbered_produces;
+};
+
+// The sums of all loops, and the numbers of the log that a status does not have.
+struct node_metrics {
+    uint64_t connections[PROTOCOLS_COUNT];
+    uint64_t events_received[PROTOCOLS_COUNT];
+    uint64_t events_sent[PROTOCOLS_COUNT];
+    uint64_t bytes_received[PROTOCOLS_COUNT];
+    uint64_t bytes_sent[PROTOCOLS_COUNT];
+    uint64_t conflicts;
+    struct latency_totals plain_produces;
+    struct latency_totals numbered_produces;
+    struct latency_totals syncs;
+    uint64_t commit_ms; // the duration of the running commit so far, or 0
+    uint64_t disk_reserve_bytes;
+    uint64_t swept_events;
+    uint64_t swept_bytes;
+    struct reply_status status; // its views are valid until the next status of this loop
+};
+
+// Needs no other loop. The caller checks session_may_monitor.
+void metrics_read(struct service *service, struct node_metrics *metrics_out);
+
+// Counts the events of whole chunks or slices in a block as sent.
+void metrics_count_sent(struct service *service, enum protocol protocol, const struct block *block,
+                        size_t offset, size_t length);
+
+// Counts a produce that has got its result, and the events that it has stored.
+void metrics_count_produce(const struct queued_produce *queued, uint32_t events_stored);
+
+enum { BACKLOGS_MAX = 1000 }; // a node reports at most this many subscriptions
+
+// A durable subscription that this node coordinates.
+struct backlog {
+    uint64_t lag_events;
+    uint64_t lag_is_exact; // 1, or 0 if the lag may be higher
+    uint64_t lag_ms;
+    uint64_t in_flight;
+    uint64_t consumers;
+    uint64_t acked;
+    uint64_t redelivered;
+    uint64_t parked;
+    uint32_t name_length;
+    char name[SUBSCRIPTION_NAME_BYTES_MAX];
+};
+
+// The answer to session_ask_backlogs. It never leaves the process.
+struct backlogs {
+    uint32_t omitted_count; // subscriptions beyond BACKLOGS_MAX
+    uint32_t count;
+    struct backlog items[];
+};
+
+// Asks the first loop for the backlogs. The reply is an error, or REPLY_SUBSCRIPTIONS with a struct
+// backlogs in place of its rows. The caller checks session_may_monitor. ERR_MEMORY.
+int session_ask_backlogs(struct session *session, uint64_t id) MUST_CHECK;
