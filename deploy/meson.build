@@ -23,6 +23,7 @@ install_data(
   install_mode: 'rwxr-xr-x',
   install_tag: 'runtime',
 )
+install_subdir('monitoring', install_dir: get_option('datadir') / 'weir', install_tag: 'runtime')
 # Only root's installation has units that systemd uses.
 meson.add_install_script(
   'sh',

@@ -1,0 +1,89 @@
+# Alert rules for Prometheus. They expect one job for each cluster, with a name that begins with
+# "weir". docs/monitoring.md describes the metrics, and docs/alarms.md the alarms.
+groups:
+  - name: weir-nodes
+    rules:
+      - alert: WeirNodeDown
+        expr: up{job=~"weir.*"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer scrapes"
+          description: Check that the node runs, and that the token of Prometheus is still valid.
+
+      - alert: WeirAlarm
+        expr: weir_alarms > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has the alarm {{ $labels.code }}"
+          description: Run `weir status` against the node to see the cause and the remedy.
+
+      - alert: WeirNodeNotReady
+        expr: weir_ready == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not accept events"
+          description: GET /readyz and `weir cluster status` on the node say why.
+
+      - alert: WeirNodeStuck
+        expr: weir_first_loop_responsive == 0 or weir_commit_running_seconds > 10
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is stuck"
+          description: Check the node's disk and processor. Restart the node if they are healthy.
+
+      - alert: WeirMemberLagging
+        expr: weir_member_lag_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is behind actor {{ $labels.member }}"
+          description: Check the links with `weir cluster status`, and the disk of this node.
+
+      - alert: WeirSyncsSlow
+        expr: histogram_quantile(0.99, rate(weir_sync_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "the disk of {{ $labels.instance }} takes over half a second to sync"
+          description: Every produce waits for a sync. Find the other load on the disk, or replace it.
+
+      - alert: WeirDiskFilling
+        expr: >-
+          predict_linear(weir_disk_free_bytes[1h], 6 * 3600) < weir_disk_reserve_bytes
+          or weir_disk_free_bytes < 2 * weir_disk_reserve_bytes
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the disk of {{ $labels.instance }} is nearly full, or will be in 6 hours"
+          description: Enlarge the disk, or remove events with `weir retention set` or `weir rm`.
+
+  - name: weir-subscriptions
+    rules:
+      - alert: WeirSubscriptionLagging
+        expr: max by (job, subscription) (weir_subscription_lag_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the subscription {{ $labels.subscription }} is over 15 minutes behind"
+          description: >-
+            `weir subscriptions show` lists its consumers. Start more of them, or delete the
+            subscription if nobody needs it.
+
+      - alert: WeirEventsParked
+        expr: sum by (job, subscription) (increase(weir_subscription_parked_events_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "the subscription {{ $labels.subscription }} has parked events in the last hour"
+          description: Fix the consumer, then run `weir subscriptions replay`.
+
+      - alert: WeirSubscriptionsOmitted
+        expr: weir_subscriptions_omitted > 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} has no metrics for {{ $value }} subscriptions"
+          description: A node reports at most 1,000 subscriptions. Delete those that nobody needs.
