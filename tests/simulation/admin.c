@@ -18,6 +18,7 @@ struct order {
     unsigned machine;
     uint64_t first; // LOST
     uint64_t last;
+    bool is_forced; // RETIRE
 };
 
 struct admin {
@@ -71,6 +72,7 @@ static void take_reply(struct admin *admin, const struct reply *reply)
     is_done |= is_rescued(admin, order);
     // A node that never became a member has nothing that could be retired.
     is_done |= admin->world->is_calm && strstr(admin->answer, "no member has actor") != NULL;
+    is_done |= order->machine != UINT32_MAX && strstr(admin->answer, "no event in that range");
     take_first(admin, is_done);
     network_close(&admin->endpoint);
     schedule_set(&admin->world->schedule, &admin->next, world_after_ms(admin->world, PAUSE_MS));
@@ -159,7 +161,7 @@ static void on_next(struct happening *happening)
         request.cluster.actor = order->actor;
         request.cluster.first = order->first;
         request.cluster.last = order->last;
-        request.cluster.is_forced = needs_force(admin, order);
+        request.cluster.is_forced = order->is_forced || needs_force(admin, order);
         memory_must(request_encode(&request, &out));
         network_write(&admin->endpoint, buffer_bytes(&out));
         buffer_deinit(&out);
@@ -202,11 +204,18 @@ void admin_order(struct admin *admin, enum cluster_request_kind which, uint16_t 
     put(admin, (struct order){.which = which, .actor = actor, .machine = machine});
 }
 
-void admin_order_lost(struct admin *admin, uint16_t actor, uint64_t first, uint64_t last)
+void admin_order_forced(struct admin *admin, uint16_t actor, unsigned machine)
+{
+    put(admin, (struct order){
+                   .which = CLUSTER_RETIRE, .actor = actor, .machine = machine, .is_forced = true});
+}
+
+void admin_order_lost(struct admin *admin, uint16_t actor, uint64_t first, uint64_t last,
+                      unsigned machine)
 {
     put(admin, (struct order){.which = CLUSTER_LOST,
                               .actor = actor,
-                              .machine = UINT32_MAX,
+                              .machine = machine,
                               .first = first,
                               .last = last});
 }

@@ -15,16 +15,32 @@ static bool is_excused(const struct world *world, const struct history_produce *
     return world->machines[produce->machine]->disk_life > 0 && produce->nodes_durable <= lost;
 }
 
+// Removed events after a seal are not stored again, so a produce there ends with its last survivor.
+static uint32_t count_due(const struct history *history, const struct history_produce *produce)
+{
+    uint32_t count = produce->count;
+    if (produce->state != PRODUCE_ACKED || produce->told.actor >= history->strands_count) {
+        return count;
+    }
+    const struct history_strand *strand = history->strands[produce->told.actor];
+    while (strand && strand->is_sealed && produce->told.counter > strand->seal && count > 0 &&
+           produce_is_removed_at(produce, count - 1)) {
+        count--;
+    }
+    return count;
+}
+
 void check_durability(struct world *world)
 {
     const struct history *history = &world->history;
     for (uint32_t i = 0; i < history->produces_count; i++) {
         const struct history_produce *produce = &history->produces[i];
-        struct event_id told = {.counter = produce->told.counter + produce->count - 1,
+        uint32_t count = count_due(history, produce);
+        struct event_id told = {.counter = produce->told.counter + count - 1,
                                 .actor = produce->told.actor};
         struct event_id last = history_id_now(history, told);
         // check_numbered.c judges the produces that went through a leader.
-        bool is_due = produce->state == PRODUCE_ACKED && !produce->is_judged;
+        bool is_due = produce->state == PRODUCE_ACKED && !produce->is_judged && count > 0;
         for (unsigned m = 0; m < world->machines_count && is_due; m++) {
             const struct machine *machine = world->machines[m];
             bool is_held = produce->is_on_branch || branch_lacks(machine, last) || // check_rescue.c

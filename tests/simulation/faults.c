@@ -347,6 +347,34 @@ static void on_end_poison(struct happening *happening)
     end_poison(container_of(happening, struct faults, end_poison));
 }
 
+// A start after a crash takes a missing chunk for a lost write-ahead log, and cuts off the rest of
+// its strand. That loses nothing only if the strand's owner has a sound copy. The node then relies
+// on its clock.
+static bool may_vanish(const struct machine *machine, uint16_t actor)
+{
+    const struct options *options = &machine->world->options;
+    bool has_sound_owner = options->scenario != SCENARIO_LOST && actor != machine->identity.actor;
+    return options->vanishing &&
+           (!options_have_crashes(options) || (has_sound_owner && !options->wrong_clock));
+}
+
+void faults_damage_chunk(struct machine *machine, struct event_id first)
+{
+    struct world *world = machine->world;
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key(first, key);
+    machine->is_rotten = true;
+    if (may_vanish(machine, first.actor) && world_chance(world, 40)) {
+        world_trace(world, "vanished", machine->index, first.actor, first.counter);
+        world_note(world, RARE_CHUNK_VANISHED);
+        disk_medium_remove(machine->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key));
+        return;
+    }
+    world_trace(world, "damage", machine->index, first.actor, first.counter);
+    disk_medium_flip(machine->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key),
+                     (size_t)random_below(&world->random, 640));
+}
+
 // A bit of a chunk flips, of which another machine has a copy. Often it is the last of its strand,
 // which nothing behind it vouches for.
 static void fault_damage(struct faults *faults)
@@ -367,13 +395,7 @@ static void fault_damage(struct faults *faults)
         uint32_t chunk =
             world_chance(world, 30) ? held - 1 : (uint32_t)random_below(&world->random, held);
         struct event_id id = {.counter = strand->chunks[chunk].first, .actor = actor};
-        uint64_t first = check_find_chunk(machine, id).counter;
-        uint8_t key[EVENT_ID_KEY_LENGTH];
-        event_id_encode_key((struct event_id){.counter = first, .actor = actor}, key);
-        world_trace(world, "damage", index, actor, first);
-        machine->is_rotten = true;
-        disk_medium_flip(machine->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key),
-                         (size_t)random_below(&world->random, 640));
+        faults_damage_chunk(machine, check_find_chunk(machine, id));
     }
 }
 
@@ -421,7 +443,7 @@ static void on_next(struct happening *happening)
         pause_ms = 7000; // nothing else meanwhile
     } else if (options->poison && kind >= 90 && kind < 94 && fault_poison(faults)) {
         pause_ms = 5000;
-    } else if (options->damage && kind >= 86) {
+    } else if (options->damage && options->scenario != SCENARIO_LOST && kind >= 86) {
         fault_damage(faults);
     } else if (options->hostile && kind >= 94) {
         hostile_connect(faults->hostile);

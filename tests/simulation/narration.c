@@ -48,6 +48,7 @@ static const struct sentence SENTENCES[] = {
     {"disk full", CLUSTER, "the disk of $am is full"},
     {"disk has room", CLUSTER, "the disk of $am has room again"},
     {"damage", CLUSTER, "a bit flips on the disk of $am, in the chunk $cn of actor $bn"},
+    {"vanished", CLUSTER, "the chunk $cn of actor $bn vanishes from the disk of $am"},
     {"wiped", CLUSTER, "the disk of $am is lost, and with it actor $bn"},
     {"backup", CLUSTER, "the disks of $am are copied"},
     {"restored", CLUSTER, "the disks of $am are put back to the copy"},

@@ -203,7 +203,9 @@ static bool take_hollow(struct machine *machine, uint16_t actor)
     disk_iterator_close(strands);
     while (is_hollow && *held < strand->chunks_count &&
            strand->chunks[*held].last <= place.record.last) {
-        history_lose_chunk(strand, *held);
+        if (!strand->chunks[*held].is_lost) { // otherwise the removal book has it
+            history_lose_chunk(strand, *held);
+        }
         (*held)++;
     }
     return is_hollow;
@@ -265,7 +267,8 @@ static void check_complete(struct machine *machine)
                             "m%u says that it holds actor %u up to %" PRIu64
                             ", its log ends at %" PRIu64,
                             machine->index, actor, vector->entries[i].counter, end);
-        } else if (held > 0 && !strand->chunks[held - 1].is_complete) {
+        } else if (held > 0 && !strand->chunks[held - 1].is_complete &&
+                   !strand->chunks[held - 1].is_lost) {
             world_violation(machine->world, "subscription",
                             "m%u shows half a produce of actor %u, up to %" PRIu64, machine->index,
                             actor, end);
@@ -355,6 +358,21 @@ static void take_unseen(struct machine *machine, uint16_t actor)
     disk_iterator_close(strands);
 }
 
+// A node whose seal lies inside an empty range cuts off all of that range, and pulls it again.
+static uint64_t pass_empty_to_seal(const struct history_strand *strand, uint64_t counter)
+{
+    for (uint32_t i = history_event_above(strand, counter);
+         strand->is_sealed && i < strand->events_count && counter < strand->seal; i++) {
+        const struct history_event *event = &strand->events[i];
+        if (event->removed_ns == 0 && event->kind != KIND_CHECKPOINT &&
+            event->kind != KIND_REMOVAL) {
+            break;
+        }
+        counter = event->counter;
+    }
+    return counter;
+}
+
 // What was published before a crash is still there.
 static void check_recovered(struct machine *machine, uint16_t actor)
 {
@@ -364,7 +382,7 @@ static void check_recovered(struct machine *machine, uint16_t actor)
     uint64_t published = *held > 0 ? strand->chunks[*held - 1].last : 0;
     uint64_t found = version_vector_get(&machine->store->published.vector, actor);
     if (found < published && !machine->may_have_lost && !machine->is_rotten &&
-        !history_lives_on(strand, found, published)) {
+        !history_lives_on(strand, pass_empty_to_seal(strand, found), published)) {
         world_violation(world, "durability",
                         "event %" PRIu64 ".%u was on the disk of m%u, which after a crash holds "
                         "that actor's events up to %" PRIu64,

@@ -213,6 +213,31 @@ static void choose_forgetting(struct options *options)
     options->short_reads = chance(&random, 50) && !options->is_heavy;
 }
 
+// The scenarios that part the network need it for themselves.
+static void choose_losses(struct options *options)
+{
+    struct random random;
+    random_init(&random, options->seed ^ 0x1055e5ULL);
+    options->vanishing = true;
+    if (options->scenario != SCENARIO_NONE || options->upgrades ||
+        !chance(&random, options->nodes >= 3 ? 40 : 20)) {
+        return;
+    }
+    uint64_t kinds = options->nodes >= 3 && chance(&random, 75) ? 2 : 0;
+    options->scenario = kinds ? SCENARIO_FORCED + random_below(&random, kinds) : SCENARIO_LOST;
+    options->damage = options->scenario == SCENARIO_LOST;
+    options->wiped_disks = options->old_disks = options->cloned_disks = options->poison = false;
+    options->leaves = options->ambushes = options->is_heavy = false;
+    options->faults_ms = 15000;
+    if (options->scenario != SCENARIO_LOST) {
+        options->partitions = options->slow_paths = options->slow_clients = false;
+        options->producers = options->nodes;
+    } else if (options->nodes == 1 || chance(&random, 40)) {
+        // After a crash, a single node with a damaged chunk refuses to start.
+        options->crashes = options->disk_faults = options->clean_stops = false;
+    }
+}
+
 // The faults are those of a mixed run, with more damage and restores. The load is lower, and the
 // run is shorter unless its scenario needs the time.
 static void choose_short(struct options *options)
@@ -297,6 +322,10 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
     }
     if (!options->is_large && kind != RUN_PLAIN) {
         choose_numbered(options);
+    }
+    // The quick suite pins none of these mixed seeds.
+    if (!options->is_large && (kind == RUN_FORGETTING || (kind == RUN_MIXED && seed % 100 >= 60))) {
+        choose_losses(options);
     }
     if (!options->is_large && (kind == RUN_FORGETTING || (kind == RUN_MIXED && seed % 5 == 4))) {
         choose_forgetting(options);

@@ -20,6 +20,10 @@ enum scenario_kind {
     SCENARIO_REPLACE, // one, in the place of a member whose disk is lost
     SCENARIO_ANEW,    // one, as a new cluster, when all disks are lost
     SCENARIO_TRIAL,   // one, as a cluster of its own beside the one that lives
+    SCENARIO_LOST,    // every copy of a chunk is damaged, and given up (lost_range.h)
+    // Events lie after the seal of a retired member (sealed_off.h):
+    SCENARIO_FORCED, // at members that were absent
+    SCENARIO_AHEAD,  // in a backup
     SCENARIO_VOTING, // a short run with numbered clients, whose faults aim at the voters (ambush.h)
     SCENARIOS,
 };
@@ -83,9 +87,10 @@ struct options {
     bool old_disks;
     bool cloned_disks;
     bool hostile;
-    bool poison;   // a machine's clock goes wild
-    bool damage;   // chunks rot on one disk
-    bool is_heavy; // much data: credit is used up
+    bool poison;    // a machine's clock goes wild
+    bool damage;    // chunks rot on one disk
+    bool vanishing; // some of these chunks vanish
+    bool is_heavy;  // much data: credit is used up
     // what else happens (upkeep.h)
     bool clean_stops;
     bool full_disks;
@@ -101,5 +106,11 @@ struct options {
     bool wrong_clock; // the clock of the last machine, and of no other
     struct story story;
 };
+
+// A clean stop that takes too long also ends as a crash.
+static inline bool options_have_crashes(const struct options *options)
+{
+    return options->crashes || options->disk_faults || options->clean_stops;
+}
 
 void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind);

@@ -75,6 +75,19 @@ static void judge_last_start(const struct question *question, const struct versi
     }
 }
 
+// An empty range has only its first timestamp. So if a clock went back, a node that received the
+// range may begin at the next event that reaches the time.
+static uint32_t first_due(const struct request_start *asked, const struct history_strand *strand,
+                          uint32_t first)
+{
+    while (asked->kind == START_AT_TIME && first < strand->events_count &&
+           (strand->events[first].removed_ns > 0 ||
+            strand->events[first].timestamp_ms < asked->time_ms)) {
+        first++;
+    }
+    return first;
+}
+
 static void judge_start(const struct question *question, const struct version_vector *start,
                         const struct version_vector *now)
 {
@@ -96,7 +109,8 @@ static void judge_start(const struct question *question, const struct version_ve
         } else if (strand) {
             uint32_t first = start_first(&asked, &question->start, strand, (uint16_t)actor);
             judge_strand(question, strand, (uint16_t)actor,
-                         version_vector_get(start, (uint16_t)actor), first, first);
+                         version_vector_get(start, (uint16_t)actor), first,
+                         first_due(&asked, strand, first));
         }
     }
 }

@@ -39,6 +39,12 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_KEEPER_CLOCK_AHEAD] = "a keeper whose clock is ahead removes events",
     [RARE_BACKUP_WITH_HOLES] = "a backup has holes",
     [RARE_FULL_DISK_FREED] = "a full node frees itself",
+    [RARE_CHUNK_VANISHED] = "a chunk vanishes from a disk",
+    [RARE_RANGE_GIVEN_UP] = "every copy of a chunk is damaged, and given up",
+    [RARE_LOST_RANGE_RECEIVED] = "a node lacks such a chunk, and must pass its range",
+    [RARE_FORCED_LEFTOVERS] = "a forced retirement leaves events after a seal",
+    [RARE_BACKUP_AHEAD] = "a backup is ahead of its cluster",
+    [RARE_LEFTOVER_REMOVED] = "an event after a seal is removed, and not stored again",
 };
 
 void rare_counts_add(struct rare_counts *counts, uint64_t seen)

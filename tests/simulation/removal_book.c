@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "proto/model/glob.h"
+#include "proto/model/member_event.h"
 #include "proto/model/subscription_event.h"
 #include "proto/model/ttl.h"
 #include "storage/gone_records.h"
@@ -125,6 +126,15 @@ static void mark_events(struct world *world, const struct known_removal *known,
     }
 }
 
+static void add_removal(struct removal_book *book, const struct machine *writer,
+                        struct known_removal known)
+{
+    mark_events(book->world, &known, writer);
+    book->removals = memory_grow(book->removals, &book->removals_capacity, book->removals_count + 1,
+                                 sizeof known);
+    book->removals[book->removals_count++] = known;
+}
+
 static void take_removal(struct removal_book *book, const struct machine *writer,
                          struct known_removal known, struct bytes data)
 {
@@ -134,10 +144,28 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     known.at_ns = book->world->schedule.now.ns;
     world_trace(book->world, "removal", known.id.actor, known.id.counter, known.names);
     removal_check_cause(book, writer, &known);
-    mark_events(book->world, &known, writer);
-    book->removals = memory_grow(book->removals, &book->removals_capacity, book->removals_count + 1,
-                                 sizeof known);
-    book->removals[book->removals_count++] = known;
+    add_removal(book, writer, known);
+}
+
+// A range that is given up counts as a removal of all names, so readers need a notice to pass it.
+// The series book judges the losses of a series.
+static void take_loss(struct removal_book *book, const struct machine *writer, struct event_id id,
+                      struct bytes data)
+{
+    struct member_event member;
+    memory_must(member_event_decode(data, &member));
+    struct history_strand *strand = history_strand(&book->world->history, member.actor);
+    if (member.kind != MEMBER_LOST || strand->is_series) {
+        return;
+    }
+    struct known_removal known = {
+        .id = id, .names = UINT32_MAX, .is_loss = true, .at_ns = book->world->schedule.now.ns};
+    memory_must(position_add(&known.removal.position, member.actor, member.first, member.last));
+    for (uint32_t i = 0; i < strand->chunks_count; i++) {
+        struct history_chunk *chunk = &strand->chunks[i];
+        chunk->is_lost |= chunk->first >= member.first && chunk->last <= member.last;
+    }
+    add_removal(book, writer, known);
 }
 
 static void take_policy(struct removal_book *book, struct event_id id, uint32_t chunk,
@@ -203,6 +231,8 @@ void removal_book_take(struct removal_book *book, const struct machine *writer,
     } else if (bytes_equal(event->name, bytes_of_text(RETENTION_NAMESPACE))) {
         take_policy(book, id, strand->is_branch ? UINT32_MAX : strand->chunks_count - 1,
                     event->data);
+    } else if (bytes_equal(event->name, bytes_of_text(MEMBERS_NAMESPACE))) {
+        take_loss(book, writer, id, event->data);
     } else if (added->name != NAME_SYSTEM && added->was.actor != 0) {
         check_reissued(writer, added);
     }
@@ -263,6 +293,18 @@ void removal_book_hold(struct removal_book *book, const struct machine *machine,
         } else if ((gone >> i & 1) && event->name != NAME_SYSTEM &&
                    !removal_book_find_held(machine, actor, event, INT64_MAX)) {
             book->hole = (struct event_id){.counter = event->counter, .actor = actor};
+        }
+    }
+}
+
+void removal_book_hold_lost(struct removal_book *book, const struct machine *machine,
+                            uint16_t actor, uint64_t last)
+{
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        struct known_removal *known = &book->removals[i];
+        if (known->is_loss && known->held_ns[machine->index] == 0 &&
+            position_is_done(&known->removal.position, (struct event_id){last, actor})) {
+            known->held_ns[machine->index] = book->world->schedule.now.ns;
         }
     }
 }

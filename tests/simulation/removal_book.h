@@ -17,6 +17,7 @@ struct known_removal {
     struct removal removal; // without its names
     uint32_t names;         // a bit for each of HISTORY_NAMES; NAME_SYSTEM stands for parked events
     bool is_on_branch;
+    bool is_loss; // the operator has given up a range
     int64_t at_ns;
     int64_t held_ns[HOSTS_WITH_PATHS_MAX]; // by machine; 0 if it does not hold the removal
 };
@@ -55,6 +56,10 @@ void removal_book_take(struct removal_book *book, const struct machine *writer,
 void removal_book_hold(struct removal_book *book, const struct machine *machine,
                        const struct history_strand *strand, uint16_t actor, uint32_t chunk,
                        uint64_t gone);
+
+// Notes that the machine's log has given up the range that ends with this counter.
+void removal_book_hold_lost(struct removal_book *book, const struct machine *machine,
+                            uint16_t actor, uint64_t last);
 
 // Checks that the events in `gone` may be missing from the machine's copy of a chunk.
 void removal_book_check_holes(const struct machine *machine, const struct history_strand *strand,

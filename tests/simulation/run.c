@@ -18,6 +18,7 @@
 #include "tests/simulation/consumer.h"
 #include "tests/simulation/faults.h"
 #include "tests/simulation/ledger.h"
+#include "tests/simulation/lost_range.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/narration.h"
@@ -28,6 +29,7 @@
 #include "tests/simulation/remover.h"
 #include "tests/simulation/restores.h"
 #include "tests/simulation/scenario.h"
+#include "tests/simulation/sealed_off.h"
 #include "tests/simulation/tokens.h"
 #include "tests/simulation/upgrade.h"
 #include "tests/simulation/upkeep.h"
@@ -105,7 +107,7 @@ static bool is_operated(struct world *world)
     for (unsigned i = 0; i < world->machines_count; i++) {
         is_anybody_leaving |= world->machines[i]->is_leaving;
     }
-    return admin_is_idle(world->admin) && !is_anybody_leaving;
+    return admin_is_idle(world->admin) && !is_anybody_leaving && !world->is_recovering;
 }
 
 // What the operator must do for the cluster is done.
@@ -130,7 +132,7 @@ static void give_up_tails(struct world *world)
         const struct history_strand *strand = history_strand(&world->history, member.actor);
         if (member.state == MEMBER_GONE && member.held < member.seal && strand->is_lossy) {
             world_trace(world, "lost", member.actor, member.held + 1, member.seal);
-            admin_order_lost(world->admin, member.actor, member.held + 1, member.seal);
+            admin_order_lost(world->admin, member.actor, member.held + 1, member.seal, UINT32_MAX);
         }
     }
 }
@@ -295,6 +297,8 @@ static void run_course(struct world *world, struct run_result *result)
     struct scenario *scenario = scenario_new(world);
     struct pauses *pauses = pauses_new(world);
     struct restores *restores = restores_new(world);
+    struct lost_range *lost_range = lost_range_new(world);
+    struct sealed_off *sealed_off = sealed_off_new(world);
     int64_t founding_ms = world->options.scenario == SCENARIO_VOTING ? 1000 : FOUNDING_MS;
     start_all(world);
     if (world_pass(world, world_between(world, 0, founding_ms))) {
@@ -304,6 +308,8 @@ static void run_course(struct world *world, struct run_result *result)
         upkeep_start(world->upkeep);
         pauses_start(pauses);
         restores_start(restores);
+        lost_range_start(lost_range);
+        sealed_off_start(sealed_off);
         ambush_start(world->ambush);
         remover_start(world->remover);
         run_faults(world, faults);
@@ -327,6 +333,8 @@ static void run_course(struct world *world, struct run_result *result)
     scenario_free(scenario);
     pauses_free(pauses);
     restores_free(restores);
+    lost_range_free(lost_range);
+    sealed_off_free(sealed_off);
     faults_free(faults);
 }
 

@@ -59,7 +59,7 @@ static bool is_well(const struct machine *machine)
            joining_is_member(machine->service->cluster->replica);
 }
 
-static bool are_all_well(const struct world *world)
+bool scenario_are_all_well(const struct world *world)
 {
     bool are_well = admin_is_idle(world->admin);
     for (unsigned i = 0; i < world->machines_count; i++) {
@@ -89,7 +89,7 @@ static bool choose_two(struct scenario *scenario)
     unsigned other = (victim + 1 + (unsigned)random_below(&world->random, count - 1)) % count;
     scenario->victim = world->machines[victim];
     scenario->other = world->machines[other];
-    return are_all_well(world) && scenario->victim->disk_life == 0;
+    return scenario_are_all_well(world) && scenario->victim->disk_life == 0;
 }
 
 static void block(struct world *world, unsigned from, unsigned to, bool is_blocked)
@@ -107,7 +107,7 @@ static void isolate(struct world *world, const struct machine *machine)
     network_paths_changed(&world->network);
 }
 
-static void mend(struct world *world)
+void scenario_mend_paths(struct world *world)
 {
     for (unsigned a = 0; a < world->machines_count; a++) {
         for (unsigned b = 0; b < world->machines_count; b++) {
@@ -142,7 +142,7 @@ static void alone_end(struct scenario *scenario)
                         " some seconds after a crash",
                         victim->index, scenario->frontier, frontier_of(victim));
     }
-    mend(scenario->world);
+    scenario_mend_paths(scenario->world);
     next_step(scenario, alone_begin, 1500);
 }
 
@@ -218,7 +218,7 @@ static void alone_watch(struct scenario *scenario)
 static void alone_leap(struct scenario *scenario)
 {
     struct world *world = scenario->world;
-    if (!are_all_well(world)) {
+    if (!scenario_are_all_well(world)) {
         next_step(scenario, alone_begin, 300);
         return;
     }
@@ -250,7 +250,7 @@ static void lie_begin(struct scenario *scenario);
 
 static void lie_end(struct scenario *scenario)
 {
-    mend(scenario->world);
+    scenario_mend_paths(scenario->world);
     next_step(scenario, lie_begin, 2000);
 }
 
@@ -274,7 +274,7 @@ static void lie_back(struct scenario *scenario)
 {
     struct world *world = scenario->world;
     struct machine *victim = scenario->victim;
-    if (instant_reached(scenario->until, world->schedule.now) || !are_all_well(world)) {
+    if (instant_reached(scenario->until, world->schedule.now) || !scenario_are_all_well(world)) {
         snapshot_free(scenario->snapshot);
         scenario->snapshot = NULL;
         lie_end(scenario);
@@ -357,7 +357,7 @@ static void fork_meet(struct scenario *scenario)
     struct world *world = scenario->world;
     struct machine *victim = scenario->victim;
     int64_t rescue_ms = MEET_MS;
-    mend(world);
+    scenario_mend_paths(world);
     world_trace(world, "meet", victim->index, victim->branch_actor, victim->branch != NULL);
     if (victim->branch) {
         rescue_ms = world_between(world, KNOWN_MS, MEET_MS);
@@ -396,7 +396,7 @@ static void fork_back(struct scenario *scenario)
     struct snapshot *snapshot = scenario->snapshot;
     uint16_t actor = victim->identity.actor;
     uint32_t held = actor < snapshot->held_count ? snapshot->held[actor] : 0;
-    if (instant_reached(scenario->until, world->schedule.now) || !are_all_well(world) ||
+    if (instant_reached(scenario->until, world->schedule.now) || !scenario_are_all_well(world) ||
         snapshot->identity.actor != actor) {
         snapshot_free(snapshot);
         scenario->snapshot = NULL;
@@ -452,7 +452,7 @@ static void retire_begin(struct scenario *scenario);
 
 static void retire_end(struct scenario *scenario)
 {
-    mend(scenario->world);
+    scenario_mend_paths(scenario->world);
     next_step(scenario, retire_begin, 2000);
 }
 
@@ -500,7 +500,7 @@ static void give_up_wiped_tails(struct world *world, const struct machine *machi
         uint64_t held = machines_hold(world, member.actor);
         if (held < member.seal) {
             world_trace(world, "lost", member.actor, held + 1, member.seal);
-            admin_order_lost(world->admin, member.actor, held + 1, member.seal);
+            admin_order_lost(world->admin, member.actor, held + 1, member.seal, UINT32_MAX);
         }
     }
 }
@@ -530,7 +530,7 @@ static void retire_passed(struct scenario *scenario)
 
 static void retire_without(struct scenario *scenario)
 {
-    mend(scenario->world);
+    scenario_mend_paths(scenario->world);
     next_step(scenario, retire_passed, SEALED_MS);
 }
 
@@ -554,7 +554,7 @@ static void retire_order(struct scenario *scenario)
 {
     struct world *world = scenario->world;
     struct machine *victim = scenario->victim;
-    if (!are_all_well(world)) {
+    if (!scenario_are_all_well(world)) {
         retire_end(scenario);
         return;
     }
@@ -634,7 +634,7 @@ static void mesh_judge(struct scenario *scenario)
             }
         }
     }
-    mend(world);
+    scenario_mend_paths(world);
     next_step(scenario, mesh_begin, 1500);
 }
 
@@ -655,7 +655,7 @@ static void mesh_note(struct scenario *scenario)
     for (unsigned i = 0; i < count; i++) {
         version_vector_deinit(&scenario->targets[i]);
     }
-    if (!are_all_well(world)) {
+    if (!scenario_are_all_well(world)) {
         mesh_judge(scenario);
         return;
     }
@@ -677,7 +677,7 @@ static void mesh_note(struct scenario *scenario)
 static void mesh_begin(struct scenario *scenario)
 {
     struct world *world = scenario->world;
-    if (!are_all_well(world)) {
+    if (!scenario_are_all_well(world)) {
         next_step(scenario, mesh_begin, 300);
         return;
     }

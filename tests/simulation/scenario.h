@@ -11,3 +11,7 @@ void scenario_free(struct scenario *scenario);
 void scenario_start(struct scenario *scenario);
 // Before everything is healed.
 void scenario_end(struct scenario *scenario);
+
+// Whether every machine is a running member, and the operator has nothing to do.
+bool scenario_are_all_well(const struct world *world);
+void scenario_mend_paths(struct world *world);

@@ -16,7 +16,7 @@ static const unsigned SIZES[] = {0, 3, 2, 1};
 
 static enum run_kind kind_for(enum planted plant)
 {
-    if (plant > PLANTED_FENCED_VOTES) {
+    if (plant > PLANTED_FENCED_VOTES || plant == PLANTED_LEFTOVERS_STAY) {
         return RUN_FORGETTING;
     }
     bool is_of_series = plant >= PLANTED_VOTE_BEFORE_SYNC && plant <= PLANTED_FENCED_VOTES;

@@ -73,11 +73,12 @@ struct world {
     struct history history;
     struct messages_sent sent;
     struct violation violation;
-    uint32_t clusters; // how often one was founded from a backup, when all disks were lost
-    bool is_calm;      // no more faults, everything is healed
-    bool is_traced;    // printed as it happens
-    uint64_t trace;    // hash of all that happened
-    uint64_t wall_ms;  // of instant 0
+    uint32_t clusters;  // how often one was founded from a backup, when all disks were lost
+    bool is_calm;       // no more faults, everything is healed
+    bool is_recovering; // the operator has not finished with a loss
+    bool is_traced;     // printed as it happens
+    uint64_t trace;     // hash of all that happened
+    uint64_t wall_ms;   // of instant 0
 };
 
 // The first violation counts; the run ends with it.
