@@ -13,6 +13,7 @@
 #include "proto/model/series_event.h"
 #include "storage/commit.h"
 #include "storage/gone_records.h"
+#include "storage/sweep_state.h"
 
 static int meta_get(struct store *store, const char *name, size_t length, uint8_t *out)
 {
@@ -365,6 +366,9 @@ static int strand_end(struct store *store, struct disk_iterator *strands, struct
                       const struct head *end)
 {
     int result = gone_unsettle_all(store);
+    if (result == 0) {
+        result = sweep_ledger_mark_cut(store->log, strands, end->actor, end->last + 1);
+    }
     if (result == 0) {
         result = strand_cut(store, strands, end);
     }

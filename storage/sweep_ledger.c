@@ -129,6 +129,34 @@ void sweep_ledger_mark(struct sweep_ledger *ledger, const struct chunk_place *pl
     mark_key(ledger, LOG_STRANDS, key);
 }
 
+int sweep_ledger_mark_cut(struct disk *log, struct disk_iterator *strands, uint16_t actor,
+                          uint64_t from)
+{
+    struct sweep_ledger ledger = {0};
+    struct chunk_place place;
+    int err = sweep_ledger_load(log, &ledger);
+    if (err) {
+        return err;
+    }
+    int result = strand_find_from(strands, actor, from, &place);
+    while (result == 0) {
+        sweep_ledger_mark(&ledger, &place);
+        disk_iterator_next(strands);
+        result = strand_at(strands, actor, &place);
+    }
+    if (result != STRAND_NONE) {
+        return result;
+    }
+    struct disk_batch *batch = disk_batch_new(log);
+    if (!batch) {
+        return ERR_MEMORY;
+    }
+    sweep_ledger_put(batch, &ledger);
+    err = disk_write(log, batch);
+    disk_batch_free(batch);
+    return err;
+}
+
 // Sets the region's first key to the one after `end`.
 static void region_trim(struct sweep_region *region, struct bytes end)
 {

@@ -249,6 +249,11 @@ void sweep_ledger_put(struct disk_batch *batch, const struct sweep_ledger *ledge
 // Adds the chunk's keys in all three families to the regions.
 void sweep_ledger_mark(struct sweep_ledger *ledger, const struct chunk_place *place);
 
+// Adds the chunks of a strand from counter `from` on to the ledger on the disk, so that a later
+// erasure also takes their bytes. Recovery calls this before it cuts them off. ERR_*.
+int sweep_ledger_mark_cut(struct disk *log, struct disk_iterator *strands, uint16_t actor,
+                          uint64_t from) MUST_CHECK;
+
 // Returns `first` or `last` of the region, with the length of its family's keys.
 struct bytes sweep_region_key(const struct sweep_region *region, const uint8_t *key);
 

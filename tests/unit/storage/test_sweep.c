@@ -4,6 +4,7 @@
 #include <glob.h>
 
 #include "proto/base/limits.h"
+#include "proto/model/cut_record.h"
 #include "proto/model/subscription_event.h"
 #include "proto/model/thin_chunk.h"
 #include "storage/row_lookup.h"
@@ -523,6 +524,32 @@ START_TEST(later_removals_do_not_restart_an_erasure_that_waits_for_an_iterator)
 }
 END_TEST
 
+// Such events live on under new ids, or at a peer, so a later erasure means them too.
+START_TEST(erases_the_chunks_that_a_start_has_cut_off)
+{
+    uint8_t key[CUT_RECORD_KEY_BYTES] = CUT_RECORD_KEY;
+    uint8_t counter[CUT_RECORD_VALUE_BYTES];
+    struct append_record record = {bytes_of(key, sizeof key), bytes_of(counter, sizeof counter)};
+    struct append append = {.kind = APPEND_RECORDS, .records = &record, .records_count = 1};
+    setup(1);
+    uint16_t actor = fixture.store->config.actor;
+    fixture_produce(&fixture, 10);
+    store_be16(key + sizeof key - 2, actor);
+    store_be64(counter, version_vector_get(store_port_vector(fixture.port), actor));
+    append_event(APPEND_PRODUCE, "/secret", bytes_of_text(SECRET));
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    crash_and_open();
+    ck_assert(medium_has_secret());
+
+    erase_secrets();
+    sweep_all();
+    sweep_ms += 59 * MINUTE_MS;
+    sweep_all();
+    ck_assert(!medium_has_secret());
+    teardown();
+}
+END_TEST
+
 START_TEST(a_requested_erasure_reports_failures_and_waits_for_iterators)
 {
     struct disk_iterator *reader;
@@ -724,6 +751,7 @@ static Suite *suite(void)
     suite_add(suite, stubs_stay_as_long_as_their_rules_say);
     suite_add(suite, erases_within_the_hour_after_a_crash_at_any_step);
     suite_add(suite, later_removals_do_not_restart_an_erasure_that_waits_for_an_iterator);
+    suite_add(suite, erases_the_chunks_that_a_start_has_cut_off);
     suite_add(suite, a_requested_erasure_reports_failures_and_waits_for_iterators);
     suite_add(suite, no_file_of_rocksdb_has_the_bytes_after_an_erasure);
     suite_add(suite, rocksdb_returns_the_space_only_when_that_pays);
