@@ -263,6 +263,24 @@ static void choose_short(struct options *options)
     options->ambushes &= options->numbered > 0;
 }
 
+static void choose_by_kind(struct options *options, enum run_kind kind)
+{
+    uint64_t seed = options->seed;
+    if (!options->is_large && kind != RUN_PLAIN) {
+        choose_numbered(options);
+    }
+    // The quick suite pins none of these mixed seeds.
+    if (!options->is_large && (kind == RUN_FORGETTING || (kind == RUN_MIXED && seed % 100 >= 60))) {
+        choose_losses(options);
+    }
+    if (!options->is_large && (kind == RUN_FORGETTING || (kind == RUN_MIXED && seed % 5 == 4))) {
+        choose_forgetting(options);
+    }
+    if (kind == RUN_FORGETTING) {
+        choose_short(options);
+    }
+}
+
 void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind)
 {
     if (kind == RUN_NUMBERED) {
@@ -320,19 +338,7 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
         choose_access(options);
         choose_upgrade(options);
     }
-    if (!options->is_large && kind != RUN_PLAIN) {
-        choose_numbered(options);
-    }
-    // The quick suite pins none of these mixed seeds.
-    if (!options->is_large && (kind == RUN_FORGETTING || (kind == RUN_MIXED && seed % 100 >= 60))) {
-        choose_losses(options);
-    }
-    if (!options->is_large && (kind == RUN_FORGETTING || (kind == RUN_MIXED && seed % 5 == 4))) {
-        choose_forgetting(options);
-    }
-    if (kind == RUN_FORGETTING) {
-        choose_short(options);
-    }
+    choose_by_kind(options, kind);
     // Not where a strand forks: its owner must meet the others and be rescued.
     if (options->nodes > 8 && options->scenario != SCENARIO_FORK) {
         options->faults_ms /= 2;
