@@ -254,6 +254,14 @@ static void take_arrival(struct machine *machine, uint64_t ordinal)
     buffer_deinit(&buffer);
 }
 
+// A range that is given up may have taken either half of a produce.
+static bool may_end_with(const struct history_strand *strand, uint32_t index)
+{
+    const struct history_chunk *chunk = &strand->chunks[index];
+    return chunk->is_complete || chunk->is_lost ||
+           (index + 1 < strand->chunks_count && chunk[1].is_lost);
+}
+
 static void check_complete(struct machine *machine)
 {
     const struct version_vector *vector = &machine->store->published.vector;
@@ -267,8 +275,7 @@ static void check_complete(struct machine *machine)
                             "m%u says that it holds actor %u up to %" PRIu64
                             ", its log ends at %" PRIu64,
                             machine->index, actor, vector->entries[i].counter, end);
-        } else if (held > 0 && !strand->chunks[held - 1].is_complete &&
-                   !strand->chunks[held - 1].is_lost) {
+        } else if (held > 0 && !may_end_with(strand, held - 1)) {
             world_violation(machine->world, "subscription",
                             "m%u shows half a produce of actor %u, up to %" PRIu64, machine->index,
                             actor, end);

@@ -89,8 +89,11 @@ static bool may_be_left_out(const struct stream *stream, uint16_t actor,
     if (!wanted_has(stream->wanted, event)) {
         return true;
     }
+    // Events after a seal are not part of the cluster's log, so their removal has no notice.
+    const struct history_strand *strand = history_strand(&stream->world->history, actor);
     return event->removed_ns > 0 &&
            (event->removed_ns <= stream->fresh_ns ||
+            (strand->is_sealed && event->counter > strand->seal) ||
             event->counter <= version_vector_get(&stream->told[event->name], actor));
 }
 
