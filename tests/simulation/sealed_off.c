@@ -74,6 +74,7 @@ static void await_reissue(struct sealed_off *sealed)
     struct world *world = sealed->world;
     uint64_t seal = history_strand(&world->history, sealed->actor)->seal;
     bool is_done = true;
+    bool is_put_off = false; // other machines with such events then wait, too
     for (unsigned i = 0; i < world->machines_count; i++) {
         struct machine *machine = world->machines[i];
         if (!machine->is_up) {
@@ -85,13 +86,14 @@ static void await_reissue(struct sealed_off *sealed)
         }
         const struct replica *replica = machine->service->cluster->replica;
         bool is_stored = strand_limit_of(replica, sealed->actor, LIMIT_GIVEN_UP);
-        is_done &= is_stored && !sealed->do_restart;
+        is_done = false;
+        is_put_off |= is_stored && !sealed->do_restart;
         if (is_stored && sealed->do_restart && !happening_is_set(&machine->crash)) {
             machine_crash(machine, true);
             start_within(machine, 200);
         }
     }
-    if (!is_done) {
+    if (!is_done && !is_put_off) {
         next_step(sealed, await_reissue, world_between(world, POLL_MS, 1000));
         return;
     }
