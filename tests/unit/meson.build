@@ -144,6 +144,7 @@ unit_tests += {
       'index_rebuild',
       'log_cluster',
       'log_commit',
+      'log_cut',
       'log_damage',
       'log_failing_reads',
       'log_holes',

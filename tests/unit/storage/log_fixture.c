@@ -601,3 +601,9 @@ int fixture_read_matching(struct log_fixture *fixture, const char *pattern)
     read_deinit(&read);
     return result;
 }
+
+void fixture_check_all(struct log_fixture *fixture)
+{
+    fixture_sort(fixture);
+    ck_assert_int_eq(fixture_read_matching(fixture, "**"), 0);
+}

@@ -97,6 +97,9 @@ unsigned fixture_search(struct log_fixture *fixture, struct read *read);
 // sorted so. The result is that of the last step.
 int fixture_read_matching(struct log_fixture *fixture, const char *pattern);
 
+// Checks that the log holds exactly the model's events. Sorts the model.
+void fixture_check_all(struct log_fixture *fixture);
+
 // Sorts the model canonically.
 void fixture_sort(struct log_fixture *fixture);
 

@@ -1,49 +1,11 @@
 // Crashes, faults and damage: what was acknowledged is there afterwards, no id is issued twice,
 // and what is missing is said.
 #include "proto/base/limits.h"
-#include "proto/model/cut_record.h"
 #include "proto/model/series_event.h"
 #include "storage/keys.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
-
-struct seen {
-    const struct log_fixture *fixture;
-    size_t at;
-};
-
-static void expect_model(void *context, struct event_id id, uint64_t timestamp_ms,
-                         const struct event *event)
-{
-    struct seen *seen = context;
-    ck_assert_uint_lt(seen->at, seen->fixture->events_count);
-    const struct model_event *expected = &seen->fixture->events[seen->at++];
-    ck_assert_uint_eq(id.counter, expected->id.counter);
-    ck_assert_uint_eq(id.actor, expected->id.actor);
-    ck_assert_uint_eq(strtoul((const char *)event->data.data, NULL, 10), expected->number);
-}
-
-// The log holds exactly the model's events.
-static void check_all(struct log_fixture *fixture)
-{
-    struct read read;
-    struct seen seen = {.fixture = fixture};
-    fixture_sort(fixture);
-    read_init(&read, READ_CANONICAL);
-    ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
-    do {
-        fixture_read(fixture, &read);
-        ck_assert_msg(read.result == 0, "%s", read.reason.text);
-        if (read.block != NULL) {
-            block_visit(read.block, expect_model, &seen);
-            block_unref(read.block);
-            read.block = NULL;
-        }
-    } while (!read.done);
-    ck_assert_uint_eq(seen.at, fixture->events_count);
-    read_deinit(&read);
-}
 
 START_TEST(crashes_lose_nothing_and_repeat_no_id)
 {
@@ -72,7 +34,7 @@ START_TEST(crashes_lose_nothing_and_repeat_no_id)
                               random_below(&fixture.random, index_unsynced + 1));
         }
         fixture_open(&fixture);
-        check_all(&fixture);
+        fixture_check_all(&fixture);
     }
     fixture_close(&fixture);
     fixture_deinit(&fixture);
@@ -89,7 +51,7 @@ START_TEST(an_unclean_start_goes_on_above_the_lease)
     fixture_open(&fixture);
     ck_assert(!fixture.recovery.was_clean);
     ck_assert_uint_gt(fixture_produce(&fixture, 1), COUNTER_LEASE_STEP);
-    check_all(&fixture);
+    fixture_check_all(&fixture);
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }
@@ -166,23 +128,9 @@ START_TEST(a_failure_of_any_read_is_an_error_never_an_end)
     fixture_replicate(&fixture, 0, 10);
     fixture_sort(&fixture);
     for (uint64_t nth = 1; reached; nth++) {
-        struct read read;
-        struct seen seen = {.fixture = &fixture};
         ck_assert_uint_lt(nth, 10000);
         disk_medium_fail(fixture.log_medium, DISK_FAULT_READ, nth, false);
-        read_init(&read, READ_CANONICAL);
-        ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
-        do {
-            fixture_read(&fixture, &read);
-            if (read.block != NULL) {
-                block_visit(read.block, expect_model, &seen);
-                block_unref(read.block);
-                read.block = NULL;
-            }
-        } while (read.result == 0 && !read.done);
-        reached = read.result != 0;
-        ck_assert(reached || seen.at == fixture.events_count);
-        read_deinit(&read);
+        reached = fixture_read_matching(&fixture, "**") != 0;
     }
     disk_medium_fail(fixture.log_medium, DISK_FAULT_READ, 0, false);
     fixture_close(&fixture);
@@ -217,11 +165,11 @@ START_TEST(a_hole_below_the_head_is_refused_and_named_and_can_be_accepted)
     ck_assert_uint_eq(version_vector_get(store_port_vector(fixture.port), 1), 50);
     fixture.events_count = 50;
     ck_assert_uint_gt(fixture_produce(&fixture, 10), 100); // never an id of what is gone
-    check_all(&fixture);
+    fixture_check_all(&fixture);
     fixture_close(&fixture);
     fixture.config.accept_loss = false;
     fixture_open(&fixture);
-    check_all(&fixture);
+    fixture_check_all(&fixture);
     struct store_status status;
     store_status(fixture.store, &status);
     ck_assert_uint_eq(status.events, 60);
@@ -291,7 +239,7 @@ START_TEST(an_accepted_loss_repeats_no_id_when_the_lease_is_lost_too)
     fixture_open(&fixture);
     fixture.events_count = 50;
     ck_assert_uint_gt(fixture_produce(&fixture, 1), 100);
-    check_all(&fixture);
+    fixture_check_all(&fixture);
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }
@@ -318,11 +266,11 @@ START_TEST(without_the_newest_log_of_writes_nothing_stays_above_the_heads)
     ck_assert(!fixture.recovery.was_clean);
     fixture.config.has_lost_log = false;
     fixture.events_count = 10;
-    check_all(&fixture);
+    fixture_check_all(&fixture);
     ck_assert_uint_eq(store_port_ordinal(fixture.port), ordinal);
     memset(fixture.peers, 0, sizeof fixture.peers);
     fixture_replicate(&fixture, 0, 3);
-    check_all(&fixture);
+    fixture_check_all(&fixture);
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }
@@ -462,7 +410,7 @@ START_TEST(a_hole_above_a_damaged_table_costs_no_more_than_both)
     fixture.index = NULL;
     fixture_open(&fixture);
     fixture.events_count = 40;
-    check_all(&fixture);
+    fixture_check_all(&fixture);
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }
@@ -499,10 +447,10 @@ START_TEST(a_range_that_was_given_up_behind_a_gap_is_no_hole)
         fixture.events_count -= 6 * (size_t)damaged;
         memmove(&fixture.events[6], &fixture.events[6 + 6 * damaged],
                 (fixture.events_count - 6) * sizeof *fixture.events);
-        check_all(&fixture);
+        fixture_check_all(&fixture);
         fixture_abandon(&fixture);
         fixture_open(&fixture);
-        check_all(&fixture);
+        fixture_check_all(&fixture);
         fixture_close(&fixture);
         fixture_deinit(&fixture);
     }
@@ -544,7 +492,7 @@ START_TEST(more_damage_in_a_row_than_can_be_listed_is_repaired)
              found.first == first));
     }
     ck_assert_uint_eq(repairs, CHUNKS + 1);
-    check_all(&fixture);
+    fixture_check_all(&fixture);
     for (unsigned i = 0; i < CHUNKS; i++) {
         buffer_deinit(&copies[i]);
     }
@@ -657,109 +605,6 @@ START_TEST(a_strand_ends_before_a_produce_whose_rest_was_given_up)
 }
 END_TEST
 
-// Asks for the strand of actor 2 to end with that counter from the next start on.
-static void cut(struct log_fixture *fixture, uint64_t counter)
-{
-    uint8_t key[CUT_RECORD_KEY_BYTES] = CUT_RECORD_KEY;
-    uint8_t value[CUT_RECORD_VALUE_BYTES];
-    store_be16(key + sizeof key - 2, 2);
-    store_be64(value, counter);
-    struct append_record record = {.key = bytes_of(key, sizeof key),
-                                   .value = bytes_of(value, sizeof value)};
-    struct append append = {.kind = APPEND_RECORDS, .records = &record, .records_count = 1};
-    ck_assert_int_eq(fixture_submit(fixture, &append), 0);
-}
-
-static void forget_branch(struct log_fixture *fixture, uint64_t counter)
-{
-    size_t kept = 0;
-    for (size_t i = 0; i < fixture->events_count; i++) {
-        struct event_id id = fixture->events[i].id;
-        if (id.actor != 2 || id.counter <= counter) {
-            fixture->events[kept++] = fixture->events[i];
-        }
-    }
-    fixture->events_count = kept;
-}
-
-START_TEST(a_branch_that_was_given_up_makes_room_for_the_other)
-{
-    for (int round = 0; round < 4; round++) {
-        struct log_fixture fixture;
-        fixture_init(&fixture, test_seed() + (uint64_t)round);
-        fixture_open(&fixture);
-        fixture_produce(&fixture, 10);
-        if (round > 0) { // else nothing is common
-            fixture_replicate(&fixture, 0, 3);
-        }
-        struct fixture_peer common = fixture.peers[0];
-        fixture_replicate(&fixture, 0, 4);
-        fixture_replicate(&fixture, 1, 2);
-        fixture_replicate(&fixture, 0, 2);
-        fixture_index(&fixture);
-        cut(&fixture, common.last);
-        check_all(&fixture); // until the next start all of it is there
-        if (round % 2 == 0) {
-            fixture_close(&fixture);
-        } else {
-            fixture_abandon(&fixture);
-        }
-        fixture_open(&fixture);
-        ck_assert_uint_eq(version_vector_get(store_port_vector(fixture.port), 2), common.last);
-        forget_branch(&fixture, common.last);
-        check_all(&fixture);
-        fixture.peers[0] = common;
-        fixture_replicate(&fixture, 0, 5);
-        fixture_produce(&fixture, 3);
-        check_all(&fixture);
-        fixture_close(&fixture);
-        fixture_open(&fixture); // it was for one start
-        check_all(&fixture);
-        fixture_close(&fixture);
-        fixture_deinit(&fixture);
-    }
-}
-END_TEST
-
-static int count_record(void *context, struct bytes key, struct bytes value)
-{
-    (void)value;
-    *(unsigned *)context += bytes_equal(key, bytes_of_text(VOTE_RECORD_KEY));
-    return 0;
-}
-
-// The start after the cut finds no loss any more, so the voter must end with the cut itself.
-START_TEST(a_cut_after_a_hole_removes_the_record_of_the_voter)
-{
-    bool has_hole = _i == 0;
-    struct log_fixture fixture;
-    uint8_t key[EVENT_ID_KEY_LENGTH];
-    fixture_init(&fixture, 13);
-    fixture_open(&fixture);
-    struct append_record record = {bytes_of_text(VOTE_RECORD_KEY), bytes_of_text("x")};
-    struct append append = {.kind = APPEND_RECORDS, .records = &record, .records_count = 1};
-    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
-    for (unsigned i = 0; i < 3; i++) {
-        fixture_produce(&fixture, 1);
-    }
-    fixture_abandon(&fixture);
-    if (has_hole) {
-        struct bytes chunk = chunk_key(&fixture.events[1], key);
-        ck_assert_int_eq(disk_medium_remove(fixture.log_medium, LOG_CHUNKS, chunk), 0);
-    }
-    fixture.config.accept_loss = true;
-    fixture_open(&fixture);
-    fixture_abandon(&fixture);
-    fixture.config.accept_loss = false;
-    fixture_open(&fixture);
-    unsigned count = 0;
-    ck_assert_int_eq(store_records(fixture.store, count_record, &count), 0);
-    ck_assert_uint_eq(count, has_hole ? 0 : 1);
-    fixture_close(&fixture);
-    fixture_deinit(&fixture);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("log_recovery");
@@ -780,7 +625,5 @@ int main(void)
     suite_add(suite, an_indexer_that_meets_more_damage_than_can_be_listed_rests);
     suite_add(suite, damage_whose_record_is_gone_too_begins_where_it_does);
     suite_add(suite, a_strand_ends_before_a_produce_whose_rest_was_given_up);
-    suite_add(suite, a_branch_that_was_given_up_makes_room_for_the_other);
-    suite_add_loop(suite, a_cut_after_a_hole_removes_the_record_of_the_voter, 0, 2);
     return check_main(suite);
 }
