@@ -98,7 +98,9 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
         return 0;
     case OPTION_AGE:
         if (!parse_duration_ms(argument, &action->age_ms) || action->age_ms == 0) {
-            argp_error(state, "--age: '%s' is not a duration above 0 (90m, 12h, 7d)", argument);
+            argp_error(state,
+                       "--age: '%s' is not a duration above 0 in ms, s, m, h or d (12h, 365d)",
+                       argument);
         }
         return 0;
     case OPTION_EVENTS:
@@ -277,6 +279,9 @@ static int run_retention(struct cli *cli, int argc, char **argv)
     struct weir *weir = NULL;
     const struct weir_result *result;
     const char *access;
+    if (action->kind == WEIR_RETENTION_SET && !strchr("/*", action->pattern[0])) {
+        cli_say("the pattern does not begin with '/', so it matches no namespace that does");
+    }
     int status = administrator_open(cli, true, &access, &weir);
     if (status == 0 && action->kind == WEIR_RETENTION_SET && !action->is_dry_run &&
         !options.is_sure) {

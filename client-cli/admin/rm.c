@@ -243,8 +243,10 @@ static int report_removal(const struct cli *cli, const struct options *options,
     int status =
         output_end(&output, is_json ? json.err : print_human(&output, removal, result->removed));
     output_deinit(&output);
-    if (result->removed->events == 0 && removal->name && strpbrk(removal->name, "*?[")) {
-        cli_say("--namespace is not a pattern: `weir namespaces PATTERN' lists the names");
+    if (result->removed->events == 0 && removal->name && !options->has_bound) {
+        cli_say("this node had no events in exactly that namespace. If you expected some, check "
+                "the name with `weir namespaces': --namespace is not a pattern, and does not "
+                "include the namespaces below it");
     }
     return status == 0 && has_unreached && !removal->is_dry_run ? STATUS_NOT_CURRENT : status;
 }

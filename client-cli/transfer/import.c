@@ -224,8 +224,9 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
     if (status == STATUS_CONFLICT) {
         cli_say(
             "numbered events keep their numbers, so a namespace must have exactly the events "
-            "before them. Import earlier exports first, and one at a time; `weir produce --json "
-            "--copy --expect any' stores events under new numbers");
+            "before them. If those are in earlier exports, import these first, one at a time. If "
+            "they were removed, only a backup keeps the numbers; `weir produce --json --copy "
+            "--expect any' stores the events under new numbers");
     }
     uint64_t doubled = import->copies.doubled;
     if (doubled > 0) {

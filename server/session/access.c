@@ -244,7 +244,7 @@ const struct denial *access_refuses(const struct session *session, const struct 
     static const struct denial NEEDS_ADMINISTRATOR = {
         WIRE_DENIED,
         "only administrators may do that: use a token of one, or none on the node's own machine, "
-        "as its user or as root"};
+        "at the socket in its data directory, as its user or as root"};
     static const struct denial NEEDS_MONITOR = {
         WIRE_DENIED, "only administrators may do that, and tokens with the right --monitor: use "
                      "such a token, or none on the node's own machine, as its user or as root"};

@@ -30,7 +30,10 @@ def rm_takes_only_the_named_events(folder):
     expect(server.weir("rm", ids[2], "--yes").stdout.startswith("removed 1 event "), "no count")
     server.weir("rm", ids[2], "--yes", status=NOT_FOUND)
     server.weir("rm", "-n", "/a", "--before", "1d", "--yes")
-    expect_said(server.weir("rm", "-n", "/a/*", "--yes"), "not a pattern")
+    for slip in ("/a/*", "a", "/a/"):
+        expect_said(server.weir("rm", "-n", slip, "--yes"), "check the name")
+    slip = server.weir("retention", "set", "a/**", "--last", "1", "--dry-run")
+    expect_said(slip, "does not begin with '/'")
     server.weir("rm", "-n", "/a", "--before", ids[1], "--yes")
     expect_equal(data(server), ["2", "4", "kept"])
     (answer,) = server.weir("rm", "--namespace", "/a", "--yes", "--json").json_lines()
