@@ -164,6 +164,7 @@ node_sources = files(
   'session/service.c',
   'session/session.c',
   'session/session_requests.c',
+  'session/session_take.c',
   'session/status.c',
   'session/stripping.c',
   'session/subscription.c',

@@ -1,11 +1,9 @@
-// The parts of the node leave their answers for a client here, and its front end takes them.
-// session_requests.c brings the client's requests to those parts.
+// The parts of the node leave their answers for a client here. session_requests.c brings the
+// client's requests to those parts, and session_take.c hands the answers to its front end.
 //
 // Each open request has a place in the ring of replies from the start, so that no reply can fail
 // for lack of memory; what a client can pile up is bounded by the limits of is_full, beyond which
-// nothing more is taken from it until half of that is gone. Events are not queued: subscriptions
-// and consumers with something to deliver are in a list, take turns, and make their next item when
-// it is asked for.
+// nothing more is taken from it until half of that is gone.
 
 #include "server/session/session.h"
 
@@ -16,19 +14,14 @@
 
 #include "proto/base/message.h"
 #include "server/session/access.h"
-#include "server/session/consumer.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
-#include "server/session/query.h"
 #include "server/session/service_state.h"
-#include "server/session/status.h"
-#include "server/session/stripping.h"
 #include "server/session/subscription.h"
 
 enum {
     ANSWERS_CAPACITY_MIN = 8,
     ANSWERS_CAPACITY_KEPT = 256, // a larger ring is given back when it is empty
-    ANSWERS_IN_ROW_MAX = 64,     // then a subscription has its turn
 };
 
 int session_open(struct service *service, void *owner, struct session **session_out)
@@ -293,7 +286,12 @@ bool session_is_patient(const struct session *session)
            list_is_empty(&session->subscriptions_ready) && list_is_empty(&session->consumers_ready);
 }
 
-static void next_answer(struct session *session)
+void session_release_taken(struct session *session)
+{
+    answer_release(&session->taken);
+}
+
+void session_next_answer(struct session *session)
 {
     session->taken = *answers_take(session);
     session->answer_bytes -= answer_bytes(&session->taken);
@@ -309,6 +307,24 @@ static void next_answer(struct session *session)
         session->answers_capacity = 0;
         session->answers_first = 0;
     }
+}
+
+struct bytes session_cursor(struct session *session)
+{
+    if (session->denied) {
+        return bytes_of("\x80", 1); // an empty map
+    }
+    buffer_clear(&session->item_cursor);
+    (void)!buffer_append(&session->item_cursor, service_cursor(session->service));
+    return buffer_bytes(&session->item_cursor);
+}
+
+void session_drop_answers(struct session *session)
+{
+    while (session->answers_count > 0) {
+        answer_release(answers_take(session));
+    }
+    answer_release(&session->taken);
 }
 
 void session_answer_error(struct session *session, uint64_t id, enum wire_error code,
@@ -427,151 +443,4 @@ void session_remove_subscription(struct session *session, struct subscription *s
     session->subscriptions_count--;
     struct subscription **at = session->subscriptions + place;
     memmove(at, at + 1, (session->subscriptions_count - place) * sizeof(struct subscription *));
-}
-
-// --- Taking ------------------------------------------------------------------------------------
-
-static void fill_namespaces(const struct answer *answer, struct reply *head)
-{
-    head->namespaces.rows = buffer_bytes(&answer->rows);
-    head->namespaces.more = answer->code != 0;
-    if (answer->flags_length > 0) {
-        head->namespaces.rows.length -= answer->flags_length;
-        head->namespaces.flags =
-            bytes_of(answer->rows.data + head->namespaces.rows.length, answer->flags_length);
-    }
-    if (answer->versions_length > 0) {
-        head->namespaces.rows.length -= answer->versions_length;
-        head->namespaces.versions =
-            bytes_of(answer->rows.data + head->namespaces.rows.length, answer->versions_length);
-    }
-}
-
-static void fill_head(struct session *session, struct session_item *item)
-{
-    const struct answer *answer = &session->taken;
-    struct reply *head = &item->head;
-    switch ((enum reply_kind)answer->kind) {
-    case REPLY_PRODUCED:
-        head->produced.first = answer->first;
-        head->produced.count = answer->code;
-        head->produced.nodes_durable = answer->nodes;
-        head->produced.remarks = answer->remarks;
-        return;
-    case REPLY_NUMBERED:
-        head->numbered = (struct reply_numbered){*answer->verdict, answer->remarks};
-        return;
-    case REPLY_EVENTS:
-    case REPLY_STRAND:
-        item->block = answer->block ? block_ref(answer->block) : NULL;
-        item->length = answer->block ? answer->block->length : 0;
-        return;
-    case REPLY_NAMESPACES:
-        fill_namespaces(answer, head);
-        return;
-    case REPLY_VERSION:
-        head->version = answer->version;
-        return;
-    case REPLY_STATUS:
-        status_fill(session->service, session_may_monitor(session), &head->status);
-        return;
-    case REPLY_CLUSTER:
-    case REPLY_ACKED:
-    case REPLY_SUBSCRIPTIONS:
-    case REPLY_ACCESS:
-    case REPLY_REMOVED:
-    case REPLY_RETENTION:
-    case REPLY_SETTLED:
-        letter_fill(answer->letter, 0, head);
-        return;
-    case REPLY_TAKEN:
-        letter_fill(answer->letter, 0, head);
-        item->block = answer->letter->block; // the reference goes with it
-        item->length = answer->letter->length;
-        answer->letter->block = NULL;
-        return;
-    case REPLY_ERROR:
-        head->error.code = answer->code;
-        head->error.text = bytes_of_text(answer->text ? answer->text : "");
-        return;
-    case REPLY_HELLO:
-    case REPLY_PONG:
-    case REPLY_BARRIER:
-    case REPLY_SUBSCRIBED:
-    case DELIVERY_CHUNKS:
-    case DELIVERY_SLICES:
-    case DELIVERY_MARK:
-    case DELIVERY_END:
-    case REPLY_ATTACHED:
-    case DELIVERY_ASSIGNED:
-    case DELIVERY_ASSIGNED_CHUNKS:
-        return;
-    }
-}
-
-struct bytes session_cursor(struct session *session)
-{
-    if (session->denied) {
-        return bytes_of("\x80", 1); // an empty map
-    }
-    buffer_clear(&session->item_cursor);
-    (void)!buffer_append(&session->item_cursor, service_cursor(session->service));
-    return buffer_bytes(&session->item_cursor);
-}
-
-static void take_answer(struct session *session, struct session_item *item_out)
-{
-    next_answer(session);
-    *item_out = (struct session_item){
-        .head = {.kind = session->taken.kind, .id = session->taken.id},
-    };
-    item_out->head.cursor = session_cursor(session);
-    fill_head(session, item_out);
-    if (item_out->head.kind == REPLY_EVENTS || item_out->head.kind == REPLY_TAKEN) {
-        session_strip_item(session, item_out);
-    }
-    queries_start(session);
-    session_relieve(session);
-    consumers_answered(session);
-}
-
-bool session_take(struct session *session, struct session_item *item_out)
-{
-    assert(!session->is_closed);
-    answer_release(&session->taken);
-    bool is_delivery_due = (!list_is_empty(&session->subscriptions_ready) ||
-                            !list_is_empty(&session->consumers_ready)) &&
-                           session->answers_in_row >= ANSWERS_IN_ROW_MAX;
-    if (session->answers_count > 0 && !is_delivery_due) {
-        session->answers_in_row++;
-        take_answer(session, item_out);
-        return true;
-    }
-    session->answers_in_row = 0;
-    struct list_node *link;
-    while ((link = list_first(&session->subscriptions_ready)) != NULL) {
-        list_remove(link);
-        if (subscription_take(subscription_of_ready_link(link), item_out)) {
-            return true;
-        }
-    }
-    while ((link = list_first(&session->consumers_ready)) != NULL) {
-        list_remove(link);
-        if (consumer_take(link, item_out)) {
-            return true;
-        }
-    }
-    if (session->answers_count > 0) {
-        take_answer(session, item_out);
-        return true;
-    }
-    return false;
-}
-
-void session_drop_answers(struct session *session)
-{
-    while (session->answers_count > 0) {
-        answer_release(answers_take(session));
-    }
-    answer_release(&session->taken);
 }

@@ -140,6 +140,10 @@ void session_answer(struct session *session, struct answer *answer);
 void session_answer_error(struct session *session, uint64_t id, enum wire_error code,
                           const char *format, ...) PRINTF_LIKE(4, 5);
 
+// Moves the oldest answer to `taken`, which must have been released.
+void session_next_answer(struct session *session);
+void session_release_taken(struct session *session);
+
 // Frees the answers that were not taken, and the last one that was.
 void session_drop_answers(struct session *session);
 

@@ -18,8 +18,8 @@ LINES_MAX = {
     "client-cli": (0, 2000),
     "proto": (0, 0),
     "replication": (1600, 1600),
-    "server": (4200, 4200),
-    "storage": (1700, 1700),
+    "server": (4000, 4200),
+    "storage": (1200, 1500),
 }
 SLACK = 200  # a circle this much smaller than its limit lowers the limit
 LIBRARY_CALLBACKS = {"parser"}  # argp calls it; command.c only passes that call on
