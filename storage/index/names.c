@@ -32,8 +32,10 @@ void name_walk_close(struct name_walk *walk)
 
 void name_walk_seek(struct name_walk *walk, struct bytes name)
 {
-    disk_iterator_seek(walk->iterator, name);
-    if (name.length > 0 && disk_iterator_is_valid(walk->iterator) &&
+    // A client may send any bytes. A walk that began behind the last key would report damage.
+    bool is_behind_all = bytes_compare(name, INDEX_NAMES_END) >= 0;
+    disk_iterator_seek(walk->iterator, is_behind_all ? INDEX_NAMES_END : name);
+    if (name.length > 0 && !is_behind_all && disk_iterator_is_valid(walk->iterator) &&
         bytes_equal(disk_iterator_key(walk->iterator), name)) {
         disk_iterator_next(walk->iterator);
     }

@@ -219,6 +219,8 @@ def pages_parents_and_policies_can_be_read(folder):
     expect_equal([row["namespace"] for row in page], [f"/n/{i:03}" for i in range(10, 80)])
     page = ask(server, "GET", "/namespaces?limit=5&after=/n/147", None, DOCUMENT).json()
     expect_equal(len(page["namespaces"]), 2, "rows of the last page")
+    for last in ("%FF", "%FF%FF"):  # the index ends its names with such a key
+        expect_equal(lines(server, f"/namespaces?after={last}"), [])
     first, second = server.produce("/p", "1", "2")
     server.produce("/c", "of the first", options=("--parent", first))
     server.produce("/c", "of the second", options=("--parent", second))
