@@ -6,7 +6,10 @@
 #include "proto/model/subscription_row.h"
 #include "server/durable/attachments_state.h"
 
-enum { ROWS_PAGE_MAX = 1000 };
+enum {
+    ROWS_PAGE_MAX = 1000,
+    ROWS_PAGE_BYTES = 512 * 1024, // a page ends with the row that reaches this size
+};
 
 void attachments_answer_ask(struct attachments *attachments, struct letter *letter)
 {
@@ -82,7 +85,8 @@ void attachments_look_up(struct attachments *attachments, struct letter *letter)
     struct reason denial;
     int err = 0;
     uint32_t shown = 0;
-    while (err == 0 && shown < (is_list ? ROWS_PAGE_MAX : 1)) {
+    bool is_full = false;
+    while (err == 0 && !is_full) {
         struct group_row row = {0};
         err = groups_look(attachments->groups, name, is_list, &row);
         bool is_hidden = err == 0 && check_rights(attachments, row.name, request->rights,
@@ -95,7 +99,8 @@ void attachments_look_up(struct attachments *attachments, struct letter *letter)
         position_deinit(&row.position);
         name = row.name;
         shown += !is_hidden;
-        letter->more = is_list && err == 0 && shown == ROWS_PAGE_MAX;
+        is_full = !is_list || shown == ROWS_PAGE_MAX || letter->rows.length >= ROWS_PAGE_BYTES;
+        letter->more = is_list && err == 0 && is_full;
     }
     if (err == 0 && !is_list) {
         err = groups_append_consumers(attachments->groups, request->name, &letter->consumers);

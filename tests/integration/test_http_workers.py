@@ -77,6 +77,17 @@ def a_list_has_every_subscription_in_both_formats(folder):
 
 
 @test
+def a_list_of_very_large_definitions_is_complete(folder):
+    server = Server(folder)
+    names = [f"s{number:02}" for number in range(72)]
+    for name in names:
+        create(server, name, attr="a=" + "\x01" * 40000)  # six bytes each in JSON
+    expect_equal([row["name"] for row in lines(server, "/subscriptions")], names)
+    printed = server.weir("subscriptions", "list", "--output", "json").json_lines()
+    expect_equal([row["name"] for row in printed], names)
+
+
+@test
 def wrong_options_create_nothing(folder):
     server = Server(folder)
     wrong = ['{"atempts":1}', '{"attempts":1.5}', '{"ack_wait":30}', '{"namespace":"/**x"}', "[]"]
