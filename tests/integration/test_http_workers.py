@@ -88,6 +88,14 @@ def a_list_of_very_large_definitions_is_complete(folder):
 
 
 @test
+def a_change_that_fails_is_not_answered_like_an_event_source(folder):
+    server = Server(folder)
+    stream = {"Accept": "text/event-stream"}
+    for method in ("PUT", "DELETE"):
+        ask(server, method, "/subscriptions/s?wait-for=@999.1&timeout=1ms", None, stream, 503)
+
+
+@test
 def wrong_options_create_nothing(folder):
     server = Server(folder)
     wrong = ['{"atempts":1}', '{"attempts":1.5}', '{"ack_wait":30}', '{"namespace":"/**x"}', "[]"]

@@ -232,7 +232,8 @@ static int read_head(struct http *http, struct bytes message, struct http_reques
         return http_answer_problem(http, &HTTP_NOT_IMPLEMENTED,
                                    "Transfer-Encoding can only be chunked");
     }
-    http->is_event_source = head->verb != HTTP_VERB_POST && http_accepts(head, "text/event-stream");
+    http->is_event_source = (head->verb == HTTP_VERB_GET || head->verb == HTTP_VERB_HEAD) &&
+                            http_accepts(head, "text/event-stream");
     err = err != 0 ? err : http_target_read(head->target, &request->target, &reason);
     return err == ERR_INVALID || err == ERR_LIMIT
                ? http_answer_problem(http, &HTTP_BAD_REQUEST, "%s", reason.text)
