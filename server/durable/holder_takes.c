@@ -296,9 +296,10 @@ struct instant holders_turn(struct hosting *hosting)
 
 void holders_close(struct hosting *hosting)
 {
+    const char *text = hosting->groups->service->is_shutting_down ? TEXT_NODE_STOPPING : TEXT_MOVED;
     struct list_node *link;
     while ((link = list_first(&hosting->jobs)) != NULL) {
-        finish_job(container_of(link, struct lease_job, link), WIRE_SHUTTING_DOWN, TEXT_MOVED);
+        finish_job(container_of(link, struct lease_job, link), WIRE_SHUTTING_DOWN, text);
     }
     kept_notice_deinit(&hosting->take_notice);
 }

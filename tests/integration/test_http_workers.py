@@ -177,6 +177,17 @@ def a_replay_puts_each_parked_event_back_once(folder):
 
 
 @test
+def a_waiting_worker_learns_that_its_node_stops(folder):
+    server = Server(folder)
+    create(server, "s")
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(post, server, "/subscriptions/s/next?wait=60s", status=503)
+        wait_until(lambda: show(server)["consumers"] == 1, "the waiting worker")
+        server.stop(20)
+        expect("is stopping" in waiting.result().json()["detail"], "the cause", waiting.result())
+
+
+@test
 def tokens_have_the_rights_of_the_command_line(folder):
     server = Server(folder)
 
