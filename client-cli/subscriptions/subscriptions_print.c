@@ -299,7 +299,7 @@ int subscriptions_print_json(struct output *output, const struct weir_subscripti
         .parked = row->parked,
     };
     convert_definition(row->definition, &converted.definition);
-    subscription_json_open(&to, &converted, bytes_of_text(row->cursor));
+    subscription_json_open(&to, &converted, bytes_of_text(row->cursor), true);
     if (result) {
         json_consumers(&to, result);
         json_gone(&to, row->gone);

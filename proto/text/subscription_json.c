@@ -104,14 +104,14 @@ static void write_number(struct json_writer *to, const char *key, uint64_t numbe
 }
 
 void subscription_json_open(struct json_writer *to, const struct subscription_row *row,
-                            struct bytes cursor_text)
+                            struct bytes cursor_text, bool has_lag)
 {
     bool is_known = row->flags & SUBSCRIPTION_ROW_COORDINATED;
     json_write_field(to, "{\"name\":", row->name);
     write_id(to, "generation", row->generation);
     write_definition(to, &row->definition);
     json_write_field(to, ",\"cursor\":", cursor_text);
-    write_number(to, "lag_events", row->lag_events, true);
+    write_number(to, "lag_events", row->lag_events, has_lag);
     write_number(to, "void_creations", row->voids, true);
     write_id(to, "void_last", row->void_last);
     write_number(to, "lag_ms", row->lag_ms, is_known);

@@ -7,9 +7,10 @@
 #include "proto/model/subscription_row.h"
 #include "proto/text/json_writer.h"
 
-// Opens the object of a subscription, and writes all keys but `attached` and `gone`.
+// Opens the object of a subscription, and writes all keys but `attached` and `gone`. Only SHOW
+// counts the lag, so `has_lag` is false for a row of LIST.
 void subscription_json_open(struct json_writer *to, const struct subscription_row *row,
-                            struct bytes cursor_text);
+                            struct bytes cursor_text, bool has_lag);
 
 // Writes one element of `attached`.
 void subscription_json_write_consumer(struct json_writer *to,

@@ -88,6 +88,14 @@ def a_list_of_very_large_definitions_is_complete(folder):
 
 
 @test
+def a_list_does_not_claim_a_lag_that_it_has_not_counted(folder):
+    server = Server(folder)
+    server.produce("/a", "x")
+    expect_equal(create(server, "s")["lag_events"], 1)
+    expect_equal([row["lag_events"] for row in lines(server, "/subscriptions")], [None])
+
+
+@test
 def a_change_that_fails_is_not_answered_like_an_event_source(folder):
     server = Server(folder)
     stream = {"Accept": "text/event-stream"}

@@ -151,11 +151,12 @@ int http_subscription_delete(struct http *http, struct http_request *request)
 static void open_row(const struct http *http, const struct subscription_row *row,
                      struct json_writer *to)
 {
+    const struct managing *managing = http->kept;
     struct buffer cursor = {0};
     if (to->err == 0) {
         to->err = http_cursor_append(http, row->cursor, &cursor);
     }
-    subscription_json_open(to, row, buffer_bytes(&cursor));
+    subscription_json_open(to, row, buffer_bytes(&cursor), managing->asked != SUBSCRIPTIONS_LIST);
     buffer_deinit(&cursor);
 }
 
