@@ -185,6 +185,20 @@ def a_replay_puts_each_parked_event_back_once(folder):
 
 
 @test
+def a_replay_does_not_succeed_while_another_one_holds_an_event(folder):
+    server = Server(folder)
+    create(server, "s", attempts=1)
+    server.produce("/a", "one", "two", "three")
+    settle(server, "nack", take(server, "limit=3"))
+    wait_until(lambda: len(server.events("-n", "/$weir/parked/s")) == 3, "parked events")
+    post(server, "/subscriptions/s/replay?limit=1", status=200)
+    held = post(server, "/subscriptions/s.replay/next", status=200).json()["events"][0]
+    expect_equal(post(server, "/subscriptions/s/replay", status=503).json()["replayed"], 1)
+    post(server, f"/subscriptions/s.replay/nack?lease={held['lease']}", status=200)
+    expect_equal(post(server, "/subscriptions/s/replay", status=200).json()["replayed"], 1)
+
+
+@test
 def a_waiting_worker_learns_that_its_node_stops(folder):
     server = Server(folder)
     create(server, "s")

@@ -26,7 +26,8 @@ enum replay_stage {
     REPLAY_TAKING,
     REPLAY_PRODUCING,
     REPLAY_ACKING,
-    REPLAY_RETURNING, // NACK of the last event; then the answer is sent
+    REPLAY_RETURNING, // NACK of the last event
+    REPLAY_ENDING,    // SHOW of NAME.replay: does another replay hold events?
 };
 
 struct replay {
@@ -206,6 +207,27 @@ static void check_progress(struct http *http, struct bytes rows)
                                 ", but one of that name reads other events"));
 }
 
+static void ask_for_end(struct http *http)
+{
+    const struct replay *replay = http->kept;
+    ask_to_show(http, REPLAY_ENDING, buffer_bytes(&replay->progress), bytes_of(NULL, 0));
+}
+
+// A replay whose client has left keeps its lease until the ack wait ends.
+static void check_end(struct http *http, struct bytes rows)
+{
+    struct subscription_row row;
+    if (subscription_row_next(&rows, &row) != 0) {
+        answer_replay(http, WIRE_INTERNAL, bytes_of_text(TEXT_COORDINATOR_MALFORMED));
+    } else if (row.in_flight > 0) {
+        answer_replay(http, WIRE_BUSY,
+                      bytes_of_text("another replay is running or was interrupted, and still holds "
+                                    "some events: try again in 30 seconds"));
+    } else {
+        answer_replay(http, 0, bytes_of_text(""));
+    }
+}
+
 // The event as it was before it was parked.
 struct unparked {
     struct bytes name;
@@ -313,7 +335,7 @@ static void take_success(struct http *http, const struct session_item *item)
         if (has_event) {
             put_back(http, item);
         } else {
-            answer_replay(http, 0, bytes_of_text(""));
+            ask_for_end(http);
         }
         return;
     case REPLAY_PRODUCING:
@@ -323,9 +345,18 @@ static void take_success(struct http *http, const struct session_item *item)
     case REPLAY_ACKING:
         take_next(http);
         return;
-    case REPLAY_FINDING:
     case REPLAY_RETURNING:
-        answer_replay(http, replay->error, bytes_of_text(replay->reason.text));
+        if (replay->error != 0) {
+            answer_replay(http, replay->error, bytes_of_text(replay->reason.text));
+        } else {
+            ask_for_end(http);
+        }
+        return;
+    case REPLAY_ENDING:
+        check_end(http, reply->subscriptions.rows);
+        return;
+    case REPLAY_FINDING:
+        answer_replay(http, 0, bytes_of_text(""));
         return;
     }
 }
