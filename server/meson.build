@@ -194,6 +194,7 @@ frontend_sources = files(
   'frontend/http/answer.c',
   'frontend/http/backwards.c',
   'frontend/http/conditions.c',
+  'frontend/http/console.c',
   'frontend/http/cursor.c',
   'frontend/http/definition.c',
   'frontend/http/event.c',
@@ -222,10 +223,11 @@ if http_parser.found()
 else # Debian 12 has its predecessor
   http_parser = compiler.find_library('http_parser', has_headers: 'http_parser.h')
 endif
+subdir('frontend/http/console')
 frontend_library = static_library(
   'weir-server-frontend',
   frontend_sources,
-
+  console_table,
   dependencies: [node, wire, text, http_parser],
 )
 frontend = declare_dependency(link_with: frontend_library, dependencies: [node, wire, text])

@@ -314,12 +314,25 @@ static int refuse_conditions(struct http *http, const struct http_request *reque
 
 // -----------------------------------------------------------------------------------------------
 
+static bool has_body(const struct http_head *head)
+{
+    return head->length > 0 || head->is_chunked;
+}
+
 // Anybody may ask whether the node works, but not make it keep a body.
 bool http_is_probe(const struct http_request *request)
 {
     struct bytes path = request->target.raw_path;
-    return (bytes_are(path, "/livez") || bytes_are(path, "/readyz")) && request->head.length == 0 &&
-           !request->head.is_chunked;
+    return (bytes_are(path, "/livez") || bytes_are(path, "/readyz")) && !has_body(&request->head);
+}
+
+// A browser must load the console before the console can ask for a token. Its files hold no data.
+static bool is_console_file(const struct http_request *request)
+{
+    struct bytes rest;
+    const struct http_route *route =
+        http_route_find(request->head.verb, request->target.raw_path, &rest);
+    return route != NULL && route->ask == http_console && !has_body(&request->head);
 }
 
 static int check_client(struct http *http, struct http_request *request)
@@ -342,7 +355,11 @@ static int check_client(struct http *http, struct http_request *request)
     if (err == 0 && head->verb == HTTP_VERB_OPTIONS) {
         return answer_preflight(http);
     }
-    err = err != 0 ? err : judge_token(http, request);
+    if (err != 0) {
+        return err;
+    }
+    err = is_console_file(request) ? http_use_token(http, bytes_of(NULL, 0))
+                                   : judge_token(http, request);
     return err != 0 || http->has_token ? err : judge_name(http, name_of(host_of(request)));
 }
 

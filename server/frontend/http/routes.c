@@ -44,6 +44,8 @@ static const struct http_route routes[] = {
     {"/cluster", HTTP_VERB_GET, http_cluster, http_cluster_take},
     {"/metrics", HTTP_VERB_GET, http_metrics, http_metrics_take, http_metrics_make_more,
      http_metrics_end, .expire = http_metrics_begin},
+    {"/", HTTP_VERB_GET, http_console},
+    {"/console/", HTTP_VERB_GET, http_console},
     {"/livez", HTTP_VERB_GET, http_alive},
     {"/readyz", HTTP_VERB_GET, http_ready},
 };

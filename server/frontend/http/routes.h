@@ -71,3 +71,6 @@ void http_cluster_take(struct http *http, struct session_item *item);
 int http_namespaces(struct http *http, struct http_request *request);
 void http_namespaces_take(struct http *http, struct session_item *item);
 void http_namespaces_end(struct http *http);
+
+// console.c: GET / and /console/FILE
+int http_console(struct http *http, struct http_request *request);

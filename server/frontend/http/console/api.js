@@ -1,0 +1,119 @@
+// Calls the node's HTTP interface. Paths are relative, so a proxy may serve it under a prefix.
+
+const TOKEN_KEY = "weir-token";
+
+/** A failed request. The status is 0 if the node did not answer. */
+export class Problem extends Error {
+  /**
+   * @param {number} status
+   * @param {string} detail
+   */
+  constructor(status, detail) {
+    super(detail);
+    this.status = status;
+    this.needsToken = status === 401 || status === 403;
+    this.isTemporary = status === 0 || status >= 500;
+  }
+}
+
+/** @param {unknown} error */
+export function toProblem(error) {
+  return error instanceof Problem ? error : new Problem(0, "The node does not answer.");
+}
+
+export function storedToken() {
+  return sessionStorage.getItem(TOKEN_KEY) ?? "";
+}
+
+/**
+ * Stores the token for this tab, and reloads the page to drop all data of the previous token.
+ * @param {string} token is empty to forget the token
+ */
+export function switchToken(token) {
+  if (token) {
+    sessionStorage.setItem(TOKEN_KEY, token);
+  } else {
+    sessionStorage.removeItem(TOKEN_KEY);
+  }
+  location.reload();
+}
+
+/**
+ * Returns the path with a query. Empty parameters are left out.
+ * @param {string} path
+ * @param {Record<string, string | number>} parameters
+ */
+export function withQuery(path, parameters) {
+  const pairs = Object.entries(parameters).filter(([, value]) => value !== "");
+  return `${path}?${pairs.map(([key, value]) => `${key}=${encodeURIComponent(value)}`).join("&")}`;
+}
+
+/**
+ * Returns a successful answer, or throws a Problem.
+ * @param {string} path
+ * @param {RequestInit} options
+ */
+export async function request(path, options, token = storedToken()) {
+  const headers = new Headers(options.headers);
+  if (token) {
+    headers.set("Authorization", `Bearer ${token}`);
+  }
+  const answer = await fetch(path, { ...options, headers });
+  if (answer.ok) {
+    return answer;
+  }
+  const problem = await answer.json().catch(() => ({})); // a proxy may answer with HTML
+  throw new Problem(answer.status, problem.detail ?? `The answer has status ${answer.status}.`);
+}
+
+/**
+ * @param {string} path
+ * @param {AbortSignal} signal
+ * @returns {Promise<any>}
+ */
+export async function getJson(path, signal) {
+  return (await request(path, { signal })).json();
+}
+
+/**
+ * Yields the objects of an answer that has one per line, in batches as they arrive.
+ * @param {string} path
+ * @param {AbortSignal} signal
+ * @returns {AsyncGenerator<any[]>}
+ */
+export async function* streamLines(path, signal) {
+  const body = /** @type {ReadableStream} */ ((await request(path, { signal })).body);
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  try {
+    for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
+      const lines = piece.value.split("\n");
+      lines[0] = rest + lines[0];
+      rest = lines.pop() ?? "";
+      yield lines.filter(Boolean).map((line) => JSON.parse(line));
+    }
+  } finally {
+    reader.cancel().catch(() => {}); // the stream may have failed already
+  }
+}
+
+/**
+ * Returns the first `limit` objects of an answer that has one per line, without the marks.
+ * @param {string} path
+ * @param {AbortSignal} signal
+ * @returns {Promise<any[]>}
+ */
+export async function getLines(path, signal, limit = Infinity) {
+  const found = [];
+  for await (const batch of streamLines(path, signal)) {
+    const failure = batch.find((line) => line.mark === "error");
+    if (failure) {
+      throw new Problem(500, failure.detail);
+    }
+    found.push(...batch.filter((line) => !line.mark));
+    if (found.length >= limit) {
+      break;
+    }
+  }
+  return found.slice(0, limit);
+}

@@ -1,0 +1,98 @@
+// One event in full, with its parent and its children.
+
+import { getJson, getLines, withQuery } from "./api.js";
+import { h, redraw } from "./dom.js";
+import { bytes, count, duration, preview } from "./format.js";
+import { Payload } from "./payload.js";
+import { Resource } from "./resource.js";
+import { facts, loaded } from "./widgets.js";
+
+const CHILDREN_MAX = 20;
+
+export class EventPanel {
+  /** @type {string | undefined} */
+  notation;
+
+  /**
+   * @param {string} id
+   * @param {(id: string) => string} addressOf returns the address of an event, or of the tail
+   */
+  constructor(id, addressOf) {
+    this.id = id;
+    this.addressOf = addressOf;
+    this.content = new Resource(async (signal) => {
+      /** @type {StoredEvent} */
+      const event = await getJson(`event/${encodeURIComponent(id)}`, signal);
+      return { event, payload: new Payload(event) };
+    });
+    const query = { parent: id, from: id, limit: CHILDREN_MAX + 1, "on-gone": "continue" };
+    /** @type {Resource<StoredEvent[]>} */
+    this.children = new Resource((signal) => getLines(withQuery("events", query), signal));
+  }
+
+  close() {
+    this.content.close();
+    this.children.close();
+  }
+
+  /** @param {Payload} payload */
+  drawPayload(payload) {
+    const notation = this.notation ?? payload.notations[0];
+    const { parts, isCut } = payload.show(notation);
+    const choices = payload.notations.map((name) => h("button", {
+      name,
+      "aria-pressed": String(name === notation),
+      onclick: () => {
+        this.notation = name;
+        redraw();
+      },
+    }, name));
+    return h("div", {},
+      h("div.heading", {},
+        h("h3", {}, "Data ", h("span.muted", {}, bytes(payload.bytes.length))),
+        h("div.choices", { role: "group", "aria-label": "Notation" }, ...choices)),
+      h(`pre.payload.${notation.toLowerCase()}`, { tabindex: 0 },
+        ...parts.map(({ kind, text }) => (kind ? h(`span.${kind}`, {}, text) : text))),
+      isCut && h("p.muted", {}, "This is only the beginning. ",
+        h("button.plain", { onclick: () => payload.download(this.id) }, "Download all data")));
+  }
+
+  /** @param {StoredEvent[]} children */
+  drawChildren(children) {
+    if (children.length === 0) {
+      return h("p.muted", {}, "No event names this event as its parent.");
+    }
+    return h("div.children", {},
+      ...children.slice(0, CHILDREN_MAX).map((child) =>
+        h("a", { href: this.addressOf(child.id) },
+          h("span.namespace", {}, child.namespace), h("span.data", {}, preview(child, 100)))),
+      children.length > CHILDREN_MAX && h("p.muted", {},
+        `These are the first ${CHILDREN_MAX}. GET /events?parent=${this.id} returns all.`));
+  }
+
+  /** @param {{event: StoredEvent, payload: Payload}} content */
+  drawContent({ event, payload }) {
+    const attributes = Object.entries(event.attributes ?? {});
+    return h("div.sections", {},
+      facts([
+        ["Namespace", event.namespace],
+        ["Id", event.id],
+        ["Time", event.timestamp],
+        ["Number", event.number !== undefined && count(event.number)],
+        ["Time to live", event.ttl_ms !== undefined && duration(event.ttl_ms)],
+        ["Parent", event.parent && h("a", { href: this.addressOf(event.parent) }, event.parent)],
+      ]),
+      attributes.length > 0 && h("div", {}, h("h3", {}, "Attributes"), facts(attributes.map(
+        ([key, value]) => [key, typeof value === "string" ? value : JSON.stringify(value)]))),
+      this.drawPayload(payload),
+      h("div", {}, h("h3", {}, "Children"),
+        loaded(this.children, "the children", (children) => this.drawChildren(children))));
+  }
+
+  draw() {
+    return h("section.card.panel", { id: "event", tabindex: -1, "data-focus": this.id },
+      h("header", {},
+        h("h2", {}, "Event"), h("a", { id: "back", href: this.addressOf("") }, "Close")),
+      loaded(this.content, "this event", (content) => this.drawContent(content)));
+  }
+}

@@ -1,0 +1,98 @@
+// Formats numbers and times for people. An unknown value is shown as a dash.
+
+export const UNKNOWN = "–";
+
+/** @typedef {number | null | undefined} Amount */
+
+const WHOLE = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const THREE_DIGITS = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+
+/**
+ * @param {Amount} value
+ * @returns {value is number}
+ */
+function isKnown(value) {
+  return Number.isFinite(value);
+}
+
+/** @param {Amount} value */
+export function count(value) {
+  return isKnown(value) ? WHOLE.format(value) : UNKNOWN;
+}
+
+/**
+ * @param {number} value
+ * @param {string} noun has a regular plural
+ */
+export function counted(value, noun) {
+  return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
+}
+
+/** @param {Amount} value */
+export function rate(value) {
+  return isKnown(value) && value < 10 ? String(Math.round(value * 10) / 10) : count(value);
+}
+
+/** @param {Amount} value */
+export function bytes(value) {
+  if (!isKnown(value)) {
+    return UNKNOWN;
+  }
+  const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+  const power = Math.max(0, units.findIndex((_, index) => value < 999.5 * 1024 ** index));
+  return `${(power > 0 ? THREE_DIGITS : WHOLE).format(value / 1024 ** power)} ${units[power]}`;
+}
+
+/** @param {Amount} ms */
+export function duration(ms) {
+  if (!isKnown(ms)) {
+    return UNKNOWN;
+  }
+  /** @type {[number, string][]} */
+  const units = [[86400e3, "d"], [3600e3, "h"], [60e3, "min"], [1e3, "s"]];
+  const [size, unit] = units.find(([least]) => ms >= least) ?? [1, "ms"];
+  const value = ms / size;
+  return `${value < 1 ? Number(value.toPrecision(2)) : rate(value)} ${unit}`;
+}
+
+/** @param {string} timestamp */
+export function ago(timestamp) {
+  const ms = Date.now() - Date.parse(timestamp);
+  return ms < 5000 ? "just now" : `${duration(ms).replace(/\.\d/, "")} ago`;
+}
+
+const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const DAY = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium" });
+
+/**
+ * Returns the local time of day, or the date if it is not today.
+ * @param {string | number} timestamp
+ */
+export function clock(timestamp) {
+  const date = new Date(timestamp);
+  return (date.toDateString() === new Date().toDateString() ? CLOCK : DAY).format(date);
+}
+
+/**
+ * Makes a sentence of a message from the node.
+ * @param {string} text
+ */
+export function sentence(text) {
+  return text.replace(/^(?!weir)[a-z]/, (first) => first.toUpperCase()).replace(/[^.]$/, "$&.");
+}
+
+/**
+ * Returns the beginning of an event's data.
+ * @param {StoredEvent} event
+ * @param {number} length
+ */
+export function preview(event, length) {
+  if (event.data === undefined) {
+    const base64 = event.data_base64 ?? "";
+    const padding = base64.slice(-2).split("=").length - 1;
+    return `(binary, ${bytes((base64.length / 4) * 3 - padding)})`;
+  }
+  // The clone lets the browser free a long string, which a slice would keep alive.
+  return event.data.length > length
+    ? structuredClone(`${event.data.slice(0, length)}…`) : event.data;
+}

@@ -1,0 +1,47 @@
+// Namespace patterns, with the rules of proto/model/glob.h.
+
+/**
+ * Returns the pattern that matches exactly this name.
+ * @param {string} name
+ */
+export function escapeGlob(name) {
+  return name.replace(/[*?[\]\\]/g, "\\$&");
+}
+
+/** @param {string} letter */
+function literal(letter) {
+  return `\\u{${letter.codePointAt(0)?.toString(16)}}`;
+}
+
+/** @param {string} token a wildcard, a class, or a letter that may be escaped */
+function translateToken(token) {
+  if (token === "*" || token === "?") {
+    return token === "*" ? "[^/]*" : "[^/]";
+  }
+  if (!token.startsWith("[")) {
+    return literal(token.replace(/^\\/, ""));
+  }
+  const isNegated = token[1] === "!";
+  const letters = token.slice(isNegated ? 2 : 1, -1).replace(/\\?(.)(?:-\\?(.))?/gu,
+    (_, first, last) => literal(first) + (last ? `-${literal(last)}` : ""));
+  return isNegated ? `[^/${letters}]` : `[${letters}]`;
+}
+
+/**
+ * Translates a pattern that the node has accepted.
+ * @param {string} pattern
+ */
+export function compileGlob(pattern) {
+  if (pattern === "**" || pattern === "/**/*") {
+    return /^(?!\/\$)/u;
+  }
+  const parts = pattern.split("/").map((part, index, all) => {
+    const isLast = index === all.length - 1;
+    if (part === "**") {
+      return `(?:(?!\\.)[^/]*/)*${isLast ? "(?!\\.)[^/]*" : ""}`;
+    }
+    const source = part.replace(/\\.|\[!?\]?(?:\\.|[^\]\\])*\]|./gu, translateToken);
+    return `${/^[*?[]/.test(part) ? "(?!\\.)" : ""}${source}${isLast ? "" : "/"}`;
+  });
+  return new RegExp(`^${pattern.startsWith("/$") ? "" : "(?!/\\$)"}${parts.join("")}$`, "u");
+}

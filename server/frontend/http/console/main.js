@@ -1,0 +1,142 @@
+// Starts the console: draws the top bar, opens the view that the address names, and handles keys.
+
+import { storedToken, switchToken } from "./api.js";
+import { openCluster } from "./cluster.js";
+import { askForToken } from "./dialogs.js";
+import { addressOf, byId, h, patch, redraw } from "./dom.js";
+import { openEvents } from "./events.js";
+import { health, status } from "./monitor.js";
+import { openNamespaces } from "./namespaces.js";
+import { openOverview } from "./overview.js";
+import { openSubscriptions } from "./subscriptions.js";
+import { badge, empty } from "./widgets.js";
+
+/** @type {{name: string, title: string, open: () => View}[]} */
+const VIEWS = [
+  { name: "overview", title: "Overview", open: openOverview },
+  { name: "events", title: "Events", open: openEvents },
+  { name: "namespaces", title: "Namespaces", open: openNamespaces },
+  { name: "subscriptions", title: "Subscriptions", open: openSubscriptions },
+  { name: "cluster", title: "Cluster", open: openCluster },
+];
+
+let current = VIEWS[0];
+let view = current.open();
+let hasAskedForToken = false;
+let isFrameRequested = false;
+
+/** @param {string} selector */
+function find(selector) {
+  return /** @type {HTMLElement | null} */ (document.querySelector(selector));
+}
+
+function navigate() {
+  const [name, query] = location.hash.slice(1).split("?");
+  const wanted = VIEWS.find((candidate) => candidate.name === name) ?? VIEWS[0];
+  if (wanted !== current) {
+    view.close?.();
+    current = wanted;
+    view = wanted.open();
+    byId("view").replaceChildren();
+    scrollTo(0, 0);
+  }
+  const parameters = new URLSearchParams(query);
+  view.navigate?.(parameters);
+  draw();
+  const field = find("input[name=pattern]");
+  if (field instanceof HTMLInputElement) {
+    field.value = parameters.get("pattern") ?? "";
+  }
+}
+
+function describeNode() {
+  const node = status.value;
+  return node && `${node.cluster.name} · node ${node.node.actor}`;
+}
+
+/** The title begins with bad news, which then shows in a background tab too. */
+function updateTitle() {
+  const state = health();
+  const news = (state?.tone === "warn" || state?.tone === "bad") && state.title;
+  document.title = [news, current.title, describeNode() ?? "weir"].filter(Boolean).join(" · ");
+}
+
+function drawBar() {
+  const state = health();
+  return [
+    h("span.brand", {}, h("img", { src: "console/icon.svg", alt: "" }), "weir"),
+    h("nav", { "aria-label": "Views" }, ...VIEWS.map(({ name, title }) =>
+      h("a", { href: addressOf(name), "aria-current": name === current.name && "page" }, title))),
+    h("div.node", {},
+      h("span.muted.wide", {}, describeNode()),
+      state && badge(state.tone, state.title),
+      storedToken() && h("button.plain", { onclick: () => switchToken("") }, "Forget token")),
+  ];
+}
+
+function drawView() {
+  const problem = status.problem;
+  if (problem?.status === 401) {
+    const title = storedToken() ? "Your token is no longer valid" : "This node needs a token";
+    return [empty(title, "An administrator makes a token with weir access add.",
+      h("button.primary", { onclick: askForToken }, "Enter a token"))];
+  }
+  const warning = problem && status.value && h("p.banner.bad", { role: "alert" },
+    `${health()?.detail} The data below may be out of date. `,
+    problem.needsToken ? "Reload the page to try again."
+      : "Check that the node is running: the console reconnects by itself.");
+  return [warning, ...view.draw()];
+}
+
+/** An element with `data-focus` gets the keyboard's focus each time that this value changes. */
+function draw() {
+  const before = find("[data-focus]")?.dataset.focus;
+  updateTitle();
+  patch(byId("bar"), drawBar());
+  patch(byId("view"), drawView());
+  const target = find("[data-focus]");
+  if (target && target.dataset.focus !== before) {
+    target.focus();
+  }
+  if (status.problem?.status === 401 && !hasAskedForToken) {
+    hasAskedForToken = true;
+    askForToken();
+  }
+}
+
+/** @param {KeyboardEvent} event */
+function handleKey(event) {
+  const target = /** @type {HTMLElement} */ (event.target);
+  if (event.ctrlKey || event.metaKey || event.altKey || target.closest("input, dialog")) {
+    return;
+  }
+  const numbered = VIEWS[Number(event.key) - 1];
+  if (numbered) {
+    location.assign(addressOf(numbered.name));
+  } else if (event.key === "/") {
+    event.preventDefault();
+    find("main input")?.focus();
+  } else if (event.key === "p") {
+    find("#pause")?.click();
+  } else if (event.key === "Escape") {
+    const selected = find(".row[aria-current]");
+    find("#back")?.click();
+    requestAnimationFrame(() => selected?.focus());
+  }
+}
+
+addEventListener("redraw", () => {
+  if (document.hidden) {
+    updateTitle();
+  } else if (!isFrameRequested) {
+    isFrameRequested = true;
+    requestAnimationFrame(() => {
+      isFrameRequested = false;
+      draw();
+    });
+  }
+});
+document.addEventListener("visibilitychange", redraw);
+addEventListener("hashchange", navigate);
+addEventListener("keydown", handleKey);
+navigate();

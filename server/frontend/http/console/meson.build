@@ -1,0 +1,33 @@
+# The files that the server embeds. The other files here are for the linter and the type checker.
+console_files = files(
+  'api.js',
+  'chart.js',
+  'cluster.js',
+  'dialogs.js',
+  'dom.js',
+  'event_panel.js',
+  'events.js',
+  'folder.js',
+  'format.js',
+  'glob.js',
+  'icon.svg',
+  'index.html',
+  'main.js',
+  'metrics.js',
+  'monitor.js',
+  'namespaces.js',
+  'overview.js',
+  'payload.js',
+  'resource.js',
+  'style.css',
+  'subscription.js',
+  'subscriptions.js',
+  'tail.js',
+  'widgets.js',
+)
+console_table = custom_target(
+  'console-files',
+  input: console_files,
+  output: 'console_files.c',
+  command: [find_program('../embed-console'), '@OUTPUT@', '@INPUT@'],
+)

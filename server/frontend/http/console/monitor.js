@@ -1,0 +1,160 @@
+// Watches the node for as long as the page is open, so that charts and the list of cluster changes
+// also cover the time spent in other views.
+
+import { getJson, request } from "./api.js";
+import { counted, sentence } from "./format.js";
+import { parseMetrics, perSecond, quantileMs } from "./metrics.js";
+import { Resource } from "./resource.js";
+
+const HISTORY_MS = 5 * 60 * 1000;
+const PAUSE_MS = 2000;
+const CHANGES_MAX = 20;
+const FULL_MESH_MAX = 8; // in a larger cluster, a node links only to some members
+
+/** @typedef {import("./metrics.js").Reading} Reading */
+/** @typedef {ReturnType<typeof sampleOf>} Sample */
+/** @typedef {{time: number, tone: Tone, text: string}} Change */
+
+/**
+ * @param {Reading} before
+ * @param {Reading} after
+ */
+function sampleOf(before, after) {
+  return {
+    time: after.time,
+    eventsIn: perSecond(before, after, "weir_events_received_total"),
+    eventsOut: perSecond(before, after, "weir_events_sent_total"),
+    bytesIn: perSecond(before, after, "weir_network_received_bytes_total"),
+    bytesOut: perSecond(before, after, "weir_network_sent_bytes_total"),
+    produceMedian: quantileMs(before, after, "weir_produce_duration_seconds", 0.5),
+    produceP99: quantileMs(before, after, "weir_produce_duration_seconds", 0.99),
+    syncMedian: quantileMs(before, after, "weir_sync_duration_seconds", 0.5),
+    syncP99: quantileMs(before, after, "weir_sync_duration_seconds", 0.99),
+  };
+}
+
+/** @type {Reading | undefined} */
+let lastReading;
+
+/** @type {Resource<Sample[]>} */
+export const samples = new Resource(async (signal) => {
+  const before = lastReading;
+  lastReading = undefined; // after a failure, no rate spans the gap
+  const text = await (await request("metrics", { signal })).text();
+  const after = parseMetrics(text, Date.now());
+  lastReading = after;
+  const kept = (samples.value ?? []).filter(({ time }) => time >= after.time - HISTORY_MS);
+  return [...kept, sampleOf(before ?? after, after)];
+}, PAUSE_MS);
+
+/** @type {Resource<NodeStatus>} */
+export const status = new Resource((signal) => getJson("status", signal), PAUSE_MS);
+
+/**
+ * The newest change comes first.
+ * @type {Change[]}
+ */
+export const changes = [];
+
+/** @type {Resource<ClusterStatus>} */
+export const cluster = new Resource(async (signal) => {
+  const now = await getJson("cluster", signal);
+  if (cluster.value) {
+    changes.unshift(...changesBetween(cluster.value, now));
+    changes.splice(CHANGES_MAX);
+  }
+  return now;
+}, PAUSE_MS / 2);
+
+/** @param {Member} member */
+function isReportedMissing({ actor }) {
+  const beginning = `member_unreachable: actor ${actor} `;
+  return status.value?.alarms?.some((alarm) => alarm.startsWith(beginning));
+}
+
+/**
+ * Describes this node's link to a member.
+ * @param {Member} member
+ * @param {Member[]} members
+ * @returns {{kind: "self" | "retired" | "linked" | "indirect" | "lost", tone: Tone, text: string}}
+ */
+export function linkOf(member, members) {
+  if (member.is_self) {
+    return { kind: "self", tone: "quiet", text: "this node" };
+  }
+  if (member.state === "retired") {
+    return { kind: "retired", tone: "quiet", text: "retired" };
+  }
+  if (member.is_connected) {
+    return { kind: "linked", tone: "good", text: "linked" };
+  }
+  const isLarge = members.filter(({ state }) => state === "active").length > FULL_MESH_MAX;
+  if (isLarge && !isReportedMissing(member)) {
+    return { kind: "indirect", tone: "quiet", text: "not linked" };
+  }
+  return { kind: "lost", tone: "bad", text: "unreachable" };
+}
+
+/**
+ * @param {ClusterStatus} before
+ * @param {ClusterStatus} after
+ */
+function changesBetween(before, after) {
+  const time = Date.now();
+  const known = new Map(
+    before.members.map((member) => [member.actor, linkOf(member, before.members).text]));
+  /** @type {Change[]} */
+  const found = [];
+  for (const member of after.members) {
+    const { tone, text } = linkOf(member, after.members);
+    if (text !== known.get(member.actor)) {
+      found.push({ time, tone, text: `Node ${member.actor} is ${text}` });
+    }
+  }
+  if (before.leader !== after.leader) {
+    found.unshift(after.leader === null
+      ? { time, tone: "warn", text: "This node knows no leader" }
+      : { time, tone: "quiet", text: `Node ${after.leader} is the leader` });
+  }
+  return found;
+}
+
+/**
+ * Sums up the state of the node, worst news first. Returns undefined before the first answer.
+ * @returns {{tone: Tone, title: string, detail: string} | undefined}
+ */
+export function health() {
+  if (status.problem) {
+    return status.problem.needsToken
+      ? { tone: "quiet", title: "Token needed", detail: sentence(status.problem.message) }
+      : { tone: "bad", title: "No answer", detail: sentence(status.problem.message) };
+  }
+  if (!status.value || (!cluster.value && !cluster.problem)) {
+    return undefined;
+  }
+  const alarms = status.value.alarms;
+  if (!alarms) {
+    const detail = "This token may not read the node's health. Use a token with --monitor.";
+    return { tone: "quiet", title: "Connected", detail };
+  }
+  if (cluster.value && !cluster.value.may_produce) {
+    return { tone: "bad", title: "Refusing events", detail: sentence(cluster.value.why_not) };
+  }
+  const members = (cluster.value?.members ?? []).filter(({ state }) => state !== "retired");
+  const lost = members.filter((member) => linkOf(member, members).kind === "lost");
+  if (lost.length > 0) {
+    const detail = "This node still accepts events. Start the missing members or check the " +
+      "network: they catch up by themselves.";
+    return { tone: "warn", title: `${counted(lost.length, "member")} unreachable`, detail };
+  }
+  if (alarms.length > 0) {
+    const detail = "Each alarm below names its cause and what to do.";
+    return { tone: "warn", title: counted(alarms.length, "alarm"), detail };
+  }
+  if (cluster.problem && !cluster.problem.needsToken) {
+    return { tone: "warn", title: "No cluster status", detail: sentence(cluster.problem.message) };
+  }
+  const isMesh = members.length > 1 && members.length <= FULL_MESH_MAX;
+  const reach = isMesh ? `All ${members.length} members are reachable. ` : "";
+  return { tone: "good", title: "Healthy", detail: `${reach}There are no alarms.` };
+}

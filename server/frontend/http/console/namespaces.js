@@ -1,0 +1,176 @@
+// The namespaces as a tree, and the retention policies that apply to them.
+
+import { getLines } from "./api.js";
+import { addressOf, h, redraw } from "./dom.js";
+import { openFolder } from "./folder.js";
+import { UNKNOWN, ago, bytes, count, counted, duration, sentence } from "./format.js";
+import { compileGlob, escapeGlob } from "./glob.js";
+import { Resource } from "./resource.js";
+import { card, command, empty, loaded, patternField, table } from "./widgets.js";
+
+/** @typedef {import("./folder.js").Entry} Entry */
+/** @typedef {Policy & {glob: RegExp}} CompiledPolicy */
+
+/** @param {Policy} policy */
+function describeLimits(policy) {
+  return [
+    policy.age_ms && duration(policy.age_ms),
+    policy.events && counted(policy.events, "event"),
+    policy.bytes && bytes(policy.bytes),
+    policy.last && `last ${count(policy.last)} each`,
+  ].filter(Boolean).join(", ");
+}
+
+/**
+ * @param {number} depth
+ * @param {...Child} content
+ */
+function indented(depth, ...content) {
+  return h("div.branch", {}, ...Array.from({ length: depth }, () => h("span.indent")), ...content);
+}
+
+/** @param {CompiledPolicy[]} policies */
+function drawPolicies(policies) {
+  if (policies.length === 0) {
+    return empty("No policy limits the events", "To remove old events automatically, run",
+      command("weir retention set '/metrics/**' --age 7d"));
+  }
+  return table([["Pattern", "mono.fill"], ["Keeps at most", "number"]],
+    policies.map((policy) => [policy.pattern, describeLimits(policy)]));
+}
+
+/** @implements {View} */
+class NamespacesView {
+  pattern = "";
+  /**
+   * The open folders by their path.
+   * @type {Map<string, ReturnType<typeof openFolder>>}
+   */
+  folders = new Map();
+  /** @type {Resource<CompiledPolicy[]>} */
+  policies = new Resource(async (signal) => (await getLines("retention", signal)).map(
+    (policy) => ({ ...policy, glob: compileGlob(policy.pattern) })));
+
+  /** @param {URLSearchParams} parameters */
+  navigate(parameters) {
+    this.pattern = parameters.get("pattern") ?? "";
+    this.folders.forEach((folder) => folder.close());
+    this.folders = new Map([["", openFolder("", this.pattern)]]);
+  }
+
+  close() {
+    this.folders.forEach((folder) => folder.close());
+    this.policies.close();
+  }
+
+  refresh() {
+    for (const [path, folder] of this.folders) {
+      folder.close();
+      const fresh = openFolder(path, this.pattern);
+      fresh.value = folder.value; // the old rows stay until the new rows arrive
+      this.folders.set(path, fresh);
+    }
+    this.policies.refresh();
+  }
+
+  /** @param {string} path */
+  toggle(path) {
+    this.folders.get(path)?.close();
+    if (!this.folders.delete(path)) {
+      this.folders.set(path, openFolder(path, this.pattern));
+    }
+    redraw();
+  }
+
+  /** @param {Entry} entry */
+  describeRetention({ names }) {
+    const applied = this.policies.value?.filter(({ glob }) => names.some((n) => glob.test(n)));
+    if (!applied?.length) {
+      return h("span.muted", {}, applied ? "no policy" : UNKNOWN);
+    }
+    const isUniform = applied.every(({ glob }) => names.every((name) => glob.test(name)));
+    return isUniform ? applied.map(describeLimits).join(", ") : "varies";
+  }
+
+  /**
+   * @param {Entry} entry
+   * @param {string} prefix
+   */
+  drawName({ path, isFolder, names, isPartial }, prefix) {
+    const name = path.slice(prefix.length) || path;
+    if (!isFolder) {
+      return [h("a.leaf", { href: addressOf("events", { pattern: escapeGlob(path) }) }, name)];
+    }
+    return [
+      h("button.folder", {
+        "aria-expanded": String(this.folders.has(path)),
+        onclick: () => this.toggle(path),
+      }, name),
+      h("span.muted", { title: "Namespaces" }, count(names.length) + (isPartial ? "+" : "")),
+    ];
+  }
+
+  /**
+   * Returns the table rows of an open folder and of its open subfolders.
+   * @param {string} prefix
+   * @param {number} depth
+   * @returns {Child[][]}
+   */
+  rowsOf(prefix, depth) {
+    const folder = this.folders.get(prefix);
+    if (!folder) {
+      return [];
+    }
+    const rows = (folder.value?.entries ?? []).flatMap((entry) => {
+      const bound = entry.isPartial ? "≥ " : entry.isUpperBound ? "≤ " : "";
+      const cells = [
+        indented(depth, ...this.drawName(entry, prefix)),
+        bound + count(entry.events),
+        bound + bytes(entry.bytes),
+        entry.version !== undefined && count(entry.version),
+        entry.isPartial ? UNKNOWN : ago(entry.newest),
+        this.describeRetention(entry),
+      ];
+      return [cells, ...(entry.isFolder ? this.rowsOf(entry.path, depth + 1) : [])];
+    });
+    const more = (/** @type {string} */ label) =>
+      h("button.plain.leaf", { onclick: () => folder.refresh() }, label);
+    const ending = folder.problem ? more(`${sentence(folder.problem.message)} Try again`)
+      : folder.value ? !folder.value.isComplete && more("Show more")
+        : h("span.muted.leaf", {}, "Loading…");
+    return ending ? [...rows, [indented(depth, ending), "", "", "", "", ""]] : rows;
+  }
+
+  /** @param {import("./folder.js").Listing} top */
+  drawTree(top) {
+    if (top.entries.length === 0) {
+      return this.pattern
+        ? empty("No namespace matches this pattern", "* matches one part of a name, ** many parts.")
+        : empty("No namespaces yet", "A namespace appears with its first event. ",
+          h("a", { href: addressOf("events") }, "Produce an event"));
+    }
+    const isPartial = [...this.folders.values()].some(
+      (folder) => folder.value?.entries.some((entry) => entry.isPartial));
+    return h("div.tree.roomy", {},
+      table([["Name", "fill"], ["Events", "number"], ["Size", "number"], ["Version", "number.wide"],
+        ["Last event", "number.wide"], ["Retention", "number.wide"]], this.rowsOf("", 0)),
+      isPartial && h("p.note", {}, "≥ Only the first namespaces of a large folder are counted."));
+  }
+
+  draw() {
+    const top = this.folders.get("");
+    return [
+      h("div.toolbar", {},
+        h("h1", {}, "Namespaces"),
+        patternField(this.pattern,
+          (pattern) => location.assign(addressOf("namespaces", { pattern }))),
+        h("button", { onclick: () => this.refresh() }, "Refresh")),
+      top && h("section.card", {}, loaded(top, "the namespaces", (list) => this.drawTree(list))),
+      card("Retention policies", null, loaded(this.policies, "the policies", drawPolicies)),
+    ];
+  }
+}
+
+export function openNamespaces() {
+  return new NamespacesView();
+}

@@ -1,0 +1,64 @@
+// The overview: health, alarms, totals, and charts of rates and latencies.
+
+import { chart } from "./chart.js";
+import { h } from "./dom.js";
+import { bytes, count, counted, duration, rate, sentence } from "./format.js";
+import { health, samples, status } from "./monitor.js";
+import { card, failure, loaded, loading, stat } from "./widgets.js";
+
+/** @param {string[]} alarms each as "code: text" */
+function drawAlarms(alarms) {
+  const hint = h("span.muted", {}, "More about each code: docs/alarms.md");
+  return card("Alarms", hint, h("ul.alarms", {}, ...alarms.map((alarm) => {
+    const [code, ...text] = alarm.split(": ");
+    return h("li", {}, h("code", {}, code), h("span", {}, sentence(text.join(": "))));
+  })));
+}
+
+/** @param {NodeStatus} node */
+function drawTotals(node) {
+  const used = node.disk_used_bytes ?? 0;
+  const free = node.disk_free_bytes ?? 0;
+  const disk = stat("Disk", bytes(used), `${bytes(free)} free`);
+  disk.append(h("progress", { max: used + free, value: used, "aria-label": "Disk space used" }));
+  return h("div.stats", {},
+    stat("Events", count(node.events), `${bytes(node.bytes)} in all`),
+    stat("Namespaces", count(node.namespaces), "on this node"),
+    stat("Memory", bytes(node.memory_bytes), counted(node.connections ?? 0, "connection")),
+    disk);
+}
+
+/** @param {import("./monitor.js").Sample[]} history */
+function drawCharts(history) {
+  return h("div.pair", {},
+    chart("Events per second", history,
+      [{ label: "In", key: "eventsIn" }, { label: "Out", key: "eventsOut" }], rate),
+    chart("Bytes per second", history,
+      [{ label: "In", key: "bytesIn" }, { label: "Out", key: "bytesOut" }], bytes),
+    chart("Produce latency", history,
+      [{ label: "Median", key: "produceMedian" }, { label: "p99", key: "produceP99" }], duration),
+    chart("Disk sync latency", history,
+      [{ label: "Median", key: "syncMedian" }, { label: "p99", key: "syncP99" }], duration));
+}
+
+function draw() {
+  const node = status.value;
+  const state = health();
+  if (!node || !state) {
+    return [status.problem ? failure(status.problem, "the status") : loading()];
+  }
+  const uptime = duration(1000 * node.uptime_seconds);
+  return [
+    h(`div.health.${state.tone}`, {},
+      h("div", { role: "status" }, h("h1", {}, state.title), h("p.muted", {}, state.detail)),
+      h("span.muted", {}, `weir ${node.version} · up ${uptime}`)),
+    !!node.alarms?.length && drawAlarms(node.alarms),
+    node.alarms && drawTotals(node),
+    loaded(samples, "the metrics", drawCharts),
+  ];
+}
+
+/** @returns {View} */
+export function openOverview() {
+  return { draw };
+}

@@ -1,0 +1,111 @@
+// The types that all modules share, most of them answers of docs/http.md. Only the type checker
+// reads this file.
+
+/** @typedef {Node | string | false | null | undefined} Child */
+/** @typedef {"good" | "warn" | "bad" | "quiet"} Tone */
+
+/**
+ * @typedef {object} View
+ * @property {() => Child[]} draw returns the content for the current state
+ * @property {(parameters: URLSearchParams) => void} [navigate] is called for each new address
+ * @property {() => void} [close] ends the view's requests
+ */
+
+/**
+ * A token with few rights gets only the keys that are not optional here.
+ * @typedef {object} NodeStatus
+ * @property {string} version
+ * @property {number} uptime_seconds
+ * @property {{name: string}} cluster
+ * @property {{actor: number}} node
+ * @property {string[]} [alarms]
+ * @property {number} [events]
+ * @property {number} [bytes]
+ * @property {number} [namespaces]
+ * @property {number} [connections]
+ * @property {number} [memory_bytes]
+ * @property {number} [disk_used_bytes]
+ * @property {number} [disk_free_bytes]
+ */
+
+/**
+ * @typedef {object} Member
+ * @property {number} actor
+ * @property {string} state
+ * @property {boolean} is_self
+ * @property {boolean} is_connected
+ * @property {boolean} is_encrypted
+ * @property {string} address
+ * @property {string} version
+ * @property {number} lag_ms
+ * @property {string} verified
+ */
+
+/**
+ * @typedef {object} ClusterStatus
+ * @property {{actor: number}} node
+ * @property {boolean} may_produce
+ * @property {string} why_not
+ * @property {number | null} leader
+ * @property {number[]} voters
+ * @property {Member[]} members
+ */
+
+/**
+ * @typedef {object} StoredEvent
+ * @property {string} id
+ * @property {string} namespace
+ * @property {string} timestamp
+ * @property {string | null} parent
+ * @property {Record<string, unknown> | null} attributes
+ * @property {string} [data]
+ * @property {string} [data_base64]
+ * @property {number} [number]
+ * @property {number} [ttl_ms]
+ */
+
+/** @typedef {{mark: string, detail?: string, names?: string}} Mark */
+
+/**
+ * @typedef {object} NamespaceRow
+ * @property {string} namespace
+ * @property {number} events
+ * @property {number} bytes
+ * @property {{id: string, timestamp: string}} last
+ * @property {number} [version]
+ * @property {boolean} [at_most]
+ */
+
+/**
+ * @typedef {object} Policy
+ * @property {string} pattern
+ * @property {number | null} age_ms
+ * @property {number | null} events
+ * @property {number | null} bytes
+ * @property {number | null} last
+ */
+
+/**
+ * @typedef {object} Consumer
+ * @property {string} client
+ * @property {number} actor
+ * @property {number} in_flight
+ * @property {number} attached_ms
+ * @property {number} acknowledged
+ */
+
+/**
+ * Numbers are null while no node coordinates the subscription.
+ * @typedef {object} Subscription
+ * @property {string} name
+ * @property {string[]} patterns
+ * @property {string[]} names
+ * @property {number} attempts
+ * @property {number} ack_wait_ms
+ * @property {number} lag_events
+ * @property {number | null} lag_ms
+ * @property {number | null} consumers
+ * @property {number | null} in_flight
+ * @property {number | null} parked
+ * @property {Consumer[]} [attached]
+ */

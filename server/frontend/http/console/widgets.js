@@ -1,0 +1,123 @@
+// The building blocks that several views use.
+
+import { askForToken } from "./dialogs.js";
+import { h } from "./dom.js";
+import { sentence } from "./format.js";
+
+/**
+ * @param {string} title
+ * @param {Child} aside is shown opposite the title
+ * @param {...Child} content
+ */
+export function card(title, aside, ...content) {
+  return h("section.card", {}, h("header", {}, h("h2", {}, title), aside), ...content);
+}
+
+/**
+ * @param {Tone} tone
+ * @param {string} text
+ */
+export function badge(tone, text) {
+  return h(`span.badge.${tone}`, {}, text);
+}
+
+/**
+ * @param {string} label
+ * @param {string} value
+ * @param {string} note
+ */
+export function stat(label, value, note) {
+  return h("div.stat", {},
+    h("span.label", {}, label), h("strong", {}, value), h("span.muted", {}, note));
+}
+
+/**
+ * Lists labels with their values, and leaves out absent values.
+ * @param {[string, Child][]} pairs
+ */
+export function facts(pairs) {
+  return h("dl.facts", {}, ...pairs.filter(([, value]) => value || value === "").flatMap(
+    ([label, value]) => [h("dt", {}, label), h("dd", {}, value)]));
+}
+
+/**
+ * @param {[string, string][]} columns the title and the classes of each column
+ * @param {Child[][]} rows
+ */
+export function table(columns, rows) {
+  const titles = columns.map(([title, kind]) => h(`th.${kind}`, { scope: "col" }, title));
+  return h("table", {},
+    h("thead", {}, h("tr", {}, ...titles)),
+    h("tbody", {}, ...rows.map((cells) => h("tr", {},
+      ...cells.map((cell, index) => h(`td.${columns[index][1]}`, {}, cell))))));
+}
+
+/**
+ * Explains why there is nothing to show, and what to do about it.
+ * @param {string} title
+ * @param {...Child} advice
+ */
+export function empty(title, ...advice) {
+  return h("div.empty", {}, h("strong", {}, title), h("p", {}, ...advice));
+}
+
+/** @param {string} text */
+export function command(text) {
+  return h("code.command", {}, text);
+}
+
+export function loading() {
+  return h("div.empty.loading", {}, "Loading…");
+}
+
+/**
+ * @param {import("./api.js").Problem} problem
+ * @param {string} subject names the data that is missing, such as "the metrics"
+ */
+export function failure(problem, subject) {
+  if (problem.needsToken) {
+    return empty(`You need a token that may read ${subject}`, sentence(problem.message),
+      h("button", { onclick: askForToken }, "Enter a token"));
+  }
+  return empty(`Could not load ${subject}`, sentence(problem.message),
+    problem.status === 0 && " Check that it is running, or open another node's console.");
+}
+
+/**
+ * Draws the value of a resource, or the reason why there is no value.
+ * @template T
+ * @param {import("./resource.js").Resource<T>} resource
+ * @param {string} subject
+ * @param {(value: T) => Child} draw
+ */
+export function loaded({ value, problem }, subject, draw) {
+  // While the node is unreachable, old data stays under the page's warning.
+  if (problem && (value === undefined || problem.status !== 0)) {
+    return failure(problem, subject);
+  }
+  return value === undefined ? loading() : draw(value);
+}
+
+/**
+ * A field for a namespace pattern, which applies on Enter or when it is emptied.
+ * @param {string} pattern
+ * @param {(pattern: string) => void} apply
+ */
+export function patternField(pattern, apply) {
+  /** @param {SubmitEvent & {target: HTMLFormElement}} event */
+  const onsubmit = (event) => {
+    event.preventDefault();
+    apply(String(new FormData(event.target).get("pattern")).trim());
+  };
+  return h("form.field", { onsubmit }, h("input", {
+    name: "pattern",
+    type: "search",
+    value: pattern,
+    placeholder: "Pattern, such as /orders/**",
+    "aria-label": "Namespace pattern",
+    autocapitalize: "off",
+    autocomplete: "off",
+    spellcheck: "false",
+    oninput: (event) => event.target.value === "" && apply(""),
+  }));
+}
