@@ -7,6 +7,7 @@ tidy_tests = [
   'format',
   'headers',
   'includes',
+  'javascript',
   'lengths',
   'limits',
   'links',
