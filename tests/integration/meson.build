@@ -19,6 +19,7 @@ integration_tests = {
   'cluster': 180,
   'cluster_cli': 60,
   'consistency': 120,
+  'console': 180,
   'containers': 120,
   'crowding': 120,
   'damage': 180,

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import urllib.request
 
+from browser import chromium_command
 from weir_test import SLOWNESS, Process, Server
 from weir_test import expect, expect_equal, free_port, main, slow_test, test
 
@@ -310,17 +311,11 @@ source.onerror = () => console.log('error ' + source.readyState + ' end');
 source.addEventListener('caught-up', () => console.log('caught up end'));
 </script>"""
 
-CHROMIUM = """chromium --headless --disable-gpu --disable-quic --no-first-run
-    --disable-background-networking --disable-component-update --disable-sync
-    --disable-dev-shm-usage --enable-logging=stderr""".split()
-
 
 @contextlib.contextmanager
 def browser(folder, url):
     """What the page there writes to the console comes on stderr."""
-    words = [*CHROMIUM, "--user-data-dir=" + os.path.join(folder, "chromium")]
-    if os.geteuid() == 0:
-        words.append("--no-sandbox")  # it does not start as root otherwise
+    words = [*chromium_command(folder), "--enable-logging=stderr"]
     process = Process([*words, url], env={"HOME": folder})
     try:
         yield process

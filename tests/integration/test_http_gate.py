@@ -63,6 +63,7 @@ def other_machines_need_tokens_or_an_open_node(folder):
         expect("weir access on" in answer and "http: open" in answer, "no remedies", answer)
         expect_equal(answer[-3:], "403", "status")
         expect_equal(visit(path="livez")[-3:], "200", "status of livez")
+        expect_equal(visit(path="")[-3:], "403", "status of the console")
         token = machines["a"].run("weir access add shop --consume '/**' -q").stdout.strip()
         machines["a"].run("weir access on")
         expect_equal(visit()[-3:], "401", "status without a token")

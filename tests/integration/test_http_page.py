@@ -6,6 +6,7 @@ import re
 import signal
 import subprocess
 
+from browser import chromium_command
 from pages import examples
 from weir_test import CLI, ENVIRONMENT, ROOT, SLOWNESS, Process, Server
 from weir_test import expect, expect_equal, free_port, main, run_weir, slow_test, test
@@ -113,12 +114,6 @@ def the_worker_repeats_at_most_one_order_when_the_node_is_killed(folder):
     expect(len(confirmed) <= len(orders) + 1, "orders were repeated", len(confirmed) - len(orders))
 
 
-CHROMIUM = (
-    *("chromium", "--headless", "--disable-gpu", "--disable-quic", "--no-first-run"),
-    *("--disable-background-networking", "--disable-component-update", "--disable-sync"),
-    *("--disable-dev-shm-usage", "--enable-logging=stderr"),
-    *(["--no-sandbox"] if os.geteuid() == 0 else []),  # it does not start as root otherwise
-)
 TELL = """<script>
 new MutationObserver(() => console.log("shown: " + document.querySelector("ul").innerHTML))
   .observe(document.querySelector("ul"), { childList: true });
@@ -137,8 +132,8 @@ def the_web_page_shows_orders_and_survives_a_restart_behind_nginx(folder):
     with open(os.path.join(folder, "index.html"), "w", encoding="utf-8") as file:
         file.write(recipe("html", server).replace(f":{server.port}/", f":{proxy_port}/") + TELL)
     start_nginx(folder, f"location / {{ default_type text/html; root {folder}; }}", port)
-    profile = f"--user-data-dir={folder}/chromium"
-    browser = Process([*CHROMIUM, profile, f"http://127.0.0.1:{port}/"], env={"HOME": folder})
+    words = [*chromium_command(folder), "--enable-logging=stderr"]
+    browser = Process([*words, f"http://127.0.0.1:{port}/"], env={"HOME": folder})
     browser.stderr.wait_line("shown: <li>&lt;b&gt;eggs", 30)
     server.stop()
     proxy.stderr.wait_line("Connection refused", 30)

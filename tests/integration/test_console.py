@@ -1,0 +1,195 @@
+#!/usr/bin/env python3
+"""The console: how its files are served, and a walk through every view in Chromium."""
+
+import json
+import os
+
+from browser import Browser
+from cluster import Cluster, secret_env
+from http_requests import ask, post
+from weir_test import Server, expect, expect_equal, main, run_weir, slow_test, test, wait_until
+
+MARKUP = '<img src="x" onerror="document.title=1"><b>bold</b>'
+LINES = {"Content-Type": "application/x-ndjson"}
+
+
+def administer(server, *words):
+    return run_weir("--socket", os.path.join(server.data, "socket"), *words).stdout.strip()
+
+
+def fill_namespaces(server, names):
+    lines = "".join(json.dumps({"namespace": name, "data": "x"}) + "\n" for name in names)
+    post(server, "/events", lines.encode(), LINES)
+
+
+@test
+def the_files_need_no_token_but_pass_the_gate(folder):
+    server = Server(folder)
+    server.weir("access", "on")
+    page = ask(server, "GET", "/")
+    expect_equal(page.headers["content-type"], "text/html; charset=utf-8", "type")
+    policy = page.headers["content-security-policy"]
+    expect("default-src 'none'" in policy and "unsafe" not in policy, "a weak policy", policy)
+    expect(b"import" in ask(server, "GET", "/console/main.js").body, "not the module")
+    expect_equal(ask(server, "HEAD", "/console/style.css").body, b"", "body of HEAD")
+    for path in ("/console/", "/console/tsconfig.json", "/console/../status"):
+        ask(server, "GET", path, status=404)
+    ask(server, "GET", "/status", status=401)
+    ask(server, "GET", "/", body=b"a body", status=401)
+    ask(server, "POST", "/", status=401)
+    ask(server, "GET", "/", headers={"Host": "stranger.example"}, status=403)
+    ask(server, "GET", "/", headers={"Origin": "https://stranger.example"}, status=403)
+
+
+def visit_empty_views(browser):
+    browser.wait_for("h1", "Healthy")
+    for key, text in enumerate(("No events yet", "No namespaces yet", "No subscriptions yet"), 2):
+        browser.press(str(key))
+        browser.wait_for(".empty", text)
+
+
+def visit_events(browser, node):
+    browser.click("nav a", "Events")
+    browser.wait_for(".badge", "Live")
+    parent = post(node, "/events/pages/%3Ci%3E?attr=%3Cu%3E=%3Cs%3E", MARKUP.encode()).json()["id"]
+    browser.click(".row", MARKUP)
+    browser.wait_for(".payload", MARKUP)
+    browser.wait_for(".facts", "<s>")
+    expect_equal(browser.texts("main :is(img, b, i, u, s)"), [], "elements from an event")
+    browser.click("button", "Hex")
+    browser.wait_for(".payload", "0000  3c 69 6d 67")
+
+    browser.click("#produce")
+    browser.fill("[name=namespace]", "/$weir/members")
+    browser.press("Enter")
+    browser.wait_for(".form-error", "/$")
+    browser.fill("[name=namespace]", "/orders/1")
+    browser.fill("[name=data]", '{"total":12345678901234567890}')
+    browser.fill("[name=parent]", parent)
+    browser.press("Enter")
+    browser.wait_for(".payload", '"total": 12345678901234567890')
+    browser.click(".facts a", parent)
+    browser.wait_for(".children", "/orders/1")
+    browser.press("Escape")
+
+    browser.wait_for(".badge", "Paused · 1 new")
+    expect_equal(browser.texts(".row .namespace"), ["/pages/<i>"], "rows while paused")
+    browser.press("p")
+    browser.wait_for(".row", "/orders/1")
+    browser.fill("[name=search]", "BOLD")
+    browser.wait_for(".tail header", "1 of the last 2")
+    browser.fill("[name=pattern]", "/orders/**")
+    browser.press("Enter")
+    browser.wait_for(".empty", "No recent event contains")
+    browser.fill("[name=pattern]", "/a/***")
+    browser.press("Enter")
+    browser.wait_for(".empty", "Could not load these events")
+
+
+def visit_namespaces(browser, node):
+    # /users/10 directly follows the folder /users/1/, most of which the console skips.
+    fill_namespaces(node, [*(f"/users/1/{n}" for n in range(1200)), "/users/10", "/users/.2"])
+    post(node, "/events/accounts/7?expect=none", b"opened")
+    administer(node, "retention", "set", "/accounts/[0-9]", "--age", "7d", "--yes")
+    browser.click("nav a", "Namespaces")
+    browser.click(".folder", "/accounts/")
+    browser.wait_for(".tree tr:has(a.leaf)", "7 d")
+    cells = browser.texts(".tree tr:has(a.leaf) td")
+    expect_equal([cells[at].strip() for at in (0, 1, 3, 5)], ["7", "1", "1", "7 d"], "the row")
+    browser.click(".folder", "/users/")
+    browser.wait_for(".tree .leaf", "10")
+    expect_equal(browser.texts(".tree a.leaf"), ["7", ".2", "10"], "namespaces")
+    browser.click(".folder", "1/")
+    browser.click("button", "Show more")
+    wait_until(lambda: len(browser.texts(".tree a.leaf")) == 203, "a second page")
+
+
+def visit_subscriptions(browser, node):
+    fail = ("sh", "-c", "echo '<b>no carrier</b>' >&2; exit 3")
+    options = ("-n", "/orders/**", "--attempts", "1", "--stop-when-empty")
+    node.weir("exec", "--subscription", "mail", *options, "--", *fail)
+    browser.click("nav a", "Subscriptions")
+    browser.wait_for("td .bad", "1")
+    browser.click("td a", "mail")
+    browser.wait_for(".parked", "<b>no carrier</b>")
+    browser.click("#replay", "Replay 1 event")
+    browser.click("#replay", "Confirm")
+    browser.wait_for(".note", "Replayed 1 event.")
+    browser.wait_for(".parked .badge", "replayed")
+    wait_until(lambda: len(node.events("-n", "/orders/1")) == 2, "the replayed event")
+    browser.press("Escape")
+    browser.wait_for("td", "no consumers")
+    cells = browser.texts("td")
+    expect_equal((len(cells), cells[2], cells[6]), (7, "1", "0"), "cells, lag and parked events")
+
+
+def visit_cluster(browser, cluster):
+    browser.click("nav a", "Cluster")
+    wait_until(lambda: len(browser.texts(".link.linked")) == 2, "two links")
+    cluster.proxy.part([1, 2], [3])
+    browser.wait_for(".member.lost", "3")
+    browser.wait_for("#bar .badge", "1 member unreachable")
+    cluster.proxy.heal()
+    browser.wait_for(".changes", "Node 3 is linked")
+    expect_equal(browser.texts(".member.lost"), [], "unreachable members")
+
+
+def visit_overview(browser, node):
+    def are_all_charts_live():
+        post(node, "/events/ticks", b"x")
+        values = browser.texts(".legend span:first-child strong")
+        return len(values) == 4 and not {"–", "0", "0 B"} & set(values)
+
+    browser.click("nav a", "Overview")
+    wait_until(are_all_charts_live, "values in all charts", 20)
+
+
+def visit_on_a_phone(browser):
+    browser.resize(360, 720)
+    for title in ("Events", "Namespaces", "Subscriptions", "Cluster", "Overview"):
+        browser.click("nav a", title)
+        browser.wait_for("nav [aria-current]", title)
+        browser.wait_for(".row, td, .chart")
+        expect_equal(browser.evaluate("document.documentElement.scrollWidth"), 360, title)
+
+
+def enter_a_token(browser, node, url):
+    token = administer(node, "access", "add", "shop", "--consume", "/orders/**", "-q")
+    administer(node, "access", "on")
+    browser.fill("[name=token]", "weir_wrong")
+    browser.press("Enter")
+    browser.wait_for(".form-error", "token")
+    browser.fill("[name=token]", token)
+    browser.press("Enter")
+    browser.wait_for(".empty", "You need a token that may read the metrics")
+    browser.click("nav a", "Events")
+    browser.wait_for(".row")
+    expect_equal(set(browser.texts(".row .namespace")), {"/orders/1"}, "namespaces")
+    node.stop()
+    browser.wait_for(".banner", "does not answer")
+    node.start()
+    browser.wait_for(".badge", "Live")
+    browser.new_tab()
+    browser.open(url)
+    browser.wait_for("dialog", "Enter a token")
+
+
+@slow_test
+def a_user_clicks_through_every_view(folder):
+    with Cluster(folder, 3, env=secret_env(folder)) as cluster, Browser(folder) as browser:
+        node = cluster[1]
+        url = f"http://127.0.0.1:{node.port}/"
+        browser.open(url)
+        visit_empty_views(browser)
+        visit_events(browser, node)
+        visit_namespaces(browser, node)
+        visit_subscriptions(browser, node)
+        visit_cluster(browser, cluster)
+        visit_overview(browser, node)
+        visit_on_a_phone(browser)
+        enter_a_token(browser, node, url)
+        expect_equal(browser.errors, [], "exceptions and violations of the security policy")
+
+
+if __name__ == "__main__":
+    main()
