@@ -161,3 +161,27 @@ test(
   suite: ['simulation', 'planted'],
   timeout: 900,
 )
+
+# Each of these bugs is found by at least one seed in 50, and such a seed takes about 70 ms.
+removal_bugs = [
+  'REPAIR_IGNORES_MASK',
+  'SENDER_KEEPS_GONE',
+  'CACHE_KEEPS_GONE',
+  'REISSUE_KEEPS_GONE',
+  'PARKED_COPY_STAYS',
+  'SWEEP_TAKES_NEIGHBOUR',
+  'SWEEP_TAKES_CHECKPOINT',
+  'HOLE_UNMARKED',
+  'DAMAGE_IS_HOLE',
+  'OWN_CLOCK_TRUSTED',
+  'FULL_NODE_WAITS',
+  'ERASURE_UNFLUSHED',
+  'NUMBERS_RESTART',
+]
+test(
+  'planted in removals',
+  files('find_planted'),
+  args: [simulation, removal_bugs],
+  suite: ['simulation', 'planted'],
+  timeout: 900,
+)
