@@ -6,6 +6,7 @@
 
 #include "tests/simulation/group_consumer.h"
 #include "tests/simulation/group_operator.h"
+#include "tests/simulation/lease_worker.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 
@@ -75,6 +76,10 @@ struct ledger *ledger_new(struct world *world, unsigned index)
         ledger->consumers[i] = group_consumer_new(ledger, i);
     }
     ledger->operator= group_operator_new(ledger);
+    ledger->workers_count = chance(ledger, 40) ? between(ledger, 1, LEDGER_WORKERS_MAX + 1) : 0;
+    for (unsigned i = 0; i < ledger->workers_count; i++) {
+        ledger->workers[i] = lease_worker_new(ledger, i);
+    }
     return ledger;
 }
 
@@ -90,6 +95,9 @@ void ledger_free(struct ledger *ledger)
 {
     for (unsigned i = 0; i < ledger->consumers_count; i++) {
         group_consumer_free(ledger->consumers[i]);
+    }
+    for (unsigned i = 0; i < ledger->workers_count; i++) {
+        lease_worker_free(ledger->workers[i]);
     }
     group_operator_free(ledger->operator);
     for (uint32_t i = 0; i < ledger->actors; i++) {
@@ -109,12 +117,18 @@ void ledger_start(struct ledger *ledger)
     for (unsigned i = 0; i < ledger->consumers_count; i++) {
         group_consumer_start(ledger->consumers[i]);
     }
+    for (unsigned i = 0; i < ledger->workers_count; i++) {
+        lease_worker_start(ledger->workers[i]);
+    }
     group_operator_start(ledger->operator);
 }
 
 void ledger_settle(struct ledger *ledger)
 {
     group_operator_stop(ledger->operator);
+    for (unsigned i = 0; i < ledger->workers_count; i++) {
+        lease_worker_stop(ledger->workers[i]);
+    }
     for (unsigned i = 0; i < ledger->consumers_count; i++) {
         group_consumer_settle(ledger->consumers[i]);
     }
@@ -122,6 +136,9 @@ void ledger_settle(struct ledger *ledger)
 
 void ledger_leave(struct ledger *ledger, unsigned machine)
 {
+    for (unsigned i = 0; i < ledger->workers_count; i++) {
+        lease_worker_leave(ledger->workers[i], machine);
+    }
     for (unsigned i = 0; i < ledger->consumers_count; i++) {
         group_consumer_leave(ledger->consumers[i], machine);
     }

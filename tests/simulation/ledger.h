@@ -16,13 +16,16 @@
 
 struct group_consumer;
 struct group_operator;
+struct lease_worker;
 
 #define LEDGER_GRACE_NS ((int64_t)1500000000) // what was said has come, if nothing held it up
 
 enum {
     LEDGER_KEYS_MAX = 16,
     LEDGER_CONSUMERS_MAX = 4,
-    LEDGER_ACTORS_MAX = 64, // beyond that less is looked at
+    LEDGER_WORKERS_MAX = 3,
+    LEDGER_WORKER = LEDGER_CONSUMERS_MAX, // the consumer number of all workers with leases
+    LEDGER_ACTORS_MAX = 64,               // beyond that less is looked at
     COORDINATOR_UNKNOWN = UINT32_MAX,
 };
 
@@ -111,6 +114,8 @@ struct ledger {
     struct wanted wanted;
     struct group_consumer *consumers[LEDGER_CONSUMERS_MAX];
     unsigned consumers_count;
+    struct lease_worker *workers[LEDGER_WORKERS_MAX];
+    unsigned workers_count;
     struct group_operator *operator;
 
     struct ledger_item **items; // by actor, by index in its strand

@@ -151,6 +151,9 @@ static void note_taken(const struct ledger *ledger, struct ledger_item *item, ui
 static bool came_for_refusal(const struct ledger *ledger, const struct ledger_delivery *delivery,
                              const struct ledger_item *item)
 {
+    if (item->holder == LEDGER_WORKER) {
+        return false; // its lease may have ended before the refusal
+    }
     const struct group_consumer *holder = ledger->consumers[item->holder];
     int64_t silence_ns = (int64_t)ledger->definition.ack_wait_ms * 1000000;
     return item->nacked_ns > item->given_ns && delivery->attempt == item->attempt + 1 &&
@@ -179,7 +182,8 @@ static void judge_refusals(struct ledger *ledger, const struct ledger_delivery *
 // Who let an event go silent gets no other, while somebody is there who did not.
 static void judge_silent(struct ledger *ledger, const struct ledger_delivery *delivery)
 {
-    if (!group_consumer_is_silent(ledger->consumers[delivery->consumer])) {
+    if (delivery->consumer == LEDGER_WORKER ||
+        !group_consumer_is_silent(ledger->consumers[delivery->consumer])) {
         return;
     }
     for (unsigned i = 0; i < ledger->consumers_count; i++) {

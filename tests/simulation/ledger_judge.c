@@ -191,10 +191,10 @@ bool ledger_may_be_refused(const struct ledger_item *item)
 // or a connection. It was parked then, or comes again.
 static bool may_have_gone_unseen(const struct ledger *ledger, const struct ledger_item *item)
 {
-    const struct group_consumer *holder = ledger->consumers[item->holder];
     return ledger->definition.attempts > 0 &&
            (item->nacked_ns > item->given_ns || now_of(ledger) > item->given_ns + GRACE_NS ||
-            group_consumer_attachment(holder) != item->attachment);
+            item->holder == LEDGER_WORKER ||
+            group_consumer_attachment(ledger->consumers[item->holder]) != item->attachment);
 }
 
 // It was done by what another consumer said while it was under way, and so did not hold its key

@@ -51,6 +51,7 @@ simulation = executable(
     'history.c',
     'hostile.c',
     'large.c',
+    'lease_worker.c',
     'ledger.c',
     'ledger_attempts.c',
     'ledger_judge.c',
