@@ -25,6 +25,7 @@ unit_tests += {
       'event_id',
       'filter',
       'glob',
+      'lease',
       'member_event',
       'namespace',
       'namespace_row',
@@ -336,7 +337,14 @@ unit_tests += {
 unit_tests += {
   'server/durable/core': {
     'dependencies': [group, model, base],
-    'names': ['group', 'group_acks', 'group_attempts', 'group_model', 'group_position'],
+    'names': [
+      'group',
+      'group_acks',
+      'group_attempts',
+      'group_leases',
+      'group_model',
+      'group_position',
+    ],
     'sources': files('server/durable/core/group_fixture.c', 'server/durable/core/group_model.c'),
   },
   'server/durable/core/failing': {

@@ -548,6 +548,31 @@ START_TEST(refusal_of_the_first_attempt_is_the_clients)
 }
 END_TEST
 
+static uint64_t client_takes(void)
+{
+    client_says(
+        &(struct request){REQUEST_TAKE, 5, .take = {.name = bytes_of_text("s"), .events_max = 1}});
+    ck_assert_uint_eq(hand_heard_last()->inner, REQUEST_TAKE);
+    return hand_heard_last()->channel;
+}
+
+START_TEST(a_take_fails_at_an_old_coordinator_and_with_a_malformed_answer)
+{
+    hand_coordinates();
+    ck_assert_int_eq(hand_fails(client_takes(), 5, WIRE_UNSUPPORTED), 0);
+    hand_pass_ms(0);
+    ck_assert_uint_eq(hand_said_last()->code, WIRE_UNSUPPORTED);
+    struct reply reply = {REPLY_TAKEN, 5, .taken = {{1, 2}, .attempts = bytes_of_text("four")}};
+    ck_assert_int_eq(hand_say_reply(client_takes(), &reply), 0);
+    hand_pass_ms(0);
+    ck_assert_uint_eq(hand_said_last()->code, WIRE_INTERNAL);
+    reply.taken.slices = bytes_of_text("these are not slices, however one looks at them");
+    ck_assert_int_lt(hand_say_reply(client_takes(), &reply), 0);
+    hand_pass_ms(100);
+    ck_assert_uint_eq(hand_said_last()->code, WIRE_NOT_FOUND); // from this node, after the link
+}
+END_TEST
+
 START_TEST(one_that_has_begun_is_attached_again_for_a_while)
 {
     hand_coordinates();
@@ -750,6 +775,7 @@ static void add(TCase *test_case)
     tcase_add_test(test_case, consumer_moves_here_when_the_link_ends);
     tcase_add_test(test_case, up_to_names_one_event_alone_once_a_consumer_was_moved);
     tcase_add_test(test_case, refusal_of_the_first_attempt_is_the_clients);
+    tcase_add_test(test_case, a_take_fails_at_an_old_coordinator_and_with_a_malformed_answer);
     tcase_add_test(test_case, one_that_has_begun_is_attached_again_for_a_while);
     tcase_add_test(test_case, events_that_are_none_end_the_link_and_move_the_consumer);
     tcase_add_test(test_case, more_than_there_is_credit_for_ends_the_consumer);

@@ -3,6 +3,7 @@
 
 #include <malloc.h>
 
+#include "server/session/block_run.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 
 // Linked with --wrap: allocations of our own code come here, and turns.
@@ -230,11 +231,99 @@ START_TEST(a_reset_without_memory_lets_consumers_attach_again)
 }
 END_TEST
 
+// Returns false if the answer is BUSY. Otherwise the caller owns the item's block.
+static bool try_request(struct session *session, const struct request *request,
+                        struct session_item *item_out)
+{
+    int err;
+    ARMED(err = session_submit(session, request, fixture.now));
+    if (err) {
+        return false;
+    }
+    fixture.nodes[0].is_woken = true;
+    cluster_settle(&fixture);
+    for (unsigned waited = 0; !session_take(session, item_out); waited++) {
+        ck_assert_uint_lt(waited, ROUNDS_MAX);
+        cluster_pass_ms(&fixture, 100);
+    }
+    ck_assert(item_out->head.kind != REPLY_ERROR || item_out->head.error.code == WIRE_BUSY ||
+              has_failed());
+    return item_out->head.kind != REPLY_ERROR;
+}
+
+// Takes events twice with the same holder, then extends and acknowledges their leases.
+static void try_work(struct session *session)
+{
+    const struct request take = {REQUEST_TAKE, 1,
+                                 .take = {.name = bytes_of_text(GROUP_NAME),
+                                          .holder = bytes_of_text("w"),
+                                          .events_max = 16}};
+    struct session_item item;
+    uint8_t leases[16 * LEASE_LENGTH];
+    size_t length = 0;
+    if (try_request(session, &take, &item)) {
+        block_unref(item.block);
+    }
+    if (!try_request(session, &take, &item) || !item.block) {
+        return;
+    }
+    for (struct bytes rest = block_bytes(item.block); rest.length > 0;) {
+        struct block_run run;
+        block_run_next(BLOCK_SLICES, &rest, &run);
+        for (uint32_t i = 0; i < run.count; i++, length += LEASE_LENGTH) {
+            ck_assert_uint_lt(length, sizeof leases);
+            lease_encode(&(struct lease){item.head.taken.generation,
+                                         item.head.taken.holder,
+                                         {run.first + i, run.actor}},
+                         leases + length);
+            is_done[run.first + i - first] = true;
+        }
+    }
+    block_unref(item.block);
+    struct request settle = {REQUEST_SETTLE, 1,
+                             .settle = {.name = take.take.name,
+                                        .which = SETTLE_EXTEND,
+                                        .leases = bytes_of(leases, length)}};
+    (void)try_request(session, &settle, &item);
+    settle.settle.which = SETTLE_ACK;
+    (void)try_request(session, &settle, &item);
+}
+
+START_TEST(a_worker_finishes_all_events_whichever_allocation_fails)
+{
+    struct subscription_definition definition;
+    uint64_t count = 0;
+    definition_begin(&definition);
+    for (failing_nth = 0; failing_nth <= count; failing_nth++) {
+        struct session *session;
+        groups_open(&fixture);
+        create(&fixture, &definition);
+        first = held(&fixture) + 1;
+        produce(&fixture, EVENTS);
+        memset(is_done, 0, sizeof is_done);
+        ck_assert_int_eq(session_open(fixture.nodes[0].service, &fixture, &session), 0);
+        allocations = 0;
+        is_testing = true;
+        for (unsigned round = 0; !is_all_done() && !has_failed(); round++) {
+            ck_assert_uint_lt(round, ROUNDS_MAX);
+            try_work(session);
+            cluster_pass_ms(&fixture, 100);
+        }
+        is_testing = false;
+        ck_assert(has_failed() || !memchr(is_done, false, sizeof is_done));
+        count = failing_nth == 0 ? allocations : count;
+        session_close(session);
+        groups_close(&fixture);
+    }
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
         every_allocation_may_fail_once,
         a_reset_without_memory_lets_consumers_attach_again,
+        a_worker_finishes_all_events_whichever_allocation_fails,
     };
     Suite *suite = suite_create("groups allocations");
     for (size_t i = 0; i < sizeof tests / sizeof *tests; i++) {
