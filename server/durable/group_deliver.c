@@ -102,24 +102,20 @@ static bool covers_events(const struct rights_list *consume, struct bytes events
     return true;
 }
 
-// The right to read a parked event depends on its original namespace, which the definition does not
-// show. Returns ERR_DENIED, or an error of decoding.
-static int check_parked(const struct hosting *hosting, const struct recipient *recipient,
-                        const struct piece *piece)
+int deliver_check_rights(const struct hosting *hosting, struct bytes encoded, enum block_kind kind,
+                         struct bytes rest)
 {
-    struct bytes encoded = recipient->rights;
     struct rights rights;
     if (encoded.length == 0 || !filter_wants_system(hosting->filter)) {
         return 0;
     }
     int err = rights_decode(&encoded, &rights);
-    struct bytes rest = bytes_of(piece->block->data + piece->offset, piece->length);
     struct buffer scratch = {0};
     while (err == 0 && !rights.is_admin && rest.length > 0) {
         struct block_run run;
         struct slice slice;
-        block_run_next(piece->block->kind, &rest, &run);
-        err = block_run_slice(piece->block->kind, &run, &scratch, &slice);
+        block_run_next(kind, &rest, &run);
+        err = block_run_slice(kind, &run, &scratch, &slice);
         if (err == 0 && !covers_events(&rights.consume, slice.events)) {
             err = ERR_DENIED;
         }
@@ -137,7 +133,8 @@ void deliver_flush(struct hosting *hosting)
     const struct piece piece = hosting->piece;
     hosting->piece_to = NULL;
     hosting->piece.block = NULL;
-    int err = check_parked(hosting, recipient, &piece);
+    int err = deliver_check_rights(hosting, recipient->rights, piece.block->kind,
+                                   bytes_of(piece.block->data + piece.offset, piece.length));
     recipient->is_denied |= err == ERR_DENIED;
     struct letter *letter = err || recipient->is_short ? NULL : letter_new(LETTER_ASSIGNED);
     if (letter) {

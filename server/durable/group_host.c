@@ -10,10 +10,6 @@
 #include "server/durable/groups_state.h"
 #include "server/durable/holders.h"
 
-static const char TEXT_PARKED_DENIED[] =
-    "the next parked event comes from a namespace that this token may not read: ask an "
-    "administrator to remove it, or to reset the subscription past it";
-
 static void timer_expired(struct timer *timer)
 {
     host_mark(container_of(timer, struct hosting, timer));

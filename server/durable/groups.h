@@ -51,7 +51,7 @@ struct recipient {
     struct consumer *consumer; // whose connection is to this node; NULL: it gets letters by `say`
     struct service *service;   // of that connection
     struct bytes client;       // who it is, for people; as long as it is attached
-    struct bytes rights;       // of its client, encoded; empty: all
+    struct bytes rights;       // of its client, encoded; empty: deliveries are not checked
     uint32_t in_flight_max;
     uint16_t actor;    // of the node that its connection is to
     bool takes_chunks; // deliveries may be blocks of chunks

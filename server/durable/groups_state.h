@@ -70,6 +70,10 @@ struct survey {
     struct instant next; // no survey begins earlier
 };
 
+#define TEXT_PARKED_DENIED                                                                         \
+    "the next parked event comes from a namespace that this token may not read: ask an "           \
+    "administrator to remove it, or to reset the subscription past it"
+
 // One name.
 struct durable {
     struct groups *groups;
@@ -241,6 +245,10 @@ void deliver_from_log(struct hosting *hosting, struct recipient *recipient,
                       const struct group_action *action);
 // Reads the run from the log only to count its removed events as done. Does nothing without memory.
 void deliver_check(struct hosting *hosting, const struct group_run *run);
+// The right to read a parked event depends on its original namespace, which the definition does not
+// show. Returns ERR_DENIED unless the `encoded` rights cover these runs, or an error of decoding.
+int deliver_check_rights(const struct hosting *hosting, struct bytes encoded, enum block_kind kind,
+                         struct bytes rest) MUST_CHECK;
 void deliver_flush(struct hosting *hosting);
 // What is still being read for a consumer that leaves was no attempt. Returns how many events.
 uint64_t deliver_give_back(struct hosting *hosting, const struct recipient *recipient);

@@ -49,6 +49,24 @@ static void finish_take(struct lease_job *job)
     finish_job(job, 0, "");
 }
 
+static void answer_with_events(struct lease_job *job)
+{
+    struct holder *holder = job->holder;
+    int err = holder_fill_answer(holder, job->letter);
+    if (err == 0) {
+        finish_take(job);
+        return;
+    }
+    if (err == ERR_DENIED) {
+        finish_job(job, WIRE_DENIED, TEXT_PARKED_DENIED);
+    } else {
+        finish_job(job, WIRE_BUSY, TEXT_NO_MEMORY);
+    }
+    if (!holder->was_repeated) {
+        groups_give_back_last(&holder->recipient, UINT32_MAX);
+    }
+}
+
 // The holder's reads are back. A job that got nothing from them looks for a place again.
 static void end_collecting(struct holder *holder)
 {
@@ -56,14 +74,8 @@ static void end_collecting(struct holder *holder)
     if (job && list_is_empty(&holder->deliveries)) {
         job->holder = NULL;
         holder->job = NULL;
-        holder->recipient.rights = (struct bytes){0};
-    } else if (job && holder_fill_answer(holder, job->letter) == 0) {
-        finish_take(job);
     } else if (job) {
-        finish_job(job, WIRE_BUSY, TEXT_NO_MEMORY);
-        if (!holder->was_repeated) {
-            groups_give_back_last(&holder->recipient, UINT32_MAX);
-        }
+        answer_with_events(job);
     }
     holder_drop_deliveries(holder);
     holder->state = HOLDER_WORKING;
@@ -96,7 +108,6 @@ static void seat_job(struct lease_job *job, struct holder *holder)
                    "a later request with the same name gets the events of this one");
     }
     holder->job = job;
-    holder->recipient.rights = job->letter->request.take.rights;
     job->holder = holder;
     host_mark(job->hosting);
 }
@@ -260,7 +271,6 @@ void holders_cancel(struct lease_job *job)
         return;
     }
     holder->job = NULL;
-    holder->recipient.rights = (struct bytes){0};
     if (!holder->was_repeated) {
         holder_give_back(holder);
     }

@@ -12,7 +12,6 @@ void lease_job_finish(struct lease_job *job, struct groups *groups, enum wire_er
 {
     if (job->holder) {
         job->holder->job = NULL;
-        job->holder->recipient.rights = (struct bytes){0};
     }
     job->holder = NULL;
     job->hosting = NULL;
@@ -71,13 +70,13 @@ static void keep_delivery(struct recipient *recipient, struct letter *letter)
     }
 }
 
+// A group that ends finishes its jobs first, so a holder with a job ends only for lack of memory.
 static void end_holder(struct recipient *recipient, uint32_t reason, enum wire_error error,
                        const char *text)
 {
     struct holder *holder = container_of(recipient, struct holder, recipient);
     if (holder->job) {
-        lease_job_finish(holder->job, holder->groups, error ? error : WIRE_BUSY,
-                         error ? text : TEXT_NO_MEMORY);
+        lease_job_finish(holder->job, holder->groups, WIRE_BUSY, TEXT_NO_MEMORY);
     }
     holder_free(holder);
 }
@@ -243,9 +242,14 @@ int holder_fill_answer(struct holder *holder, struct letter *letter)
     LIST_FOR_EACH(&holder->deliveries, link)
     {
         const struct letter *delivery = container_of(link, struct letter, link);
-        if (append_attempts(&letter->rows, delivery)) {
+        int err = deliver_check_rights(holder->hosting, letter->request.take.rights, BLOCK_SLICES,
+                                       slices_of(delivery));
+        if (err == 0) {
+            err = append_attempts(&letter->rows, delivery);
+        }
+        if (err) {
             block_unref(block);
-            return ERR_MEMORY;
+            return err;
         }
         memcpy(block->data + block->length, slices_of(delivery).data, delivery->length);
         block->length += delivery->length;

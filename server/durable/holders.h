@@ -90,7 +90,8 @@ void holder_drop_deliveries(struct holder *holder);
 // Reads the holder's events from the log again, into its deliveries. ERR_MEMORY.
 int holder_resend(struct holder *holder) MUST_CHECK;
 
-// Moves the deliveries into the letter, as the events of a TAKEN. ERR_MEMORY.
+// Copies the deliveries into the letter, as the events of a TAKEN. ERR_MEMORY; ERR_DENIED: the
+// request's rights do not cover a parked event.
 int holder_fill_answer(struct holder *holder, struct letter *letter) MUST_CHECK;
 
 // Looks for leased events that new removals have taken, so that their leases end.

@@ -7,6 +7,7 @@ import subprocess
 
 from certificates import Authority
 from cluster import Cluster, secret_env
+from http_requests import post
 from machines import Network
 from pages import examples
 from released import Programs
@@ -345,6 +346,9 @@ def a_token_subscribes_to_the_parked_events_that_it_may_read(folder):
     server.weir("subscriptions", "delete", "other", "--yes")
     server.weir("subscriptions", "create", "other", "-n", "/orders/7", env=shop)
     refused(server, shop, "a namespace that this token may not read", *watch("other"))
+    token = {"Authorization": f"Bearer {shop['WEIR_TOKEN']}"}
+    post(server, "/subscriptions/other-parked/next?wait=10s", b"", token, 403)
+    post(server, "/subscriptions/own-parked/next", b"", token, 200)
 
 
 if __name__ == "__main__":
