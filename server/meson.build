@@ -145,6 +145,7 @@ node_sources = files(
   'session/access.c',
   'session/alarms.c',
   'session/ask.c',
+  'session/ask_letter.c',
   'session/block_run.c',
   'session/consumer.c',
   'session/filter_table.c',

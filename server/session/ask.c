@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "proto/model/request_type.h"
-#include "proto/model/rights.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
@@ -23,34 +22,12 @@ void ask_answer_no_memory(struct session *session, uint64_t id)
     session_answer_error(session, id, WIRE_BUSY, TEXT_NO_MEMORY);
 }
 
-enum wire_error ask_closed_error(const struct service *service)
-{
-    return service->node->mailbox ? WIRE_SHUTTING_DOWN : WIRE_UNSUPPORTED;
-}
-
-const char *ask_closed_text(const struct service *service)
-{
-    return service->node->mailbox ? TEXT_NODE_STOPPING : "this node runs without a cluster";
-}
-
 void ask_answer_closed(struct session *session, uint64_t id)
 {
     session_answer_error(session, id, ask_closed_error(session->service), "%s",
                          ask_closed_text(session->service));
 }
 
-// A wait for `after` is over, and not because the node holds it.
-enum wire_error ask_wait_error(int result)
-{
-    return result == ERR_CLOSED ? WIRE_SHUTTING_DOWN : WIRE_TIMEOUT;
-}
-
-const char *ask_wait_text(int result)
-{
-    return result == ERR_CLOSED ? TEXT_NODE_STOPPING : TEXT_AFTER_LATE;
-}
-
-// It could not even begin to wait.
 void ask_answer_not_waiting(struct session *session, uint64_t id, int err)
 {
     if (err == ERR_INVALID) {
@@ -58,50 +35,6 @@ void ask_answer_not_waiting(struct session *session, uint64_t id, int err)
     } else {
         ask_answer_no_memory(session, id);
     }
-}
-
-// A subscription that names nothing wants everything that its creator may read.
-static void narrow_definition(const struct session *session,
-                              struct subscription_definition *definition)
-{
-    if (session->rights && definition->entries_count == 0) {
-        const struct rights_list *consume = &session->rights->consume;
-        memcpy(definition->entries, consume->entries, consume->count * sizeof *consume->entries);
-        definition->entries_count = consume->count;
-    }
-}
-
-struct letter *letter_of_client(const struct session *session, enum letter_kind kind,
-                                const struct request *request)
-{
-    static const struct rights everything = {.is_admin = true};
-    const struct rights *held = session->is_admin ? &everything : session->rights;
-    struct request own = *request;
-    struct buffer rights = {0};
-    uint8_t holder[16];
-    if (held && rights_encode(held, &rights)) {
-        return NULL;
-    }
-    if (own.kind == REQUEST_ATTACH) {
-        narrow_definition(session, &own.attach.definition);
-        own.attach.rights = buffer_bytes(&rights);
-    } else if (own.kind == REQUEST_SUBSCRIPTIONS) {
-        narrow_definition(session, &own.subscriptions.definition);
-        own.subscriptions.rights = buffer_bytes(&rights);
-    } else if (own.kind == REQUEST_SETTLE) {
-        own.settle.rights = buffer_bytes(&rights);
-    } else if (own.kind == REQUEST_TAKE) {
-        own.take.rights = buffer_bytes(&rights);
-        own.take.client = bytes_of_text(session->client);
-    }
-    if (own.kind == REQUEST_TAKE && own.take.holder.length == 0) {
-        const struct node_env *env = &session->service->env;
-        env->random(env->context, holder, sizeof holder);
-        own.take.holder = bytes_of(holder, sizeof holder);
-    }
-    struct letter *letter = letter_of(kind, &own);
-    buffer_deinit(&rights);
-    return letter;
 }
 
 static void ask_free(struct waiting_ask *ask)
