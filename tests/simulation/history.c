@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "proto/model/member_event.h"
+#include "proto/model/subscription_event.h"
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/memory.h"
@@ -130,7 +131,9 @@ struct event_id event_was(const struct event *event)
     struct bytes rest = event->attributes;
     size_t left = 0;
     int err = rest.length > 0 ? attributes_begin(&rest, &left) : 0;
-    for (; err == 0 && left > 0; left--) {
+    // Parking puts the id before the event's own attributes, and a reissue puts it after them.
+    bool is_parked = namespace_is_parked(event->name);
+    for (; err == 0 && left > 0 && (!is_parked || was.actor == 0); left--) {
         err = attributes_next(&rest, &attribute);
         if (err == 0 && bytes_equal(attribute.key, bytes_of_text("was")) &&
             attribute.value.length == EVENT_ID_KEY_LENGTH) {

@@ -99,7 +99,6 @@ static void take_record(struct ledger *ledger, struct event_id id, uint32_t chun
 
 static void take_parked(struct ledger *ledger, struct event_id id, const struct event *event)
 {
-    struct event_id was = {0};
     struct bytes attempts = {0};
     struct bytes rest = event->attributes;
     size_t left = 0;
@@ -107,14 +106,11 @@ static void take_parked(struct ledger *ledger, struct event_id id, const struct 
     for (; left > 0; left--) {
         struct attribute attribute;
         memory_must(attributes_next(&rest, &attribute));
-        if (bytes_equal(attribute.key, bytes_of_text("was")) &&
-            attribute.value.length == EVENT_ID_KEY_LENGTH) {
-            was = event_id_decode_key(attribute.value.data);
-        } else if (bytes_equal(attribute.key, bytes_of_text("attempts"))) {
+        if (bytes_equal(attribute.key, bytes_of_text("attempts"))) {
             attempts = attribute.value;
         }
     }
-    ledger_judge_parked(ledger, id, was, attempts);
+    ledger_judge_parked(ledger, id, event_was(event), attempts);
 }
 
 void ledgers_take_event(struct world *world, struct event_id id, uint32_t chunk,
