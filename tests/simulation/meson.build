@@ -11,6 +11,7 @@ simulated_library = static_library(
   group_sources,
   node_sources,
   frontend_sources,
+  console_table,
   intake_sources,
   client_core_sources,
   c_args: ['-DWEIR_PLANTED', '-DFILTER_CACHE_SLOTS=16', '-DSERIES_ACTOR_MIN=25'],
