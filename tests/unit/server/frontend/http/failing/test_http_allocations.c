@@ -168,6 +168,7 @@ static const struct {
     {"GET /event/201.1" HOST "\r\n", "\"namespace\":\"/a\""},
     {"GET /event/1.1?raw&wait-for=@" HOST "\r\n", "some text, and a bit more of it"},
     {"GET /namespaces?namespace=/kind1/*" HOST "\r\n", "\"events\":200,"},
+    {"GET /metrics" HOST "\r\n", "\nweir_memory_budget_bytes "},
 };
 
 static void ask_others(void)
