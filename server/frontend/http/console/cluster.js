@@ -117,7 +117,7 @@ function drawMembers({ members, leader, voters }) {
 }
 
 /** @returns {View} */
-export function openCluster() {
+export function openView() {
   const draw = () => [
     h("h1", {}, "Cluster"),
     loaded(cluster, "the cluster's status", (status) => h("div.stack", {},

@@ -141,6 +141,6 @@ class EventsView {
   }
 }
 
-export function openEvents() {
+export function openView() {
   return new EventsView();
 }

@@ -1,27 +1,31 @@
 // Starts the console: draws the top bar, opens the view that the address names, and handles keys.
 
 import { storedToken, switchToken } from "./api.js";
-import { openCluster } from "./cluster.js";
 import { askForToken } from "./dialogs.js";
 import { addressOf, byId, h, patch, redraw } from "./dom.js";
-import { openEvents } from "./events.js";
 import { health, status } from "./monitor.js";
-import { openNamespaces } from "./namespaces.js";
-import { openOverview } from "./overview.js";
-import { openSubscriptions } from "./subscriptions.js";
 import { badge, empty } from "./widgets.js";
 
-/** @type {{name: string, title: string, open: () => View}[]} */
+/** @type {{name: string, title: string, load: () => Promise<{openView: () => View}>}[]} */
 const VIEWS = [
-  { name: "overview", title: "Overview", open: openOverview },
-  { name: "events", title: "Events", open: openEvents },
-  { name: "namespaces", title: "Namespaces", open: openNamespaces },
-  { name: "subscriptions", title: "Subscriptions", open: openSubscriptions },
-  { name: "cluster", title: "Cluster", open: openCluster },
+  { name: "overview", title: "Overview", load: () => import("./overview.js") },
+  { name: "events", title: "Events", load: () => import("./events.js") },
+  { name: "namespaces", title: "Namespaces", load: () => import("./namespaces.js") },
+  { name: "subscriptions", title: "Subscriptions", load: () => import("./subscriptions.js") },
+  { name: "cluster", title: "Cluster", load: () => import("./cluster.js") },
 ];
 
-let current = VIEWS[0];
-let view = current.open();
+const PRELOAD_AFTER_MS = 2000;
+
+/** @type {View} */
+const NOT_LOADED = {
+  draw: () => [empty("Could not load this view", "Check that the node is running, then reload.")],
+};
+
+/** @type {(typeof VIEWS)[number] | undefined} */
+let current;
+/** @type {View | undefined} */
+let view;
 let hasAskedForToken = false;
 let isFrameRequested = false;
 
@@ -30,18 +34,23 @@ function find(selector) {
   return /** @type {HTMLElement | null} */ (document.querySelector(selector));
 }
 
-function navigate() {
-  const [name, query] = location.hash.slice(1).split("?");
+async function navigate() {
+  const address = location.hash;
+  const [name, query] = address.slice(1).split("?");
   const wanted = VIEWS.find((candidate) => candidate.name === name) ?? VIEWS[0];
+  const module = await wanted.load().catch(() => undefined);
+  if (address !== location.hash) {
+    return; // a later call handles the new address
+  }
   if (wanted !== current) {
-    view.close?.();
+    view?.close?.();
     current = wanted;
-    view = wanted.open();
+    view = module?.openView() ?? NOT_LOADED;
     byId("view").replaceChildren();
     scrollTo(0, 0);
   }
   const parameters = new URLSearchParams(query);
-  view.navigate?.(parameters);
+  view?.navigate?.(parameters);
   draw();
   const field = find("input[name=pattern]");
   if (field instanceof HTMLInputElement) {
@@ -58,7 +67,7 @@ function describeNode() {
 function updateTitle() {
   const state = health();
   const news = (state?.tone === "warn" || state?.tone === "bad") && state.title;
-  document.title = [news, current.title, describeNode() ?? "weir"].filter(Boolean).join(" · ");
+  document.title = [news, current?.title, describeNode() ?? "weir"].filter(Boolean).join(" · ");
 }
 
 function drawBar() {
@@ -66,7 +75,7 @@ function drawBar() {
   return [
     h("span.brand", {}, h("img", { src: "console/icon.svg", alt: "" }), "weir"),
     h("nav", { "aria-label": "Views" }, ...VIEWS.map(({ name, title }) =>
-      h("a", { href: addressOf(name), "aria-current": name === current.name && "page" }, title))),
+      h("a", { href: addressOf(name), "aria-current": name === current?.name && "page" }, title))),
     h("div.node", {},
       h("span.muted.wide", {}, describeNode()),
       state && badge(state.tone, state.title),
@@ -85,7 +94,7 @@ function drawView() {
     `${health()?.detail} The data below may be out of date. `,
     problem.needsToken ? "Reload the page to try again."
       : "Check that the node is running: the console reconnects by itself.");
-  return [warning, ...view.draw()];
+  return [warning, ...(view?.draw() ?? [])];
 }
 
 /** An element with `data-focus` gets the keyboard's focus each time that this value changes. */
@@ -139,4 +148,7 @@ addEventListener("redraw", () => {
 document.addEventListener("visibilitychange", redraw);
 addEventListener("hashchange", navigate);
 addEventListener("keydown", handleKey);
-navigate();
+
+// The first view loads only its own modules. The others follow, so that they open without the node.
+await navigate();
+setTimeout(() => Promise.allSettled(VIEWS.map(({ load }) => load())), PRELOAD_AFTER_MS);

@@ -171,6 +171,6 @@ class NamespacesView {
   }
 }
 
-export function openNamespaces() {
+export function openView() {
   return new NamespacesView();
 }

@@ -59,6 +59,6 @@ function draw() {
 }
 
 /** @returns {View} */
-export function openOverview() {
+export function openView() {
   return { draw };
 }

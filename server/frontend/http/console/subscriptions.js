@@ -96,7 +96,7 @@ function openList(page) {
 }
 
 /** @returns {View} */
-export function openSubscriptions() {
+export function openView() {
   /** @type {View | undefined} */
   let view;
   return {
