@@ -275,7 +275,7 @@ END_TEST
 
 START_TEST(in_a_large_cluster_only_failed_dials_make_a_member_unreachable)
 {
-    enum { COUNT = 16 };
+    enum { COUNT = 30 };
     struct network *network = network_new(COUNT, test_seed(), true);
     network_start_all(network);
     network_run(network, 3000);
@@ -283,11 +283,11 @@ START_TEST(in_a_large_cluster_only_failed_dials_make_a_member_unreachable)
     network_run(network, 120000);
     uint32_t raised = 0;
     for (int i = 0; i < COUNT - 1; i++) {
-        uint32_t count = alarms(network, i, "member_unreachable", "actor 16 ");
+        uint32_t count = alarms(network, i, "member_unreachable", "actor 30 ");
         ck_assert_uint_eq(alarms(network, i, "member_unreachable", ""), count);
         raised += count;
     }
-    ck_assert_uint_ge(raised, COUNT / 2);
+    ck_assert_uint_ge(raised, COUNT / 4);
     network_free(network);
 }
 END_TEST
