@@ -29,8 +29,9 @@ struct removing {
     struct buffer name;
     struct removal removal;
     struct removal behind_seals;
-    uint64_t serial;    // of the store, once the removal is durable
-    struct timer timer; // is set while the answer waits for the members
+    struct version_vector newest; // the counted events, and those that were gone before
+    uint64_t serial;              // of the store, once the removal is durable
+    struct timer timer;           // is set while the answer waits for the members
 };
 
 static void removing_free(struct removing *removing)
@@ -43,6 +44,7 @@ static void removing_free(struct removing *removing)
     buffer_deinit(&removing->name);
     removal_deinit(&removing->removal);
     removal_deinit(&removing->behind_seals);
+    version_vector_deinit(&removing->newest);
     free(removing);
 }
 
@@ -191,7 +193,7 @@ static void write_removal(struct removing *removing)
     enum wire_error error = retention_check_node(removing->retention, &why_not);
     if (error) {
         refuse_request(removing, error, why_not.text);
-    } else if (removing->letter->request.remove.is_dry_run || is_empty(&removing->removal)) {
+    } else if (removing->letter->request.remove.is_dry_run) {
         answer_request(removing);
     } else if (event_writer_add_removal(&removing->writer, &removing->removal) ||
                (!is_empty(&removing->behind_seals) &&
@@ -300,6 +302,25 @@ static void event_found(struct retention_read *reading)
     }
 }
 
+// Every consumer below the position is told of the removal, so the position ends at the newest
+// event of the name, in each strand that was counted to its end. It still includes the events that
+// were gone before, because their bytes and their parked copies must be erased too. A removal whose
+// position becomes empty is written all the same: the answer names the members that lack it.
+static int narrow_position(struct removing *removing)
+{
+    struct version_vector *position = &removing->removal.position.vector;
+    int err = 0;
+    for (uint32_t i = position->count; err == 0 && i > 0; i--) {
+        struct version_entry entry = position->entries[i - 1];
+        uint64_t newest = version_vector_get(&removing->newest, entry.actor);
+        if (newest < entry.counter &&
+            entry.counter <= version_vector_get(&removing->reading.read.upper, entry.actor)) {
+            err = version_vector_set(position, entry.actor, newest);
+        }
+    }
+    return err;
+}
+
 // A damaged chunk ends the count, but must not prevent the removal.
 static void count_step_done(struct retention_read *reading)
 {
@@ -308,11 +329,17 @@ static void count_step_done(struct retention_read *reading)
     struct read *read = &reading->read;
     struct bytes rest = read->block ? block_bytes(read->block) : bytes_of(NULL, 0);
     struct slice slice;
-    while (rest.length > 0 && slice_next(&rest, &slice) == 0) {
+    int err = version_vector_merge(&removing->newest, &read->gone.up_to);
+    while (err == 0 && rest.length > 0 && slice_next(&rest, &slice) == 0) {
         count->events += slice.count;
         count->bytes += slice.events.length;
+        err = version_vector_raise(&removing->newest, slice.actor, slice.first + slice.count - 1);
     }
     bool is_done = read->result == 0 && read->done;
+    if (err || (is_done && narrow_position(removing))) {
+        refuse_without_memory(removing);
+        return;
+    }
     if (!is_done && read->result == 0 && count->events < COUNTED_EVENTS_MAX &&
         !removing->retention->is_over) {
         retention_read_step(removing->retention, reading);
@@ -331,6 +358,7 @@ static void count_events(struct removing *removing)
     read_deinit(read);
     read_init(read, READ_CANONICAL);
     read->slices_only = true;
+    read->tells_gone = true;
     removing->reading.done = count_step_done;
     int err = filter_new(&removing->removal.names, 1, &read->filter, &read->reason);
     for (uint32_t i = 0; err == 0 && i < position->count; i++) {
