@@ -520,6 +520,25 @@ static bool step_is_full(const struct canonical *canonical, const struct read *r
     return read->done || length >= read->bytes_max || canonical->looked_at >= CHUNKS_PER_STEP_MAX;
 }
 
+// A strand without matching events does not move by itself when the index answers. A read that
+// continues from there would be told of removals that it has long passed.
+static int canonical_pass_all_strands(struct read *read)
+{
+    const struct canonical *canonical = read->state;
+    uint64_t next = source_reached(canonical->source);
+    if (canonical->open_count > 0) {
+        uint64_t open = open_chunk_next(canonical->heap[0]).counter;
+        next = open < next ? open : next;
+    }
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && next > 1 && i < read->upper.count; i++) {
+        const struct version_entry *upper = &read->upper.entries[i];
+        err = version_vector_raise(&read->lower, upper->actor,
+                                   upper->counter < next ? upper->counter : next - 1);
+    }
+    return err;
+}
+
 static int canonical_finish(struct read *read)
 {
     struct canonical *canonical = read->state;
@@ -577,6 +596,9 @@ int read_step_canonical(struct store *store, struct read *read)
     if (result >= 0 || is_cut) {
         struct reason ignored;
         result = source_verify(canonical->source, is_cut ? &ignored : &read->reason);
+    }
+    if (result == 0 && !is_cut && read->tells_gone && read->hides_by > 0) {
+        result = canonical_pass_all_strands(read);
     }
     if (result == 0) {
         result = canonical_finish(read);

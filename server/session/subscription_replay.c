@@ -10,6 +10,7 @@
 #include <assert.h>
 
 #include "proto/base/planted.h"
+#include "proto/model/slice.h"
 #include "server/session/session.h"
 #include "server/session/subscription.h"
 
@@ -241,6 +242,25 @@ void subscription_drop_step(struct subscription *subscription)
     subscription->step.block = NULL;
 }
 
+// A limit has cut the replay's step. Its order is canonical, so the cursor may pass all that the
+// step has passed below the last delivered event. The next page is then not told of those removals.
+static void pass_before_cut(struct subscription *subscription, const struct block *block)
+{
+    const struct version_vector *passed = &subscription->step.passed;
+    struct bytes rest = block_bytes(block);
+    struct slice slice;
+    uint64_t before = 0;
+    while (rest.length > 0 && slice_next(&rest, &slice) == 0) {
+        before = slice.first + slice.count - 2;
+    }
+    for (uint32_t i = 0; i < passed->count; i++) {
+        struct version_entry entry = passed->entries[i];
+        entry.counter = entry.counter < before ? entry.counter : before;
+        const struct version_vector one = {.entries = &entry, .count = 1, .capacity = 1};
+        subscription_pass(subscription, &one);
+    }
+}
+
 bool subscription_take_step(struct subscription *subscription, struct session_item *item_out)
 {
     if (subscription_step_is_stale(subscription)) {
@@ -273,6 +293,9 @@ bool subscription_take_step(struct subscription *subscription, struct session_it
     }
     if (is_limited && is_cut) {
         subscription_pass_slices(subscription, block);
+        if (subscription->state == SUBSCRIPTION_REPLAY && step->gone_serial > 0) {
+            pass_before_cut(subscription, block);
+        }
     } else {
         subscription_pass(subscription, &step->passed);
     }
