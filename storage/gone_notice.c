@@ -33,6 +33,7 @@ struct search {
     bool is_complete;           // no record on the disk can add anything
     uint64_t lowest;            // serial of the oldest removal that was found
     uint64_t found_count;
+    struct version_vector covered; // up to here, every event that the filter matches is gone
 };
 
 // A removal, a lost range, or the holes whose removals have not arrived.
@@ -41,7 +42,7 @@ struct loss {
     const struct position *position;
     struct bytes names;
     uint32_t flags;
-    bool covers_filter;
+    bool covers_filter; // as far as the position's vector goes
 };
 
 // --- Names ---------------------------------------------------------------------------------------
@@ -124,7 +125,6 @@ static void report_clear(struct gone_report *report)
 static int report_add(struct gone_report *report, const struct loss *loss)
 {
     if (report->names.length == 0) {
-        report->covers_filter = true;
         if (buffer_append(&report->names, loss->names)) {
             return ERR_MEMORY;
         }
@@ -132,7 +132,6 @@ static int report_add(struct gone_report *report, const struct loss *loss)
         report->flags |= GONE_SEVERAL | GONE_PARTLY;
     }
     report->flags |= loss->flags;
-    report->covers_filter &= loss->covers_filter;
     const struct removal view = {.position = *loss->position};
     return removal_raise_bound(&view, &report->up_to);
 }
@@ -154,6 +153,9 @@ static int search_add(struct search *search, const struct loss *loss)
     bool is_lowest = search->found_count++ == 0 || loss->serial < search->lowest;
     search->lowest = is_lowest ? loss->serial : search->lowest;
     int err = report_add(search->report, loss);
+    if (err == 0 && loss->covers_filter) {
+        err = version_vector_merge(&search->covered, &loss->position->vector);
+    }
     if (err) {
         return err;
     }
@@ -175,7 +177,7 @@ static int search_removal(void *context, const struct pending_removal *found)
         .position = &removal->position,
         .names = removal->names.text,
         .flags = is_partly ? GONE_PARTLY : 0,
-        .covers_filter = !is_partly && names_cover(search->filter, found),
+        .covers_filter = removal->due_ms == 0 && names_cover(search->filter, found),
     };
     return search_add(search, &loss);
 }
@@ -270,7 +272,6 @@ static int search_all(struct search *search, struct store *store)
 // The search was cut short, so the notice must include every event that is gone.
 static int report_all_the_rest(struct gone_report *report, struct gone *gone)
 {
-    report->covers_filter = false;
     pthread_rwlock_rdlock(&gone->lock);
     int err = version_vector_merge(&report->up_to, &gone->state.bound);
     pthread_rwlock_unlock(&gone->lock);
@@ -293,6 +294,8 @@ int gone_notice_find(struct store *store, struct read *read)
     if (result == SEARCH_OVER) {
         result = report_all_the_rest(&read->gone, &store->gone);
     }
+    read->gone.covers_filter = version_vector_includes(&search.covered, &read->gone.up_to);
+    version_vector_deinit(&search.covered);
     if (result != 0 || !search.is_due) {
         report_clear(&read->gone);
     }

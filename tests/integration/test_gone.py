@@ -7,7 +7,7 @@ import shutil
 
 from cluster import Cluster
 from http_requests import ask, post
-from weir_test import Server, expect, expect_equal, main, test
+from weir_test import Server, expect, expect_equal, main, test, wait_until
 
 GONE = 12  # the exit status
 CONSUME = ("consume", "--output", "json")
@@ -44,6 +44,74 @@ def a_cursor_is_told_before_and_after_a_restart(folder):
         resume = ask(server, "GET", f"/events/a?from={cursor}", status=410).json()["cursor"]
         expect_equal(lines_of(server, f"/events/a?from={resume}")[0]["data"], "new")
         server.restart()
+
+
+def pages_of(server, query):
+    """Returns the data of all events, read in pages of two."""
+    data, start = [], "beginning"
+    while len(lines := lines_of(server, f"/events?{query}limit=2&from={start}")) > 1:
+        data += [line["data"] for line in lines[:-1]]
+        start = lines[-1]["cursor"]
+    expect_equal(lines[0].get("mark"), "end", f"last page of {query}")
+    return data
+
+
+@test
+def pages_from_the_beginning_pass_an_earlier_rm(folder):
+    with Cluster(folder, 2) as cluster:
+        cluster[2].produce("/pg/a", *"0123456789")
+        cluster.wait_equal()
+        remove(cluster[1], "--namespace", "/pg/a")
+        cluster[1].produce("/pg/a", *"abcdef")
+        for query in ("", "namespace=/pg/a&", "namespace=/pg/*&"):
+            expect_equal(pages_of(cluster[1], query), list("abcdef"))
+
+
+@test
+def pages_from_the_index_pass_an_earlier_removal_of_a_policy(folder):
+    with Cluster(folder, 2) as cluster:
+        node = cluster[1]
+        cluster[2].produce_lines("/other", map(str, range(5000)))  # so that the index is used
+        cluster.wait_equal()
+        node.produce("/pg/a", *"0123")
+        node.produce("/pg/a", *"abcdef")
+        node.weir("retention", "set", "/pg/*", "--events", "6", "--yes")
+        wait_until(lambda: len(node.events("-n", "/pg/a")) == 6, "the removal")
+        wait_until(lambda: node.status()["index_behind"] == 0, "the index to follow")
+        for query in ("namespace=/pg/a&", "namespace=/pg/*&"):
+            expect_equal(pages_of(node, query), list("abcdef"))
+        paging = (*CONSUME, "-n", "/pg/*", "-l", "2", "--cursor-file", f"{folder}/cursor")
+        for page in ("ab", "cd", "ef"):
+            expect_equal(data_of(node.weir(*paging, "--on-gone", "fail")), list(page))
+
+
+@test
+def a_reader_is_not_told_of_an_rm_that_takes_nothing_unread(folder):
+    server = Server(folder)
+    server.produce("/v/1", "read")
+    cursor = lines_of(server, "/events")[-1]["cursor"]
+    server.produce("/v/2", "unread")
+    for name in ("/v/typo", "/v/1", "/v/1"):
+        remove(server, "--now", "--namespace", name)
+        lines = lines_of(server, f"/events?namespace=/v/*&from={cursor}")
+        expect_equal(lines[0].get("data"), "unread", f"first line after rm {name}")
+    server.restart()
+    remove(server, "--namespace", "/v/2")
+    ask(server, "GET", f"/events?namespace=/v/*&from={cursor}", status=410)
+
+
+@test
+def the_error_has_a_cursor_if_one_removal_covers_the_others(folder):
+    server = Server(folder)
+    cursor = lines_of(server, "/events")[-1]["cursor"]
+    remove(server, server.produce("/a", *"123")[1])
+    error = ask(server, "GET", f"/events/a?from={cursor}", status=410).json()
+    expect("cursor" not in error, "the cursor would skip the first event", error)
+    server.produce("/a", "new")
+    server.weir("retention", "set", "/a*", "--events", "1", "--yes")
+    wait_until(lambda: len(server.events("-n", "/a")) == 1, "the removal")
+    resume = ask(server, "GET", f"/events/a?from={cursor}", status=410).json()["cursor"]
+    expect_equal(lines_of(server, f"/events/a?from={resume}")[0]["data"], "new")
 
 
 @test
