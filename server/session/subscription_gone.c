@@ -77,6 +77,30 @@ static void fail_with_gone(struct subscription *subscription)
     subscription_fail(subscription, WIRE_GONE, text.text);
 }
 
+// A fresh start ignores earlier removals. Until it has delivered an event, it can therefore begin
+// again, unless the removal takes events that were stored after the client was told SUBSCRIBED.
+static bool may_begin_again(const struct subscription *subscription)
+{
+    bool is_fresh = subscription->start == START_AT_TIME ||
+                    (subscription->start == START_BEGINNING && subscription->number_min == 0);
+    return is_fresh && subscription->state == SUBSCRIPTION_REPLAY && !subscription->is_stable &&
+           subscription->delivered == 0 && !(subscription->read.gone.flags & GONE_LOST) &&
+           version_vector_includes(&subscription->upper, &subscription->read.gone.up_to);
+}
+
+// The replay also takes the new events, because they may have replaced the removed ones.
+static void begin_again(struct subscription *subscription)
+{
+    const struct service *service = subscription->session->service;
+    subscription->ordinal_next = service->ordinal + 1;
+    if (version_vector_copy(&subscription->upper, store_port_vector(service->port)) ||
+        subscription_prepare_replay(subscription)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else {
+        subscription_advance(subscription);
+    }
+}
+
 bool subscription_note_gone(struct subscription *subscription)
 {
     subscription->gone_serial = subscription->read.gone_serial;
@@ -86,6 +110,8 @@ bool subscription_note_gone(struct subscription *subscription)
     if (takes_marks(subscription)) {
         subscription->is_gone_due = true;
         subscription_advance(subscription);
+    } else if (may_begin_again(subscription)) {
+        begin_again(subscription);
     } else {
         fail_with_gone(subscription);
     }

@@ -52,6 +52,7 @@ static void take_start(struct consumer *consumer, struct bytes encoded)
     if (!consumer->has_started) {
         stream_pass(&consumer->stream, &start);
         consumer->stream.fresh_ns = consumer->world->schedule.now.ns;
+        consumer->stream.may_begin_again = !consumer->continues_on_gone && !consumer->from_end;
     }
     if (!consumer->has_started) {
         consumer->cluster = consumer->world->clusters;
@@ -259,6 +260,7 @@ static void subscribe(struct consumer *consumer)
     request.subscribe.wants_marks = consumer->wants_marks;
     request.subscribe.credit_bytes = consumer->credit_bytes;
     request.subscribe.heartbeat_ms = 1000;
+    stream_end_fresh_start(&consumer->stream);
     if (consumer->has_started) {
         memory_must(version_vector_encode(&consumer->cursor, &cursor));
         request.subscribe.start = START_AT_CURSOR;

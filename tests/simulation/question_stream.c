@@ -135,6 +135,8 @@ static void begin(struct question *question, const struct reply *reply)
     if (kind != START_AT_CURSOR && kind != START_AT_ID && kind != START_AT_AFTER_ID) {
         question->stream.fresh_ns = question->world->schedule.now.ns;
     }
+    question->stream.may_begin_again =
+        !question->takes_notices && (kind == START_BEGINNING || kind == START_AT_TIME);
     if (question->request.subscribe.end == END_NOW) {
         memory_must(version_vector_copy(&question->end, &now));
     }
@@ -148,6 +150,10 @@ static void take_event(struct question *question, const struct received_event *e
 {
     const struct request_subscribe *subscribe = &question->request.subscribe;
     const char *what = NULL;
+    if (question->stream.may_begin_again && subscribe->end == END_NOW &&
+        question->world->options.forgets) {
+        machine_holding(question->machine, &question->end);
+    }
     question->received++;
     stream_take(&question->stream, event);
     if (!question->is_live && event_id_compare(event->id, question->last) <= 0) {

@@ -55,6 +55,7 @@ void stream_start_over(struct stream *stream)
 {
     stream_deinit(stream);
     stream->fresh_ns = 0;
+    stream->may_begin_again = false;
     stream->last = (struct event_id){0};
 }
 
@@ -92,7 +93,7 @@ static bool may_be_left_out(const struct stream *stream, uint16_t actor,
     // Events after a seal are not part of the cluster's log, so their removal has no notice.
     const struct history_strand *strand = history_strand(&stream->world->history, actor);
     return event->removed_ns > 0 &&
-           (event->removed_ns <= stream->fresh_ns ||
+           (event->removed_ns <= stream->fresh_ns || stream->may_begin_again ||
             (strand->is_sealed && event->counter > strand->seal) ||
             event->counter <= version_vector_get(&stream->told[event->name], actor));
 }
@@ -168,9 +169,18 @@ static void check_stable(struct stream *stream, struct event_id id)
     }
 }
 
+void stream_end_fresh_start(struct stream *stream)
+{
+    if (stream->may_begin_again) {
+        stream->fresh_ns = stream->world->schedule.now.ns;
+        stream->may_begin_again = false;
+    }
+}
+
 void stream_take(struct stream *stream, const struct received_event *event)
 {
     struct world *world = stream->world;
+    stream_end_fresh_start(stream);
     pass_removed(stream, event->id);
     const struct history_event *next = stream_next(stream, event->id.actor);
     char wanted[200];

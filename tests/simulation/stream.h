@@ -19,9 +19,10 @@ struct stream {
     uint32_t positions_capacity;
     uint32_t *dues; // by actor: no event from its position up to this index must come
     uint32_t dues_capacity;
-    int64_t asked_ns;                        // when the current request was sent
-    bool is_held_up;                         // its client has paused since then
-    int64_t fresh_ns;                        // events that were removed by then need no notice
+    int64_t asked_ns;     // when the current request was sent
+    bool is_held_up;      // its client has paused since then
+    int64_t fresh_ns;     // events that were removed by then need no notice
+    bool may_begin_again; // a fresh start without notices, which has had no event yet
     struct version_vector told[NAMES_COUNT]; // the notices of removed events
     bool is_stable;
     struct event_id last; // in stable order
@@ -34,6 +35,8 @@ uint32_t start_first(const struct request_start *start, const struct version_vec
 
 void stream_deinit(struct stream *stream);
 void stream_start_over(struct stream *stream);
+// Removals from now on need a notice.
+void stream_end_fresh_start(struct stream *stream);
 
 // All of the vector is behind it. Positions only rise.
 void stream_pass(struct stream *stream, const struct version_vector *vector);

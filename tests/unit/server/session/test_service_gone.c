@@ -95,6 +95,37 @@ START_TEST(a_step_that_waits_is_read_again)
 }
 END_TEST
 
+START_TEST(a_fresh_start_without_marks_begins_again_until_it_has_delivered)
+{
+    struct request request = subscribe_request(1, NULL);
+    begin(0);
+    const struct stream *stream = client_subscribe(&client, &request);
+    client_receive(&client, 1); // SUBSCRIBED
+    node_settle(&fixture);
+    remove_kind0();
+    fixture_produce(&fixture.log, 20);
+    node_settle(&fixture);
+    client_run(&client);
+    ck_assert_uint_eq(stream->error, 0);
+    stream_check(stream, &fixture.log, "**", NULL, 0);
+    end();
+}
+END_TEST
+
+START_TEST(a_fresh_start_fails_if_events_that_came_after_it_are_removed)
+{
+    struct request request = subscribe_request(1, NULL);
+    begin(0);
+    const struct stream *stream = client_subscribe(&client, &request);
+    client_receive(&client, 1); // SUBSCRIBED
+    fixture_produce(&fixture.log, 20);
+    remove_kind0();
+    client_run(&client);
+    ck_assert_uint_eq(stream->error, WIRE_GONE);
+    end();
+}
+END_TEST
+
 START_TEST(live_blocks_that_wait_are_dropped)
 {
     size_t seen[PATTERNS_COUNT];
@@ -168,6 +199,8 @@ int main(void)
     Suite *suite = suite_create("service_gone");
     suite_add(suite, a_cursor_gets_a_mark_and_a_fresh_start_does_not);
     suite_add(suite, a_step_that_waits_is_read_again);
+    suite_add(suite, a_fresh_start_without_marks_begins_again_until_it_has_delivered);
+    suite_add(suite, a_fresh_start_fails_if_events_that_came_after_it_are_removed);
     suite_add(suite, live_blocks_that_wait_are_dropped);
     suite_add(suite, a_subscription_that_has_caught_up_is_not_disturbed);
     suite_add(suite, an_older_client_gets_an_error_whose_cursor_skips_no_survivor);
