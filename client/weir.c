@@ -447,10 +447,12 @@ int weir_feed(struct weir *weir, const void *data, size_t length, int64_t now_ns
     return err;
 }
 
-void weir_pump(struct weir *weir)
+bool weir_pump(struct weir *weir)
 {
     struct notice notice;
+    bool has_taken = false;
     while (core_next_urgent(weir->connection->core, &notice) == 0) {
+        has_taken = true;
         struct core *core = weir->connection->core;
         weir_check_denial(weir, weir->connection, &notice);
         if (notice.kind == NOTICE_READY) {
@@ -460,6 +462,7 @@ void weir_pump(struct weir *weir)
         }
     }
     notice_failure(weir);
+    return has_taken;
 }
 
 enum { OUTPUT_AHEAD = 256 * 1024 };

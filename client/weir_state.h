@@ -115,8 +115,9 @@ void weir_check_leaving(struct weir *weir);
 bool weir_try_next_node(struct weir *weir, struct refusals *refusals, bool waits,
                         struct bytes text);
 
-// Takes what the core has of hello and answers to produces, past all else.
-void weir_pump(struct weir *weir);
+// Takes what the core has of hello and answers to produces, past all else. Returns whether it
+// has taken anything.
+bool weir_pump(struct weir *weir);
 
 // The outcome of a call, with its reason kept.
 int weir_refused(struct weir *weir, int err, const struct reason *reason);

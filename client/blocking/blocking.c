@@ -409,6 +409,10 @@ static int turn_for_answers(struct weir *weir, struct instant until)
     if (weir->err != 0) {
         return weir->err;
     }
+    // The answer may have been received together with a notice that weir_next has handed out.
+    if (weir->want == WEIR_WANT_BYTES && weir_pump(weir)) {
+        return 0;
+    }
     int outcome = turn(weir, until);
     if (weir->want == WEIR_WANT_BYTES) {
         weir_pump(weir);

@@ -40,7 +40,7 @@ static void teardown(void)
     rmdir(folder);
 }
 
-static uint64_t hello_id(void)
+static uint64_t receive_request(enum request_kind kind)
 {
     static struct buffer received;
     struct request request;
@@ -59,7 +59,7 @@ static uint64_t hello_id(void)
         }
     }
     ck_assert_int_eq(request_decode(message, &request, &reason), 0);
-    ck_assert_int_eq(request.kind, REQUEST_HELLO);
+    ck_assert_int_eq(request.kind, kind);
     uint64_t id = request.id;
     buffer_deinit(&received);
     return id;
@@ -73,7 +73,7 @@ static void *greet(void *unused)
     struct buffer frame = {0};
     const struct reply reply = {
         .kind = REPLY_HELLO,
-        .id = hello_id(),
+        .id = receive_request(REQUEST_HELLO),
         .cursor = bytes_of("\x80", 1),
         .hello = {.version = 1,
                   .server_version = bytes_of_text("weir test"),
@@ -197,6 +197,28 @@ START_TEST(a_wait_ends_with_the_time_limit_and_fills_only_the_struct_that_the_pr
 }
 END_TEST
 
+START_TEST(a_wait_takes_an_answer_that_was_received_before_it_began)
+{
+    struct weir *weir = opened();
+    const struct weir_result *result;
+    struct buffer frames = {0};
+    uint64_t tickets[2];
+    for (size_t i = 0; i < 2; i++) {
+        ck_assert_int_eq(weir_get(weir, (struct weir_id){1, 1}, NULL, &tickets[i]), 0);
+        weir_push(weir);
+        const struct reply reply = {
+            .kind = REPLY_ERROR, .id = receive_request(REQUEST_GET), .error.code = WIRE_NOT_FOUND};
+        ck_assert_int_eq(reply_encode(&reply, &frames), 0);
+    }
+    ck_assert_int_eq(send(accepted, frames.data, frames.length, MSG_NOSIGNAL), frames.length);
+    const struct weir_notice *notice;
+    ck_assert_int_eq(weir_wait_next(weir, -1, &notice), 0);
+    ck_assert_int_eq(weir_wait_result(weir, tickets[1], 0, &result), 0);
+    buffer_deinit(&frames);
+    weir_free(weir);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client/sockets/blocking");
@@ -205,6 +227,7 @@ int main(void)
         a_turn_in_which_nobody_could_be_connected_has_brought_something,
         a_node_that_is_silent_when_tls_begins_is_given_up,
         a_wait_ends_with_the_time_limit_and_fills_only_the_struct_that_the_program_has,
+        a_wait_takes_an_answer_that_was_received_before_it_began,
     };
     for (size_t i = 0; i < sizeof tests / sizeof *tests; i++) {
         TCase *test_case = tcase_create(tests[i]->name);
