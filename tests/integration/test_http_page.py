@@ -62,6 +62,10 @@ def the_script_continues_where_it_stopped(folder):
         expect_equal(run(folder, server, script, status=7), "", "orders of a node that is down")
         server.start()
     expect_equal(run(folder, server, script), "", "new orders")
+    server.produce("/orders/1", "removed")
+    server.produce("/orders/2", "kept")
+    server.weir("rm", "--yes", "--namespace", "/orders/1")
+    expect_equal(run(folder, server, script), "kept\n", "orders after a removal")
 
 
 def start_nginx(folder, location, port):
