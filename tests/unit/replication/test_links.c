@@ -280,12 +280,15 @@ START_TEST(in_a_large_cluster_only_failed_dials_make_a_member_unreachable)
     network_start_all(network);
     network_run(network, 3000);
     network_stop(network, COUNT - 1);
-    network_run(network, 120000);
     uint32_t raised = 0;
-    for (int i = 0; i < COUNT - 1; i++) {
-        uint32_t count = alarms(network, i, "member_unreachable", "actor 30 ");
-        ck_assert_uint_eq(alarms(network, i, "member_unreachable", ""), count);
-        raised += count;
+    for (int second = 0; second < 120; second++) {
+        network_run(network, 1000);
+        raised = 0;
+        for (int i = 0; i < COUNT - 1; i++) {
+            uint32_t count = alarms(network, i, "member_unreachable", "actor 30 ");
+            ck_assert_uint_eq(alarms(network, i, "member_unreachable", ""), count);
+            raised += count;
+        }
     }
     ck_assert_uint_ge(raised, COUNT / 4);
     network_free(network);
