@@ -3,6 +3,7 @@
 
 #include "proto/base/list.h"
 #include "server/frontend/frontend.h"
+#include "server/frontend/http/answer.h"
 #include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
@@ -439,6 +440,28 @@ START_TEST(tells_only_readers_to_come_later)
 }
 END_TEST
 
+// A TAKE also times out if the subscription's reader is behind, which wait-for has not caused.
+START_TEST(blames_wait_for_only_for_its_own_timeouts)
+{
+    struct node_fixture fixture;
+    struct http_client client;
+    node_fixture_init(&fixture, 1);
+    open_client(&client, &fixture);
+    http_answer_error(container_of(client.frontend, struct http, frontend), WIRE_TIMEOUT,
+                      bytes_of_text("the reader is behind"));
+    run(&client);
+    expect(&client, "HTTP/1.1 503 Service Unavailable\r\n", "the reader is behind");
+    close_client(&client);
+    open_client(&client, &fixture);
+    http_answer_error(container_of(client.frontend, struct http, frontend), WIRE_TIMEOUT,
+                      bytes_of_text("nothing was stored: " TEXT_AFTER_LATE));
+    run(&client);
+    expect(&client, "HTTP/1.1 503 Service Unavailable\r\n", "the cursor in wait-for");
+    close_client(&client);
+    node_fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("http");
@@ -455,5 +478,6 @@ int main(void)
     suite_add(suite, ends_the_connection_with_an_endless_answer);
     suite_add(suite, answers_once_what_had_to_wait);
     suite_add(suite, tells_only_readers_to_come_later);
+    suite_add(suite, blames_wait_for_only_for_its_own_timeouts);
     return check_main(suite);
 }
