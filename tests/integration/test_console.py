@@ -43,7 +43,8 @@ def the_files_need_no_token_but_pass_the_gate(folder):
 
 def visit_empty_views(browser):
     browser.wait_for("h1", "Healthy")
-    for key, text in enumerate(("No events yet", "No namespaces yet", "No subscriptions yet"), 2):
+    texts = ("No events yet", "No namespaces yet", "No subscriptions to show")
+    for key, text in enumerate(texts, 2):
         browser.press(str(key))
         browser.wait_for(".empty", text)
 

@@ -66,8 +66,9 @@ function cellsOf(row) {
 /** @param {{rows: Row[], page: number, hasMore: boolean}} list */
 function drawList({ rows, page, hasMore }) {
   if (rows.length === 0 && page === 0) {
-    return empty("No subscriptions yet",
-      "A subscription shares events among workers and keeps their position. To create one, run",
+    return empty("No subscriptions to show",
+      "A token sees only the subscriptions whose events it may read. A subscription shares " +
+      "events among workers and keeps their position. To create one, run",
       command("weir consume --subscription mail -n '/orders/**'"));
   }
   const turn = (/** @type {number} */ to, /** @type {string} */ label) =>
