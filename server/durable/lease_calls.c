@@ -179,6 +179,12 @@ static void call_place(struct lease_call *call)
         call_forward(call, peer);
         return;
     }
+    // A node that has just started may not know what was acknowledged while it was away.
+    if (is_take(call) && !call->asker && !atomic_load(&attachments->node->view.may_produce)) {
+        cluster_why_not(attachments->node, &reason);
+        call_fail(call, WIRE_NOT_MEMBER, reason.text);
+        return;
+    }
     call->place = CALL_HERE;
     holders_submit(attachments->groups, &call->job);
 }

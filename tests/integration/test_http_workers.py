@@ -263,6 +263,24 @@ def leases_hold_at_every_node_and_nothing_is_lost_with_the_coordinator(folder):
 
 
 @test
+def a_node_that_was_away_hands_out_nothing_before_it_has_compared(folder):
+    with Cluster(folder, 2, "--start-wait=5m") as cluster:
+        create(cluster[1], "s")
+        cluster[1].produce("/a", "x")
+        cluster.wait_equal()
+        cluster[2].stop()
+        settle(cluster[1], "ack", take(cluster[1], "wait=5s"))
+        cluster[1].stop()
+        cluster[2].start()
+        refusal = post(cluster[2], "/subscriptions/s/next", b"", status=503).json()
+        expect("just started" in refusal["detail"], "the reason", refusal)
+        cluster[1].start()
+        cluster.wait_ready()
+        cluster.wait_equal()
+        expect_equal(take(cluster[2]), [])
+
+
+@test
 def pages_parents_and_policies_can_be_read(folder):
     server = Server(folder)
     body = "".join(json.dumps({"namespace": f"/n/{i:03}", "data": ""}) + "\n" for i in range(150))
