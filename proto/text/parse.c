@@ -71,18 +71,18 @@ bool parse_duration_ms(const char *text, uint64_t *ms_out)
 
 bool parse_size(const char *text, uint64_t *bytes_out)
 {
-    static const char units[] = "KMGT";
+    static const char units[] = "KkMmGgTt";
     uint64_t number;
     unsigned shift = 0;
     if (!take_number(&text, &number)) {
         return false;
     }
     if (*text) {
-        const char *unit = strchr(units, toupper((unsigned char)*text));
+        const char *unit = strchr(units, *text);
         if (!unit || (text[1] && strcmp(text + 1, "B") != 0 && strcmp(text + 1, "iB") != 0)) {
             return false;
         }
-        shift = 10 * (unsigned)(unit - units + 1);
+        shift = 10 * (unsigned)((unit - units) / 2 + 1);
     }
     if (number > UINT64_MAX >> shift) {
         return false;
