@@ -263,13 +263,19 @@ static void take_extended(struct group_consumer *consumer, const struct reply *r
 {
     struct extension *extension = &consumer->extension;
     bool counts = reply->kind == REPLY_ACKED && reply->acked.count == extension->count;
+    // After a partition, the answer may overtake the mark MOVED by any time.
+    bool was_held_up = consumer->coordinator != COORDINATOR_UNKNOWN &&
+                       ledger_was_held_up(world_of(consumer), consumer->coordinator,
+                                          consumer->client.machine, extension->at_ns);
     for (uint32_t i = 0; i < extension->count && extension->attachment == consumer->attachment;
          i++) {
         if (!words_holds(consumer, extension->places[i])) {
             continue; // something else was said of it since
         }
-        if (!ledger_worked(consumer->ledger, extension->places[i], consumer->coordinator,
-                           consumer->attachment, extension->at_ns, counts)) {
+        if (was_held_up) {
+            ledger_ceased_by(consumer->ledger, extension->places[i], consumer->attachment);
+        } else if (!ledger_worked(consumer->ledger, extension->places[i], consumer->coordinator,
+                                  consumer->attachment, extension->at_ns, counts)) {
             break;
         }
     }

@@ -45,6 +45,7 @@ struct lease_worker {
     uint64_t takes; // names the holder
     uint32_t events_max;
     bool should_repeat;
+    bool is_repeating;        // the open TAKE may get events that an earlier one was given long ago
     struct sighting sighting; // when the leased events came
     uint64_t attachment;
     struct leased leased[LEASED_MAX];
@@ -175,7 +176,7 @@ static void take_slices(struct lease_worker *worker, const struct reply_taken *t
     struct ledger_delivery delivery = {
         .consumer = LEDGER_WORKER,
         .machine = worker->client.machine,
-        .coordinator = worker->sighting.coordinator,
+        .coordinator = worker->is_repeating ? COORDINATOR_UNKNOWN : worker->sighting.coordinator,
         .attachment = worker->attachment,
         .asked_ns = worker->asked_at.ns,
         .attached_ns = worker->asked_at.ns,
@@ -299,6 +300,7 @@ static void send_take(struct lease_worker *worker)
         worker->leased_count = 0;
         worker->events_max = chance(worker, 30) ? 1 : (uint32_t)between(worker, 1, LEASED_MAX + 1);
     }
+    worker->is_repeating = worker->should_repeat;
     worker->should_repeat = false;
     snprintf(holder, sizeof holder, "%u-%" PRIu64, worker->index, worker->takes);
     struct request request = {.kind = REQUEST_TAKE, .id = REQUEST_ID};
