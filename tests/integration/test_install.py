@@ -273,8 +273,8 @@ def what_a_machine_needs_is_in_its_place(folder):
         "share/zsh/site-functions/_weir": "#compdef weir",
         "share/fish/vendor_completions.d/weir.fish": "complete -c weir -f",
         "share/doc/weir/LICENSE": "                                 Apache License",
-        "share/weir/monitoring/alerts.yml": "WeirNodeDown",
-        "share/weir/monitoring/dashboard.json": "weir_ready",
+        "share/weir/monitoring/alerts.yml": "      - alert: WeirNodeDown",
+        "share/weir/monitoring/dashboard.json": '  "uid": "weir",',
         "share/doc/weir/examples/consume.c": "#include <weir.h>",
     }.items():  # fmt: skip
         expect(line in read(os.path.join(prefix, path)).splitlines(), f"{path}: no {line}")
