@@ -93,7 +93,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'kill', 'lifecycle', 'metrics', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

@@ -98,8 +98,11 @@ static int ask_about(struct http *http, struct http_request *asked,
     managing->is_document = http_accepts(&asked->head, "application/json");
     int err =
         which == SUBSCRIPTIONS_LIST ? 0 : http_subscription_name_read(http, asked, &managing->name);
+    if (err != 0) {
+        return err; // an answer has freed `managing`
+    }
     about->name = http_name_bytes(&managing->name);
-    if (err == 0 && (which == SUBSCRIPTIONS_CREATE || which == SUBSCRIPTIONS_RESET)) {
+    if (which == SUBSCRIPTIONS_CREATE || which == SUBSCRIPTIONS_RESET) {
         err = read_change(http, asked, about, &text);
     }
     if (err == 0) {
