@@ -280,7 +280,7 @@ static int backward_add_hit(struct backward *backward, const struct index_hit *h
     return backward_load_hit(backward, hit);
 }
 
-// What the scan is to meet: chunks that begin inside `upper`, and not after `scan_from`.
+// The scan covers the chunks that begin inside `upper`, and not after `scan_from`.
 static int backward_open_passage(struct backward *backward)
 {
     const struct version_vector *upper = &backward->read->upper;

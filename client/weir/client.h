@@ -24,7 +24,7 @@ enum weir_reconnect {
     WEIR_RECONNECT_NEVER = 2, // also not when the connection is lost
 };
 
-// What a subscription or attachment does if events that it has not handed out are removed or lost.
+// Selects how a subscription or attachment reacts when undelivered events are removed or lost.
 enum weir_on_gone {
     WEIR_ON_GONE_FAIL = 0,     // it ends with WEIR_ERR_GONE
     WEIR_ON_GONE_CONTINUE = 1, // it hands out WEIR_MARK_GONE, and then the events that are left

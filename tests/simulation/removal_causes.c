@@ -45,7 +45,7 @@ static uint64_t highest_time_ms(const struct machine *writer)
     return is_doubted ? true_ms : true_ms + (uint64_t)writer->sweeping.ahead_ms;
 }
 
-// Counts the matching events that lie outside the removal, or after `after` unless that is none.
+// Counts the matching events that lie outside the removal, or after the id `after` if it is set.
 static struct survivors count_survivors(const struct judging *judging, struct event_id after)
 {
     const struct history *history = &judging->book->world->history;

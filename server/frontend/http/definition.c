@@ -53,7 +53,7 @@ static int read_group_key(struct http *http, struct http_target *target,
         definition->key_attribute = attribute;
     } else {
         return http_answer_problem(http, &HTTP_BAD_PARAMETER,
-                                   "group-key: it is none, namespace, a number of components from "
+                                   "group-key must be none, namespace, a number of components from "
                                    "1 to %d, or attribute:NAME",
                                    GROUP_COMPONENTS_MAX);
     }

@@ -103,8 +103,8 @@ struct http {
 // Everything that is answered; the table is in routes.c.
 const struct http_route *http_route_find(enum http_verb verb, struct bytes path,
                                          struct bytes *rest_out);
-// Lists the methods that the path takes, as in "GET, HEAD". Returns false if there are none.
 enum { HTTP_VERBS_SIZE = 32 };
+// Writes the path's allowed methods, such as "GET, HEAD". Returns false if no route has the path.
 bool http_route_verbs(struct bytes path, char verbs_out[HTTP_VERBS_SIZE]);
 
 // gate.c. Whether the request may come in at all, by its head: where it comes from, Host, Origin,

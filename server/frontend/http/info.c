@@ -1,4 +1,4 @@
-// What a node says of itself: /livez, /readyz, /namespaces, /status, /cluster, /retention.
+// Routes that report on the node: /livez, /readyz, /namespaces, /status, /cluster, /retention.
 
 #include <stdio.h>
 #include <stdlib.h>

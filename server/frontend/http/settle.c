@@ -146,8 +146,8 @@ void http_settle_take(struct http *http, struct session_item *item)
     } else {
         const struct http_problem lost = {409, "lease_lost", (const char *)text.data};
         http_answer_problem(http, &lost,
-                            "%zu of %zu leases are no longer valid, and `failed` says why: leave "
-                            "these events to whoever gets them next",
+                            "%zu of %zu leases are no longer valid, and `failed` says why: stop "
+                            "working on these events",
                             failed, count);
     }
     buffer_deinit(&text);
