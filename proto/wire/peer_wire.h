@@ -15,7 +15,8 @@ struct peer_scratch {
 void peer_scratch_deinit(struct peer_scratch *scratch);
 
 // Decodes one message (a frame's content). Views point into `message`, entries into `scratch` until
-// its next use. ERR_INVALID, ERR_LIMIT, ERR_MEMORY with a reason; MESSAGE_UNKNOWN_KIND.
+// its next use. ERR_INVALID, ERR_LIMIT, ERR_UNSUPPORTED, ERR_MEMORY or MESSAGE_UNKNOWN_KIND, each
+// with a reason.
 int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_message *out,
                 struct reason *reason) MUST_CHECK;
 

@@ -26,11 +26,17 @@ static void check_same(const struct event_json *one, const struct event_json *tw
 {
     assert(bytes_equal(one->name, two->name) && bytes_equal(one->data, two->data));
     assert(event_id_compare(one->parent, two->parent) == 0);
-    assert(one->attributes_count == two->attributes_count);
+    size_t shown = 0;
     for (size_t i = 0; i < one->attributes_count; i++) {
-        assert(bytes_equal(one->attributes[i].key, two->attributes[i].key));
-        assert(bytes_equal(one->attributes[i].value, two->attributes[i].value));
+        if (attribute_key_is_system(one->attributes[i].key)) {
+            continue; // the text of an event leaves these out
+        }
+        assert(shown < two->attributes_count);
+        assert(bytes_equal(one->attributes[i].key, two->attributes[shown].key));
+        assert(bytes_equal(one->attributes[i].value, two->attributes[shown].value));
+        shown++;
     }
+    assert(shown == two->attributes_count);
 }
 
 static void check_again(const struct event_json *read)

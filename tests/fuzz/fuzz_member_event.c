@@ -22,7 +22,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
     assert(err == 0 && out.length <= length);
     assert(memcmp(out.data, data, FLAGS_AT) == 0);
     size_t behind = FLAGS_AT + 2;
-    assert(memcmp(out.data + behind, data + behind, out.length - behind) == 0);
+    size_t term_at = (size_t)(event.address.data - data) + event.address.length;
+    assert(memcmp(out.data + behind, data + behind, term_at - behind) == 0);
+    // Decoding sorts the voters of a term, so only the second encoding must equal the first.
+    struct buffer again = {0};
+    err = member_event_decode(buffer_bytes(&out), &event);
+    assert(err == 0);
+    err = member_event_encode(&event, &again);
+    assert(err == 0 && bytes_equal(buffer_bytes(&out), buffer_bytes(&again)));
+    buffer_deinit(&again);
     buffer_deinit(&out);
     return 0;
 }

@@ -15,7 +15,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
     int result = peer_decode(bytes_of(data, length), &scratch, &message, &reason);
     assert((result == 0) == (reason.text[0] == '\0'));
     if (result != 0) {
-        assert(result == ERR_INVALID || result == ERR_LIMIT || result == MESSAGE_UNKNOWN_KIND);
+        assert(result == ERR_INVALID || result == ERR_LIMIT || result == ERR_UNSUPPORTED ||
+               result == MESSAGE_UNKNOWN_KIND);
         peer_scratch_deinit(&scratch);
         return 0;
     }

@@ -14,7 +14,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
     int result = reply_decode(bytes_of(data, length), &reply, &reason);
     assert((result == 0) == (reason.text[0] == '\0'));
     if (result != 0) {
-        assert(result == ERR_INVALID || result == MESSAGE_UNKNOWN_KIND);
+        assert(result == ERR_INVALID || result == ERR_LIMIT || result == ERR_UNSUPPORTED ||
+               result == MESSAGE_UNKNOWN_KIND);
         return 0;
     }
     struct buffer first = {0};

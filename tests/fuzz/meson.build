@@ -45,6 +45,7 @@ foreach name, dependencies : fuzz_targets
         '-max_total_time=20',
         '-max_len=2048',
         '-timeout=10',
+        '-error_exitcode=1', # meson takes the default, 77, for a skipped test
         '-verbosity=0',
         '-create_missing_dirs=1',
         '-artifact_prefix=' + meson.current_build_dir() + '/',
