@@ -45,6 +45,7 @@ model_sources = files(
   'model/rights.c',
   'model/series_event.c',
   'model/slice.c',
+  'model/step.c',
   'model/subscription_definition.c',
   'model/subscription_event.c',
   'model/subscription_fold.c',

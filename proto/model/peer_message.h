@@ -213,6 +213,7 @@ struct peer_numbered {
     struct produce_conditions conditions;
     uint32_t events_count;
     struct bytes events; // not validated yet
+    struct bytes steps;  // as in request_numbered
 };
 
 struct peer_judged {
@@ -221,6 +222,7 @@ struct peer_judged {
     struct bytes text;    // of the error
     struct event_id head; // the asking node answers once its log holds this id
     struct produce_verdict verdict;
+    struct bytes results; // of the steps
 };
 
 enum peer_ask_kind {

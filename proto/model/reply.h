@@ -101,7 +101,8 @@ struct reply_produced {
 
 struct reply_numbered {
     struct produce_verdict verdict;
-    uint32_t remarks; // enum produce_remark
+    uint32_t remarks;     // enum produce_remark
+    struct bytes results; // of a request with steps (step_result_at); its verdict is zero
 };
 
 struct reply_version {
@@ -109,6 +110,12 @@ struct reply_version {
     bool has_producer; // the named producer has stored events in the namespace
     uint64_t epoch;    // its last epoch
     uint64_t sequence; // the last sequence stored in that epoch
+    // The rest is 0 unless the request has `tells_length`.
+    uint64_t length;  // numbered events that remain; it still counts those of `rm ID` and of a TTL
+    uint64_t first;   // the lowest number that `length` counts, or 0
+    uint64_t time_ms; // of the last number
+    uint64_t deleted_number; // the highest that STEP_DELETE has removed, or 0
+    uint64_t deleted_time_ms;
 };
 
 enum mark_kind {

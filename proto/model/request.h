@@ -82,12 +82,16 @@ struct request_numbered {
     uint32_t events_count;
     struct bytes events;                  // as in request_produce; all have the same namespace
     struct produce_conditions conditions; // to be checked: produce_conditions_check
+    // Back to back (step.h); to be checked. With steps, `conditions` is a bare EXPECT_ANY, and the
+    // events are those of the appending steps, so they may be absent or have several namespaces.
+    struct bytes steps;
 };
 
 struct request_version {
     struct request_after after;
     struct bytes name;     // of the namespace; to be checked
     struct bytes producer; // its name; empty: none; to be checked
+    bool tells_length;     // see reply_version; only for front ends, so it is not on the wire
 };
 
 // The last `events_max` numbers up to `last`. Paging with it reads a namespace backwards.

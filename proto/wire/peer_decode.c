@@ -301,6 +301,7 @@ static void unpack_numbered(struct unpack *unpack, uint64_t token, struct peer_n
     unpack_conditions(unpack, &numbered->conditions);
     numbered->events_count = unpack_u32(unpack, "the number of events");
     numbered->events = unpack_bin(unpack, "events");
+    numbered->steps = bytes_of(NULL, 0);
 }
 
 static void unpack_judged(struct unpack *unpack, uint64_t token, struct peer_judged *judged)
@@ -311,6 +312,7 @@ static void unpack_judged(struct unpack *unpack, uint64_t token, struct peer_jud
     judged->head.actor = unpack_actor_or_none(unpack);
     judged->head.counter = unpack_counter(unpack, "head");
     unpack_verdict(unpack, &judged->verdict);
+    judged->results = bytes_of(NULL, 0);
 }
 
 static void unpack_pull(struct unpack *unpack, struct peer_pull *pull)
@@ -474,6 +476,12 @@ int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_
         elements = unpack_hello_tail(&envelope.unpack, envelope.elements, &out->hello);
     } else if (out->kind == PEER_HEARTBEAT && envelope.elements > elements) {
         out->heartbeat.wall_ms = unpack_uint(&envelope.unpack, UINT64_MAX, "clock");
+        elements++;
+    } else if (out->kind == PEER_NUMBERED && envelope.elements > elements) {
+        out->numbered.steps = unpack_bin(&envelope.unpack, "steps");
+        elements++;
+    } else if (out->kind == PEER_JUDGED && envelope.elements > elements) {
+        out->judged.results = unpack_bin(&envelope.unpack, "results");
         elements++;
     } else if (out->kind == PEER_FORWARD_END && !envelope.unpack.err) {
         elements = unpack_forward_end(&envelope.unpack, envelope.elements, &out->forward_end);

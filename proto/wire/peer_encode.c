@@ -166,6 +166,9 @@ static void pack_numbered(struct pack *pack, const struct peer_numbered *numbere
     pack_conditions(pack, &numbered->conditions);
     pack_uint(pack, numbered->events_count);
     pack_bin(pack, numbered->events);
+    if (numbered->steps.length > 0) {
+        pack_bin(pack, numbered->steps);
+    }
 }
 
 static void pack_judged(struct pack *pack, const struct peer_judged *judged)
@@ -175,6 +178,9 @@ static void pack_judged(struct pack *pack, const struct peer_judged *judged)
     pack_uint(pack, judged->head.actor);
     pack_uint(pack, judged->head.counter);
     pack_verdict(pack, &judged->verdict);
+    if (judged->results.length > 0) {
+        pack_bin(pack, judged->results);
+    }
 }
 
 static void pack_pull(struct pack *pack, const struct peer_pull *pull)
@@ -357,6 +363,8 @@ int peer_encode(const struct peer_message *message, struct buffer *out)
     uint32_t elements = elements_of(message->kind);
     elements += message->kind == PEER_HELLO ? hello_tail_elements(&message->hello) : 0;
     elements += message->kind == PEER_HEARTBEAT && message->heartbeat.wall_ms != 0;
+    elements += message->kind == PEER_NUMBERED && message->numbered.steps.length > 0;
+    elements += message->kind == PEER_JUDGED && message->judged.results.length > 0;
     envelope_pack(&pack, out, 2 + elements, message->kind, id_of(message));
     pack_elements(&pack, message);
     return envelope_finish(&pack, 0);

@@ -52,11 +52,12 @@ static void unpack_numbered(struct unpack *unpack, struct reply_numbered *number
 {
     unpack_verdict(unpack, &numbered->verdict);
     numbered->remarks = unpack_u32(unpack, "remarks");
+    numbered->results = bytes_of(NULL, 0);
 }
 
 static void unpack_version(struct unpack *unpack, struct reply_version *version)
 {
-    version->version = unpack_u64(unpack, "version");
+    *version = (struct reply_version){.version = unpack_u64(unpack, "version")};
     version->has_producer = unpack_bool(unpack, "whether the producer is known");
     version->epoch = unpack_u64(unpack, "epoch");
     version->sequence = unpack_u64(unpack, "sequence");
@@ -341,6 +342,10 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
 // The element that came later and may be missing; returns 0 if the kind has none.
 static uint32_t unpack_tail(struct unpack *unpack, struct reply *reply)
 {
+    if (reply->kind == REPLY_NUMBERED) {
+        reply->numbered.results = unpack_bin(unpack, "results");
+        return 1;
+    }
     if (reply->kind == DELIVERY_MARK) {
         reply->mark.at = envelope_unpack_event_id(unpack, "the mark's id");
     } else if (reply->kind == REPLY_SUBSCRIPTIONS) {

@@ -47,6 +47,17 @@ static void pack_produced(struct pack *pack, const struct reply_produced *produc
     pack_uint(pack, produced->remarks);
 }
 
+static void pack_numbered(struct pack *pack, const struct reply *reply, struct buffer *out)
+{
+    bool has_results = reply->numbered.results.length > 0;
+    pack_front(pack, reply, VERDICT_ELEMENTS + 1 + has_results, out);
+    pack_verdict(pack, &reply->numbered.verdict);
+    pack_uint(pack, reply->numbered.remarks);
+    if (has_results) {
+        pack_bin(pack, reply->numbered.results);
+    }
+}
+
 static void pack_version(struct pack *pack, const struct reply_version *version)
 {
     pack_uint(pack, version->version);
@@ -211,9 +222,7 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
         pack_front(pack, reply, 0, out);
         return;
     case REPLY_NUMBERED:
-        pack_front(pack, reply, VERDICT_ELEMENTS + 1, out);
-        pack_verdict(pack, &reply->numbered.verdict);
-        pack_uint(pack, reply->numbered.remarks);
+        pack_numbered(pack, reply, out);
         return;
     case REPLY_VERSION:
         pack_front(pack, reply, 4, out);

@@ -310,6 +310,7 @@ static void unpack_numbered(struct unpack *unpack, struct request_numbered *numb
     unpack_conditions(unpack, &numbered->conditions);
     numbered->events_count = unpack_u32(unpack, "the number of events");
     numbered->events = unpack_bin(unpack, "events");
+    numbered->steps = bytes_of(NULL, 0);
 }
 
 static void unpack_version(struct unpack *unpack, struct request_version *version)
@@ -317,6 +318,7 @@ static void unpack_version(struct unpack *unpack, struct request_version *versio
     unpack_after(unpack, &version->after);
     version->name = unpack_text(unpack, "namespace");
     version->producer = unpack_bin(unpack, "the producer's name");
+    version->tells_length = false;
 }
 
 static void unpack_page(struct unpack *unpack, struct request_page *page)
@@ -746,6 +748,9 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
             request->attach.rights = unpack_bin(unpack, "the client's rights");
         }
         taken = more < 2 ? more : 2;
+    } else if (request->kind == REQUEST_NUMBERED && more >= 1) {
+        request->numbered.steps = unpack_bin(unpack, "steps");
+        taken = 1;
     } else if (request->kind == REQUEST_SUBSCRIPTIONS && more >= 1) {
         request->subscriptions.rights = unpack_bin(unpack, "the client's rights");
         taken = 1;

@@ -210,11 +210,15 @@ static void pack_credit(struct pack *pack, const struct request *request, struct
 
 static void pack_numbered(struct pack *pack, const struct request *request, struct buffer *out)
 {
-    pack_envelope(pack, request, out, 0);
+    bool has_steps = request->numbered.steps.length > 0;
+    pack_envelope(pack, request, out, has_steps);
     pack_after(pack, &request->numbered.after);
     pack_conditions(pack, &request->numbered.conditions);
     pack_uint(pack, request->numbered.events_count);
     pack_bin(pack, request->numbered.events);
+    if (has_steps) {
+        pack_bin(pack, request->numbered.steps);
+    }
 }
 
 static void pack_version(struct pack *pack, const struct request *request, struct buffer *out)

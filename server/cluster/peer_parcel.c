@@ -91,12 +91,14 @@ static void pack_message(struct packer *packer, struct peer_message *message)
     case PEER_NUMBERED:
         pack(packer, &message->numbered.conditions.producer);
         pack(packer, &message->numbered.events);
+        pack(packer, &message->numbered.steps);
         return;
     case PEER_REMOVALS:
         pack(packer, &message->removals.vector);
         return;
     case PEER_JUDGED:
         pack(packer, &message->judged.text);
+        pack(packer, &message->judged.results);
         return;
     case PEER_PULL:
     case PEER_UNPULL:

@@ -103,11 +103,12 @@ static size_t views_length(const struct peer_message *message)
     case PEER_VOTING:
         return message->voting.slot.length;
     case PEER_NUMBERED:
-        return message->numbered.conditions.producer.length + message->numbered.events.length;
+        return message->numbered.conditions.producer.length + message->numbered.events.length +
+               message->numbered.steps.length;
     case PEER_REMOVALS:
         return message->removals.vector.length;
     case PEER_JUDGED:
-        return message->judged.text.length;
+        return message->judged.text.length + message->judged.results.length;
     case PEER_PULL:
     case PEER_UNPULL:
     case PEER_CREDIT:

@@ -1,0 +1,56 @@
+// The steps of a numbered request that trims namespaces, deletes events, or appends to several
+// namespaces. The leader applies them in order and stores their effects in one slot. Each step has
+// a result. The layouts are in docs/protocol.md.
+#pragma once
+
+#include "proto/base/bytes.h"
+
+enum {
+    STEPS_MAX = 16384,          // of one request
+    STEP_RESULT_LENGTH = 17,    // encoded
+    STEP_APPROXIMATE_MIN = 100, // an approximate trim waits until it can remove so many events
+};
+
+// Frozen numbers of the protocol. A request that has STEP_DELETE has no other kind of step.
+enum step_kind {
+    STEP_APPEND = 0,      // numbers and stores the request's next `count` events
+    STEP_TRIM_LENGTH = 1, // keeps the newest `number` events; 0 removes all
+    STEP_TRIM_BEFORE = 2, // removes the events that sort before (`time_ms`, `number`)
+    STEP_DELETE = 3,      // removes the event `number`, if its time is `time_ms`
+};
+
+// The fields that a kind does not use are zero.
+struct step {
+    enum step_kind kind;
+    struct bytes name;   // of the namespace; at most NAMESPACE_BYTES_MAX
+    bool needs_events;   // APPEND: the step is skipped if the namespace's length is 0
+    bool is_approximate; // trims: see STEP_APPROXIMATE_MIN; a trim of all events never waits
+    uint64_t count;      // APPEND: at least 1; trims: removes at most so many, unless it is 0
+    uint64_t number;
+    uint64_t time_ms;
+};
+
+// Frozen numbers of the protocol. Only STEP_DONE changes anything; the other steps still run.
+enum step_outcome {
+    STEP_DONE = 0,
+    STEP_SKIPPED = 1,       // by `needs_events`
+    STEP_PLAIN_ONLY = 2,    // the namespace has only plain events
+    STEP_TOO_MANY_GAPS = 3, // DELETE: the namespace has TRIMMED_GAPS_MAX gaps already
+};
+
+struct step_result {
+    enum step_outcome outcome;
+    uint64_t number;  // APPEND: of its first event; other kinds: how many events it has removed
+    uint64_t time_ms; // APPEND: of all its events
+};
+
+// ERR_MEMORY leaves `out` as it was.
+int step_append(struct buffer *out, const struct step *step) MUST_CHECK;
+
+// Takes a step off the front. Its name points into the bytes, and is not checked. ERR_INVALID.
+int step_next(struct bytes *rest, struct step *step_out) MUST_CHECK;
+
+void step_result_encode(const struct step_result *result, uint8_t out[STEP_RESULT_LENGTH]);
+
+// Returns the result of the step with this index, which `results` must hold.
+struct step_result step_result_at(struct bytes results, size_t index);
