@@ -217,6 +217,15 @@ frontend_sources = files(
   'frontend/http/stream.c',
   'frontend/http/subscriptions.c',
   'frontend/http/target.c',
+  'frontend/resp/argument.c',
+  'frontend/resp/calls.c',
+  'frontend/resp/commands.c',
+  'frontend/resp/connection.c',
+  'frontend/resp/connection_commands.c',
+  'frontend/resp/errors.c',
+  'frontend/resp/gate.c',
+  'frontend/resp/parser.c',
+  'frontend/resp/reply.c',
 )
 http_parser = dependency('libllhttp', required: false)
 if http_parser.found()

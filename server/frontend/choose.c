@@ -1,6 +1,6 @@
-// What a connection speaks. HTTP begins with a letter. A frame is a length of four bytes and a
-// msgpack array whose first element is the kind of the message: the first one of a peer is a hello
-// of peers, and everything else is for the native protocol to judge.
+// What a connection speaks. HTTP begins with a letter, and the Redis protocol with '*'. A frame is
+// a length of four bytes and a msgpack array whose first element is the kind of the message: the
+// first one of a peer is a hello of peers, and everything else is for the native protocol to judge.
 
 #include <assert.h>
 
@@ -23,12 +23,15 @@ static bool begins_http(struct bytes first)
     return first.length > 0 && first.data[0] >= 'A' && first.data[0] <= 'Z';
 }
 
-static_assert(FRAME_BYTES_MAX < (size_t)'A' << 24, "no frame begins with a letter");
+static_assert(FRAME_BYTES_MAX < (size_t)'*' << 24, "no frame begins with '*' or a letter");
 
 const struct frontend_ops *frontend_choose(struct bytes first)
 {
     if (begins_http(first)) {
         return &FRONTEND_HTTP;
+    }
+    if (first.length > 0 && first.data[0] == '*') {
+        return &FRONTEND_RESP;
     }
     if (first.length <= FRAME_HEADER_LENGTH) {
         return NULL;

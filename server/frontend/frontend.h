@@ -89,6 +89,7 @@ struct frontend {
 extern const struct frontend_ops FRONTEND_NATIVE;
 extern const struct frontend_ops FRONTEND_PEER;
 extern const struct frontend_ops FRONTEND_HTTP;
+extern const struct frontend_ops FRONTEND_RESP;
 
 // What a connection speaks, by its first bytes: a peer's first message is PEER_HELLO. NULL: more
 // bytes are needed (at most FRONTEND_GREETING_BYTES).

@@ -17,7 +17,7 @@
 #define TEXT_SUBSCRIPTION_EXISTS                                                                   \
     "the subscription already exists: it keeps the start and options it was created with"
 
-enum protocol { PROTOCOL_NATIVE, PROTOCOL_HTTP, PROTOCOL_PEER, PROTOCOLS_COUNT };
+enum protocol { PROTOCOL_NATIVE, PROTOCOL_HTTP, PROTOCOL_PEER, PROTOCOL_RESP, PROTOCOLS_COUNT };
 
 struct node_env;
 struct service;

@@ -137,8 +137,10 @@ static void put_identity(struct json_writer *to, const struct reply_status *stat
 static void put_by_protocol(struct json_writer *to, const char *name, const char *type,
                             const uint64_t values[PROTOCOLS_COUNT], const char *help)
 {
-    static const char *const PROTOCOLS[PROTOCOLS_COUNT] = {
-        [PROTOCOL_NATIVE] = "native", [PROTOCOL_HTTP] = "http", [PROTOCOL_PEER] = "peer"};
+    static const char *const PROTOCOLS[PROTOCOLS_COUNT] = {[PROTOCOL_NATIVE] = "native",
+                                                           [PROTOCOL_HTTP] = "http",
+                                                           [PROTOCOL_PEER] = "peer",
+                                                           [PROTOCOL_RESP] = "redis"};
     put_family(to, &(struct family){name, type, help});
     for (unsigned i = 0; i < PROTOCOLS_COUNT; i++) {
         json_write_format(to, "%s{protocol=\"%s\"} %" PRIu64 "\n", name, PROTOCOLS[i], values[i]);

@@ -1,0 +1,477 @@
+// The life of a call: it is queued, started, given its items, and answered in order.
+//
+// Many libraries write a whole pipeline before they read. So calls keep running while the client
+// does not read, until ANSWERS_BYTES_MAX wait for it.
+
+#include "server/frontend/resp/calls.h"
+
+#include <assert.h>
+#include <stdalign.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "proto/base/limits.h"
+#include "server/frontend/resp/argument.h"
+#include "server/frontend/resp/parser.h"
+#include "server/turn.h"
+
+enum {
+    TAG_BITS = 24, // of a request's id; the call's serial is above them, 0 for the listener
+    CALLS_BYTES_MAX = 1024 * 1024, // a single call may be larger
+    LARGE_COMMAND_BYTES = 64 * 1024,
+    ANSWERS_BYTES_MAX = 32 * 1024 * 1024,
+    ANSWERS_BYTES_MAX_SMALL = 64 * 1024, // before AUTH, and for a listener
+    MULTI_BYTES_MAX = 16 * 1024 * 1024,
+};
+
+static_assert(RESP_TAG_MAX == (1 << TAG_BITS) - 1, "a tag fills its bits");
+
+static struct resp_call *call_of(const struct list_node *link)
+{
+    return container_of(link, struct resp_call, link);
+}
+
+static struct resp_call *first_call(const struct resp *resp)
+{
+    return list_is_empty(&resp->calls) ? NULL : call_of(resp->calls.next);
+}
+
+static struct resp_call *call_after(const struct resp_call *call)
+{
+    return call->link.next == &call->resp->calls ? NULL : call_of(call->link.next);
+}
+
+static size_t aligned(size_t size)
+{
+    return (size + alignof(max_align_t) - 1) & ~(alignof(max_align_t) - 1);
+}
+
+// One allocation holds the call, the handler's state, the views of the words and their bytes.
+static struct resp_call *call_new(struct resp *resp, struct bytes bytes, uint32_t words_count,
+                                  const struct resp_command *command)
+{
+    size_t state_at = aligned(sizeof(struct resp_call));
+    size_t state_size = command && command->handler ? command->handler->state_size : 0;
+    size_t args_at = state_at + aligned(state_size);
+    size_t bytes_at = args_at + words_count * sizeof(struct bytes);
+    uint8_t *memory = malloc(bytes_at + bytes.length);
+    if (memory == NULL) {
+        return NULL;
+    }
+    struct resp_call *call = (void *)memory;
+    struct bytes *args = (void *)(memory + args_at);
+    memset(memory + state_at, 0, state_size);
+    memcpy(memory + bytes_at, bytes.data, bytes.length);
+    resp_split(bytes_of(memory + bytes_at, bytes.length), args, words_count);
+    resp->serial = resp->serial == UINT32_MAX ? 1 : resp->serial + 1;
+    *call = (struct resp_call){
+        .resp = resp,
+        .command = command,
+        .args = args,
+        .args_count = words_count,
+        .deadline = INSTANT_NEVER,
+        .state = memory + state_at,
+        .may_block = true,
+        .serial = resp->serial,
+        .charged_bytes = bytes_at + bytes.length,
+    };
+    return call;
+}
+
+static void call_free(struct resp_call *call)
+{
+    list_remove(&call->link);
+    buffer_deinit(&call->reply.buffer);
+    free(call);
+}
+
+// Ends the handler's work on a running call.
+static void stop_call(struct resp_call *call)
+{
+    struct resp *resp = call->resp;
+    assert(call->has_started && !call->is_finished);
+    call->is_finished = true;
+    resp->running_count--;
+    resp->queued_count -= call->is_queued;
+    call->is_queued = false;
+    if (call->command->handler->end != NULL) {
+        call->command->handler->end(call);
+    }
+}
+
+static void remove_call(struct resp_call *call)
+{
+    if (call->has_started && !call->is_finished) {
+        stop_call(call);
+    }
+    call->resp->calls_bytes -= call->charged_bytes;
+    call_free(call);
+}
+
+static void fail_call(struct resp_call *call, int err)
+{
+    if (err == ERR_MEMORY) {
+        resp_fail(call, "OOM " TEXT_NO_MEMORY);
+    } else if (call->reply.failure == ERR_LIMIT) {
+        resp_fail(call, "ERR the reply would exceed %d MiB: ask for less at a time, with COUNT",
+                  RESP_REPLY_BYTES_MAX >> 20);
+    } else {
+        resp_fail(call, "ERR %s", err_text(err));
+    }
+}
+
+// Makes the reply final. A call without any reply ends the connection, or the client would take the
+// next reply for it.
+static void finish_reply(struct resp_call *call, int outcome)
+{
+    if (outcome < 0 || call->reply.failure != 0) {
+        fail_call(call, outcome < 0 ? outcome : call->reply.failure);
+    }
+    call->is_finished = true;
+    call->closes = outcome == RESP_CLOSE || call->reply.failure != 0;
+    call->resp->is_closing |= call->closes;
+}
+
+// Acts on the result of a handler's function.
+static void settle_call(struct resp_call *call, int outcome)
+{
+    if (outcome == RESP_AGAIN) {
+        call->resp->queued_count += !call->is_queued;
+        call->is_queued = true;
+    } else if (outcome != RESP_WAITING) {
+        stop_call(call);
+        finish_reply(call, outcome);
+    }
+}
+
+// --- Starting ----------------------------------------------------------------------------------
+
+static int fail_unknown(struct resp_call *call)
+{
+    char shown[256] = "";
+    size_t length = 0;
+    for (uint32_t i = 1; i < call->args_count && length < 100; i++) {
+        length += (size_t)snprintf(shown + length, sizeof shown - length, "'%.*s' ",
+                                   RESP_SHOWN(call->args[i]));
+    }
+    return resp_fail(call, "ERR unknown command '%.*s', with args beginning with: %s",
+                     RESP_SHOWN(call->args[0]), shown);
+}
+
+// Returns RESP_WAITING if the command may run. Otherwise it is answered.
+static int check_call(struct resp_call *call)
+{
+    const struct resp_command *command = call->command;
+    int outcome = resp_gate(call);
+    if (outcome != RESP_WAITING) {
+        return outcome;
+    }
+    if (command == NULL) {
+        return fail_unknown(call);
+    }
+    if (command->handler == NULL) {
+        return resp_fail(call, "ERR weir does not support '%s': %s", command->name,
+                         command->refusal);
+    }
+    int64_t count = call->args_count;
+    if (command->arity > 0 ? count != command->arity : count < -command->arity) {
+        return resp_fail_arity(call, command->name);
+    }
+    return RESP_WAITING;
+}
+
+static void add_answer(struct resp *resp, struct bytes answer)
+{
+    if (buffer_append(&resp->answers, answer) != 0) {
+        resp->is_over = true;
+    }
+}
+
+// All earlier calls are answered, so QUEUED goes straight behind their answers.
+static int collect_for_exec(struct resp_call *call)
+{
+    struct resp *resp = call->resp;
+    assert(call == first_call(resp));
+    if (resp->multi_bytes + call->charged_bytes > MULTI_BYTES_MAX) {
+        return resp_fail(call, "ERR the transaction exceeds %d MiB: split it",
+                         MULTI_BYTES_MAX >> 20);
+    }
+    resp->calls_bytes -= call->charged_bytes;
+    resp->multi_bytes += call->charged_bytes;
+    list_remove(&call->link);
+    list_append(&resp->multi_calls, &call->link);
+    add_answer(resp, bytes_of_text("+QUEUED\r\n"));
+    return RESP_WAITING;
+}
+
+static enum resp_pipeline class_of(const struct resp_call *call)
+{
+    return call->command == NULL || call->resp->is_in_multi ? RESP_ALONE : call->command->pipeline;
+}
+
+static void start_call(struct resp_call *call)
+{
+    struct resp *resp = call->resp;
+    resp->next_call = call_after(call);
+    call->reply.protocol = resp->protocol;
+    int outcome = check_call(call);
+    if (outcome == RESP_WAITING && resp->is_in_multi && call->command->pipeline != RESP_CONTROL) {
+        outcome = collect_for_exec(call);
+        if (outcome == RESP_WAITING) {
+            return;
+        }
+    }
+    if (outcome != RESP_WAITING) {
+        resp->has_multi_failed |= resp->is_in_multi;
+        finish_reply(call, outcome);
+        return;
+    }
+    call->has_started = true;
+    resp->running_count++;
+    resp->running_class = class_of(call);
+    settle_call(call, call->command->handler->run(call));
+}
+
+static bool has_room_for_answers(const struct resp *resp)
+{
+    size_t length = resp->answers.length;
+    return length < ANSWERS_BYTES_MAX_SMALL ||
+           (length < ANSWERS_BYTES_MAX && !resp->listener && session_denial(resp->session) == NULL);
+}
+
+static bool may_start(const struct resp_call *call)
+{
+    const struct resp *resp = call->resp;
+    if (resp->is_closing || resp->is_over || resp->queued_count > 0 ||
+        !has_room_for_answers(resp)) {
+        return false;
+    }
+    enum resp_pipeline class = class_of(call);
+    return call == first_call(resp) ||
+           (class == resp->running_class && (class == RESP_APPENDS || class == RESP_ACKS));
+}
+
+// --- Advancing ---------------------------------------------------------------------------------
+
+static void answer_finished(struct resp *resp)
+{
+    struct resp_call *call;
+    while (!resp->is_over && (call = first_call(resp)) != NULL && call->is_finished) {
+        if (resp->answers.length == 0) {
+            struct buffer empty = resp->answers;
+            resp->answers = call->reply.buffer;
+            call->reply.buffer = empty;
+        } else {
+            add_answer(resp, buffer_bytes(&call->reply.buffer));
+        }
+        resp->is_over |= call->closes;
+        remove_call(call);
+    }
+}
+
+static void start_calls(struct resp *resp)
+{
+    answer_finished(resp);
+    while (resp->next_call != NULL && may_start(resp->next_call)) {
+        start_call(resp->next_call);
+        answer_finished(resp);
+    }
+}
+
+static void run_queued(struct resp *resp)
+{
+    for (struct resp_call *call = first_call(resp); resp->queued_count > 0 && call != NULL;
+         call = call_after(call)) {
+        if (!call->is_queued) {
+            continue;
+        }
+        call->is_queued = false;
+        resp->queued_count--;
+        settle_call(call, call->command->handler->run(call));
+        if (call->is_queued) {
+            return;
+        }
+    }
+}
+
+static void give_to_listener(struct resp *resp, uint32_t tag, const struct session_item *item)
+{
+    struct resp_reply out = {.buffer = resp->answers, .protocol = resp->protocol};
+    int outcome = resp->listener->take(resp->listener, tag, item, &out);
+    if (out.failure != 0) {
+        out.buffer.length = resp->answers.length; // no half message
+    }
+    resp->answers = out.buffer;
+    resp->is_over |= outcome != 0 || out.failure != 0;
+}
+
+static void give_item(struct resp *resp, const struct session_item *item)
+{
+    uint64_t serial = item->head.id >> TAG_BITS;
+    uint32_t tag = (uint32_t)(item->head.id & RESP_TAG_MAX);
+    if (serial == 0 && resp->listener != NULL) {
+        give_to_listener(resp, tag, item);
+        return;
+    }
+    struct resp_call *call = first_call(resp);
+    while (call != resp->next_call && call->serial != serial) {
+        call = call_after(call);
+    }
+    if (call != resp->next_call && !call->is_finished) {
+        settle_call(call, call->command->handler->take(call, tag, item));
+    }
+}
+
+void calls_advance(struct resp *resp)
+{
+    struct session_item item;
+    while (!resp->is_over) {
+        run_queued(resp);
+        start_calls(resp);
+        if (resp->is_over || !has_room_for_answers(resp) || !session_take(resp->session, &item)) {
+            return;
+        }
+        session_count_sent(resp->session, &item);
+        give_item(resp, &item);
+        block_unref(item.block);
+    }
+}
+
+// A large command that cannot start stays with the network, whose memory budget covers it.
+int calls_add(struct resp *resp, struct bytes bytes, uint32_t words_count,
+              const struct resp_command *command)
+{
+    assert(words_count > 0);
+    bool is_large = bytes.length > LARGE_COMMAND_BYTES;
+    bool is_waiting = resp->next_call != NULL || resp->queued_count > 0;
+    if ((is_large && (is_waiting || !has_room_for_answers(resp))) ||
+        (resp->calls_bytes > 0 && resp->calls_bytes + bytes.length > CALLS_BYTES_MAX)) {
+        return RESP_AGAIN;
+    }
+    struct resp_call *call = call_new(resp, bytes, words_count, command);
+    if (call == NULL) {
+        return ERR_MEMORY;
+    }
+    list_append(&resp->calls, &call->link);
+    resp->calls_bytes += call->charged_bytes;
+    if (resp->next_call == NULL) {
+        resp->next_call = call;
+    }
+    start_calls(resp);
+    if (is_large && resp->queued_count > 0 && resp->running_class == RESP_APPENDS) {
+        call = call_of(resp->calls.previous);
+        if (call->is_queued) {
+            remove_call(call);
+            return RESP_AGAIN;
+        }
+    }
+    return 0;
+}
+
+struct resp_call *calls_running_first(const struct resp *resp)
+{
+    struct resp_call *call = first_call(resp);
+    return call != NULL && call->has_started && !call->is_finished ? call : NULL;
+}
+
+void calls_expire_first(struct resp *resp)
+{
+    struct resp_call *call = calls_running_first(resp);
+    assert(call != NULL);
+    call->deadline = INSTANT_NEVER;
+    settle_call(call, call->command->handler->expire(call));
+}
+
+static void drop_listener(struct resp *resp)
+{
+    if (resp->listener != NULL) {
+        resp->listener->free(resp->listener);
+        resp->listener = NULL;
+    }
+}
+
+void calls_drop(struct resp *resp)
+{
+    while (!list_is_empty(&resp->calls)) {
+        remove_call(first_call(resp));
+    }
+    resp->next_call = NULL;
+    resp_drop_multi_calls(resp);
+    drop_listener(resp);
+}
+
+// --- For handlers ------------------------------------------------------------------------------
+
+static int submit(struct resp *resp, uint64_t serial, uint32_t tag, struct request *request)
+{
+    assert(tag <= RESP_TAG_MAX);
+    request->id = serial << TAG_BITS | tag;
+    int outcome = session_submit(resp->session, request, service_now(resp->config.service));
+    return outcome == 0 ? RESP_WAITING : outcome;
+}
+
+int resp_submit(struct resp_call *call, uint32_t tag, struct request *request)
+{
+    return submit(call->resp, call->serial, tag, request);
+}
+
+int resp_submit_for_listener(struct resp *resp, uint32_t tag, struct request *request)
+{
+    return submit(resp, 0, tag, request);
+}
+
+int resp_use_token(struct resp *resp, struct bytes token)
+{
+    const struct frontend_config *config = &resp->config;
+    struct session *session;
+    service_adopt_access(config->service);
+    int err = session_open(config->service, config->owner, &session);
+    if (err != 0) {
+        return err;
+    }
+    session_set_protocol(session, PROTOCOL_RESP);
+    session_set_features(session, FEATURE_NUMBERS | FEATURE_GONE);
+    if (config->is_local) {
+        session_set_local(session);
+    }
+    if (config->is_administrator) {
+        session_set_administrator(session);
+    }
+    session_set_client(session, config->peer_name ? config->peer_name : "");
+    err = session_set_token(session, token);
+    if (err == 0 && token.length > 0 && session_denial(session) != NULL) {
+        err = ERR_DENIED;
+    }
+    if (err != 0) {
+        session_close(session);
+        return err;
+    }
+    drop_listener(resp);
+    session_close(resp->session);
+    resp->session = session;
+    resp->has_token = token.length > 0;
+    return 0;
+}
+
+void resp_run_multi_calls(struct resp_call *call)
+{
+    struct resp *resp = call->resp;
+    assert(!resp->is_in_multi);
+    while (!list_is_empty(&resp->multi_calls)) {
+        struct resp_call *last = call_of(resp->multi_calls.previous);
+        last->may_block = false;
+        list_remove(&last->link);
+        list_insert_before(call->link.next, &last->link);
+    }
+    resp->calls_bytes += resp->multi_bytes;
+    resp->multi_bytes = 0;
+    resp->next_call = call_after(call);
+}
+
+void resp_drop_multi_calls(struct resp *resp)
+{
+    while (!list_is_empty(&resp->multi_calls)) {
+        call_free(call_of(resp->multi_calls.next));
+    }
+    resp->multi_bytes = 0;
+}

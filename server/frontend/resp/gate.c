@@ -1,0 +1,45 @@
+// Decides whether a client may send commands at all. The session checks the rights to each key.
+
+#include "server/frontend/resp/resp.h"
+
+// Returns why the connection is refused, or NULL.
+static const char *connection_refusal(const struct resp *resp)
+{
+    const struct frontend_config *config = &resp->config;
+    if (resp->settings->openness == RESP_OFF) {
+        return "the Redis protocol is turned off on this node: its configuration says redis: off";
+    }
+    if (config->refusal != NULL) {
+        return config->refusal;
+    }
+    if (!config->is_local && resp->settings->openness != RESP_OPEN &&
+        service_is_open(config->service)) {
+        return "Redis clients on other machines are refused as long as clients need no token: give "
+               "yours tokens (weir access add) and run weir access on, or write redis: open into "
+               "this node's configuration";
+    }
+    return NULL;
+}
+
+int resp_gate(struct resp_call *call)
+{
+    struct resp *resp = call->resp;
+    const char *refusal = connection_refusal(resp);
+    if (refusal != NULL) {
+        resp_fail(call, "DENIED %s", refusal);
+        return RESP_CLOSE;
+    }
+    if (resp->config.no_place != NULL) {
+        resp_fail(call, "ERR max number of clients reached: %s", resp->config.no_place);
+        return RESP_CLOSE;
+    }
+    const struct denial *denial = session_denial(resp->session);
+    if (denial == NULL || (call->command != NULL && call->command->right == RESP_RIGHT_NONE)) {
+        return RESP_WAITING;
+    }
+    if (denial->code != WIRE_DENIED) {
+        return resp_fail(call, "LOADING %s", denial->text);
+    }
+    return resp_fail(call, "NOAUTH Authentication required. %s",
+                     resp->has_token ? denial->text : "Send a weir token with AUTH.");
+}

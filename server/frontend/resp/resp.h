@@ -1,0 +1,178 @@
+// The Redis protocol over one connection (docs/redis.md). This header is the interface between the
+// connection and the files that implement commands.
+//
+// Each received command becomes a call. Calls are answered in order. A call starts when all earlier
+// calls have finished, unless it and they have the same pipeline class.
+#pragma once
+
+#include "proto/base/instant.h"
+#include "proto/base/list.h"
+#include "server/frontend/frontend.h"
+#include "server/frontend/resp/reply.h"
+#include "server/frontend/resp/settings.h"
+#include "server/session/service.h"
+
+struct resp_call;
+
+// Results of a command's functions. A negative error is answered as an error of that call.
+enum {
+    RESP_DONE = 0,                  // call->reply holds the whole answer
+    RESP_AGAIN = SESSION_SATURATED, // call `run` again when the session has room
+    RESP_WAITING = 2,               // for the replies to its requests, or for its deadline
+    RESP_CLOSE = 3,                 // send call->reply, which may be empty, and end the connection
+};
+
+enum resp_pipeline {
+    RESP_ALONE,   // starts after all earlier calls, and holds back all later ones
+    RESP_APPENDS, // submits one numbered request, and the session keeps these in order
+    RESP_CONTROL, // as ALONE, but MULTI does not collect it: EXEC, DISCARD, MULTI, QUIT, RESET
+    RESP_ACKS,    // its order among its neighbours of this class does not matter
+};
+
+// The right that a command needs. The session checks it; NOPERM errors name it.
+enum resp_right {
+    RESP_RIGHT_NONE,  // allowed before AUTH
+    RESP_RIGHT_TOKEN, // any accepted token
+    RESP_RIGHT_CONSUME,
+    RESP_RIGHT_PRODUCE,
+    RESP_RIGHT_TRIM,
+};
+
+struct resp_handler {
+    // Answers at once, or submits requests with resp_submit.
+    int (*run)(struct resp_call *call);
+
+    // Receives an item of the request that was submitted with `tag`. The connection releases the
+    // item's block afterwards; take a reference to keep it. May be NULL if `run` submits nothing.
+    int (*take)(struct resp_call *call, uint32_t tag, const struct session_item *item);
+
+    // Called once when call->deadline is reached. May be NULL if no deadline is set.
+    int (*expire)(struct resp_call *call);
+
+    // Frees what the state owns and stops open subscriptions, when the call has finished or the
+    // client has left. Not called if `run` never was. May be NULL.
+    void (*end)(struct resp_call *call);
+
+    size_t state_size; // of call->state
+};
+
+// A row of the table in commands.c.
+struct resp_command {
+    const char *name; // in lower case
+    int arity;        // as in Redis: the number of words with the name; negative: at least so many
+    enum resp_right right;
+    enum resp_pipeline pipeline;
+    const struct resp_handler *handler; // NULL: refused
+    const char *refusal;                // the reason and the remedy
+};
+
+struct resp_call {
+    struct resp *resp;
+    const struct resp_command *command;
+    const struct bytes *args; // args[0] is the name; valid as long as the call
+    uint32_t args_count;
+    struct resp_reply reply;
+    struct instant deadline; // INSTANT_NEVER at first; counts once all earlier calls are answered
+    void *state;             // the handler's; zeroed at first
+    bool may_block;          // false inside EXEC
+    bool is_blocked; // set by the handler: it waits for new entries, so closing loses nothing
+
+    // The connection's.
+    struct list_node link;
+    uint32_t serial;
+    size_t charged_bytes;
+    bool has_started;
+    bool is_queued; // `run` is due
+    bool is_finished;
+    bool closes;
+};
+
+// Receives the items of subscriptions that outlive their call: MeiliES's SUBSCRIBE.
+struct resp_listener {
+    // Writes messages for the client into `out`. Returns 0, RESP_CLOSE or a negative error.
+    int (*take)(struct resp_listener *listener, uint32_t tag, const struct session_item *item,
+                struct resp_reply *out);
+    void (*free)(struct resp_listener *listener);
+};
+
+struct resp {
+    struct frontend frontend;
+    struct frontend_config config;
+    const struct resp_settings *settings; // never NULL
+    struct session *session;
+    struct instant now;
+
+    uint64_t client_id;
+    unsigned protocol;              // 2 or 3
+    bool has_token;                 // AUTH was accepted
+    bool is_redis_library;          // it has sent HELLO or CLIENT, so its SUBSCRIBE means pub/sub
+    struct buffer name;             // of CLIENT SETNAME
+    struct resp_listener *listener; // owned; NULL: none
+
+    // After MULTI, calls are collected here instead of being started (transaction.c).
+    bool is_in_multi;
+    bool has_multi_failed; // a command was refused while queueing
+    struct list_node multi_calls;
+    size_t multi_bytes;
+
+    // calls.c
+    struct list_node calls;      // not answered yet, in order
+    struct resp_call *next_call; // the first that has not started, or NULL
+    size_t calls_bytes;          // their memory, without replies
+    uint32_t running_count;      // started and not finished
+    uint32_t queued_count;       // of those: their `run` is due
+    enum resp_pipeline running_class;
+    uint32_t serial;
+    struct buffer answers; // of finished calls, not yet handed to the network
+    bool is_closing;       // a call ends the connection, so no later one starts
+    bool is_over;          // `answers` has the last bytes
+};
+
+// --- calls.c -----------------------------------------------------------------------------------
+
+enum { RESP_TAG_MAX = 0xffffff };
+
+// Submits a request, whose id it sets. Items come to the handler's `take` with `tag`, which must be
+// unique among the call's open requests. CREDIT and STOP name their subscription by its tag. Items
+// that arrive after the call has finished are dropped. Returns RESP_WAITING, RESP_AGAIN if the
+// request was not taken, or a negative error.
+int resp_submit(struct resp_call *call, uint32_t tag, struct request *request) MUST_CHECK;
+
+// The same for a request whose items go to resp->listener.
+int resp_submit_for_listener(struct resp *resp, uint32_t tag, struct request *request) MUST_CHECK;
+
+// Replaces the session by one with this token, or without a token if it is empty. Drops the
+// listener. ERR_DENIED keeps the old session: the node does not accept the token. ERR_MEMORY.
+int resp_use_token(struct resp *resp, struct bytes token) MUST_CHECK;
+
+// Moves resp->multi_calls behind `call`, where they run in order, without blocking.
+void resp_run_multi_calls(struct resp_call *call);
+
+// Frees resp->multi_calls.
+void resp_drop_multi_calls(struct resp *resp);
+
+// --- gate.c ------------------------------------------------------------------------------------
+
+// Answers a call that this client may not make: RESP_DONE or RESP_CLOSE. Else RESP_WAITING.
+int resp_gate(struct resp_call *call);
+
+// --- commands.c --------------------------------------------------------------------------------
+
+// Finds a command, ignoring case. Returns NULL if the name is unknown.
+const struct resp_command *resp_command_find(struct bytes name);
+
+// --- errors.c ----------------------------------------------------------------------------------
+
+// Replaces the call's reply by an error that begins with its prefix, such as "ERR no such key".
+// Line breaks become blanks. Returns RESP_DONE.
+int resp_fail(struct resp_call *call, const char *format, ...) PRINTF_LIKE(2, 3);
+
+// The same for a REPLY_ERROR of the service: NOPERM, TRYAGAIN, OOM or ERR, with the service's text.
+int resp_fail_with(struct resp_call *call, const struct reply *error);
+
+// "ERR syntax error", and "ERR value is not an integer or out of range".
+int resp_fail_syntax(struct resp_call *call);
+int resp_fail_integer(struct resp_call *call);
+
+// "ERR wrong number of arguments for 'NAME' command"; the name of a subcommand is "xgroup|create".
+int resp_fail_arity(struct resp_call *call, const char *name);
