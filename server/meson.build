@@ -223,6 +223,7 @@ frontend_sources = files(
   'frontend/resp/connection.c',
   'frontend/resp/connection_commands.c',
   'frontend/resp/errors.c',
+  'frontend/resp/fields.c',
   'frontend/resp/gate.c',
   'frontend/resp/parser.c',
   'frontend/resp/reply.c',

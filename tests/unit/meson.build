@@ -132,6 +132,13 @@ unit_tests += {
 }
 
 unit_tests += {
+  'server/frontend/resp': {
+    'dependencies': [frontend, node, storage, wire, text, model, base],
+    'names': ['fields'],
+  },
+}
+
+unit_tests += {
   'storage': {
     'dependencies': [storage],
     'names': [
