@@ -352,6 +352,7 @@ int calls_add(struct resp *resp, struct bytes bytes, uint32_t words_count,
     if (call == NULL) {
         return ERR_MEMORY;
     }
+    list_init(&call->link);
     list_append(&resp->calls, &call->link);
     resp->calls_bytes += call->charged_bytes;
     if (resp->next_call == NULL) {
