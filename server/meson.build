@@ -178,6 +178,7 @@ node_sources = files(
   'session/timer.c',
   'session/token_log.c',
   'session/traffic.c',
+  'session/version_lookup.c',
   'session/waiter.c',
 )
 node_library = static_library(

@@ -5,9 +5,10 @@
 #include "proto/model/numbered.h"
 
 enum row_kind {
-    ROW_VERSION,  // the last numbered event of the namespace
-    ROW_NUMBER,   // the event with `number`; if it was given up as lost, the next numbered event
-    ROW_PRODUCER, // the newest request of a producer or key in the namespace
+    ROW_VERSION,   // the last numbered event of the namespace
+    ROW_NUMBER,    // the event with `number`; if it was given up as lost, the next numbered event
+    ROW_PRODUCER,  // the newest request of a producer or key in the namespace
+    ROW_FROM_TIME, // the first numbered event that is not before `from` (event_number_compare)
 };
 
 // An older sequence is found if the producer has stored at most so many requests since.
@@ -27,6 +28,7 @@ struct row_lookup {
     enum row_kind kind;
     struct bytes name;                // a valid namespace
     uint64_t number;                  // NUMBER
+    struct event_number from;         // FROM_TIME
     enum producer_kind producer_kind; // PRODUCER: KEY or NAMED
     struct bytes producer;            // PRODUCER: the name, or the result of key_hash
     uint64_t epoch;                   // PRODUCER: of the request that is asked about

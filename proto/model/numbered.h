@@ -89,6 +89,15 @@ struct event_number {
     uint64_t time_ms;
 };
 
+// Orders by time, then by number; <0, 0, >0. In a namespace neither of them falls.
+static inline int event_number_compare(struct event_number a, struct event_number b)
+{
+    if (a.time_ms != b.time_ms) {
+        return a.time_ms < b.time_ms ? -1 : 1;
+    }
+    return a.number < b.number ? -1 : a.number > b.number;
+}
+
 // "$by", in the last event of a request that has a key or a producer.
 struct event_origin {
     enum producer_kind kind;

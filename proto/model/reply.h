@@ -110,12 +110,16 @@ struct reply_version {
     bool has_producer; // the named producer has stored events in the namespace
     uint64_t epoch;    // its last epoch
     uint64_t sequence; // the last sequence stored in that epoch
-    // The rest is 0 unless the request has `tells_length`.
+    // These five are 0 unless the request has `tells_length`.
     uint64_t length;  // numbered events that remain; it still counts those of `rm ID` and of a TTL
     uint64_t first;   // the lowest number that `length` counts, or 0
     uint64_t time_ms; // of the last number
     uint64_t deleted_number; // the highest that STEP_DELETE has removed, or 0
     uint64_t deleted_time_ms;
+    // The native protocol does not carry the following fields.
+    bool is_plain;         // the namespace has events, and none was ever numbered
+    uint64_t from_number;  // has_range: the first number at or after `from`, or the version + 1
+    uint64_t until_number; // the same for `until`
 };
 
 enum mark_kind {

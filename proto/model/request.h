@@ -92,6 +92,10 @@ struct request_version {
     struct bytes name;     // of the namespace; to be checked
     struct bytes producer; // its name; empty: none; to be checked
     bool tells_length;     // see reply_version; only for front ends, so it is not on the wire
+    // Only front ends ask for the numbers of a range of times. It needs the right to consume.
+    bool has_range;
+    struct event_number from;
+    struct event_number until; // exclusive
 };
 
 // The last `events_max` numbers up to `last`. Paging with it reads a namespace backwards.
@@ -100,6 +104,9 @@ struct request_page {
     struct bytes name;   // of the namespace; to be checked
     uint64_t last;       // 0, or a number above the version: the version
     uint32_t events_max; // 1 .. LAST_EVENTS_MAX
+    // Only front ends set this. If it is not 0, the page has the first events from this number on.
+    // Large events make the page shorter, but it is empty only if the range has no event.
+    uint64_t first;
 };
 
 enum start_kind {

@@ -315,6 +315,7 @@ static void unpack_numbered(struct unpack *unpack, struct request_numbered *numb
 
 static void unpack_version(struct unpack *unpack, struct request_version *version)
 {
+    *version = (struct request_version){0};
     unpack_after(unpack, &version->after);
     version->name = unpack_text(unpack, "namespace");
     version->producer = unpack_bin(unpack, "the producer's name");
@@ -323,6 +324,7 @@ static void unpack_version(struct unpack *unpack, struct request_version *versio
 
 static void unpack_page(struct unpack *unpack, struct request_page *page)
 {
+    *page = (struct request_page){0};
     unpack_after(unpack, &page->after);
     page->name = unpack_text(unpack, "namespace");
     page->last = unpack_uint(unpack, UINT64_MAX, "the last number");

@@ -4,7 +4,7 @@
 
 #include "server/session/service_state.h"
 
-enum { LOOKUP_VERSION, LOOKUP_NUMBER, LOOKUPS_COUNT };
+enum { LOOKUP_VERSION, LOOKUP_NUMBER, LOOKUP_END };
 
 bool service_may_hold_numbers(const struct service *service)
 {
@@ -22,8 +22,16 @@ void number_lookup_prepare(struct number_lookup *lookup, struct read *read,
     read_deinit(read);
     read_init(read, READ_ROWS);
     read->lookups = lookup->rows;
-    read->lookups_count = LOOKUPS_COUNT;
+    read->lookups_count = LOOKUP_NUMBER + 1;
     read->ordinal_end = store_port_ordinal(service->port);
+}
+
+void number_lookup_add_end(struct number_lookup *lookup, struct read *read, uint64_t last)
+{
+    assert(read->lookups == lookup->rows && last > 0);
+    lookup->rows[LOOKUP_END] = lookup->rows[LOOKUP_NUMBER];
+    lookup->rows[LOOKUP_END].number = last;
+    read->lookups_count = LOOKUP_END + 1;
 }
 
 uint64_t number_lookup_version(const struct number_lookup *lookup)
@@ -36,6 +44,12 @@ struct event_id number_lookup_id(const struct number_lookup *lookup)
 {
     const struct row_lookup *wanted = &lookup->rows[LOOKUP_NUMBER];
     return wanted->is_found ? wanted->row.id : (struct event_id){0};
+}
+
+struct event_id number_lookup_end_id(const struct number_lookup *lookup)
+{
+    const struct row_lookup *end = &lookup->rows[LOOKUP_END];
+    return end->is_found ? end->row.id : number_lookup_last_id(lookup);
 }
 
 struct event_id number_lookup_last_id(const struct number_lookup *lookup)

@@ -11,7 +11,7 @@ struct service;
     "each namespace has its own numbers: ask for exactly one namespace, without wildcards"
 
 struct number_lookup {
-    struct row_lookup rows[2];
+    struct row_lookup rows[3];
 };
 
 // False if this node certainly holds no numbered event.
@@ -22,12 +22,19 @@ bool service_may_hold_numbers(const struct service *service);
 void number_lookup_prepare(struct number_lookup *lookup, struct read *read,
                            const struct service *service, struct bytes name, uint64_t number);
 
+// Makes the prepared read find the end of a range of numbers too.
+void number_lookup_add_end(struct number_lookup *lookup, struct read *read, uint64_t last);
+
 // Call the following functions only after the read has succeeded.
 uint64_t number_lookup_version(const struct number_lookup *lookup);
 
 // Returns the id of the event with the requested number, or a zero id if the number is above the
 // version. If that event is removed or lost, returns the id of the next numbered event.
 struct event_id number_lookup_id(const struct number_lookup *lookup);
+
+// The same for the end of the range. Returns the id of the last numbered event if the end is above
+// the version.
+struct event_id number_lookup_end_id(const struct number_lookup *lookup);
 
 // Returns the id of the last numbered event, or a zero id if the namespace has no numbered events.
 struct event_id number_lookup_last_id(const struct number_lookup *lookup);

@@ -4,7 +4,7 @@
 //
 // The last N are found from the end, then read forward from the first of them. Where they are more
 // than a reply holds, the oldest are left out. A page of numbers is read the same way, but the
-// index's rows say where it begins.
+// index's rows say where it begins and ends.
 
 #include "server/session/query.h"
 
@@ -15,7 +15,6 @@
 #include "proto/base/planted.h"
 #include "proto/model/chunk.h"
 #include "proto/model/request_type.h"
-#include "proto/model/rights.h"
 #include "proto/model/slice.h"
 #include "server/session/access.h"
 #include "server/session/node.h"
@@ -23,12 +22,14 @@
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/stripping.h"
+#include "server/session/version_lookup.h"
 #include "server/session/waiter.h"
 
 enum {
-    LAST_BYTES_MAX = 16 * MIB, // of the reply to LAST, or one larger event
-    LAST_RESTARTS_MAX = 3,     // after removals; then the reply may have fewer events
-    STRAND_BYTES = 1 * MIB,    // about, of a reply to STRAND, or one larger produce
+    LAST_BYTES_MAX = 16 * MIB,    // of the reply to LAST, or one larger event
+    LAST_RESTARTS_MAX = 3,        // after removals; then the reply may have fewer events
+    PAGE_FORWARD_BYTES = 1 * MIB, // a page that is read forward ends after about so many
+    STRAND_BYTES = 1 * MIB,       // about, of a reply to STRAND, or one larger produce
 };
 
 struct query {
@@ -48,12 +49,12 @@ struct query {
     uint32_t events_max;          // LAST
     uint32_t restarts;            // LAST
     struct version_vector before; // PAGE: everything before its first number
-    struct buffer name;           // VERSION, PAGE: the namespace
-    struct buffer producer;       // VERSION
+    struct buffer name;           // PAGE: the namespace
     union {
-        struct row_lookup lookups[2]; // VERSION: of the namespace, and of the producer
+        struct version_lookup version;
         struct {
             struct number_lookup first;
+            uint64_t from; // 0: the page has the last numbers up to `last`
             uint64_t last; // 0: not known yet
             uint32_t events_max;
             bool has_skipped; // it looks before its numbers, because they are all gone
@@ -71,7 +72,9 @@ static void query_free(struct query *query)
     buffer_deinit(&query->gathered);
     version_vector_deinit(&query->before);
     buffer_deinit(&query->name);
-    buffer_deinit(&query->producer);
+    if (query->kind == REQUEST_VERSION) {
+        version_lookup_deinit(&query->version);
+    }
     free(query);
 }
 
@@ -177,15 +180,13 @@ static void answer_events(struct query *query, struct block *block)
 
 static void answer_version(struct query *query)
 {
-    const struct row_lookup *last = &query->lookups[0];
-    const struct row_lookup *producer = &query->lookups[1];
-    struct answer answer = {.id = query->id, .kind = REPLY_VERSION, .version = {0}};
-    answer.version.version = last->is_found ? last->row.number : 0;
-    if (producer->is_found) {
-        answer.version.has_producer = true;
-        answer.version.epoch = producer->row.epoch;
-        answer.version.sequence = producer->row.sequence;
+    struct reply_version *version = calloc(1, sizeof *version);
+    if (!version) {
+        query_refuse(query, WIRE_BUSY, "out of memory");
+        return;
     }
+    version_lookup_answer(&query->version, version);
+    struct answer answer = {.id = query->id, .kind = REPLY_VERSION, .version = version};
     session_answer(query->session, &answer);
     query_end(query);
 }
@@ -248,6 +249,9 @@ static int last_begin_reading(struct query *query, struct event_id found)
 
 static uint64_t page_first_number(const struct query *query)
 {
+    if (query->page.from > 0) {
+        return query->page.from;
+    }
     uint64_t last = query->page.last;
     return last > query->page.events_max ? last - query->page.events_max + 1 : 1;
 }
@@ -256,6 +260,8 @@ static void page_prepare_lookup(struct query *query)
 {
     number_lookup_prepare(&query->page.first, &query->read, query->session->service,
                           buffer_bytes(&query->name), page_first_number(query));
+    number_lookup_add_end(&query->page.first, &query->read,
+                          query->page.last > 0 ? query->page.last : UINT64_MAX);
 }
 
 // Makes the filter select the numbers from `first` to the page's last. ERR_MEMORY.
@@ -289,24 +295,50 @@ static int page_skip_gone(struct query *query)
     return version_vector_copy(&query->read.upper, &query->before);
 }
 
+// Sets `out` to the events of `held` up to an id, which need not exist. ERR_MEMORY.
+static int vector_through(const struct version_vector *held, struct event_id id,
+                          struct version_vector *out)
+{
+    version_vector_clear(out);
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < held->count; i++) {
+        struct version_entry entry = held->entries[i];
+        uint64_t counter = id.counter - (entry.actor > id.actor);
+        err =
+            version_vector_set(out, entry.actor, counter < entry.counter ? counter : entry.counter);
+    }
+    return err;
+}
+
 // The rows have answered. Positive: the page is empty. ERR_MEMORY.
 static int page_begin_reading(struct query *query)
 {
     uint64_t version = number_lookup_version(&query->page.first);
-    if (version == 0) {
+    bool is_lowered = query->page.last == 0 || query->page.last > version;
+    query->page.last = is_lowered ? version : query->page.last;
+    if (page_first_number(query) > query->page.last) {
         return 1;
     }
-    if (query->page.last == 0 || query->page.last > version) {
-        query->page.last = version;
+    if (is_lowered && query->page.from == 0) {
         page_prepare_lookup(query);
         return 0;
     }
-    int err = page_set_filter(query, page_first_number(query));
-    if (err) {
-        return err;
+    const struct version_vector *held = store_port_vector(query->session->service->port);
+    struct event_id before = number_lookup_id(&query->page.first);
+    before.actor--;
+    struct read *read = &query->read;
+    read_deinit(read);
+    read_init(read, READ_CANONICAL);
+    if (page_set_filter(query, page_first_number(query)) ||
+        vector_through(held, before, &query->before) ||
+        version_vector_copy(&read->lower, &query->before) ||
+        vector_through(held, number_lookup_end_id(&query->page.first), &read->upper)) {
+        return ERR_MEMORY;
     }
-    err = version_vector_copy(&query->read.upper, store_port_vector(query->session->service->port));
-    return err ? err : last_begin_reading(query, number_lookup_id(&query->page.first));
+    read->events_max = query->page.events_max;
+    read->filter = filter_ref(query->filter);
+    read->slices_only = true;
+    return 0;
 }
 
 static int last_begin_gathering(struct query *query)
@@ -320,11 +352,11 @@ static int last_begin_gathering(struct query *query)
     query->read.upper = upper;
     query->read.lower = lower;
     if (query->kind == REQUEST_PAGE) {
-        query->read.events_max = query->page.last - page_first_number(query) + 1;
+        query->read.events_max = query->page.events_max;
     }
     query->read.filter = filter_ref(query->filter);
     query->read.slices_only = true;
-    return query->kind == REQUEST_PAGE ? version_vector_copy(&query->before, &lower) : 0;
+    return 0;
 }
 
 // Leaves out the oldest slices while there is too much; the newest stays, however large.
@@ -359,9 +391,6 @@ static int last_gather(struct query *query)
     int err = buffer_append(&query->gathered, block_bytes(block));
     block_unref(block);
     query->read.block = NULL;
-    if (err == 0) {
-        last_trim(query);
-    }
     return err;
 }
 
@@ -406,8 +435,15 @@ static int last_advance(struct query *query)
     }
     assert(query->read.kind == READ_CANONICAL);
     int err = last_gather(query);
-    if (err || !query->read.done) {
+    if (err) {
         return err;
+    }
+    if (query->kind == REQUEST_PAGE && query->page.from > 0) {
+        return query->read.done || query->gathered.length >= PAGE_FORWARD_BYTES;
+    }
+    last_trim(query);
+    if (!query->read.done) {
+        return 0;
     }
     if (last_may_be_short(query)) {
         return last_restart(query);
@@ -471,18 +507,11 @@ static void query_succeeded(struct query *query)
     }
 }
 
-// A producer learns the version from a conflict anyway, and needs its own epoch.
-static bool may_see_version(const struct session *session, struct bytes name)
-{
-    return !session->rights || rights_cover_name(&session->rights->consume, name) ||
-           rights_cover_name(&session->rights->produce, name);
-}
-
 // What its session may read may have changed meanwhile.
 static bool is_allowed(const struct query *query)
 {
     if (query->kind == REQUEST_VERSION) {
-        return may_see_version(query->session, buffer_bytes(&query->name));
+        return version_lookup_is_allowed(&query->version, query->session);
     }
     return !query->session->rights || !query->filter ||
            access_covers(query->session, query->filter);
@@ -544,37 +573,6 @@ static struct event_id strand_position(const struct request_strand *strand)
     return (struct event_id){.counter = strand->after, .actor = strand->actor};
 }
 
-static int fill_version(struct query *query, const struct request_version *version,
-                        struct reason *reason)
-{
-    read_init(&query->read, READ_ROWS);
-    int err = namespace_validate(version->name, reason);
-    if (err) {
-        return err;
-    }
-    if (!may_see_version(query->session, version->name)) {
-        return reason_set(reason, ERR_DENIED,
-                          "this token has no right to read or write that namespace: ask an "
-                          "administrator for more rights");
-    }
-    if (buffer_append(&query->name, version->name) ||
-        buffer_append(&query->producer, version->producer)) {
-        return ERR_MEMORY;
-    }
-    struct bytes name = buffer_bytes(&query->name);
-    query->lookups[0] = (struct row_lookup){.kind = ROW_VERSION, .name = name};
-    query->lookups[1] = (struct row_lookup){
-        .kind = ROW_PRODUCER,
-        .name = name,
-        .producer_kind = PRODUCER_NAMED,
-        .producer = buffer_bytes(&query->producer),
-        .epoch = UINT64_MAX, // no request has it, so no older sequence is searched
-    };
-    query->read.lookups = query->lookups;
-    query->read.lookups_count = version->producer.length > 0 ? 2 : 1;
-    return 0;
-}
-
 static int fill_page(struct query *query, const struct request_page *page, struct reason *reason)
 {
     const struct filter_entry entry = {.text = page->name, .is_exact = true};
@@ -585,6 +583,7 @@ static int fill_page(struct query *query, const struct request_page *page, struc
     if (buffer_append(&query->name, page->name)) {
         return ERR_MEMORY;
     }
+    query->page.from = page->first;
     query->page.last = page->last;
     query->page.events_max = page->events_max;
     page_prepare_lookup(query);
@@ -624,7 +623,8 @@ static int query_fill(struct query *query, const struct request *request, struct
                                    reason);
     }
     if (request->kind == REQUEST_VERSION) {
-        return fill_version(query, &request->version, reason);
+        return version_lookup_prepare(&query->version, &query->read, session, &request->version,
+                                      reason);
     }
     if (request->kind == REQUEST_PAGE) {
         return fill_page(query, &request->page, reason);

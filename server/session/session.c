@@ -81,10 +81,12 @@ static void answer_release(struct answer *answer)
         letter_return_events(answer->letter->service->node, answer->letter);
         letter_free(answer->letter);
         break;
+    case REPLY_VERSION:
+        free(answer->version);
+        break;
     case REPLY_HELLO:
     case REPLY_PONG:
     case REPLY_BARRIER:
-    case REPLY_VERSION:
     case REPLY_PRODUCED:
     case REPLY_SUBSCRIBED:
     case REPLY_STATUS:

@@ -37,7 +37,7 @@ struct answer {
         char *text;                      // ERROR; may be NULL
         struct block *block;             // EVENTS, STRAND
         struct buffer rows;              // NAMESPACES
-        struct reply_version version;    // VERSION
+        struct reply_version *version;   // VERSION
         struct produce_verdict *verdict; // NUMBERED
         struct letter *letter;           // ACKED, SUBSCRIPTIONS, CLUSTER
     };

@@ -56,7 +56,7 @@ static void fill_head(struct session *session, struct session_item *item)
         fill_namespaces(answer, head);
         return;
     case REPLY_VERSION:
-        head->version = answer->version;
+        head->version = *answer->version;
         return;
     case REPLY_STATUS:
         status_fill(session->service, session_may_monitor(session), &head->status);

@@ -1,5 +1,6 @@
-// A key costs one get, and every other lookup one seek. Rows above the reader's watermark are
-// skipped: the indexer may be in the middle of a slot, and half a request must never be seen.
+// A key costs one get, a time a bisection, and every other lookup one seek. Rows above the reader's
+// watermark are skipped: the indexer may be in the middle of a slot, and half a request must never
+// be seen.
 
 #include "storage/index/internal.h"
 
@@ -77,15 +78,15 @@ static int find_version(struct row_reader *reader, struct bytes name, struct row
     return find_newest(reader, &key, row_out);
 }
 
-static int find_number(struct row_reader *reader, struct row_lookup *lookup)
+static int find_number(struct row_reader *reader, struct bytes name, uint64_t number,
+                       struct row *row)
 {
     struct row_key key;
-    struct row *row = &lookup->row;
     int result = iterator_prepare(reader);
     if (result != 0) {
         return result;
     }
-    row_key_of_number(&key, lookup->name, lookup->number);
+    row_key_of_number(&key, name, number);
     disk_iterator_seek_for_prev(reader->iterator, row_key_bytes(&key));
     result = row_at(reader, &key, row);
     if (result != 0) {
@@ -94,10 +95,50 @@ static int find_number(struct row_reader *reader, struct row_lookup *lookup)
     if (!is_visible(reader, row)) {
         return ROW_NONE;
     }
-    uint64_t back = row->number - lookup->number;
+    uint64_t back = row->number - number;
     back = back < row->count ? back : row->count - 1;
     row->number -= back;
     row->id.counter -= back;
+    return 0;
+}
+
+static bool is_before(const struct row *row, struct event_number bound)
+{
+    const struct event_number found = {.number = row->number, .time_ms = row->time_ms};
+    return event_number_compare(found, bound) < 0;
+}
+
+// Clients usually name an event that exists, or the number after it. So the first two probes are
+// the named number and its predecessor, which then end the search.
+static int find_from_time(struct row_reader *reader, struct row_lookup *lookup)
+{
+    int result = find_version(reader, lookup->name, &lookup->row);
+    if (result != 0) {
+        return result;
+    }
+    if (is_before(&lookup->row, lookup->from)) {
+        return ROW_NONE;
+    }
+    uint64_t low = 1;                   // all events below this number are before `from`
+    uint64_t high = lookup->row.number; // `row` is the first event from this number on
+    uint64_t named = lookup->from.number > 0 ? lookup->from.number : 1;
+    for (unsigned probes = 0; low < high; probes++) {
+        uint64_t number = named - probes;
+        if (probes >= 2 || number < low || number > high) {
+            number = low + (high - low) / 2;
+        }
+        struct row row;
+        result = find_number(reader, lookup->name, number, &row);
+        if (result != 0) {
+            return result;
+        }
+        if (is_before(&row, lookup->from)) {
+            low = row.number + 1;
+        } else {
+            high = number;
+            lookup->row = row;
+        }
+    }
     return 0;
 }
 
@@ -160,7 +201,9 @@ static int find_row(struct row_reader *reader, struct row_lookup *lookup)
     case ROW_VERSION:
         return find_version(reader, lookup->name, &lookup->row);
     case ROW_NUMBER:
-        return find_number(reader, lookup);
+        return find_number(reader, lookup->name, lookup->number, &lookup->row);
+    case ROW_FROM_TIME:
+        return find_from_time(reader, lookup);
     case ROW_PRODUCER:
         return find_producer(reader, lookup);
     }

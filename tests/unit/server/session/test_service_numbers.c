@@ -52,6 +52,12 @@ static void append_event(struct buffer *body, const char *name, const struct eve
     ck_assert_int_eq(event_append_numbered(body, &event, number, origin), 0);
 }
 
+// Runs of numbers share a time, and no number has an odd time.
+static uint64_t time_of(uint64_t number)
+{
+    return 2 + number / 7 * 2;
+}
+
 // One compressed chunk: `count` numbers for /a and /b in turns, and an event of /a that has only a
 // producer.
 static void append_numbers(uint16_t actor, unsigned count)
@@ -60,7 +66,8 @@ static void append_numbers(uint16_t actor, unsigned count)
     struct buffer body = {0};
     struct buffer chunk = {0};
     for (unsigned i = 0; i < count; i++) {
-        const struct event_number number = {.number = ++version, .time_ms = 1};
+        const struct event_number number = {.number = version + 1, .time_ms = time_of(version + 1)};
+        version++;
         append_event(&body, "/a", &number, NULL);
         append_event(&body, "/b", &number, NULL);
     }
@@ -309,6 +316,68 @@ START_TEST(version_tells_the_last_number_and_the_producer)
 }
 END_TEST
 
+static uint64_t first_number_from(struct event_number bound)
+{
+    uint64_t number = 1;
+    while (number <= version &&
+           event_number_compare((struct event_number){number, time_of(number)}, bound) < 0) {
+        number++;
+    }
+    return number;
+}
+
+START_TEST(version_finds_the_numbers_of_a_range_of_times)
+{
+    begin(FEATURE_NUMBERS);
+    fill();
+    struct request request = {REQUEST_VERSION,
+                              .version = {.name = bytes_of_text("/a"), .has_range = true}};
+    for (uint64_t time_ms = 0; time_ms <= time_of(version) + 1; time_ms++) {
+        for (uint64_t number = 0; number <= version + 2; number++) {
+            request.version.from = (struct event_number){number, time_ms};
+            request.version.until = (struct event_number){UINT64_MAX - number, time_ms};
+            ask(request);
+            ck_assert_uint_eq(seen.last.kind, REPLY_VERSION);
+            const struct reply_version *found = &seen.last.version;
+            ck_assert_uint_eq(found->from_number, first_number_from(request.version.from));
+            ck_assert_uint_eq(found->until_number, first_number_from(request.version.until));
+        }
+    }
+    end();
+}
+END_TEST
+
+static void ask_forward(uint64_t first, uint64_t last, uint32_t events_max)
+{
+    ask((struct request){REQUEST_PAGE,
+                         .page = {.name = bytes_of_text("/a"), last, events_max, first}});
+}
+
+START_TEST(a_forward_page_fills_up_over_removed_numbers)
+{
+    begin(FEATURE_NUMBERS);
+    ask_forward(1, 0, 5);
+    expect_numbers(1, 0);
+    fixture_produce(&fixture.log, 3);
+    fill();
+    fixture_produce(&fixture.log, 3);
+    for (uint64_t first = 1; first <= 61; first++) {
+        ask_forward(first, 0, 13);
+        expect_numbers(first, first + 12 < 60 ? first + 12 : 60);
+        ask_forward(1, first, 100);
+        expect_numbers(1, first < 60 ? first : 60);
+    }
+    ask_forward(9, 8, 5);
+    expect_numbers(1, 0);
+    remove_11_to_40();
+    ask_forward(11, 0, 5);
+    expect_numbers(41, 45);
+    ask_forward(11, 40, 5);
+    expect_numbers(1, 0);
+    end();
+}
+END_TEST
+
 START_TEST(namespaces_come_with_their_versions)
 {
     begin(FEATURE_NUMBERS);
@@ -332,7 +401,7 @@ START_TEST(attribute_filters_do_not_see_numbers)
 {
     uint8_t value[16];
     store_be64(value, 1);
-    store_be64(value + 8, 1);
+    store_be64(value + 8, time_of(1));
     begin(FEATURE_NUMBERS);
     fill();
     struct request request = from_number("/a", 0, END_NOW);
@@ -393,6 +462,8 @@ int main(void)
     suite_add(suite, a_page_ends_at_its_number_or_at_the_version);
     suite_add(suite, numbers_that_are_gone_cause_a_mark_and_pages_skip_them);
     suite_add(suite, version_tells_the_last_number_and_the_producer);
+    suite_add(suite, version_finds_the_numbers_of_a_range_of_times);
+    suite_add(suite, a_forward_page_fills_up_over_removed_numbers);
     suite_add(suite, namespaces_come_with_their_versions);
     suite_add(suite, attribute_filters_do_not_see_numbers);
     suite_add(suite, an_old_client_gets_no_system_attributes_except_in_strands);

@@ -1,0 +1,87 @@
+#include "server/session/version_lookup.h"
+
+#include "proto/model/rights.h"
+#include "server/session/session.h"
+#include "storage/store.h"
+
+static struct row_lookup *add_row(struct version_lookup *lookup, struct read *read,
+                                  struct row_lookup row)
+{
+    assert(read->lookups_count < sizeof lookup->rows / sizeof *lookup->rows);
+    row.name = buffer_bytes(&lookup->name);
+    lookup->rows[read->lookups_count] = row;
+    return &lookup->rows[read->lookups_count++];
+}
+
+int version_lookup_prepare(struct version_lookup *lookup, struct read *read,
+                           const struct session *session, const struct request_version *request,
+                           struct reason *reason)
+{
+    read_init(read, READ_ROWS);
+    int err = namespace_validate(request->name, reason);
+    if (err) {
+        return err;
+    }
+    if (buffer_append(&lookup->name, request->name) ||
+        buffer_append(&lookup->producer, request->producer)) {
+        return ERR_MEMORY;
+    }
+    read->lookups = lookup->rows;
+    add_row(lookup, read, (struct row_lookup){.kind = ROW_VERSION});
+    if (request->producer.length > 0) {
+        const struct row_lookup producer = {
+            .kind = ROW_PRODUCER,
+            .producer_kind = PRODUCER_NAMED,
+            .producer = buffer_bytes(&lookup->producer),
+            .epoch = UINT64_MAX, // no request has it, so no older sequence is searched
+        };
+        add_row(lookup, read, producer);
+    }
+    if (request->has_range) {
+        lookup->range =
+            add_row(lookup, read, (struct row_lookup){ROW_FROM_TIME, .from = request->from});
+        add_row(lookup, read, (struct row_lookup){ROW_FROM_TIME, .from = request->until});
+    }
+    if (!version_lookup_is_allowed(lookup, session)) {
+        return reason_set(reason, ERR_DENIED,
+                          "this token has no right to %s that namespace: ask an administrator for "
+                          "more rights",
+                          request->has_range ? "read" : "read or write");
+    }
+    return 0;
+}
+
+void version_lookup_deinit(struct version_lookup *lookup)
+{
+    buffer_deinit(&lookup->name);
+    buffer_deinit(&lookup->producer);
+}
+
+// A producer learns the version from a conflict anyway, and needs its own epoch.
+bool version_lookup_is_allowed(const struct version_lookup *lookup, const struct session *session)
+{
+    struct bytes name = buffer_bytes(&lookup->name);
+    return !session->rights || rights_cover_name(&session->rights->consume, name) ||
+           (!lookup->range && rights_cover_name(&session->rights->produce, name));
+}
+
+void version_lookup_answer(const struct version_lookup *lookup, struct reply_version *answer_out)
+{
+    const struct row_lookup *last = &lookup->rows[0];
+    const struct row_lookup *producer = &lookup->rows[1];
+    const struct row_lookup *range = lookup->range;
+    struct reply_version answer = {
+        .version = last->is_found ? last->row.number : 0,
+        .is_plain = last->is_known && !last->is_found,
+    };
+    if (lookup->producer.length > 0 && producer->is_found) {
+        answer.has_producer = true;
+        answer.epoch = producer->row.epoch;
+        answer.sequence = producer->row.sequence;
+    }
+    if (range) {
+        answer.from_number = range[0].is_found ? range[0].row.number : answer.version + 1;
+        answer.until_number = range[1].is_found ? range[1].row.number : answer.version + 1;
+    }
+    *answer_out = answer;
+}
