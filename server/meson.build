@@ -223,9 +223,12 @@ frontend_sources = files(
   'frontend/resp/commands.c',
   'frontend/resp/connection.c',
   'frontend/resp/connection_commands.c',
+  'frontend/resp/entry.c',
+  'frontend/resp/entry_id.c',
   'frontend/resp/errors.c',
   'frontend/resp/fields.c',
   'frontend/resp/gate.c',
+  'frontend/resp/key_state.c',
   'frontend/resp/parser.c',
   'frontend/resp/reply.c',
 )
