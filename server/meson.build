@@ -230,6 +230,7 @@ frontend_sources = files(
   'frontend/resp/gate.c',
   'frontend/resp/key_state.c',
   'frontend/resp/parser.c',
+  'frontend/resp/read_options.c',
   'frontend/resp/reply.c',
 )
 http_parser = dependency('libllhttp', required: false)
