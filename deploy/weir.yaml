@@ -91,6 +91,10 @@ http_origins: []
 # name was made to lead here. [WEIR_HTTP_NAMES, separated by commas]
 http_names: []
 
+# Who may use the Redis protocol, which the same addresses speak. local: this machine, and others only when
+# clients need a token (weir access on). open: everyone who can connect. off: nobody. [WEIR_REDIS]
+redis: local
+
 # --- Other nodes -------------------------------------------------------------------------------
 
 # Addresses or names of other nodes of the cluster, each with or without a port (default: this node's

@@ -25,6 +25,7 @@
 #include "server/config/memory_budget.h"
 #include "server/frontend/frontend.h"
 #include "server/frontend/http/settings.h"
+#include "server/frontend/resp/settings.h"
 #include "server/log/logger.h"
 #include "server/net/net.h"
 #include "server/net/tls.h"
@@ -57,7 +58,8 @@ struct server {
     struct tls_context *tls_links;
     struct net *net;
     struct http_settings http;
-    struct net_frontend frontends[1];
+    struct resp_settings resp;
+    struct net_frontend frontends[2];
     unsigned listeners_count;                     // without the own socket
     char own_socket[CONFIG_SOCKET_BYTES_MAX + 1]; // in the data directory; empty: none
     struct supervisor supervisor;
@@ -143,6 +145,8 @@ static int open_net(struct server *server, struct reason *reason)
     const struct config *config = server->config;
     fill_http(server);
     server->frontends[0] = (struct net_frontend){&FRONTEND_HTTP, &server->http};
+    server->resp.openness = (enum resp_openness)config->redis;
+    server->frontends[1] = (struct net_frontend){&FRONTEND_RESP, &server->resp};
     struct net_config net = {
         .frontends = server->frontends,
         .frontends_count = sizeof server->frontends / sizeof server->frontends[0],

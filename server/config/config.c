@@ -41,7 +41,7 @@ struct setting {
 static const char *const LEVELS[] = {"error", "warning", "info", "debug", "trace", NULL};
 static const char *const COMPRESSIONS[] = {"none", "lz4", NULL};
 static const char *const LINKS[] = {"auto", "required", NULL};
-static const char *const HTTP[] = {"local", "open", "off", NULL};
+static const char *const OPENNESS[] = {"local", "open", "off", NULL};
 
 static const char *const TRUTHS[] = {"false", "true", "no", "yes", "off", "on", "0", "1", NULL};
 
@@ -139,7 +139,7 @@ static const struct setting SETTINGS[CONFIG_KEYS] = {
     [CONFIG_HTTP] = {.name = "http",
                      .environment = "WEIR_HTTP",
                      .kind = KIND_CHOICE,
-                     .choices = HTTP,
+                     .choices = OPENNESS,
                      .initial = "local",
                      AT(http)},
     [CONFIG_HTTP_ORIGINS] = {.name = "http_origins",
@@ -154,6 +154,12 @@ static const struct setting SETTINGS[CONFIG_KEYS] = {
                            .max = CONFIG_HTTP_NAMES_MAX,
                            AT(http_names),
                            AT_COUNT(http_names_count)},
+    [CONFIG_REDIS] = {.name = "redis",
+                      .environment = "WEIR_REDIS",
+                      .kind = KIND_CHOICE,
+                      .choices = OPENNESS,
+                      .initial = "local",
+                      AT(redis)},
     [CONFIG_PEERS] = {.name = "peers",
                       .environment = "WEIR_PEERS",
                       .flag = "--peer-addr",

@@ -84,9 +84,9 @@ static void format_value(const struct config *config, enum config_key key,
         snprintf(out, size, "%s", value != 0 ? "true" : "false");
     } else if (key == CONFIG_OWN_ADDRESS_IS_LOCAL) {
         snprintf(out, size, "%s", config->own_address_is_local != 0 ? "true" : "false");
-    } else if (key == CONFIG_HTTP) {
+    } else if (key == CONFIG_HTTP || key == CONFIG_REDIS) {
         static const char *const WORDS[] = {"local", "open", "off"};
-        snprintf(out, size, "%s", WORDS[config->http]);
+        snprintf(out, size, "%s", WORDS[key == CONFIG_HTTP ? config->http : config->redis]);
     } else if (key == CONFIG_CLUSTER_TLS) {
         snprintf(out, size, "%s", config->cluster_tls != 0 ? "required" : "auto");
     } else if (key == CONFIG_LOG_LEVEL) {

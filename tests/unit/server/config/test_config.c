@@ -112,6 +112,7 @@ static const struct sample {
      "http_names:\n  - a.example\n",
      "http_names:\n  - b.example\n",
      NULL},
+    {CONFIG_REDIS, "redis: open", "WEIR_REDIS=off", {NULL}, "redis: open\n", "redis: off\n", NULL},
     {CONFIG_PEERS,
      "peers: [a, '[::1]:5']",
      "WEIR_PEERS=b,c:1",
