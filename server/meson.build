@@ -229,6 +229,7 @@ frontend_sources = files(
   'frontend/resp/fields.c',
   'frontend/resp/gate.c',
   'frontend/resp/key_state.c',
+  'frontend/resp/info.c',
   'frontend/resp/parser.c',
   'frontend/resp/read_options.c',
   'frontend/resp/reply.c',

@@ -154,7 +154,9 @@ static int fail_unknown(struct resp_call *call)
         length += (size_t)snprintf(shown + length, sizeof shown - length, "'%.*s' ",
                                    RESP_SHOWN(call->args[i]));
     }
-    return resp_fail(call, "ERR unknown command '%.*s', with args beginning with: %s",
+    return resp_fail(call,
+                     "ERR unknown command '%.*s', with args beginning with: %s(weir serves "
+                     "streams, and no other data type of Redis)",
                      RESP_SHOWN(call->args[0]), shown);
 }
 
@@ -421,7 +423,7 @@ int resp_submit_for_listener(struct resp *resp, uint32_t tag, struct request *re
     return submit(resp, 0, tag, request);
 }
 
-int resp_use_token(struct resp *resp, struct bytes token)
+int resp_use_token(struct resp *resp, struct bytes token, const struct denial **denial_out)
 {
     const struct frontend_config *config = &resp->config;
     struct session *session;
@@ -441,6 +443,7 @@ int resp_use_token(struct resp *resp, struct bytes token)
     session_set_client(session, config->peer_name ? config->peer_name : "");
     err = session_set_token(session, token);
     if (err == 0 && token.length > 0 && session_denial(session) != NULL) {
+        *denial_out = session_denial(session);
         err = ERR_DENIED;
     }
     if (err != 0) {

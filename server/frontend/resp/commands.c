@@ -4,6 +4,25 @@
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/handlers.h"
 
+#define REFUSED(command, reason)                                                                   \
+    {                                                                                              \
+        .name = (command), .right = RESP_RIGHT_TOKEN, .refusal = (reason)                          \
+    }
+
+static const char NO_SETID[] = "weir assigns all ids, and a stream's numbers only go up";
+static const char NO_WATCH[] =
+    "for a conditional write, use weir produce --expect, or expect= over HTTP";
+static const char NO_EXPIRY[] = "keys do not expire; use XTRIM MINID or weir retention";
+static const char NO_MOVING[] =
+    "entries stay in their stream; copy them with XRANGE and XADD, or with weir export";
+static const char NO_FLUSH[] = "delete streams one by one with DEL, or use weir rm";
+static const char NO_WAIT[] = "a majority of the nodes has every write before it is answered";
+static const char NO_CLUSTER[] =
+    "every node serves all keys, so connect to any of them as to a standalone server";
+static const char NO_PUBSUB[] = "there is no pub/sub; use XADD and XREAD BLOCK";
+static const char NO_SCRIPTS[] = "there are no scripts; MULTI makes several XADDs atomic";
+static const char NO_ADMINISTRATION[] = "administer the node with the weir command; see weir help";
+
 static const struct resp_command COMMANDS[] = {
     // Writing to streams
 
@@ -15,10 +34,64 @@ static const struct resp_command COMMANDS[] = {
 
     // The connection
     {"ping", -1, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_PING},
+    {"hello", -1, RESP_RIGHT_NONE, RESP_ALONE, &RESP_HELLO},
+    {"auth", -2, RESP_RIGHT_NONE, RESP_ALONE, &RESP_AUTH},
+    {"quit", -1, RESP_RIGHT_NONE, RESP_CONTROL, &RESP_QUIT},
+    {"reset", 1, RESP_RIGHT_NONE, RESP_CONTROL, &RESP_RESET},
+    {"echo", 2, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_ECHO},
+    {"select", 2, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_SELECT},
+    {"client", -2, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_CLIENT},
+    {"info", -1, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_INFO},
+    {"command", -1, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_COMMAND},
+    {"config", -2, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_CONFIG},
 
     // MeiliES and EventflowDB
 
-    // Refused
+    // Refused. Other data types get the answer to unknown commands.
+    REFUSED("xsetid", NO_SETID),
+    REFUSED("watch", NO_WATCH),
+    REFUSED("unwatch", NO_WATCH),
+    REFUSED("expire", NO_EXPIRY),
+    REFUSED("expireat", NO_EXPIRY),
+    REFUSED("pexpire", NO_EXPIRY),
+    REFUSED("pexpireat", NO_EXPIRY),
+    REFUSED("ttl", NO_EXPIRY),
+    REFUSED("pttl", NO_EXPIRY),
+    REFUSED("persist", NO_EXPIRY),
+    REFUSED("rename", NO_MOVING),
+    REFUSED("renamenx", NO_MOVING),
+    REFUSED("copy", NO_MOVING),
+    REFUSED("move", NO_MOVING),
+    REFUSED("dump", NO_MOVING),
+    REFUSED("restore", NO_MOVING),
+    REFUSED("migrate", NO_MOVING),
+    REFUSED("flushall", NO_FLUSH),
+    REFUSED("flushdb", NO_FLUSH),
+    REFUSED("wait", NO_WAIT),
+    REFUSED("waitaof", NO_WAIT),
+    REFUSED("cluster", NO_CLUSTER),
+    REFUSED("sentinel", NO_CLUSTER),
+    REFUSED("readonly", NO_CLUSTER),
+    REFUSED("readwrite", NO_CLUSTER),
+    REFUSED("replicaof", NO_CLUSTER),
+    REFUSED("psubscribe", NO_PUBSUB),
+    REFUSED("ssubscribe", NO_PUBSUB),
+    REFUSED("spublish", NO_PUBSUB),
+    REFUSED("unsubscribe", NO_PUBSUB),
+    REFUSED("punsubscribe", NO_PUBSUB),
+    REFUSED("sunsubscribe", NO_PUBSUB),
+    REFUSED("pubsub", NO_PUBSUB),
+    REFUSED("eval", NO_SCRIPTS),
+    REFUSED("evalsha", NO_SCRIPTS),
+    REFUSED("script", NO_SCRIPTS),
+    REFUSED("function", NO_SCRIPTS),
+    REFUSED("fcall", NO_SCRIPTS),
+    REFUSED("acl", NO_ADMINISTRATION),
+    REFUSED("save", NO_ADMINISTRATION),
+    REFUSED("bgsave", NO_ADMINISTRATION),
+    REFUSED("bgrewriteaof", NO_ADMINISTRATION),
+    REFUSED("shutdown", NO_ADMINISTRATION),
+    REFUSED("monitor", NO_ADMINISTRATION),
 };
 
 const struct resp_command *resp_command_find(struct bytes name)

@@ -51,7 +51,7 @@ static int resp_open(const struct frontend_config *config, struct frontend **fro
     list_init(&resp->calls);
     list_init(&resp->multi_calls);
     connection->denied_since = INSTANT_NEVER;
-    int err = resp_use_token(resp, bytes_of(NULL, 0));
+    int err = resp_use_token(resp, bytes_of(NULL, 0), NULL);
     if (err != 0) {
         free(connection);
         return err;

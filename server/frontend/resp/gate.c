@@ -1,5 +1,7 @@
 // Decides whether a client may send commands at all. The session checks the rights to each key.
 
+#include <assert.h>
+
 #include "server/frontend/resp/resp.h"
 
 // Returns why the connection is refused, or NULL.
@@ -33,13 +35,22 @@ int resp_gate(struct resp_call *call)
         resp_fail(call, "ERR max number of clients reached: %s", resp->config.no_place);
         return RESP_CLOSE;
     }
-    const struct denial *denial = session_denial(resp->session);
-    if (denial == NULL || (call->command != NULL && call->command->right == RESP_RIGHT_NONE)) {
-        return RESP_WAITING;
+    bool needs_token = call->command == NULL || call->command->right != RESP_RIGHT_NONE;
+    if (needs_token && session_denial(resp->session) != NULL) {
+        return resp_fail_denied(call);
     }
+    return RESP_WAITING;
+}
+
+int resp_fail_denied(struct resp_call *call)
+{
+    const struct denial *denial = session_denial(call->resp->session);
+    assert(denial != NULL);
     if (denial->code != WIRE_DENIED) {
         return resp_fail(call, "LOADING %s", denial->text);
     }
-    return resp_fail(call, "NOAUTH Authentication required. %s",
-                     resp->has_token ? denial->text : "Send a weir token with AUTH.");
+    return resp_fail(call, "NOAUTH Authentication required: %s",
+                     call->resp->has_token ? denial->text
+                                           : "send a weir token with AUTH or HELLO 3 AUTH. An "
+                                             "administrator makes one with weir access add");
 }

@@ -4,4 +4,16 @@
 #include "server/frontend/resp/resp.h"
 
 // connection_commands.c
+extern const struct resp_handler RESP_AUTH;
+extern const struct resp_handler RESP_HELLO;
+extern const struct resp_handler RESP_CLIENT;
+extern const struct resp_handler RESP_RESET;
+extern const struct resp_handler RESP_QUIT;
+extern const struct resp_handler RESP_SELECT;
+extern const struct resp_handler RESP_ECHO;
 extern const struct resp_handler RESP_PING;
+
+// info.c
+extern const struct resp_handler RESP_INFO;
+extern const struct resp_handler RESP_COMMAND;
+extern const struct resp_handler RESP_CONFIG;

@@ -12,6 +12,9 @@
 #include "server/frontend/resp/settings.h"
 #include "server/session/service.h"
 
+// Clients choose their features by this version.
+#define RESP_REDIS_VERSION "7.0.0"
+
 struct resp_call;
 
 // Results of a command's functions. A negative error is answered as an error of that call.
@@ -142,8 +145,10 @@ int resp_submit(struct resp_call *call, uint32_t tag, struct request *request) M
 int resp_submit_for_listener(struct resp *resp, uint32_t tag, struct request *request) MUST_CHECK;
 
 // Replaces the session by one with this token, or without a token if it is empty. Drops the
-// listener. ERR_DENIED keeps the old session: the node does not accept the token. ERR_MEMORY.
-int resp_use_token(struct resp *resp, struct bytes token) MUST_CHECK;
+// listener. If the node does not accept the token, the old session stays, and it returns ERR_DENIED
+// with the reason in *denial_out. ERR_MEMORY.
+int resp_use_token(struct resp *resp, struct bytes token,
+                   const struct denial **denial_out) MUST_CHECK;
 
 // Moves resp->multi_calls behind `call`, where they run in order, without blocking.
 void resp_run_multi_calls(struct resp_call *call);
@@ -155,6 +160,9 @@ void resp_drop_multi_calls(struct resp *resp);
 
 // Answers a call that this client may not make: RESP_DONE or RESP_CLOSE. Else RESP_WAITING.
 int resp_gate(struct resp_call *call);
+
+// Answers NOAUTH, or LOADING if the node does not know its tokens yet. The session must be denied.
+int resp_fail_denied(struct resp_call *call);
 
 // --- commands.c --------------------------------------------------------------------------------
 
