@@ -219,6 +219,7 @@ frontend_sources = files(
   'frontend/http/subscriptions.c',
   'frontend/http/target.c',
   'frontend/resp/argument.c',
+  'frontend/resp/budget.c',
   'frontend/resp/calls.c',
   'frontend/resp/commands.c',
   'frontend/resp/connection.c',

@@ -59,6 +59,7 @@ struct server {
     struct net *net;
     struct http_settings http;
     struct resp_settings resp;
+    struct resp_shared resp_shared;
     struct net_frontend frontends[2];
     unsigned listeners_count;                     // without the own socket
     char own_socket[CONFIG_SOCKET_BYTES_MAX + 1]; // in the data directory; empty: none
@@ -140,12 +141,19 @@ static void fill_http(struct server *server)
     }
 }
 
+static void fill_resp(struct server *server)
+{
+    server->resp.openness = (enum resp_openness)server->config->redis;
+    server->resp.shared = &server->resp_shared;
+    server->resp_shared.budget_bytes = server->budget.total_bytes / 4;
+}
+
 static int open_net(struct server *server, struct reason *reason)
 {
     const struct config *config = server->config;
     fill_http(server);
+    fill_resp(server);
     server->frontends[0] = (struct net_frontend){&FRONTEND_HTTP, &server->http};
-    server->resp.openness = (enum resp_openness)config->redis;
     server->frontends[1] = (struct net_frontend){&FRONTEND_RESP, &server->resp};
     struct net_config net = {
         .frontends = server->frontends,

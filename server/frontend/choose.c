@@ -3,6 +3,7 @@
 // first one of a peer is a hello of peers, and everything else is for the native protocol to judge.
 
 #include <assert.h>
+#include <strings.h>
 
 #include "proto/base/limits.h"
 #include "proto/model/peer_message.h"
@@ -25,13 +26,29 @@ static bool begins_http(struct bytes first)
 
 static_assert(FRAME_BYTES_MAX < (size_t)'*' << 24, "no frame begins with '*' or a letter");
 
+// Libraries begin with an array. People and health checks type a line, which the Redis front end
+// refuses in words that they can understand. No HTTP method begins like these commands.
+static bool begins_resp(struct bytes first)
+{
+    static const char *const STARTS[] = {"*",    "ping", "auth",   "info",  "multi",
+                                         "xadd", "xlen", "xrange", "xread", "xgroup"};
+    for (size_t i = 0; i < sizeof STARTS / sizeof *STARTS; i++) {
+        size_t length = strlen(STARTS[i]);
+        if (first.length >= length &&
+            strncasecmp((const char *)first.data, STARTS[i], length) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const struct frontend_ops *frontend_choose(struct bytes first)
 {
+    if (begins_resp(first)) {
+        return &FRONTEND_RESP;
+    }
     if (begins_http(first)) {
         return &FRONTEND_HTTP;
-    }
-    if (first.length > 0 && first.data[0] == '*') {
-        return &FRONTEND_RESP;
     }
     if (first.length <= FRAME_HEADER_LENGTH) {
         return NULL;

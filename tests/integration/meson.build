@@ -57,6 +57,7 @@ integration_tests = {
   'numbered_cluster': 180,
   'operations': 120,
   'packages': 120,
+  'redis_connection': 120,
   'released': 240,
   'released_cluster': 240,
   'released_library': 240,
@@ -93,7 +94,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_connection', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

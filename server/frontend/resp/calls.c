@@ -1,7 +1,8 @@
 // The life of a call: it is queued, started, given its items, and answered in order.
 //
 // Many libraries write a whole pipeline before they read. So calls keep running while the client
-// does not read, until ANSWERS_BYTES_MAX wait for it.
+// does not read, until ANSWERS_BYTES_MAX wait for it. The limits are much lower before AUTH, and
+// while other connections use up the node's budget.
 
 #include "server/frontend/resp/calls.h"
 
@@ -12,15 +13,17 @@
 
 #include "proto/base/limits.h"
 #include "server/frontend/resp/argument.h"
+#include "server/frontend/resp/budget.h"
 #include "server/frontend/resp/parser.h"
 #include "server/turn.h"
 
 enum {
     TAG_BITS = 24, // of a request's id; the call's serial is above them, 0 for the listener
     CALLS_BYTES_MAX = 1024 * 1024, // a single call may be larger
+    CALLS_BYTES_MAX_SMALL = 32 * 1024,
     LARGE_COMMAND_BYTES = 64 * 1024,
     ANSWERS_BYTES_MAX = 32 * 1024 * 1024,
-    ANSWERS_BYTES_MAX_SMALL = 64 * 1024, // before AUTH, and for a listener
+    ANSWERS_BYTES_MAX_SMALL = 64 * 1024, // also for a listener
     MULTI_BYTES_MAX = 16 * 1024 * 1024,
 };
 
@@ -144,6 +147,39 @@ static void settle_call(struct resp_call *call, int outcome)
     }
 }
 
+// --- Memory ------------------------------------------------------------------------------------
+
+void calls_charge(struct resp *resp)
+{
+    const struct resp_call *first = first_call(resp); // later calls have short replies or none
+    budget_charge(resp, resp->calls_bytes + resp->multi_bytes + resp->answers.length +
+                            resp->sending_bytes + (first != NULL ? first->reply.buffer.length : 0));
+}
+
+static bool has_small_limits(const struct resp *resp)
+{
+    return session_denial(resp->session) != NULL || budget_is_taken(resp);
+}
+
+static bool exceeds_budget(const struct resp *resp, size_t bytes)
+{
+    return bytes > RESP_ALLOWANCE_BYTES && budget_is_taken(resp);
+}
+
+static int fail_budget(struct resp_call *call)
+{
+    return resp_fail(call,
+                     "OOM other Redis clients use up the node's memory for commands and replies: "
+                     "try again, send or ask for less at a time, or raise max_memory_mb");
+}
+
+static bool has_room_for_call(const struct resp *resp, size_t length)
+{
+    size_t bytes = resp->calls_bytes + length;
+    return resp->calls_bytes == 0 || bytes <= CALLS_BYTES_MAX_SMALL ||
+           (bytes <= CALLS_BYTES_MAX && !has_small_limits(resp));
+}
+
 // --- Starting ----------------------------------------------------------------------------------
 
 static int fail_unknown(struct resp_call *call)
@@ -179,6 +215,10 @@ static int check_call(struct resp_call *call)
     if (command->arity > 0 ? count != command->arity : count < -command->arity) {
         return resp_fail_arity(call, command->name);
     }
+    // The session has a budget of its own for appends.
+    if (command->pipeline != RESP_APPENDS && exceeds_budget(call->resp, call->charged_bytes)) {
+        return fail_budget(call);
+    }
     return RESP_WAITING;
 }
 
@@ -197,6 +237,9 @@ static int collect_for_exec(struct resp_call *call)
     if (resp->multi_bytes + call->charged_bytes > MULTI_BYTES_MAX) {
         return resp_fail(call, "ERR the transaction exceeds %d MiB: split it",
                          MULTI_BYTES_MAX >> 20);
+    }
+    if (exceeds_budget(resp, resp->multi_bytes + call->charged_bytes)) {
+        return fail_budget(call);
     }
     resp->calls_bytes -= call->charged_bytes;
     resp->multi_bytes += call->charged_bytes;
@@ -238,7 +281,7 @@ static bool has_room_for_answers(const struct resp *resp)
 {
     size_t length = resp->answers.length;
     return length < ANSWERS_BYTES_MAX_SMALL ||
-           (length < ANSWERS_BYTES_MAX && !resp->listener && session_denial(resp->session) == NULL);
+           (length < ANSWERS_BYTES_MAX && !resp->listener && !has_small_limits(resp));
 }
 
 static bool may_start(const struct resp_call *call)
@@ -319,9 +362,15 @@ static void give_item(struct resp *resp, const struct session_item *item)
     while (call != resp->next_call && call->serial != serial) {
         call = call_after(call);
     }
-    if (call != resp->next_call && !call->is_finished) {
-        settle_call(call, call->command->handler->take(call, tag, item));
+    if (call == resp->next_call || call->is_finished) {
+        return;
     }
+    int outcome = call->command->handler->take(call, tag, item);
+    bool is_growing = outcome == RESP_WAITING || outcome == RESP_AGAIN;
+    if (is_growing && exceeds_budget(resp, call->reply.buffer.length)) {
+        outcome = fail_budget(call);
+    }
+    settle_call(call, outcome);
 }
 
 void calls_advance(struct resp *resp)
@@ -347,7 +396,7 @@ int calls_add(struct resp *resp, struct bytes bytes, uint32_t words_count,
     bool is_large = bytes.length > LARGE_COMMAND_BYTES;
     bool is_waiting = resp->next_call != NULL || resp->queued_count > 0;
     if ((is_large && (is_waiting || !has_room_for_answers(resp))) ||
-        (resp->calls_bytes > 0 && resp->calls_bytes + bytes.length > CALLS_BYTES_MAX)) {
+        !has_room_for_call(resp, bytes.length)) {
         return RESP_AGAIN;
     }
     struct resp_call *call = call_new(resp, bytes, words_count, command);

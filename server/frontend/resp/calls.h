@@ -11,6 +11,9 @@ int calls_add(struct resp *resp, struct bytes bytes, uint32_t words_count,
 // Starts calls, hands them the session's items, and moves finished replies to resp->answers.
 void calls_advance(struct resp *resp);
 
+// Charges the memory that the connection holds now to the node's budget.
+void calls_charge(struct resp *resp);
+
 // Returns the oldest call if it is running, else NULL.
 struct resp_call *calls_running_first(const struct resp *resp);
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
+#include "server/frontend/resp/budget.h"
 #include "server/frontend/resp/calls.h"
 #include "server/frontend/resp/parser.h"
 
@@ -14,6 +15,7 @@ enum {
     AUTH_DEADLINE_MS = 10000,
     COMMAND_DEADLINE_MS = 30000, // each COMMAND_BYTES_PER_SECOND that have come add a second
     COMMAND_BYTES_PER_SECOND = 64 * 1024,
+    STALL_DEADLINE_MS = 30000,
     KEPT_BUFFER_BYTES = 4096, // an idle connection keeps no larger buffer
 };
 
@@ -27,7 +29,9 @@ struct resp_connection {
     struct instant denied_since; // INSTANT_NEVER while the client has access
     struct buffer out;           // the network may point into it
     size_t out_sent;
-    char *last_error; // ends the connection behind the earlier answers; NULL: none
+    struct instant read_at; // when the network last took bytes of `out`, or got a new `out`
+    bool is_saturated;      // the last feed left a whole command with the network
+    char *last_error;       // ends the connection behind the earlier answers; NULL: none
 };
 
 static struct resp_connection *connection_of(const struct frontend *frontend)
@@ -56,6 +60,9 @@ static int resp_open(const struct frontend_config *config, struct frontend **fro
         free(connection);
         return err;
     }
+    if (resp->settings->shared != NULL) {
+        resp->client_id = atomic_fetch_add(&resp->settings->shared->last_client_id, 1) + 1;
+    }
     *frontend_out = &resp->frontend;
     return 0;
 }
@@ -65,6 +72,7 @@ static void resp_close(struct frontend *frontend)
     struct resp_connection *connection = connection_of(frontend);
     struct resp *resp = &connection->resp;
     calls_drop(resp);
+    budget_charge(resp, 0);
     session_close(resp->session);
     buffer_deinit(&resp->name);
     buffer_deinit(&resp->answers);
@@ -104,6 +112,7 @@ static void advance(struct resp_connection *connection)
     if (resp->is_over) {
         calls_drop(resp);
     }
+    calls_charge(resp);
     if (session_denial(resp->session) == NULL) {
         connection->denied_since = INSTANT_NEVER;
     } else {
@@ -121,11 +130,14 @@ static size_t resp_peek(struct frontend *frontend, struct iovec *out, size_t max
         if (connection->out.capacity > KEPT_BUFFER_BYTES) {
             buffer_deinit(&connection->out);
         }
+        resp->sending_bytes = 0;
         advance(connection);
         struct buffer spare = connection->out;
         buffer_clear(&spare);
         connection->out = resp->answers;
         connection->out_sent = 0;
+        connection->read_at = resp->now;
+        resp->sending_bytes = connection->out.length;
         resp->answers = spare;
     }
     if (connection->out_sent == connection->out.length || max == 0) {
@@ -141,6 +153,9 @@ static void resp_sent(struct frontend *frontend, size_t length)
     struct resp_connection *connection = connection_of(frontend);
     connection->out_sent += length;
     assert(connection->out_sent <= connection->out.length);
+    if (connection->out_sent < connection->out.length) {
+        connection->read_at = service_now(connection->resp.config.service);
+    }
 }
 
 static bool is_all_sent(const struct resp_connection *connection)
@@ -200,6 +215,10 @@ static int resp_feed(struct frontend *frontend, struct bytes bytes, struct insta
     struct resp_connection *connection = connection_of(frontend);
     struct resp *resp = &connection->resp;
     struct bytes rest = bytes;
+    struct reason refusal;
+    if (resp_gate_refuses(resp, &refusal)) {
+        end_with(connection, "", refusal.text);
+    }
     int outcome = resp->is_over || connection->last_error != NULL ? RESP_CLOSE : RESP_DONE;
     resp->now = now;
     while (outcome == RESP_DONE && rest.length > 0) {
@@ -218,6 +237,8 @@ static int resp_feed(struct frontend *frontend, struct bytes bytes, struct insta
         connection->half_length = 0;
         *wanted_out = 0;
     }
+    connection->is_saturated = outcome == RESP_AGAIN;
+    calls_charge(resp);
     *taken_out = outcome == RESP_CLOSE ? bytes.length : bytes.length - rest.length;
     return 0;
 }
@@ -253,6 +274,16 @@ static struct instant auth_deadline(const struct resp_connection *connection)
     return instant_add(connection->denied_since, duration_ms(AUTH_DEADLINE_MS));
 }
 
+// Returns when to look whether a client that does not read must go.
+static struct instant stall_deadline(const struct resp_connection *connection)
+{
+    bool is_costly = connection->is_saturated || connection->resp.budget_bytes > 0;
+    if (!is_costly || connection->out_sent == connection->out.length) {
+        return INSTANT_NEVER;
+    }
+    return instant_add(connection->read_at, duration_ms(STALL_DEADLINE_MS));
+}
+
 static struct instant resp_deadline(const struct frontend *frontend)
 {
     const struct resp_connection *connection = connection_of(frontend);
@@ -261,6 +292,7 @@ static struct instant resp_deadline(const struct frontend *frontend)
     }
     const struct resp_call *first = calls_running_first(&connection->resp);
     struct instant own = instant_earlier(half_deadline(connection), auth_deadline(connection));
+    own = instant_earlier(own, stall_deadline(connection));
     return first != NULL ? instant_earlier(own, first->deadline) : own;
 }
 
@@ -269,6 +301,15 @@ static int resp_tick(struct frontend *frontend, struct instant now)
     struct resp_connection *connection = connection_of(frontend);
     struct resp *resp = &connection->resp;
     resp->now = now;
+    if (instant_reached(stall_deadline(connection), now)) {
+        // A saturated client that does not read waits for its own write, and would do so for ever.
+        if (connection->is_saturated || budget_is_burdened_by(resp)) {
+            resp->is_over = true;
+            calls_drop(resp);
+            return ERR_TIMEOUT;
+        }
+        connection->read_at = now;
+    }
     const struct resp_call *first = calls_running_first(resp);
     if (first != NULL && instant_reached(first->deadline, now)) {
         calls_expire_first(resp);
@@ -276,8 +317,11 @@ static int resp_tick(struct frontend *frontend, struct instant now)
     if (instant_reached(half_deadline(connection), now)) {
         end_with(connection, "ERR Protocol error: ", "the rest of a command did not come in time");
     }
-    bool is_late = instant_reached(auth_deadline(connection), now);
-    if (is_late) {
+    const struct denial *denial = session_denial(resp->session);
+    bool is_late = denial != NULL && instant_reached(auth_deadline(connection), now);
+    if (is_late && denial->code != WIRE_DENIED) {
+        end_with(connection, "LOADING ", denial->text);
+    } else if (is_late) {
         end_with(connection, "NOAUTH ", "Authentication required within 10 seconds.");
     }
     advance(connection);

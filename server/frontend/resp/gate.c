@@ -4,8 +4,8 @@
 
 #include "server/frontend/resp/resp.h"
 
-// Returns why the connection is refused, or NULL.
-static const char *connection_refusal(const struct resp *resp)
+// Returns why the node's configuration keeps the client out, or NULL.
+static const char *denial_of(const struct resp *resp)
 {
     const struct frontend_config *config = &resp->config;
     if (resp->settings->openness == RESP_OFF) {
@@ -23,16 +23,27 @@ static const char *connection_refusal(const struct resp *resp)
     return NULL;
 }
 
+bool resp_gate_refuses(const struct resp *resp, struct reason *error_out)
+{
+    const char *denial = denial_of(resp);
+    if (denial != NULL) {
+        reason_set(error_out, ERR_DENIED, "DENIED %s", denial);
+        return true;
+    }
+    if (resp->config.no_place != NULL) {
+        reason_set(error_out, ERR_BUSY, "ERR max number of clients reached: %s",
+                   resp->config.no_place);
+        return true;
+    }
+    return false;
+}
+
 int resp_gate(struct resp_call *call)
 {
     struct resp *resp = call->resp;
-    const char *refusal = connection_refusal(resp);
-    if (refusal != NULL) {
-        resp_fail(call, "DENIED %s", refusal);
-        return RESP_CLOSE;
-    }
-    if (resp->config.no_place != NULL) {
-        resp_fail(call, "ERR max number of clients reached: %s", resp->config.no_place);
+    struct reason error;
+    if (resp_gate_refuses(resp, &error)) { // access was turned off while the call waited
+        resp_fail(call, "%s", error.text);
         return RESP_CLOSE;
     }
     bool needs_token = call->command == NULL || call->command->right != RESP_RIGHT_NONE;

@@ -40,7 +40,8 @@ static int parse_count(struct resp_parser *parser, struct bytes bytes, struct re
     }
     if (bytes.data[0] != '*') {
         return reason_set(reason, ERR_INVALID,
-                          "inline commands are not supported: send an array of bulk strings");
+                          "inline commands are not supported: use redis-cli or a library, or send "
+                          "an array of bulk strings");
     }
     size_t at = 1;
     uint64_t count = 0;

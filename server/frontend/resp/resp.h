@@ -127,6 +127,8 @@ struct resp {
     enum resp_pipeline running_class;
     uint32_t serial;
     struct buffer answers; // of finished calls, not yet handed to the network
+    size_t sending_bytes;  // of the answers that the network has now
+    size_t budget_bytes;   // charged to the node's budget
     bool is_closing;       // a call ends the connection, so no later one starts
     bool is_over;          // `answers` has the last bytes
 };
@@ -157,6 +159,9 @@ void resp_run_multi_calls(struct resp_call *call);
 void resp_drop_multi_calls(struct resp *resp);
 
 // --- gate.c ------------------------------------------------------------------------------------
+
+// Returns true if the node refuses the whole connection, with the error's text in `error_out`.
+bool resp_gate_refuses(const struct resp *resp, struct reason *error_out);
 
 // Answers a call that this client may not make: RESP_DONE or RESP_CLOSE. Else RESP_WAITING.
 int resp_gate(struct resp_call *call);

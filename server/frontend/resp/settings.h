@@ -1,13 +1,25 @@
 // The configuration of the Redis protocol; see docs/configuration.md. It outlives the connections.
 #pragma once
 
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+
 enum resp_openness {
     RESP_LOCAL, // other machines only when clients need a token
     RESP_OPEN,
     RESP_OFF,
 };
 
+// The state that the connections of all loops share.
+struct resp_shared {
+    size_t budget_bytes; // see budget.h
+    atomic_size_t used_bytes;
+    atomic_uint_fast64_t last_client_id;
+};
+
 // Zero-initialised: the defaults.
 struct resp_settings {
     enum resp_openness openness;
+    struct resp_shared *shared; // NULL: there is no budget, and all client ids are 0
 };
