@@ -28,6 +28,16 @@ void proposal_copy(struct proposal *to, const struct proposal *from)
     proposal_move(to, &copy);
 }
 
+// A TERM is never compressed. The other system chunks of a series hold removals.
+static bool is_term_chunk(const struct chunk_header *header, struct bytes chunk)
+{
+    struct bytes body = bytes_of(chunk.data + CHUNK_HEADER_LENGTH, header->encoded_length);
+    struct event event;
+    return (header->flags & CHUNK_HAS_SYSTEM) && header->encoding == CHUNK_PLAIN &&
+           event_next(&body, &event) == 0 &&
+           bytes_equal(event.name, bytes_of_text(TERMS_NAMESPACE));
+}
+
 int proposal_of_block(struct proposal *proposal, struct block *block)
 {
     struct proposal found = {.block = block};
@@ -48,7 +58,7 @@ int proposal_of_block(struct proposal *proposal, struct block *block)
         }
         found.last = chunk_last(&header);
         found.hash = chunk_hash(chunk.data);
-        found.is_term |= (header.flags & CHUNK_HAS_SYSTEM) != 0;
+        found.is_term |= is_term_chunk(&header, chunk);
     }
     if (found.first == 0 || header.open != 0) {
         return ERR_INVALID;

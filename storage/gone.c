@@ -21,7 +21,8 @@ int pending_removal_new(uint64_t serial, struct event_id id, struct bytes data,
         return err;
     }
     struct bytes name = removal.names.text;
-    struct pending_removal *pending = malloc(sizeof *pending + name.length);
+    struct pending_removal *pending =
+        malloc(sizeof *pending + name.length + removal.trimmed.length);
     if (!pending) {
         removal_deinit(&removal);
         return ERR_MEMORY;
@@ -30,6 +31,10 @@ int pending_removal_new(uint64_t serial, struct event_id id, struct bytes data,
     list_init(&pending->link);
     memcpy(pending->name, name.data, name.length);
     pending->removal.names.text = bytes_of(pending->name, name.length);
+    if (removal.trimmed.length > 0) {
+        pending->removal.trimmed.data =
+            memcpy(pending->name + name.length, removal.trimmed.data, removal.trimmed.length);
+    }
     err = removal.names.is_exact ? 0 : glob_compile(name, &pending->glob, &ignored);
     if (err) {
         pending_removal_free(pending);

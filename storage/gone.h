@@ -20,7 +20,7 @@ struct pending_removal {
     struct removal removal;
     struct glob *glob;           // NULL for an exact name
     struct version_vector swept; // the sweep has taken its events up to here; under gone.lock
-    uint8_t name[];
+    uint8_t name[];              // followed by the bytes of removal.trimmed
 };
 
 // Copies a removal from the data of its event. ERR_INVALID, ERR_VERSION, ERR_MEMORY.

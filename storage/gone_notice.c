@@ -177,7 +177,8 @@ static int search_removal(void *context, const struct pending_removal *found)
         .position = &removal->position,
         .names = removal->names.text,
         .flags = is_partly ? GONE_PARTLY : 0,
-        .covers_filter = removal->due_ms == 0 && names_cover(search->filter, found),
+        .covers_filter = removal->due_ms == 0 && removal->trimmed.length == 0 &&
+                         names_cover(search->filter, found),
     };
     return search_add(search, &loss);
 }

@@ -37,6 +37,7 @@ storage_sources = files(
   'read_start.c',
   'read_strand.c',
   'read_tally.c',
+  'read_trimmed.c',
   'reader.c',
   'recent.c',
   'records.c',

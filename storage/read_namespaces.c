@@ -47,8 +47,9 @@ static int check_row(void *context, const struct pending_removal *found)
         return 0;
     }
     checked->is_touched = true;
-    return removal->due_ms == 0 ? version_vector_merge(&checked->removed, &removal->position.vector)
-                                : 0;
+    return removal->due_ms == 0 && removal->trimmed.length == 0
+               ? version_vector_merge(&checked->removed, &removal->position.vector)
+               : 0;
 }
 
 static int check_rows(void *context, const struct pending_removal *found)

@@ -3,6 +3,7 @@
 #include <assert.h>
 
 #include "storage/index/rows.h"
+#include "storage/read_trimmed.h"
 #include "storage/store_state.h"
 
 static int check_passed_chunks(struct store *store, struct reason *reason)
@@ -36,10 +37,26 @@ static int check_coverage(struct store *store, const struct row_reader *reader, 
     return atomic_load(&store->indexer.is_broken) ? read_fail_without_index(read) : READ_AGAIN;
 }
 
-static int answer_lookups(struct row_reader *reader, struct read *read)
+// Sets the reason only for errors that are not the index's.
+static int answer_lookup(struct store *store, struct row_reader *reader, struct row_lookup *lookup,
+                         struct reason *reason)
+{
+    int err = row_reader_find(reader, lookup);
+    if (err == 0 && lookup->trimmed) {
+        struct version_vector removed = {0};
+        err = lookup_read_trimmed(store, lookup, &removed, reason);
+        if (err == 0) {
+            err = lookup_pass_removed(reader, lookup, &removed);
+        }
+        version_vector_deinit(&removed);
+    }
+    return err == 0 && lookup->runs ? lookup_read_runs(reader, lookup) : err;
+}
+
+static int answer_lookups(struct store *store, struct row_reader *reader, struct read *read)
 {
     for (uint32_t i = 0; i < read->lookups_count; i++) {
-        int err = row_reader_find(reader, &read->lookups[i]);
+        int err = answer_lookup(store, reader, &read->lookups[i], &read->reason);
         if (err) {
             return err;
         }
@@ -79,9 +96,10 @@ int read_step_rows(struct store *store, struct read *read)
         result = check_coverage(store, &reader, read);
     }
     if (result == 0) {
-        result = read->kind == READ_ROWS ? answer_lookups(&reader, read)
+        read->reason.text[0] = '\0';
+        result = read->kind == READ_ROWS ? answer_lookups(store, &reader, read)
                                          : answer_versions(&reader, read);
-        if (result != 0 && result != ERR_MEMORY) {
+        if (result != 0 && result != ERR_MEMORY && read->reason.text[0] == '\0') {
             store_lose_index(store, result);
             result = READ_AGAIN;
         }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "proto/model/numbered.h"
+#include "proto/model/trimmed.h"
 
 enum row_kind {
     ROW_VERSION,   // the last numbered event of the namespace
@@ -24,6 +25,18 @@ struct row {
     uint32_t count; // events of the request
 };
 
+enum { NUMBER_RUNS_MAX = 256 };
+
+// The ids and times of the numbers from `first` to `last`, as far as the index knows their events.
+struct number_runs {
+    uint64_t first;
+    uint64_t last;
+    // Each struct row is the last event of `count` with consecutive numbers and ids, and one time.
+    struct buffer rows;
+    bool has_bound; // the events below `first` are trimmed, or sort before `bound`
+    struct event_number bound;
+};
+
 struct row_lookup {
     enum row_kind kind;
     struct bytes name;                // a valid namespace
@@ -33,6 +46,13 @@ struct row_lookup {
     struct bytes producer;            // PRODUCER: the name, or the result of key_hash
     uint64_t epoch;                   // PRODUCER: of the request that is asked about
     uint64_t sequence;
+
+    // VERSION may ask for more. The submitter owns both, and NULL asks for nothing.
+    struct trimmed *trimmed; // its version is at least that of `row`
+    bool counts_removals;    // other removals raise the floor of `trimmed` too, but not its counter
+    // The runs begin at `number`, but above the floor of `trimmed`. If they have a bound, they
+    // begin no earlier than one number before it.
+    struct number_runs *runs;
 
     // results
     bool is_found; // `row` is set

@@ -202,17 +202,39 @@ struct preparation {
     struct pending_removal *pending;
 };
 
+// Each trim repeats the gaps of the previous one, so the sweep resumes at the first new event.
+static int skip_repeated(struct pending_removal *pending, const struct position *settled)
+{
+    for (uint32_t i = 0; i < spans_count(pending); i++) {
+        struct done_range span = span_left(pending, i);
+        bool is_settled = false;
+        uint64_t run = position_run(settled, span.actor, span.first, span.last, &is_settled);
+        if (run > 0 && is_settled &&
+            version_vector_raise(&pending->swept, span.actor, span.first + run - 1)) {
+            return ERR_MEMORY;
+        }
+        if (run > 0 && (!is_settled || span.first + run <= span.last)) {
+            break;
+        }
+    }
+    return 0;
+}
+
 static int skip_settled(void *context, const struct pending_removal *settled)
 {
     const struct preparation *preparation = context;
     struct pending_removal *pending = preparation->pending;
     uint64_t due_ms = settled->removal.due_ms;
-    if (settled->removal.is_behind_seals ||
+    bool is_trim = settled->removal.trimmed.length > 0;
+    if (settled->removal.is_behind_seals || (is_trim && pending->removal.trimmed.length == 0) ||
         (due_ms != 0 && (pending->removal.due_ms == 0 || pending->removal.due_ms > due_ms))) {
         return 0;
     }
     pthread_rwlock_wrlock(&preparation->gone->lock);
     int err = version_vector_merge(&pending->swept, &settled->removal.position.vector);
+    if (err == 0 && is_trim) {
+        err = skip_repeated(pending, &settled->removal.position);
+    }
     pthread_rwlock_unlock(&preparation->gone->lock);
     return err;
 }

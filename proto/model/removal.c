@@ -5,6 +5,7 @@
 
 #include <assert.h>
 
+#include "proto/model/numbered.h"
 #include "proto/model/subscription_event.h"
 
 enum {
@@ -13,7 +14,8 @@ enum {
     FLAG_EXACT = 1 << 0,
     FLAG_ERASURE = 1 << 1,
     FLAG_BEHIND_SEALS = 1 << 2,
-    FLAGS_KNOWN = FLAG_EXACT | FLAG_ERASURE | FLAG_BEHIND_SEALS,
+    FLAG_TRIM = 1 << 3,
+    FLAGS_KNOWN = FLAG_EXACT | FLAG_ERASURE | FLAG_BEHIND_SEALS | FLAG_TRIM,
 };
 
 void removal_deinit(struct removal *removal)
@@ -55,14 +57,16 @@ int removal_encode(const struct removal *removal, struct buffer *out)
     uint8_t head[HEAD_LENGTH] = {
         REMOVAL_VERSION,
         (removal->names.is_exact ? FLAG_EXACT : 0) | (removal->is_erasure ? FLAG_ERASURE : 0) |
-            (removal->is_behind_seals ? FLAG_BEHIND_SEALS : 0),
+            (removal->is_behind_seals ? FLAG_BEHIND_SEALS : 0) |
+            (removal->trimmed.length > 0 ? FLAG_TRIM : 0),
     };
     assert(removal->names.text.length <= UINT16_MAX);
     store_be16(head + 2, (uint16_t)removal->names.text.length);
     store_be64(head + 4, removal->due_ms);
     size_t before = out->length;
     if (buffer_append(out, bytes_of(head, sizeof head)) ||
-        buffer_append(out, removal->names.text) || position_encode(position, out)) {
+        buffer_append(out, removal->names.text) || position_encode(position, out) ||
+        buffer_append(out, removal->trimmed)) {
         out->length = before;
         return ERR_MEMORY;
     }
@@ -92,7 +96,10 @@ int removal_decode(struct bytes data, struct removal *removal_out)
     size_t used = HEAD_LENGTH + removal.names.text.length;
     struct bytes rest = bytes_of(data.data + used, data.length - used);
     err = position_decode(&rest, &removal.position);
-    if (err == 0 && is_too_large(&removal.position)) {
+    bool is_trim = data.data[1] & FLAG_TRIM;
+    removal.trimmed = is_trim ? rest : bytes_of(NULL, 0);
+    if (err == 0 && (is_too_large(&removal.position) ||
+                     (is_trim && (rest.length == 0 || !removal.names.is_exact)))) {
         err = ERR_INVALID;
     }
     if (err) {
@@ -138,6 +145,10 @@ bool removal_matches(const struct removal *removal, const struct glob *glob,
     if (!removal_matches_name(removal, glob, event->name)) {
         return false;
     }
+    struct event_number number;
+    if (removal->trimmed.length > 0 && !event_number_of(event, &number)) {
+        return false;
+    }
     if (removal->due_ms == 0) {
         return true;
     }
@@ -154,6 +165,9 @@ bool removal_covers(const struct removal *later, const struct removal *earlier)
     }
     if (later->is_behind_seals != earlier->is_behind_seals) {
         return false;
+    }
+    if ((later->trimmed.length > 0) != (earlier->trimmed.length > 0)) {
+        return false; // a trim leaves plain events, and only a trim tells the trimmed numbers
     }
     if (earlier->is_erasure && !later->is_erasure) {
         return false; // a member that was away must still learn that it has to erase

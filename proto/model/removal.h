@@ -2,7 +2,8 @@
 // matching events inside that position are gone, on every node that holds the removal.
 //
 // Its data, big-endian: u8 version (1), u8 flags, u16 length of the name, u64 due time, the name,
-// the position (position_encode). Bytes behind the position are ignored.
+// the position (position_encode). A trim continues with its trimmed numbers
+// (trimmed_encode); other removals ignore the bytes after the position.
 #pragma once
 
 #include "proto/model/event.h"
@@ -20,6 +21,9 @@ struct removal {
     // remove them; the others never get them, so they neither wait for them nor tell consumers.
     bool is_behind_seals;
     bool is_erasure; // from `weir rm`: the bytes must leave the files soon
+    // A view. If it is not empty, the removal is a trim by the leader: it has an exact name, and
+    // takes only numbered events.
+    struct bytes trimmed;
 };
 
 void removal_deinit(struct removal *removal);
@@ -32,7 +36,8 @@ int removal_names_check(const struct filter_entry *names, struct reason *reason)
 // ranges for one event; that and ERR_MEMORY leave `out` as it was.
 int removal_encode(const struct removal *removal, struct buffer *out) MUST_CHECK;
 
-// The name points into `data`. ERR_INVALID, ERR_VERSION and ERR_MEMORY leave nothing to release.
+// The name and `trimmed` point into `data`. ERR_INVALID, ERR_VERSION and ERR_MEMORY leave nothing
+// to release.
 int removal_decode(struct bytes data, struct removal *removal_out) MUST_CHECK;
 
 // Reads `is_erasure` from the data, without decoding or checking the rest.

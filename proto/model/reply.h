@@ -102,7 +102,7 @@ struct reply_produced {
 struct reply_numbered {
     struct produce_verdict verdict;
     uint32_t remarks;     // enum produce_remark
-    struct bytes results; // of a request with steps (step_result_at); its verdict is zero
+    struct bytes results; // of a request with steps (step_result_at)
 };
 
 struct reply_version {

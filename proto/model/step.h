@@ -44,6 +44,12 @@ struct step_result {
     uint64_t time_ms; // APPEND: of all its events
 };
 
+// The memory that the steps of a request take while it is under way, with their plan and results.
+static inline size_t steps_memory_bytes(struct bytes steps, uint32_t count)
+{
+    return steps.length + (size_t)count * 256;
+}
+
 // ERR_MEMORY leaves `out` as it was.
 int step_append(struct buffer *out, const struct step *step) MUST_CHECK;
 

@@ -41,6 +41,12 @@ static uint64_t newest_ordinal(void *context)
     return store_port_ordinal(cluster->service->port);
 }
 
+static const struct version_vector *log_vector(void *context)
+{
+    const struct cluster *cluster = context;
+    return store_port_vector(cluster->service->port);
+}
+
 // Counters only grow, so their sum changes whenever one of these strands does.
 static uint64_t foreign_ordinal(void *context, uint16_t series)
 {
@@ -104,6 +110,7 @@ int cluster_make_leader(struct cluster *cluster)
                 .compress_state = allowed_compress_state,
                 .ask_for_turn = wake_first_loop,
                 .foreign_ordinal = foreign_ordinal,
+                .vector = log_vector,
             },
         .seed = cluster->node->seed,
         .cache_bytes_max = cache_share < CACHE_BYTES_MAX ? cache_share : CACHE_BYTES_MAX,

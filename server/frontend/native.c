@@ -148,9 +148,10 @@ static size_t views_length(const struct reply *reply)
         return reply->access.text.length + reply->access.token.length + reply->access.rows.length;
     case REPLY_SUBSCRIBED:
         return reply->subscribed.entries.length;
+    case REPLY_NUMBERED:
+        return reply->numbered.results.length;
     case REPLY_ACKED:
     case REPLY_PONG:
-    case REPLY_NUMBERED:
     case REPLY_BARRIER:
     case REPLY_VERSION:
     case REPLY_PRODUCED:

@@ -5,8 +5,10 @@
 
 #include <assert.h>
 
+#include "proto/model/step.h"
 #include "server/numbered/leader.h"
 #include "server/session/numbered_request.h"
+#include "server/session/produce_check.h"
 
 struct jobs {
     struct leader *leader;
@@ -16,7 +18,8 @@ struct jobs {
     uint32_t count; // at the leader, or in `results`
     size_t bytes;
     struct list_node results;
-    struct reason text; // of the result that was taken last
+    struct reason text;    // of the result that was taken last
+    uint8_t *step_results; // of that result
 };
 
 struct job {
@@ -41,9 +44,10 @@ struct jobs *jobs_new(struct leader *leader)
 static void job_free(struct job *job)
 {
     job->jobs->count--;
-    job->jobs->bytes -= job->request.events.length;
+    job->jobs->bytes -= job->request.events.length + job->request.steps.length;
     list_remove(&job->link);
     numbered_request_unref(job->owner);
+    free(job->request.results);
     free(job);
 }
 
@@ -58,6 +62,7 @@ void jobs_close(struct jobs *jobs)
         job_free(container_of(link, struct job, link));
     }
     if (jobs->count == 0) {
+        free(jobs->step_results);
         free(jobs);
     }
 }
@@ -77,24 +82,35 @@ static void copy_views(struct job *job)
     struct leader_request *request = &job->request;
     struct bytes events = request->events;
     struct bytes *producer = &request->conditions.producer;
-    memcpy(job->data, events.data, events.length);
-    request->events.data = job->data;
+    if (events.length > 0) {
+        request->events.data = memcpy(job->data, events.data, events.length);
+    }
+    if (request->steps_count > 0) { // the request has no name and no producer
+        request->steps.data =
+            memcpy(job->data + events.length, request->steps.data, request->steps.length);
+        return;
+    }
     request->name.data = job->data + (request->name.data - events.data);
     if (producer->length > 0) {
         producer->data = memcpy(job->data + events.length, producer->data, producer->length);
     }
 }
 
-int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered, struct bytes name,
-                struct numbered_request *owner, bool is_member)
+int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
+                const struct produce_draft *draft, struct numbered_request *owner, bool is_member)
 {
     assert(!jobs->is_closed);
-    if (!jobs_have_room(jobs->count, jobs->bytes, numbered->events.length)) {
+    size_t bytes = numbered->events.length + numbered->steps.length;
+    if (!jobs_have_room(jobs->count, jobs->bytes, bytes)) {
         return ERR_LIMIT;
     }
-    size_t length = owner ? 0 : numbered->events.length + numbered->conditions.producer.length;
+    size_t length = owner ? 0 : bytes + numbered->conditions.producer.length;
     struct job *job = malloc(sizeof *job + length);
-    if (!job) {
+    uint8_t *results =
+        draft->steps_count > 0 ? calloc(draft->steps_count, STEP_RESULT_LENGTH) : NULL;
+    if (!job || (draft->steps_count > 0 && !results)) {
+        free(job);
+        free(results);
         return ERR_MEMORY;
     }
     if ((numbered->flags & NUMBERED_NEW_CHAIN) && jobs->count == 0) {
@@ -105,10 +121,13 @@ int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered, struct 
         .ballot = numbered->ballot,
         .clock = numbered->clock,
         .is_barrier = (numbered->flags & NUMBERED_BARRIER) != 0,
-        .name = name,
+        .name = draft->name,
         .events = numbered->events,
         .events_count = numbered->events_count,
         .conditions = numbered->conditions,
+        .steps = numbered->steps,
+        .steps_count = draft->steps_count,
+        .results = results,
         .chain = (numbered->flags & NUMBERED_CHAINED) ? &jobs->chain : NULL,
         .done = job_done,
     };
@@ -117,7 +136,7 @@ int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered, struct 
     job->token = numbered->token;
     job->owner = owner ? numbered_request_ref(owner) : NULL;
     jobs->count++;
-    jobs->bytes += numbered->events.length;
+    jobs->bytes += bytes;
     jobs->is_chain_refused |= !is_member;
     if (jobs->is_chain_refused) {
         job->request.error = WIRE_NO_LEADER;
@@ -153,6 +172,11 @@ bool jobs_take_result(struct jobs *jobs, struct peer_judged *judged_out)
     } else {
         judged_out->head = job->request.head;
         judged_out->verdict = job->request.verdict;
+        free(jobs->step_results);
+        jobs->step_results = job->request.results;
+        job->request.results = NULL;
+        judged_out->results =
+            bytes_of(jobs->step_results, (size_t)job->request.steps_count * STEP_RESULT_LENGTH);
     }
     job_free(job);
     return true;

@@ -7,9 +7,10 @@
 struct jobs;
 struct leader;
 struct numbered_request;
+struct produce_draft;
 
 // A node has at most so many requests without a result at one leader, with so many bytes of events
-// (or a single larger request).
+// and steps (or a single larger request).
 enum { JOBS_MAX = 16384, JOBS_BYTES_MAX = 8 * 1024 * 1024 };
 
 static inline bool jobs_have_room(uint32_t count, size_t bytes, size_t more_bytes)
@@ -25,10 +26,11 @@ void jobs_close(struct jobs *jobs);
 // Submits a valid request to the leader. With an `owner`, the job takes a reference to it and uses
 // the views in place; without one it copies them. If `is_member` is false, the request fails with
 // WIRE_NO_LEADER. ERR_LIMIT: the sender has too many requests here. ERR_MEMORY.
-int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered, struct bytes name,
-                struct numbered_request *owner, bool is_member) MUST_CHECK;
+int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
+                const struct produce_draft *draft, struct numbered_request *owner,
+                bool is_member) MUST_CHECK;
 
 bool jobs_have_results(const struct jobs *jobs);
 
-// Takes the next result; its text is valid until the next call. Returns false if none is ready.
+// Takes the next result; its views are valid until the next call. Returns false if none is ready.
 bool jobs_take_result(struct jobs *jobs, struct peer_judged *judged_out);

@@ -76,7 +76,8 @@ static void follow_series(struct leader *leader)
     if (leader->term == TERM_NONE && is_elected) {
         leader->term = TERM_OPENING;
     }
-    if (leader->term == TERM_SERVING || leader->is_looking_up || leader->is_covering) {
+    if (leader->term == TERM_SERVING || leader->is_looking_up || leader->is_covering ||
+        leader->is_fetching) {
         return;
     }
     if (is_leading || leader->cache.rows_count > 0) {
@@ -89,7 +90,10 @@ static void follow_series(struct leader *leader)
 
 static size_t bytes_of_request(const struct leader_request *request)
 {
-    return sizeof *request + (request->is_barrier ? 0 : request->events.length);
+    return sizeof *request + (request->is_barrier
+                                  ? 0
+                                  : request->events.length +
+                                        steps_memory_bytes(request->steps, request->steps_count));
 }
 
 // A clock that is absurdly far ahead is ignored, as in store_clock_raise.
@@ -113,6 +117,8 @@ void leader_submit(struct leader *leader, struct leader_request *request)
     request->version_row = NULL;
     request->producer_row = NULL;
     request->older_row = NULL;
+    request->plan = NULL;
+    request->stored_events = 0;
     list_init(&request->link);
     list_append(&leader->submitted, &request->link);
     raise_clock(leader, request->clock);
@@ -171,8 +177,12 @@ static bool take_step(struct leader *leader)
     leader_round_confirm(leader);
     leader_rows_prepare(leader);
     if (series->may_propose && (series->must_propose || !list_is_empty(&leader->prepared))) {
+        int result = leader_round_begin(leader);
+        if (result < 0) {
+            end_term(leader); // the next step serves the same term again, with an empty cache
+        }
         // The batch may also have ended because all prepared requests failed.
-        return leader_round_begin(leader) ||
+        return result != ROUND_NOT_NEEDED ||
                (list_is_empty(&leader->prepared) && !list_is_empty(&leader->submitted));
     }
     return false;
@@ -209,7 +219,8 @@ void leader_free(struct leader *leader)
     if (!leader) {
         return;
     }
-    assert(leader->request_bytes == 0 && !leader->is_looking_up && !leader->is_covering);
+    assert(leader->request_bytes == 0 && !leader->is_looking_up && !leader->is_covering &&
+           !leader->is_fetching);
     row_cache_clear(&leader->cache);
     slot_deinit(&leader->slot);
     free(leader->batch);

@@ -11,6 +11,7 @@
 
 struct leader;
 struct read;
+struct version_vector;
 
 // Ties the requests of one connection together: after one has failed without being judged, the
 // later ones fail with WIRE_NO_LEADER. It starts zeroed, and must outlive its requests.
@@ -23,19 +24,23 @@ struct leader_chain {
 struct leader_request {
     struct ballot ballot; // of the term that is to judge it
     uint64_t clock;       // the new ids lie above this counter
-    bool is_barrier;      // stores nothing; the next four fields are not read
+    bool is_barrier;      // stores nothing; the next seven fields are not read
     struct bytes name;
     struct bytes events; // validated, all of `name`, at most NUMBERED_BYTES_MAX
     uint32_t events_count;
     struct produce_conditions conditions; // checked
-    struct leader_chain *chain;           // may be NULL
+    // Checked as in request_numbered, or empty. With steps, `name` and `conditions` are not read.
+    struct bytes steps;
+    uint32_t steps_count;
+    uint8_t *results;           // gets STEP_RESULT_LENGTH bytes for each step
+    struct leader_chain *chain; // may be NULL
     // Called by leader_turn or leader_shut_down, never by leader_submit. It may free the request,
     // and submit others.
     void (*done)(struct leader_request *request);
 
     // Results. WIRE_UNKNOWN_OUTCOME: the events may have been stored. After any other error they
-    // were not: WIRE_NO_LEADER, WIRE_BUSY, WIRE_DISK_FULL, WIRE_CORRUPT, WIRE_INTERNAL, and
-    // WIRE_REFUSED, which is a verdict and does not break the chain.
+    // were not: WIRE_NO_LEADER, WIRE_BUSY, WIRE_DISK_FULL, WIRE_CORRUPT, WIRE_INTERNAL,
+    // WIRE_TOO_LARGE, and WIRE_REFUSED, which is a verdict and does not break the chain.
     enum wire_error error; // 0: `verdict` holds
     struct reason reason;  // set only with an error
     struct produce_verdict verdict;
@@ -48,6 +53,8 @@ struct leader_request {
     struct cached_row *version_row;
     struct cached_row *producer_row;
     struct cached_row *older_row;
+    struct leader_step *plan; // one for each step, while the request holds their rows
+    uint32_t stored_events;   // counts each trimmed namespace as an event too
 };
 
 // The leader's view of the node. The cluster's driver implements it, and tests script it.
@@ -65,6 +72,7 @@ struct leader_env {
     void (*ask_for_turn)(void *context);
     // No chunk after this ordinal is of another actor than the series.
     uint64_t (*foreign_ordinal)(void *context, uint16_t series);
+    const struct version_vector *(*vector)(void *context); // of the log
 };
 
 struct leader_config {

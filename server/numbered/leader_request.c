@@ -11,6 +11,7 @@ void request_move(struct leader *leader, struct leader_request *request, struct 
     row_cache_unref(&leader->cache, request->version_row);
     row_cache_unref(&leader->cache, request->producer_row);
     row_cache_unref(&leader->cache, request->older_row);
+    leader_steps_release(&leader->cache, request);
     request->version_row = NULL;
     request->producer_row = NULL;
     request->older_row = NULL;
@@ -39,6 +40,14 @@ void request_fail_for_memory(struct leader *leader, struct leader_request *reque
 {
     request_fail(leader, request, WIRE_BUSY,
                  "nothing was stored: the leader is out of memory; try again later");
+}
+
+void request_fail_for_read(struct leader *leader, struct leader_request *request,
+                           const struct read *read)
+{
+    request_fail(leader, request, read->result == ERR_CORRUPT ? WIRE_CORRUPT : WIRE_INTERNAL,
+                 "nothing was stored: the leader cannot read its index: %s",
+                 read->reason.text[0] != '\0' ? read->reason.text : err_text(read->result));
 }
 
 bool request_fail_if_chain_broken(struct leader *leader, struct leader_request *request)

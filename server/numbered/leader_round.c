@@ -52,7 +52,8 @@ static bool fail_if_refused(struct leader *leader, struct round_draft *round,
                      round->why_refused.text);
         return true;
     }
-    if (request->verdict.first.counter > COUNTER_MAX - request->events_count) {
+    if (request->verdict.first.counter >
+        COUNTER_MAX - request->events_count - request->steps_count - leader->slot.owed.events) {
         request_fail(leader, request, WIRE_INTERNAL,
                      "nothing was stored: the cluster has used up its counters");
         return true;
@@ -66,7 +67,7 @@ static int store_events(struct leader *leader, struct leader_request *request)
     if (leader_rows_are_behind(leader)) {
         return MUST_WAIT;
     }
-    int err = slot_reserve(&leader->slot, request->events, request->events_count);
+    int err = slot_reserve(&leader->slot, request->events.length, request->events_count);
     if (err) {
         return err == SLOT_FULL ? MUST_WAIT : err;
     }
@@ -120,6 +121,71 @@ static void refuse_plain_only(struct leader_request *request)
                (int)length, (const char *)name.data, length < name.length ? "..." : "");
 }
 
+// Returns 0, MUST_WAIT or ERR_MEMORY.
+static int store_steps(struct leader *leader, struct leader_request *request,
+                       const struct steps_plan *plan)
+{
+    if (plan->events + plan->changes == 0) {
+        return leader_steps_apply(leader, request);
+    }
+    if (leader_rows_are_behind(leader)) {
+        return MUST_WAIT;
+    }
+    int err = slot_reserve(&leader->slot, request->events.length + plan->removals.bytes,
+                           plan->events + plan->changes);
+    if (err) {
+        return err == SLOT_FULL ? MUST_WAIT : err;
+    }
+    err = leader_steps_apply(leader, request);
+    if (err) {
+        return err;
+    }
+    leader->slot.owed.bytes += plan->removals.bytes;
+    leader->slot.owed.events += plan->removals.events;
+    request->stored_events = plan->events + plan->changes;
+    leader->stored_events += request->stored_events;
+    return 0;
+}
+
+// As judge_request. The index is asked for runs only between slots, when it can have them all.
+static int judge_steps(struct leader *leader, struct round_draft *round,
+                       struct leader_request *request)
+{
+    struct steps_plan plan;
+    if (leader->is_fetching) {
+        return MUST_WAIT;
+    }
+    if (!leader_steps_plan(leader, request, &plan)) {
+        if (leader->slot.events == 0) {
+            leader_fetch_begin(leader, &plan.missing);
+        }
+        return MUST_WAIT;
+    }
+    if (request->events.length + plan.removals.bytes > NUMBERED_BYTES_MAX ||
+        plan.events + plan.changes > PRODUCE_EVENTS_MAX) {
+        request_fail(
+            leader, request, WIRE_TOO_LARGE,
+            "nothing was stored: the events and the trims are too much for one request; split it");
+        return 0;
+    }
+    request->verdict =
+        (struct produce_verdict){.first = slot_next_id(&leader->slot), .count = plan.events};
+    if (plan.events + plan.changes > 0 && fail_if_refused(leader, round, request)) {
+        return 0;
+    }
+    int err = store_steps(leader, request, &plan);
+    if (err == MUST_WAIT) {
+        return MUST_WAIT;
+    }
+    if (err) {
+        request_fail_for_memory(leader, request);
+        return 0;
+    }
+    request->verdict.first = plan.events > 0 ? request->verdict.first : (struct event_id){0};
+    request_move(leader, request, &round->requests);
+    return 0;
+}
+
 // Takes the first prepared request out of its list, unless it must wait. Returns 0 or MUST_WAIT.
 static int judge_request(struct leader *leader, struct round_draft *round,
                          struct leader_request *request)
@@ -133,6 +199,9 @@ static int judge_request(struct leader *leader, struct round_draft *round,
     }
     if (!leader_rows_are_known(leader, request)) {
         return request->error != 0 ? 0 : MUST_WAIT;
+    }
+    if (request->steps_count > 0) {
+        return judge_steps(leader, round, request);
     }
     struct judge_rows rows = rows_of(leader, request);
     if (judge(&request->conditions, &rows, slot_next_id(&leader->slot), request->events_count,
@@ -158,7 +227,7 @@ static int judge_request(struct leader *leader, struct round_draft *round,
     return 0;
 }
 
-bool leader_round_begin(struct leader *leader)
+int leader_round_begin(struct leader *leader)
 {
     const struct series_status *series = &leader->series;
     assert(leader->term == TERM_SERVING && series->may_propose);
@@ -169,6 +238,14 @@ bool leader_round_begin(struct leader *leader)
     do {
         request = request_first(&leader->prepared);
     } while (request && judge_request(leader, &round, request) == 0);
+    int err = leader_removals_add(leader);
+    if (err) {
+        block_unref(slot_steal(&leader->slot));
+        while ((request = request_first(&round.requests)) != NULL) {
+            request_fail_for_memory(leader, request);
+        }
+        return err;
+    }
 
     struct event_id head = {.counter = series->head, .actor = series->actor};
     if (leader->slot.events > 0) {
@@ -176,7 +253,7 @@ bool leader_round_begin(struct leader *leader)
     }
     struct block *slot = slot_steal(&leader->slot);
     if (list_is_empty(&round.requests) && !series->must_propose) {
-        return false;
+        return ROUND_NOT_NEEDED;
     }
     while ((request = request_first(&round.requests)) != NULL) {
         request->round = series->round + 1;
@@ -185,7 +262,7 @@ bool leader_round_begin(struct leader *leader)
     }
     leader->config.env.propose(leader->config.env.context, slot);
     block_unref(slot);
-    return true;
+    return 0;
 }
 
 void leader_round_confirm(struct leader *leader)
@@ -199,9 +276,7 @@ void leader_round_confirm(struct leader *leader)
              !IS_PLANTED(PLANTED_ANSWER_WHEN_CHOSEN))) {
             return;
         }
-        if (request->verdict.outcome == OUTCOME_STORED) {
-            leader->confirmed_events += request->verdict.count;
-        }
+        leader->confirmed_events += request->stored_events;
         list_remove(link);
         list_append(&leader->finished, link);
     }

@@ -14,7 +14,7 @@ enum { CATCH_UP_CHUNKS_MAX = 1024 }; // the indexer needs milliseconds for so ma
 
 void leader_rows_reset(struct leader *leader)
 {
-    assert(!leader->is_looking_up && !leader->is_covering);
+    assert(!leader->is_looking_up && !leader->is_covering && !leader->is_fetching);
     const struct leader_env *env = &leader->config.env;
     row_cache_clear(&leader->cache);
     leader->covered = (struct coverage){
@@ -31,6 +31,9 @@ static int hold_rows(struct leader *leader, struct leader_request *request)
     const struct produce_conditions *conditions = &request->conditions;
     if (!leader->batch && (leader->batch = malloc(sizeof *leader->batch)) == NULL) {
         return ERR_MEMORY;
+    }
+    if (request->steps_count > 0) {
+        return leader_steps_hold(leader, request);
     }
     struct cached_key key = {.kind = CACHED_VERSION, .name = request->name};
     if (conditions->expect != EXPECT_NO_NUMBER &&
@@ -131,7 +134,9 @@ bool leader_rows_are_known(struct leader *leader, struct leader_request *request
         }
     }
     return request->error == 0 && !is_pending(request->version_row) &&
-           !is_pending(request->producer_row) && !is_pending(request->older_row);
+           !is_pending(request->producer_row) && !is_pending(request->older_row) &&
+           !leader_steps_have_row_in(request, CACHED_WANTED) &&
+           !leader_steps_have_row_in(request, CACHED_LOADING);
 }
 
 // --- Changing rows -----------------------------------------------------------------------------
@@ -184,12 +189,11 @@ int leader_rows_store(struct leader *leader, struct leader_request *request)
         row_cache_pin(&leader->cache, producer, counter);
     }
     if (request->version_row) {
-        request->version_row->last = (struct last_number){
-            .number = verdict->number + verdict->count - 1,
-            .time_ms = verdict->time_ms,
-        };
-        row_cache_pin(&leader->cache, request->version_row, counter);
+        row_cache_store_numbers(&leader->cache, request->version_row,
+                                (struct event_number){verdict->number, verdict->time_ms},
+                                verdict->first, verdict->count);
     }
+    request->stored_events = verdict->count;
     leader->stored_events += verdict->count;
     return 0;
 }
@@ -212,6 +216,8 @@ static void begin_lookups(struct leader *leader)
             .epoch = row->key.epoch,
             // No sequence is above the highest, so the index does not search for an older row.
             .sequence = row->key.kind == CACHED_PRODUCER ? SEQUENCE_MAX : row->key.sequence,
+            .trimmed = row->trimming ? &row->trimming->trimmed : NULL,
+            .runs = row->trimming ? &row->trimming->runs : NULL,
         };
     }
     read_init(&leader->lookup, READ_ROWS);
@@ -270,10 +276,15 @@ static struct stored_request stored_of(const struct row *row)
     };
 }
 
-static void fill_row(struct cached_row *row, const struct row_lookup *lookup)
+static void fill_row(struct row_cache *cache, struct cached_row *row,
+                     const struct row_lookup *lookup)
 {
     const struct row *newest = &lookup->row;
     row->state = CACHED_KNOWN;
+    if (lookup->trimmed) {
+        row->trimming->is_loaded = true;
+        row_cache_weigh(cache, row);
+    }
     if (!lookup->is_found) {
         if (row->key.kind == CACHED_VERSION) {
             row->last.has_plain_events = lookup->is_known;
@@ -302,12 +313,10 @@ static void fail_waiting(struct leader *leader, const struct read *read)
     {
         struct leader_request *request = container_of(link, struct leader_request, link);
         bool needs_lookup = is_loading(request->version_row) || is_loading(request->producer_row) ||
-                            is_loading(request->older_row);
+                            is_loading(request->older_row) ||
+                            leader_steps_have_row_in(request, CACHED_LOADING);
         if (read == &leader->lookup ? needs_lookup : are_all_waiting && !request->is_barrier) {
-            request_fail(leader, request,
-                         read->result == ERR_CORRUPT ? WIRE_CORRUPT : WIRE_INTERNAL,
-                         "nothing was stored: the leader cannot read its index: %s",
-                         read->reason.text[0] != '\0' ? read->reason.text : err_text(read->result));
+            request_fail_for_read(leader, request, read);
         }
     }
 }
@@ -332,6 +341,10 @@ static bool must_ask_again(const struct leader *leader, const struct read *read)
 
 void leader_read(struct leader *leader, struct read *read)
 {
+    if (read == &leader->fetch.read) {
+        leader_fetch_end(leader);
+        return;
+    }
     if (must_ask_again(leader, read)) {
         read->ordinal_end = leader->lookup_ordinal;
         leader->config.env.read(leader->config.env.context, read);
@@ -353,7 +366,7 @@ void leader_read(struct leader *leader, struct read *read)
         leader->is_looking_up = false;
         for (uint32_t i = 0; i < read->lookups_count; i++) {
             if (read->result == 0) {
-                fill_row(leader->batch->rows[i], &read->lookups[i]);
+                fill_row(&leader->cache, leader->batch->rows[i], &read->lookups[i]);
             }
             row_cache_unref(&leader->cache, leader->batch->rows[i]);
         }

@@ -7,6 +7,7 @@
 //   finished   `done` is due; a request that fails comes here from any list
 #pragma once
 
+#include "proto/model/step.h"
 #include "server/numbered/leader.h"
 #include "server/numbered/row_cache.h"
 #include "server/numbered/slot.h"
@@ -25,6 +26,25 @@ struct coverage {
     uint64_t ordinal;
     uint64_t counter;
     uint64_t events; // stored in this term up to there
+};
+
+// The runs that a request needs, and that the window of a row lacks.
+struct runs_question {
+    struct cached_row *row;
+    uint64_t from;   // the window should begin at this number
+    uint64_t number; // and must have this one; 0 if any runs will do
+    bool has_bound;  // it must have the first event that does not sort before `bound`
+    struct event_number bound;
+};
+
+// The row stays in use during the read, so the results come here first.
+struct runs_fetch {
+    struct runs_question question;
+    uint64_t newest_ordinal; // of the log when the question was asked
+    struct read read;
+    struct row_lookup lookup;
+    struct trimmed trimmed;
+    struct number_runs runs;
 };
 
 enum term_state {
@@ -49,8 +69,9 @@ struct leader {
     uint64_t checked_serial; // the submitted requests up to it have the ballot of this term
 
     struct slot_builder slot;
-    uint64_t stored_events;    // in this term
-    uint64_t confirmed_events; // of those
+    struct cached_row *changed; // the first of the rows that are owed a removal in this slot
+    uint64_t stored_events;     // in this term
+    uint64_t confirmed_events;  // of those
 
     struct row_cache cache;
     struct read lookup;         // answers `batch`
@@ -61,6 +82,8 @@ struct leader {
     bool is_covering;
     struct coverage covering;
     struct coverage covered;
+    struct runs_fetch fetch;
+    bool is_fetching;
 };
 
 static inline struct leader_request *request_first(const struct list_node *list)
@@ -78,6 +101,8 @@ void request_move(struct leader *leader, struct leader_request *request, struct 
 void request_fail(struct leader *leader, struct leader_request *request, enum wire_error error,
                   const char *format, ...) PRINTF_LIKE(4, 5);
 void request_fail_for_memory(struct leader *leader, struct leader_request *request);
+void request_fail_for_read(struct leader *leader, struct leader_request *request,
+                           const struct read *read);
 
 // Fails the request if an earlier one of its chain has failed, and returns whether it did.
 bool request_fail_if_chain_broken(struct leader *leader, struct leader_request *request);
@@ -104,10 +129,47 @@ int leader_rows_store(struct leader *leader, struct leader_request *request) MUS
 // Begins the reads that are due.
 void leader_rows_read(struct leader *leader);
 
+// --- leader_steps.c ----------------------------------------------------------------------------
+
+enum { REMOVAL_SPARE_BYTES = 512 }; // covers a removal, apart from its name and its gaps
+
+// The effects that a request with steps will have.
+struct steps_plan {
+    struct event_id next_id;
+    uint32_t events;           // that it appends
+    uint32_t changes;          // namespaces that it trims
+    struct slot_room removals; // the additional room that the slot owes them
+    struct runs_question missing;
+};
+
+// Takes the rows of the steps. After ERR_MEMORY the request must fail.
+int leader_steps_hold(struct leader *leader, struct leader_request *request) MUST_CHECK;
+bool leader_steps_have_row_in(const struct leader_request *request, enum cached_state state);
+void leader_steps_release(struct row_cache *cache, struct leader_request *request);
+
+// Plans a request whose rows are known. Returns false if it first needs `plan->missing`.
+bool leader_steps_plan(const struct leader *leader, struct leader_request *request,
+                       struct steps_plan *plan);
+
+// Applies the plan that was just made, for which the slot has room. ERR_MEMORY changes nothing.
+int leader_steps_apply(struct leader *leader, struct leader_request *request) MUST_CHECK;
+
+// --- leader_removals.c -------------------------------------------------------------------------
+
+// Adds the removals that the slot owes. After an error the cache is ahead of the slot, so neither
+// may be used.
+int leader_removals_add(struct leader *leader) MUST_CHECK;
+
+// Reads the answer to a question. The log must hold every event that this leader has numbered.
+void leader_fetch_begin(struct leader *leader, const struct runs_question *question);
+void leader_fetch_end(struct leader *leader);
+
 // --- leader_round.c ----------------------------------------------------------------------------
 
-// Judges prepared requests and begins a round; `may_propose` must hold. False: no round was needed.
-bool leader_round_begin(struct leader *leader);
+// Judges prepared requests and begins a round; `may_propose` must hold. Returns 0,
+// ROUND_NOT_NEEDED, or an error after which the cache must be emptied.
+enum { ROUND_NOT_NEEDED = 1 };
+int leader_round_begin(struct leader *leader) MUST_CHECK;
 
 // Finishes the judged requests that a majority has confirmed.
 void leader_round_confirm(struct leader *leader);

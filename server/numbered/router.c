@@ -192,6 +192,9 @@ static int take_result(struct router_link *link, const struct peer_judged *judge
         return ERR_INVALID;
     }
     struct numbered_request *request = handed_at(link, token)->request;
+    if (request && !judged->error && judged->results.length != numbered_results_length(request)) {
+        return ERR_INVALID;
+    }
     if (numbered_error_breaks((enum wire_error)judged->error)) {
         link->is_chain_broken = true;
     } else {
@@ -213,6 +216,9 @@ static int take_result(struct router_link *link, const struct peer_judged *judge
     }
     request->verdict = judged->verdict;
     request->head = judged->head;
+    if (request->steps_count > 0) {
+        memcpy(request->results, judged->results.data, judged->results.length);
+    }
     if (list_is_empty(&router->judged)) {
         router->held_at = router->service->now;
     }
@@ -243,6 +249,7 @@ static struct peer_numbered message_of(const struct router_link *link, uint64_t 
         .conditions = request->conditions,
         .events_count = request->events_count,
         .events = request->events,
+        .steps = request->steps,
     };
 }
 
@@ -271,7 +278,7 @@ static uint64_t highest_counter(const struct service *service)
 static bool has_room(const struct router_link *link, const struct numbered_request *request)
 {
     return !link->is_chain_broken && !handed_at(link, link->token_next)->is_used &&
-           jobs_have_room(link->count, link->bytes, request->events.length);
+           jobs_have_room(link->count, link->bytes, request->events.length + request->steps.length);
 }
 
 // Whether earlier requests of its connection are under way in another term or over another link.
@@ -299,7 +306,8 @@ static void hand_over(struct router_link *link, struct numbered_request *request
     struct router *router = link->router;
     uint64_t token = link->token_next++;
     struct handed *handed = handed_at(link, token);
-    *handed = (struct handed){request, (uint32_t)request->events.length, .is_used = true};
+    *handed = (struct handed){request, (uint32_t)(request->events.length + request->steps.length),
+                              .is_used = true};
     if (link->count++ == 0) {
         link->token_chain = token;
     }
@@ -319,7 +327,8 @@ static void hand_over(struct router_link *link, struct numbered_request *request
     }
     struct peer_numbered numbered = message_of(link, token);
     link->token_unsent = link->token_next;
-    if (jobs_submit(link->jobs, &numbered, request->name, request, true)) {
+    const struct produce_draft draft = {.name = request->name, .steps_count = request->steps_count};
+    if (jobs_submit(link->jobs, &numbered, &draft, request, true)) {
         handed_release(link, handed);
         fail_because(router, request, WIRE_BUSY, TEXT_NO_MEMORY);
     }
@@ -521,6 +530,7 @@ static int receive_request(struct router_link *link, const struct peer_numbered 
     const struct produce_input input = {
         .events = numbered->events,
         .count = numbered->events_count,
+        .steps = numbered->steps,
         .data_bytes_max = EVENT_DATA_BYTES_CEILING,
     };
     struct produce_draft draft = {0};
@@ -529,7 +539,7 @@ static int receive_request(struct router_link *link, const struct peer_numbered 
                                reason)) {
         return ERR_INVALID;
     }
-    int err = jobs_submit(link->jobs, numbered, draft.name, NULL, is_member);
+    int err = jobs_submit(link->jobs, numbered, &draft, NULL, is_member);
     if (err == ERR_LIMIT) {
         return reason_set(reason, ERR_INVALID, "too many numbered produces are under way");
     }
@@ -544,7 +554,8 @@ int router_link_receive(struct router_link *link, const struct peer_message *mes
         return receive_request(link, &message->numbered, is_member, reason);
     }
     if (take_result(link, &message->judged)) {
-        return reason_set(reason, ERR_INVALID, "a verdict came for a request that is not open");
+        return reason_set(reason, ERR_INVALID,
+                          "a verdict came for a request that is not open, or has other steps");
     }
     return 0;
 }

@@ -15,7 +15,8 @@ enum {
 
 static size_t row_bytes(const struct cached_row *row)
 {
-    return sizeof *row + row->key.name.length + row->key.producer.length + ROW_OVERHEAD_BYTES;
+    return sizeof *row + row->key.name.length + row->key.producer.length + row->trimming_bytes +
+           ROW_OVERHEAD_BYTES;
 }
 
 static uint64_t hash_of(const struct row_cache *cache, const struct cached_key *key)
@@ -60,6 +61,7 @@ static void discard_row(struct row_cache *cache, struct cached_row *row)
     *place = row->next;
     list_remove(&row->link);
     cache->rows_count--;
+    trimming_free(row->trimming);
     free(row);
 }
 
@@ -113,6 +115,7 @@ void row_cache_clear(struct row_cache *cache)
             struct cached_row *row = cache->buckets[i];
             assert(row->references == 0);
             cache->buckets[i] = row->next;
+            trimming_free(row->trimming);
             free(row);
         }
     }
@@ -233,6 +236,26 @@ void row_cache_pin(struct row_cache *cache, struct cached_row *row, uint64_t cou
     row->pinned_at = counter;
     list_remove(&row->link);
     list_append(&cache->pinned, &row->link);
+}
+
+void row_cache_store_numbers(struct row_cache *cache, struct cached_row *row,
+                             struct event_number first, struct event_id id, uint32_t count)
+{
+    row->last = (struct last_number){.number = first.number + count - 1, .time_ms = first.time_ms};
+    row_cache_pin(cache, row, id.counter + count - 1);
+    if (row->trimming && row->trimming->is_loaded) {
+        trimming_note_events(row->trimming, first, id, count);
+        row_cache_weigh(cache, row);
+    }
+}
+
+void row_cache_weigh(struct row_cache *cache, struct cached_row *row)
+{
+    assert(row->references > 0);
+    size_t *sum = row->pinned_at != 0 ? &cache->pinned_bytes : &cache->held_bytes;
+    *sum -= row->trimming_bytes;
+    row->trimming_bytes = trimming_bytes(row->trimming);
+    *sum += row->trimming_bytes;
 }
 
 void row_cache_unpin(struct row_cache *cache, uint64_t counter)

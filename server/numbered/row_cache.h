@@ -5,6 +5,7 @@
 
 #include "proto/base/list.h"
 #include "server/numbered/judge.h"
+#include "server/numbered/trimming.h"
 
 enum cached_kind {
     CACHED_VERSION,  // the last number of `name`
@@ -39,7 +40,11 @@ struct cached_row {
         struct last_number last;      // CACHED_VERSION
         struct stored_request stored; // the other kinds
     };
-    struct cached_key key; // points into `bytes`
+    // CACHED_VERSION
+    struct trimming *trimming;     // owned; NULL until a step needs it
+    size_t trimming_bytes;         // as counted in the cache's sums
+    struct leader_step *last_step; // only while a request takes its rows
+    struct cached_key key;         // points into `bytes`
     uint8_t bytes[];
 };
 
@@ -71,6 +76,13 @@ struct cached_row *row_cache_take_wanted(struct row_cache *cache);
 
 // The caller has changed a referenced row by events up to `counter`, which never decreases.
 void row_cache_pin(struct row_cache *cache, struct cached_row *row, uint64_t counter);
+
+// Raises the version of a referenced row by new events, and pins it.
+void row_cache_store_numbers(struct row_cache *cache, struct cached_row *row,
+                             struct event_number first, struct event_id id, uint32_t count);
+
+// Counts the memory of a referenced row again, after its `trimming` has changed.
+void row_cache_weigh(struct row_cache *cache, struct cached_row *row);
 
 // The index covers the events up to `counter`.
 void row_cache_unpin(struct row_cache *cache, uint64_t counter);

@@ -51,15 +51,16 @@ static int grow_block(struct slot_builder *slot, size_t needed)
     return 0;
 }
 
-int slot_reserve(struct slot_builder *slot, struct bytes events, uint32_t count)
+int slot_reserve(struct slot_builder *slot, size_t length, uint32_t count)
 {
-    assert(count >= 1 && count <= PRODUCE_EVENTS_MAX && events.length <= NUMBERED_BYTES_MAX);
-    size_t needed = slot->bytes + BYTES_BOUND(events.length, count);
-    if (slot->events > 0 &&
-        (needed > SLOT_BYTES_CLOSE || slot->events + count > PRODUCE_EVENTS_MAX)) {
+    assert(count >= 1 && count <= PRODUCE_EVENTS_MAX && length <= NUMBERED_BYTES_MAX);
+    size_t needed = slot->bytes + BYTES_BOUND(length, count);
+    uint32_t events = slot->events + slot->owed.events;
+    if (events > 0 &&
+        (needed + slot->owed.bytes > SLOT_BYTES_CLOSE || events + count > PRODUCE_EVENTS_MAX)) {
         return SLOT_FULL;
     }
-    int err = buffer_reserve(&slot->body, events.length + BODY_SPARE_BYTES);
+    int err = buffer_reserve(&slot->body, length + BODY_SPARE_BYTES);
     if (err) {
         return err;
     }
@@ -70,6 +71,7 @@ static void close_chunk(struct slot_builder *slot)
 {
     struct block *block = slot->block;
     struct chunk_header header = {
+        .flags = slot->is_system ? CHUNK_HAS_SYSTEM : 0,
         .actor = slot->place.actor,
         .count = slot->body_count,
         .first = slot->place.first + slot->events - slot->body_count,
@@ -103,6 +105,7 @@ static void add_event(struct slot_builder *slot, const struct event *event,
 void slot_add(struct slot_builder *slot, struct bytes events, uint32_t count,
               const struct event_number *number, const struct event_origin *origin)
 {
+    assert(!slot->is_system);
     struct event_number next = number ? *number : (struct event_number){0};
     for (uint32_t i = 1; i <= count; i++) {
         struct event event;
@@ -111,6 +114,28 @@ void slot_add(struct slot_builder *slot, struct bytes events, uint32_t count,
         next.number++;
     }
     assert(events.length == 0);
+}
+
+int slot_add_system(struct slot_builder *slot, struct bytes event)
+{
+    size_t needed = slot->bytes + CHUNK_HEADER_LENGTH + event.length;
+    if ((!slot->block || needed > slot->block->capacity) && grow_block(slot, needed)) {
+        return ERR_MEMORY;
+    }
+    if (buffer_reserve(&slot->body, event.length)) {
+        return ERR_MEMORY;
+    }
+    if (slot->body_count > 0 && (!slot->is_system || slot->body_count == CHUNK_EVENTS_MAX ||
+                                 slot->body.length + event.length > CHUNK_BODY_BYTES_CLOSE)) {
+        close_chunk(slot);
+    }
+    int err = buffer_append(&slot->body, event);
+    assert(err == 0);
+    slot->is_system = true;
+    slot->bytes += event.length + (slot->body_count == 0 ? CHUNK_HEADER_LENGTH : 0);
+    slot->body_count++;
+    slot->events++;
+    return 0;
 }
 
 static void chain_chunks(const struct slot_builder *slot, struct block *block)
@@ -147,7 +172,9 @@ struct block *slot_steal(struct slot_builder *slot)
         buffer_deinit(&slot->body);
     }
     slot->block = NULL;
+    slot->is_system = false;
     slot->events = 0;
+    slot->owed = (struct slot_room){0};
     slot->bytes = 0;
     return block;
 }

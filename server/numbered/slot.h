@@ -15,6 +15,12 @@ struct slot_place {
     uint64_t timestamp_ms;
 };
 
+// Room for events that end a slot.
+struct slot_room {
+    size_t bytes;
+    uint32_t events;
+};
+
 // Zero-initialised is ready for slot_begin.
 struct slot_builder {
     struct slot_place place;
@@ -22,9 +28,11 @@ struct slot_builder {
     struct block *block; // the closed chunks; NULL: no room was reserved yet
     struct buffer body;  // of the open chunk
     uint16_t body_count;
+    bool is_system; // the open chunk
     uint32_t events;
-    size_t bytes;      // an upper bound for the block, with the open chunk
-    size_t last_bytes; // of the previous slot
+    struct slot_room owed; // the caller adds the room that it needs for slot_add_system
+    size_t bytes;          // an upper bound for the block, with the open chunk
+    size_t last_bytes;     // of the previous slot
 };
 
 // Chunks stay plain if `compress_state` is NULL.
@@ -32,14 +40,17 @@ void slot_begin(struct slot_builder *slot, const struct slot_place *place, void 
 
 enum { SLOT_FULL = 1 };
 
-// Makes room for one request within NUMBERED_BYTES_MAX and PRODUCE_EVENTS_MAX. SLOT_FULL: the
+// Makes room for events within NUMBERED_BYTES_MAX and PRODUCE_EVENTS_MAX. SLOT_FULL: the
 // request must wait for the next slot; an empty slot is never full. ERR_MEMORY.
-int slot_reserve(struct slot_builder *slot, struct bytes events, uint32_t count) MUST_CHECK;
+int slot_reserve(struct slot_builder *slot, size_t length, uint32_t count) MUST_CHECK;
 
 // Adds the request that room was just made for. `number` is that of its first event; it and
 // `origin` may be NULL.
 void slot_add(struct slot_builder *slot, struct bytes events, uint32_t count,
               const struct event_number *number, const struct event_origin *origin);
+
+// Adds an encoded event of the system. Only such events may follow it. ERR_MEMORY.
+int slot_add_system(struct slot_builder *slot, struct bytes event) MUST_CHECK;
 
 // The id that the next event gets.
 static inline struct event_id slot_next_id(const struct slot_builder *slot)

@@ -80,20 +80,31 @@ static void submit_barrier(struct session *session, uint64_t id)
     list_append(&session->service->numbered_outbox, &request->queued.link);
 }
 
-static void copy_produce(struct numbered_request *request, const struct request_numbered *from,
-                         struct bytes name)
+static struct bytes copy_view(uint8_t **at, struct bytes view)
 {
-    struct bytes producer = from->conditions.producer;
-    uint8_t *producer_copy = request->data + from->events.length;
-    memcpy(request->data, from->events.data, from->events.length);
-    if (producer.length > 0) {
-        memcpy(producer_copy, producer.data, producer.length);
+    struct bytes copy = bytes_of(*at, view.length);
+    if (view.length > 0) {
+        memcpy(*at, view.data, view.length);
     }
-    request->events = bytes_of(request->data, from->events.length);
+    *at += view.length;
+    return copy;
+}
+
+static void copy_produce(struct numbered_request *request, const struct request_numbered *from,
+                         const struct produce_draft *draft)
+{
+    uint8_t *at = request->data;
+    request->events = copy_view(&at, from->events);
     request->events_count = from->events_count;
-    request->name = bytes_of(request->data + (name.data - from->events.data), name.length);
     request->conditions = from->conditions;
-    request->conditions.producer = bytes_of(producer_copy, producer.length);
+    request->conditions.producer = copy_view(&at, from->conditions.producer);
+    request->steps = copy_view(&at, from->steps);
+    request->steps_count = draft->steps_count;
+    request->results = at;
+    if (draft->steps_count == 0) {
+        request->name =
+            bytes_of(request->data + (draft->name.data - from->events.data), draft->name.length);
+    }
 }
 
 // Answers the request if it returns false. A member with format 1 asks for the upgrade also after
@@ -118,6 +129,7 @@ static void submit_produce(struct session *session, uint64_t id,
     const struct produce_input input = {
         .events = numbered->events,
         .count = numbered->events_count,
+        .steps = numbered->steps,
         .data_bytes_max = session->service->node->data_bytes_max,
         .rights = session->rights,
     };
@@ -130,14 +142,17 @@ static void submit_produce(struct session *session, uint64_t id,
         return;
     }
     struct numbered_request *request =
-        request_new(session, id, numbered->events.length + numbered->conditions.producer.length);
+        request_new(session, id,
+                    numbered->events.length + numbered->conditions.producer.length +
+                        numbered->steps.length + (size_t)draft.steps_count * STEP_RESULT_LENGTH);
     if (!request) {
         produces_break_pipeline(session);
         return;
     }
-    copy_produce(request, numbered, draft.name);
+    copy_produce(request, numbered, &draft);
     request->pipeline = session->is_unpipelined ? NULL : &session->pipeline;
-    request->queued.memory_bytes = numbered->events.length + REQUEST_OVERHEAD_BYTES;
+    request->queued.memory_bytes = numbered->events.length + REQUEST_OVERHEAD_BYTES +
+                                   steps_memory_bytes(numbered->steps, draft.steps_count);
     request->queued.may_wait = true;
     produce_enqueue(&request->queued, &numbered->after, &draft);
 }
@@ -185,13 +200,15 @@ static enum wire_error answer_request(struct numbered_request *request)
     } else if (!request->is_barrier) {
         answer.kind = REPLY_NUMBERED;
         answer.remarks = request->queued.remarks;
-        answer.verdict = malloc(sizeof *answer.verdict);
+        answer.code = (uint32_t)numbered_results_length(request);
+        answer.verdict = malloc(sizeof *answer.verdict + answer.code);
         if (!answer.verdict) {
             session_answer_error(session, answer.id, WIRE_UNKNOWN_OUTCOME,
                                  "out of memory: the events may or may not be stored");
             return WIRE_UNKNOWN_OUTCOME;
         }
         *answer.verdict = request->verdict;
+        memcpy(answer.verdict + 1, request->results, answer.code);
     }
     session_answer(session, &answer);
     return request->error;

@@ -8,6 +8,7 @@
 #include "proto/base/instant.h"
 #include "proto/model/numbered.h"
 #include "proto/model/series_event.h"
+#include "proto/model/step.h"
 #include "server/session/produce_queue.h"
 
 struct node;
@@ -34,11 +35,14 @@ struct numbered_request {
     struct bytes events;
     uint32_t events_count;
     struct produce_conditions conditions;
+    struct bytes steps;
+    uint32_t steps_count;
 
     // Results.
     enum wire_error error; // 0: the verdict holds
     char *text;            // of the error, owned; NULL if memory was short
     struct produce_verdict verdict;
+    uint8_t *results; // of the steps; it points into `data`
 
     // The router's.
     bool is_handed;
@@ -53,6 +57,11 @@ struct numbered_request {
 static inline struct numbered_request *numbered_request_of(struct list_node *link)
 {
     return container_of(link, struct numbered_request, queued.link);
+}
+
+static inline size_t numbered_results_length(const struct numbered_request *request)
+{
+    return (size_t)request->steps_count * STEP_RESULT_LENGTH;
 }
 
 static inline struct numbered_request *numbered_request_ref(struct numbered_request *request)

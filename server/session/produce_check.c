@@ -8,6 +8,7 @@
 #include "proto/model/event.h"
 #include "proto/model/namespace.h"
 #include "proto/model/rights.h"
+#include "proto/model/step.h"
 #include "proto/model/ttl.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -188,6 +189,100 @@ static enum wire_error check_numbered_events(const struct produce_input *input,
     return 0;
 }
 
+// Takes the events of an appending step off `rest`, whose events are valid.
+static enum wire_error check_step_events(const struct step *step, struct bytes *rest,
+                                         struct reason *reason)
+{
+    for (uint64_t i = 0; i < step->count; i++) {
+        struct event event = {0};
+        if (rest->length > 0) {
+            event_next_trusted(rest, &event);
+        }
+        if (!bytes_equal(event.name, step->name)) {
+            reason_set(reason, 0, "an event is missing or has another namespace");
+            return WIRE_INVALID_ARGUMENT;
+        }
+        if (event.attributes.length > 0 && event_check_room(&event, reason)) {
+            return WIRE_TOO_LARGE;
+        }
+    }
+    if (step->count == 0) {
+        reason_set(reason, 0, "an append needs at least one event");
+        return WIRE_INVALID_ARGUMENT;
+    }
+    return 0;
+}
+
+static enum wire_error check_step_name(const struct step *step, const struct rights *rights,
+                                       struct reason *reason)
+{
+    if (namespace_validate(step->name, reason)) {
+        return WIRE_INVALID_NAMESPACE;
+    }
+    if (namespace_is_system(step->name)) {
+        reason_set(reason, 0, "the namespaces of the system cannot be changed");
+        return WIRE_INVALID_NAMESPACE;
+    }
+    if (step->kind != STEP_APPEND && rights && !rights_cover_name(&rights->trim, step->name)) {
+        reason_set(reason, 0, "this token has no right to trim %.*s: ask an administrator for it",
+                   shown_length(step->name), (const char *)step->name.data);
+        return WIRE_DENIED;
+    }
+    return 0;
+}
+
+static enum wire_error check_steps(const struct produce_input *input, uint32_t *count_out,
+                                   struct reason *reason)
+{
+    struct bytes events = input->events;
+    uint32_t count = 0;
+    uint32_t deletes = 0;
+    for (struct bytes rest = input->steps; rest.length > 0; count++) {
+        struct step step;
+        struct reason why = {"it is malformed"};
+        enum wire_error error = step_next(&rest, &step)
+                                    ? WIRE_INVALID_ARGUMENT
+                                    : check_step_name(&step, input->rights, &why);
+        if (!error && step.kind == STEP_APPEND) {
+            error = check_step_events(&step, &events, &why);
+        }
+        if (error) {
+            reason_set(reason, 0, "nothing was stored: step %u: %s", count + 1, why.text);
+            return error;
+        }
+        deletes += step.kind == STEP_DELETE;
+    }
+    if (count > STEPS_MAX) {
+        reason_set(reason, 0, "nothing was stored: a request has at most %d steps; split it",
+                   STEPS_MAX);
+        return WIRE_TOO_LARGE;
+    }
+    if (events.length > 0 || (deletes > 0 && deletes < count)) {
+        reason_set(reason, 0, "nothing was stored: %s",
+                   events.length > 0 ? "no step appends the last events"
+                                     : "deletes cannot share a request with other steps");
+        return WIRE_INVALID_ARGUMENT;
+    }
+    *count_out = count;
+    return 0;
+}
+
+static enum wire_error check_with_steps(struct service *service, const struct produce_input *input,
+                                        const struct produce_conditions *conditions,
+                                        struct produce_draft *draft_out, struct reason *reason)
+{
+    if (conditions->expect != EXPECT_ANY || conditions->producer_kind != PRODUCER_NONE ||
+        conditions->producer.length > 0) {
+        reason_set(reason, 0,
+                   "a request with steps expects any version, and has no key or producer");
+        return WIRE_INVALID_ARGUMENT;
+    }
+    *draft_out = (struct produce_draft){0};
+    bool has_events = input->count > 0 || input->events.length > 0;
+    enum wire_error error = has_events ? produce_check(service, input, draft_out, reason) : 0;
+    return error ? error : check_steps(input, &draft_out->steps_count, reason);
+}
+
 enum wire_error produce_check_numbered(struct service *service, const struct produce_input *input,
                                        const struct produce_conditions *conditions,
                                        struct produce_draft *draft_out, struct reason *reason)
@@ -195,13 +290,17 @@ enum wire_error produce_check_numbered(struct service *service, const struct pro
     if (produce_conditions_check(conditions, reason)) {
         return WIRE_INVALID_ARGUMENT;
     }
-    if (input->count > PRODUCE_EVENTS_MAX || input->events.length > NUMBERED_BYTES_MAX) {
+    size_t length = input->events.length + input->steps.length;
+    if (input->count > PRODUCE_EVENTS_MAX || length > NUMBERED_BYTES_MAX) {
         reason_set(reason, 0,
                    "%u events of %zu bytes are too much for a produce with an expected version, a "
                    "key or a producer: send at most %u events and %llu bytes at once",
-                   input->count, input->events.length, PRODUCE_EVENTS_MAX,
+                   input->count, length, PRODUCE_EVENTS_MAX,
                    (unsigned long long)NUMBERED_BYTES_MAX);
         return WIRE_TOO_LARGE;
+    }
+    if (input->steps.length > 0) {
+        return check_with_steps(service, input, conditions, draft_out, reason);
     }
     enum wire_error error = produce_check(service, input, draft_out, reason);
     if (error) {

@@ -10,16 +10,18 @@ struct service;
 
 // The findings of a validation.
 struct produce_draft {
-    uint32_t runs_count; // in service->runs
-    bool has_parents;    // some that are not here; in service->parents
-    bool has_orphans;    // parents that cannot be awaited
-    bool has_ttl;        // some events have a time to live
-    struct bytes name;   // of a numbered produce: the namespace of its events
+    uint32_t runs_count;  // in service->runs
+    bool has_parents;     // some that are not here; in service->parents
+    bool has_orphans;     // parents that cannot be awaited
+    bool has_ttl;         // some events have a time to live
+    struct bytes name;    // of a numbered produce: the namespace of its events
+    uint32_t steps_count; // if it is not 0, `name` is empty
 };
 
 struct produce_input {
     struct bytes events;
     uint32_t count;
+    struct bytes steps; // of a numbered produce
     uint64_t data_bytes_max;
     const struct rights *rights; // NULL: all
 };

@@ -366,7 +366,8 @@ bool produce_must_wait(struct session *session, const struct request *request)
 {
     struct bytes events =
         request->kind == REQUEST_NUMBERED ? request->numbered.events : request->produce.events;
-    size_t length = events.length;
+    size_t length =
+        events.length + (request->kind == REQUEST_NUMBERED ? request->numbered.steps.length : 0);
     if (session->append_bytes > 0 && session->append_bytes + length > SESSION_APPEND_BYTES_MAX) {
         return true;
     }

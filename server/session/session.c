@@ -110,6 +110,9 @@ static size_t answer_bytes(const struct answer *answer)
     if (answer->kind == REPLY_EVENTS || answer->kind == REPLY_STRAND) {
         return answer->block ? answer->block->length : 0;
     }
+    if (answer->kind == REPLY_NUMBERED) {
+        return answer->code;
+    }
     if (answer->kind == REPLY_TAKEN) {
         return answer->letter->length;
     }

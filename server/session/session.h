@@ -38,7 +38,7 @@ struct answer {
         struct block *block;             // EVENTS, STRAND
         struct buffer rows;              // NAMESPACES
         struct reply_version *version;   // VERSION
-        struct produce_verdict *verdict; // NUMBERED
+        struct produce_verdict *verdict; // NUMBERED; `code` bytes of results follow it
         struct letter *letter;           // ACKED, SUBSCRIPTIONS, CLUSTER
     };
 };

@@ -44,8 +44,11 @@ static void fill_head(struct session *session, struct session_item *item)
         head->produced.remarks = answer->remarks;
         return;
     case REPLY_NUMBERED:
-        head->numbered =
-            (struct reply_numbered){.verdict = *answer->verdict, .remarks = answer->remarks};
+        head->numbered = (struct reply_numbered){
+            .verdict = *answer->verdict,
+            .remarks = answer->remarks,
+            .results = bytes_of(answer->verdict + 1, answer->code),
+        };
         return;
     case REPLY_EVENTS:
     case REPLY_STRAND:

@@ -27,7 +27,9 @@ int version_lookup_prepare(struct version_lookup *lookup, struct read *read,
         return ERR_MEMORY;
     }
     read->lookups = lookup->rows;
-    add_row(lookup, read, (struct row_lookup){.kind = ROW_VERSION});
+    struct trimmed *trimmed = request->tells_length ? &lookup->trimmed : NULL;
+    add_row(lookup, read,
+            (struct row_lookup){ROW_VERSION, .trimmed = trimmed, .counts_removals = true});
     if (request->producer.length > 0) {
         const struct row_lookup producer = {
             .kind = ROW_PRODUCER,
@@ -55,6 +57,7 @@ void version_lookup_deinit(struct version_lookup *lookup)
 {
     buffer_deinit(&lookup->name);
     buffer_deinit(&lookup->producer);
+    trimmed_deinit(&lookup->trimmed);
 }
 
 // A producer learns the version from a conflict anyway, and needs its own epoch.
@@ -63,6 +66,17 @@ bool version_lookup_is_allowed(const struct version_lookup *lookup, const struct
     struct bytes name = buffer_bytes(&lookup->name);
     return !session->rights || rights_cover_name(&session->rights->consume, name) ||
            (!lookup->range && rights_cover_name(&session->rights->produce, name));
+}
+
+// The newest removal may be ahead of the rows, and then it tells the version that fits the length.
+static void fill_length(const struct trimmed *trimmed, struct reply_version *answer)
+{
+    answer->version = trimmed->version;
+    answer->length = trimmed_count_kept(trimmed, trimmed->floor, trimmed->version);
+    answer->first = answer->length > 0 ? trimmed->floor + 1 : 0;
+    answer->time_ms = trimmed->time_ms;
+    answer->deleted_number = trimmed->deleted_number;
+    answer->deleted_time_ms = trimmed->deleted_time_ms;
 }
 
 void version_lookup_answer(const struct version_lookup *lookup, struct reply_version *answer_out)
@@ -82,6 +96,9 @@ void version_lookup_answer(const struct version_lookup *lookup, struct reply_ver
     if (range) {
         answer.from_number = range[0].is_found ? range[0].row.number : answer.version + 1;
         answer.until_number = range[1].is_found ? range[1].row.number : answer.version + 1;
+    }
+    if (last->trimmed) {
+        fill_length(last->trimmed, &answer);
     }
     *answer_out = answer;
 }

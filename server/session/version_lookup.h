@@ -14,6 +14,7 @@ struct version_lookup {
     struct buffer producer;
     struct row_lookup rows[4];      // of the namespace, the producer and the range
     const struct row_lookup *range; // two of `rows`, or NULL
+    struct trimmed trimmed;         // if the request asks for the length
 };
 
 // Initialises `read` for the request. `lookup` must stay until the read is back. ERR_INVALID,

@@ -47,6 +47,9 @@ void row_reader_close(struct row_reader *reader);
 
 // Sets the results of the lookup. ERR_MEMORY; ERR_IO, ERR_CORRUPT: the index is damaged.
 int row_reader_find(struct row_reader *reader, struct row_lookup *lookup) MUST_CHECK;
+// Appends the runs after `runs->last` and raises it, up to NUMBER_RUNS_MAX runs. The same errors.
+int row_reader_runs(struct row_reader *reader, struct bytes name,
+                    struct number_runs *runs) MUST_CHECK;
 // The last number of the namespace, or 0. The same errors.
 int row_reader_version(struct row_reader *reader, struct bytes name,
                        uint64_t *version_out) MUST_CHECK;

@@ -20,7 +20,7 @@ static int add_request(struct slot_builder *slot, uint32_t count, size_t data_le
     struct event_number number = {.number = slot->events + 1};
     struct event_origin origin = {
         .kind = PRODUCER_NAMED, .producer = bytes_of(zeros, PRODUCER_BYTES_MAX), .count = count};
-    int result = slot_reserve(slot, buffer_bytes(&events), count);
+    int result = slot_reserve(slot, events.length, count);
     if (result == 0) {
         slot_add(slot, buffer_bytes(&events), count, &number, &origin);
     }

@@ -1,0 +1,140 @@
+// The trimmed numbers of a namespace come from the newest of the leader's removals, pending or
+// settled. The index has no part in them, so they need no stubs and survive its rebuilding.
+
+#include "storage/read_trimmed.h"
+
+#include "storage/gone_records.h"
+#include "storage/store_state.h"
+
+enum { ATTEMPTS_MAX = 4 };
+
+struct removal_search {
+    struct row_lookup *lookup;
+    struct version_vector *removed; // NULL if other removals do not matter
+    uint64_t newest;                // the counter of the removal that `trimmed` is from
+};
+
+static int note_removal(void *context, const struct pending_removal *found)
+{
+    struct removal_search *search = context;
+    const struct removal *removal = &found->removal;
+    if (removal->trimmed.length == 0) {
+        bool takes_prefix = search->removed && removal->due_ms == 0 &&
+                            removal_matches_name(removal, found->glob, search->lookup->name);
+        return takes_prefix ? version_vector_merge(search->removed, &removal->position.vector) : 0;
+    }
+    if (found->id.counter <= search->newest) {
+        return 0;
+    }
+    search->newest = found->id.counter;
+    int err = trimmed_decode(removal->trimmed, search->lookup->trimmed);
+    return err == ERR_INVALID ? ERR_CORRUPT : err;
+}
+
+// A removal is written as settled before it stops being pending, so this order misses none.
+static int visit_removals(struct store *store, struct filter_entry names,
+                          struct removal_search *search)
+{
+    int err = gone_each_pending(&store->gone, names.text, note_removal, search);
+    return err ? err : gone_each_settled(store->log, &names, names.is_exact, note_removal, search);
+}
+
+// The sweep may drop the only settled removal for a successor that arrived during the visit.
+static int find_removals(struct store *store, struct removal_search *search)
+{
+    const struct filter_entry name = {.text = search->lookup->name, .is_exact = true};
+    uint64_t serial = 0;
+    for (int attempt = 0; attempt < ATTEMPTS_MAX && search->newest == 0; attempt++) {
+        uint64_t before = serial;
+        serial = gone_serial(&store->gone);
+        int err = serial != before ? visit_removals(store, name, search) : 0;
+        if (err) {
+            return err;
+        }
+    }
+    return search->removed && serial != 0 ? visit_removals(store, (struct filter_entry){0}, search)
+                                          : 0;
+}
+
+int lookup_read_trimmed(struct store *store, struct row_lookup *lookup,
+                        struct version_vector *removed, struct reason *reason)
+{
+    struct removal_search search = {lookup, lookup->counts_removals ? removed : NULL};
+    struct trimmed *trimmed = lookup->trimmed;
+    trimmed_deinit(trimmed);
+    int err = lookup->is_found ? find_removals(store, &search) : 0;
+    if (err) {
+        return reason_set(reason, err, "cannot read the removals of the namespace: %s",
+                          err_text(err));
+    }
+    if (lookup->row.number > trimmed->version) {
+        trimmed->version = lookup->row.number;
+        trimmed->time_ms = lookup->row.time_ms;
+    }
+    return 0;
+}
+
+// --- Rows --------------------------------------------------------------------------------------
+
+// Finds the first number above the floor whose event lies outside `removed`, or the version + 1.
+static int find_first_kept(struct row_reader *reader, const struct row_lookup *version,
+                           const struct version_vector *removed, uint64_t *number_out)
+{
+    uint64_t low = version->trimmed->floor + 1;
+    uint64_t end = version->row.number + 1;
+    struct row_lookup probe = {.kind = ROW_NUMBER, .name = version->name, .number = low};
+    *number_out = end;
+    for (; low < end; probe.number = low + (end - low) / 2) { // the first probe usually ends it
+        int err = row_reader_find(reader, &probe);
+        if (err) {
+            return err;
+        }
+        if (probe.is_found && version_vector_covers(removed, probe.row.id)) {
+            low = probe.row.number + 1;
+            continue;
+        }
+        *number_out = probe.is_found ? probe.row.number : *number_out;
+        end = probe.number;
+    }
+    return 0;
+}
+
+int lookup_pass_removed(struct row_reader *reader, struct row_lookup *lookup,
+                        const struct version_vector *removed)
+{
+    struct trimmed *trimmed = lookup->trimmed;
+    uint64_t first;
+    if (removed->count == 0) {
+        return 0;
+    }
+    int err = find_first_kept(reader, lookup, removed, &first);
+    if (err) {
+        return err;
+    }
+    uint64_t count = trimmed_count_kept(trimmed, trimmed->floor, first - 1);
+    if (count > 0) {
+        trimmed_raise_floor(trimmed, trimmed_skip_kept(trimmed, trimmed->floor, count), 0);
+    }
+    return 0;
+}
+
+int lookup_read_runs(struct row_reader *reader, struct row_lookup *lookup)
+{
+    struct number_runs *runs = lookup->runs;
+    uint64_t floor = lookup->trimmed ? lookup->trimmed->floor : 0;
+    uint64_t from = lookup->number > floor ? lookup->number : floor + 1;
+    if (runs->has_bound) {
+        struct row_lookup first = {
+            .kind = ROW_FROM_TIME, .name = lookup->name, .from = runs->bound};
+        int err = row_reader_find(reader, &first);
+        if (err) {
+            return err;
+        }
+        uint64_t number = first.is_found ? first.row.number : lookup->row.number + 1;
+        from = number > from ? number - 1 : from;
+    }
+    buffer_clear(&runs->rows);
+    runs->first = from;
+    runs->last = from - 1;
+    return from <= lookup->row.number ? row_reader_runs(reader, lookup->name, runs) : 0;
+}
