@@ -88,6 +88,7 @@ integration_tests = {
   'tls': 120,
   'tls_client': 120,
   'torture': 300,
+  'trimming': 120,
   'ttl': 120,
   'unused_node': 120,
   'upgrade': 120,

@@ -1,0 +1,255 @@
+#!/usr/bin/env python3
+"""Numbered requests with steps: trims, deletes, and appends to several namespaces in one slot."""
+
+import os
+import random
+import shutil
+import struct
+
+import wire
+from cluster import Cluster
+from weir_test import Server, expect, expect_equal, main, test, test_seed, wait_until
+
+APPEND, TRIM_LENGTH, TRIM_BEFORE, DELETE = range(4)
+NEEDS_EVENTS, APPROXIMATE = 1, 2
+DONE, SKIPPED, PLAIN_ONLY, TOO_MANY_GAPS = range(4)
+R_NUMBERED, R_BARRIER = 79, 86
+ANY = [1]
+GAPS_MAX = 4096
+
+
+def step(kind, name, count=0, number=0, time=0, flags=0):
+    return kind, name, count, number, time, flags
+
+
+def encode(kind, name, count, number, time, flags):
+    return struct.pack(">BBHQQQ", kind, flags, len(name), count, number, time) + name.encode()
+
+
+def send(connection, steps):
+    events = [wire.event(s[1], b"x") for s in steps if s[0] == APPEND for _ in range(s[2])]
+    encoded = b"".join(encode(*s) for s in steps)
+    return connection.send(wire.NUMBERED, None, ANY, None, len(events), b"".join(events), encoded)
+
+
+def results_of(reply):
+    expect(reply[0] == R_NUMBERED, "not a verdict", reply)
+    return list(struct.iter_unpack(">BQQ", reply[11]))
+
+
+def run(node, *steps):
+    with wire.Connection(node) as connection:
+        send(connection, steps)
+        return results_of(connection.receive(30))
+
+
+def numbers(node, name):
+    return [event.get("number") for event in node.events("-n", name)]
+
+
+def removals(node):
+    return node.events("-n", "/$weir/removals")
+
+
+class Model:
+    """One namespace: the (time, number) of each event that remains, and of all that were stored."""
+
+    def __init__(self):
+        self.kept, self.stored = [], []
+
+    def apply(self, request, result):
+        kind, _, count, number, time, flags = request
+        if kind == APPEND and flags and not self.kept:
+            return SKIPPED, 0, 0
+        if kind == APPEND:
+            first = len(self.stored) + 1
+            new = [(result[2], first + i) for i in range(count)]
+            self.kept += new
+            self.stored += new
+            return DONE, first, result[2]
+        if kind == DELETE:
+            before = len(self.kept)
+            self.kept = [entry for entry in self.kept if entry != (time, number)]
+            return DONE, before - len(self.kept), 0
+        excess = max(0, len(self.kept) - number)
+        if kind == TRIM_BEFORE:
+            excess = sum(entry < (time, number) for entry in self.kept)
+        if flags and excess < min(100, len(self.kept)):
+            excess = 0
+        excess = min(excess, count or excess)
+        del self.kept[:excess]
+        return DONE, excess, 0
+
+
+def some_id(rng, model):
+    pool = model.kept if model.kept and rng.random() < 0.8 else model.stored or [(1, 1)]
+    time, number = rng.choice(pool[: rng.choice([5, len(pool)])])
+    return rng.choice([(time, number)] * 5 + [(time, 0), (time + 1, number), (time, number + 1)])
+
+
+def some_step(rng, name, model):
+    kind = rng.random()
+    if kind < 0.8:
+        count = rng.choice([1, 1, 1, 1, 3, 70])
+        return step(APPEND, name, count, flags=NEEDS_EVENTS * (rng.random() < 0.1))
+    options = {"count": rng.choice([0, 0, 7]), "flags": rng.choice([0, APPROXIMATE])}
+    if kind < 0.95:
+        keep = max(0, len(model.kept) - rng.choice([0, 1, 20]))
+        return step(TRIM_LENGTH, name, number=rng.choice([keep] * 30 + [0, 2]), **options)
+    time, number = some_id(rng, model) if rng.random() < 0.95 else (1 << 60, 0)
+    return step(TRIM_BEFORE, name, number=number, time=time, **options)
+
+
+def some_request(rng, models):
+    names = rng.choices(list(models), k=rng.choice([1, 2, 9, 120]))
+    if rng.random() < 0.7:
+        return [some_step(rng, name, models[name]) for name in names]
+    ids = [some_id(rng, models[name]) for name in names]
+    return [step(DELETE, name, number=id[1], time=id[0]) for name, id in zip(names, ids)]
+
+
+def run_at_random(rng, node, models, rounds):
+    """Sends pipelines of requests, and compares every result with the models."""
+    with wire.Connection(node) as connection:
+        for _ in range(rounds):
+            requests = [some_request(rng, models) for _ in range(rng.choice([1, 6]))]
+            ids = [send(connection, request) for request in requests]
+            replies = {reply[1]: reply for reply in (connection.receive(30) for _ in ids)}
+            for id, request in zip(ids, requests):
+                results = results_of(replies[id])
+                expect_equal(len(results), len(request), "number of results")
+                for one, result in zip(request, results):
+                    expect_equal(result, models[one[1]].apply(one, result), f"result of {one}")
+
+
+def expect_models(node, models):
+    def passes_barrier():
+        with wire.Connection(node) as connection:
+            return connection.ask(wire.BARRIER)[0] == R_BARRIER
+
+    wait_until(passes_barrier, "a barrier is answered", 30)
+    for name, model in models.items():
+        expect_equal(numbers(node, name), [number for _, number in model.kept], f"events of {name}")
+
+
+@test
+def random_steps_agree_with_a_model_across_restarts_and_a_new_index(folder):
+    rng = random.Random(test_seed(1))
+    models = {name: Model() for name in ("/a", "/b")}
+    server = Server(folder)
+    for life in range(4):
+        run_at_random(rng, server, models, 25)
+        expect_models(server, models)
+        server.kill()
+        if life % 2 == 1:
+            shutil.rmtree(os.path.join(server.data, "index"))
+        server.start()
+    expect_models(server, models)
+
+
+@test
+def random_steps_agree_with_a_model_through_every_node_and_a_new_leader(folder):
+    rng = random.Random(test_seed(2))
+    models = {name: Model() for name in ("/a", "/b")}
+    with Cluster(folder, 3) as cluster:
+        nodes = cluster.running()
+        expect_models(nodes[0], models)
+        wait_until(lambda: len(nodes[0].cluster_status()["voters"]) == 3, "three voters", 30)
+        for node in nodes:
+            run_at_random(rng, node, models, 8)
+            expect_models(node, models)
+        actor = nodes[0].cluster_status()["leader"]
+        (leader,) = [node for node in nodes if node.cluster_status()["node"]["actor"] == actor]
+        leader.kill()
+        for node in cluster.running():
+            expect_models(node, models)
+            run_at_random(rng, node, models, 8)
+        leader.start()
+        for node in nodes:
+            expect_models(node, models)
+
+
+@test
+def trims_find_events_that_lie_many_runs_apart(folder):
+    server = Server(folder)
+    stored = run(server, *[step(APPEND, name, 1) for _ in range(2000) for name in ("/a", "/b")])
+    time = stored[0][2]
+    deletes = [step(DELETE, "/a", number=number, time=time) for number in (1900, 3, 1000, 3)]
+    expect_equal([r[1] for r in run(server, *deletes)], [1, 1, 1, 0], "deleted")
+    trims = [step(TRIM_BEFORE, "/a", number=number, time=time) for number in (1200, 600, 1700)]
+    expect_equal([r[1] for r in run(server, *trims)], [1197, 0, 500], "trimmed")
+    expect_equal(run(server, step(TRIM_LENGTH, "/b", number=1))[0][1], 1999, "trimmed")
+    expect_equal(numbers(server, "/a"), [n for n in range(1700, 2001) if n != 1900], "events")
+    expect_equal(numbers(server, "/b"), [2000], "events")
+
+
+@test
+def deleting_around_a_stuck_event_leaves_one_removal(folder):
+    server = Server(folder)
+    run(server, step(APPEND, "/a", 1))
+    for _ in range(50):
+        ((_, first, time),) = run(server, step(APPEND, "/a", 3))
+        for number in (first + 2, first, first + 1):
+            expect_equal(run(server, step(DELETE, "/a", number=number, time=time))[0][1], 1)
+    expect_equal(numbers(server, "/a"), [1], "events")
+    wait_until(lambda: len(removals(server)) == 1, "the sweep drops superseded removals", 30)
+
+
+@test
+def a_delete_is_refused_if_it_needs_too_many_gaps(folder):
+    server = Server(folder)
+    ((_, _, time),) = run(server, step(APPEND, "/a", 2 * GAPS_MAX + 3))
+    order = [*range(2, 2 * GAPS_MAX + 3, 2), 3, 2 * GAPS_MAX + 2]
+    results = run(server, *[step(DELETE, "/a", number=number, time=time) for number in order])
+    expected = [(DONE, 1, 0)] * GAPS_MAX + [(TOO_MANY_GAPS, 0, 0)] + [(DONE, 1, 0)] * 2
+    expect_equal(results, expected, "results")
+    server.restart()
+    expect_equal(run(server, step(TRIM_LENGTH, "/a"))[0][1], GAPS_MAX + 1, "trimmed")
+
+
+@test
+def steps_leave_events_without_numbers_alone(folder):
+    server = Server(folder)
+    server.produce("/plain", "x")
+    run(server, step(APPEND, "/a", 1))
+    server.produce("/a", "plain")
+    server.produce("/a", "keyed", options=("--key", "k"))
+    steps = [step(APPEND, "/plain", 1), step(TRIM_LENGTH, "/plain")]
+    results = run(server, *steps, step(APPEND, "/a", 1), step(TRIM_LENGTH, "/a"))
+    expect_equal([r[:2] for r in results], [(PLAIN_ONLY, 0)] * 2 + [(DONE, 2)] * 2, "results")
+    expect_equal([event["data"] for event in server.events("-n", "/a")], ["plain", "keyed"])
+    expect_equal(numbers(server, "/plain"), [None], "events")
+    server.weir("rm", "--namespace", "/a", "--yes", "--now")
+    server.restart()
+    expect_equal(server.events("-n", "/a"), [], "events")
+    results = run(server, step(TRIM_LENGTH, "/a"), step(APPEND, "/a", 1))
+    expect_equal([r[1] for r in results], [0, 3], "results")
+
+
+@test
+def malformed_steps_are_refused_and_store_nothing(folder):
+    server = Server(folder)
+    event = wire.event("/a", b"x")
+    append, trim = encode(*step(APPEND, "/a", 1)), encode(*step(TRIM_LENGTH, "/a"))
+    cases = [
+        (wire.INVALID_ARGUMENT, ANY, 1, append[:-1]),
+        (wire.INVALID_ARGUMENT, ANY, 0, b"\x09" + trim[1:]),
+        (wire.INVALID_ARGUMENT, ANY, 0, append),
+        (wire.INVALID_ARGUMENT, ANY, 2, append),
+        (wire.INVALID_ARGUMENT, ANY, 0, encode(*step(APPEND, "/a", 0))),
+        (wire.INVALID_ARGUMENT, ANY, 1, encode(*step(APPEND, "/b", 1))),
+        (wire.INVALID_ARGUMENT, ANY, 0, trim + encode(*step(DELETE, "/a"))),
+        (wire.INVALID_ARGUMENT, [3, 0], 1, append),
+        (wire.INVALID_NAMESPACE, ANY, 0, encode(*step(TRIM_LENGTH, ""))),
+        (wire.INVALID_NAMESPACE, ANY, 0, encode(*step(TRIM_LENGTH, "/$weir/terms"))),
+        (wire.TOO_LARGE, ANY, 0, trim * 16385),
+    ]
+    with wire.Connection(server) as connection:
+        for code, expected, count, steps in cases:
+            reply = connection.ask(wire.NUMBERED, None, expected, None, count, event * count, steps)
+            connection.expect_error(reply, code)
+    expect_equal(server.events(), [], "events")
+
+
+if __name__ == "__main__":
+    main()
