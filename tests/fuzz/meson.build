@@ -1,3 +1,5 @@
+fuzz_node = declare_dependency(sources: files('fuzz_node.c'), dependencies: [frontend, storage])
+
 # The target 'noun' is fuzz_<noun>.c with the seeds in corpus/<noun>, and the libraries it links.
 # With -Dfuzzers=true (clang) each is a libFuzzer program, run for a moment as a test and for hours
 # by hand; without, fuzz_main.c runs the seeds through it.
@@ -10,13 +12,14 @@ fuzz_targets = {
   'event_json': [text],
   'frame': [wire],
   'glob': [model],
-  'http': [frontend, storage],
+  'http': [fuzz_node],
   'member_event': [model],
   'msgpack': [client_core],
   'peer': [wire],
   'posting': [storage],
   'reply': [wire],
   'request': [wire],
+  'resp': [fuzz_node],
   'slice': [model],
   'subscription_event': [model],
   'version_vector': [model],

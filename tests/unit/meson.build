@@ -134,7 +134,13 @@ unit_tests += {
 unit_tests += {
   'server/frontend/resp': {
     'dependencies': [frontend, node, storage, wire, text, model, base],
-    'names': ['fields'],
+    'names': ['fields', 'parser'],
+  },
+  'server/frontend/resp/served': {
+    'folder': 'server/frontend/resp',
+    'dependencies': [frontend, node, storage, replication, wire, text, model, base],
+    'names': ['connection'],
+    'sources': files('server/cluster_fixture.c', 'server/frontend/resp/resp_fixture.c'),
   },
 }
 
