@@ -235,8 +235,11 @@ frontend_sources = files(
   'frontend/resp/key_state.c',
   'frontend/resp/info.c',
   'frontend/resp/parser.c',
+  'frontend/resp/range_reader.c',
   'frontend/resp/read_options.c',
   'frontend/resp/reply.c',
+  'frontend/resp/xrange.c',
+  'frontend/resp/xread.c',
 )
 http_parser = dependency('libllhttp', required: false)
 if http_parser.found()

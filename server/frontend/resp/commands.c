@@ -27,6 +27,10 @@ static const struct resp_command COMMANDS[] = {
     // Writing to streams
 
     // Reading streams and keys
+    {"xread", -4, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XREAD},
+    {"xrange", -4, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XRANGE},
+    {"xrevrange", -4, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XREVRANGE},
+    {"xlen", 2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XLEN},
 
     // Consumer groups
 

@@ -13,6 +13,14 @@ extern const struct resp_handler RESP_SELECT;
 extern const struct resp_handler RESP_ECHO;
 extern const struct resp_handler RESP_PING;
 
+// xrange.c
+extern const struct resp_handler RESP_XRANGE;
+extern const struct resp_handler RESP_XREVRANGE;
+extern const struct resp_handler RESP_XLEN;
+
+// xread.c
+extern const struct resp_handler RESP_XREAD;
+
 // info.c
 extern const struct resp_handler RESP_INFO;
 extern const struct resp_handler RESP_COMMAND;

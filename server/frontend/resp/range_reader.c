@@ -1,0 +1,112 @@
+#include "server/frontend/resp/range_reader.h"
+
+#include "server/frontend/resp/entry.h"
+#include "server/frontend/resp/key_state.h"
+
+// The service reads all of a backward page, even if only its newest events fit into the answer.
+enum { BACKWARD_PAGE_EVENTS = 1024 };
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+int range_reader_submit(struct range_reader *reader, struct resp_call *call)
+{
+    const struct range_query *query = &reader->query;
+    if (!reader->has_state) {
+        return key_state_submit(call, 0, query->key, query->start, query->end);
+    }
+    uint64_t wanted = smaller(query->count - reader->count, reader->last - reader->first + 1);
+    uint64_t page_max = query->is_reverse ? BACKWARD_PAGE_EVENTS : LAST_EVENTS_MAX;
+    struct request request = {
+        .kind = REQUEST_PAGE,
+        .page = {.name = query->key,
+                 .first = query->is_reverse ? 0 : reader->first,
+                 .last = reader->last,
+                 .events_max = (uint32_t)smaller(wanted, page_max)},
+    };
+    return resp_submit(call, 0, &request);
+}
+
+static bool is_complete(const struct range_reader *reader, const struct resp_reply *reply)
+{
+    const struct range_query *query = &reader->query;
+    return reader->first > reader->last || reader->count == query->count || reply->failure != 0 ||
+           (query->bytes_max > 0 && reader->bytes >= query->bytes_max);
+}
+
+static void write_entry(struct range_reader *reader, struct resp_reply *reply,
+                        const struct entry *entry)
+{
+    size_t before = reply->buffer.length;
+    entry_write(reply, entry);
+    reader->bytes += reply->buffer.length - before;
+    if (reader->count++ == 0) {
+        reader->first_id = entry->id;
+    }
+}
+
+static void write_forward(struct range_reader *reader, struct resp_reply *reply,
+                          struct entry_walk walk)
+{
+    struct entry entry;
+    while (!is_complete(reader, reply) && entry_next(&walk, &entry)) {
+        write_entry(reader, reply, &entry);
+        reader->first = entry.id.number + 1;
+    }
+}
+
+// A page whose numbers are all removed has older events instead, which may lie before the range.
+static int write_backward(struct range_reader *reader, struct resp_reply *reply,
+                          struct entry_walk walk)
+{
+    struct buffer entries = {0};
+    struct entry entry;
+    int err = 0;
+    while (err == 0 && entry_next(&walk, &entry)) {
+        err = buffer_append(&entries, bytes_of(&entry, sizeof entry));
+    }
+    while (err == 0 && entries.length > 0 && !is_complete(reader, reply)) {
+        entries.length -= sizeof entry;
+        memcpy(&entry, entries.data + entries.length, sizeof entry);
+        if (entry.id.number >= reader->first) {
+            write_entry(reader, reply, &entry);
+        }
+        reader->last = entry.id.number - 1;
+    }
+    buffer_deinit(&entries);
+    return err;
+}
+
+static void set_state(struct range_reader *reader, const struct reply_version *state)
+{
+    reader->has_state = true;
+    reader->state = *state;
+    reader->first = state->from_number > state->first ? state->from_number : state->first;
+    reader->last = state->length > 0 ? state->until_number - 1 : 0;
+}
+
+int range_reader_take(struct range_reader *reader, struct resp_call *call,
+                      const struct session_item *item)
+{
+    if (!reader->has_state) {
+        const struct reply_version *state = key_state_take(call, item);
+        if (!state) {
+            return RESP_DONE;
+        }
+        set_state(reader, state);
+    } else if (item->head.kind == REPLY_ERROR) {
+        return resp_fail_with(call, &item->head);
+    } else if (item->length == 0) {
+        return RANGE_READY;
+    } else if (!reader->query.is_reverse) {
+        write_forward(reader, &call->reply, entry_walk_of(item));
+    } else if (write_backward(reader, &call->reply, entry_walk_of(item))) {
+        return ERR_MEMORY;
+    }
+    if (call->reply.failure != 0) {
+        return call->reply.failure;
+    }
+    return is_complete(reader, &call->reply) ? RANGE_READY : range_reader_submit(reader, call);
+}

@@ -1,0 +1,39 @@
+// Writes a key's entries between two ids into a call's reply. It asks for the numbers of the range
+// once, and then reads pages, so entries that are added meanwhile are not part of the answer.
+#pragma once
+
+#include "server/frontend/resp/resp.h"
+
+struct range_query {
+    struct bytes key;
+    struct event_number start; // inclusive
+    struct event_number end;   // inclusive
+    uint64_t count;            // of entries, at most
+    size_t bytes_max;          // the range ends with the entry that reaches this; 0: no limit
+    bool is_reverse;
+};
+
+// Set `query` and zero the rest. A reader owns no memory.
+struct range_reader {
+    struct range_query query;
+    bool has_state;
+    uint64_t first; // the numbers that are left to read
+    uint64_t last;
+    size_t bytes; // written so far
+
+    // results
+    struct reply_version state;
+    uint64_t count;               // of the written entries, which have no array header
+    struct event_number first_id; // of the entry that was written first
+};
+
+enum { RANGE_READY = 24 }; // differs from the results of a handler
+
+// Submits the reader's next request with tag 0. The results are those of resp_submit.
+int range_reader_submit(struct range_reader *reader, struct resp_call *call) MUST_CHECK;
+
+// Takes the answer, and submits the next request if it needs more. Returns RANGE_READY when all
+// entries are written. Any other result is the handler's; RESP_DONE means that the reply is an
+// error.
+int range_reader_take(struct range_reader *reader, struct resp_call *call,
+                      const struct session_item *item) MUST_CHECK;

@@ -1,0 +1,253 @@
+// XREAD makes one pass over its keys, and reads the entries that each of them has. With BLOCK it
+// first subscribes to every key at the end of the log, so no entry can fall between the pass and
+// the wait. An entry that arrives after an empty pass is answered straight from its delivery. All
+// readers of a key have the same filter, so the service selects a new entry only once for them.
+
+#include <stdlib.h>
+
+#include "server/frontend/resp/argument.h"
+#include "server/frontend/resp/entry.h"
+#include "server/frontend/resp/entry_id.h"
+#include "server/frontend/resp/handlers.h"
+#include "server/frontend/resp/range_reader.h"
+#include "server/frontend/resp/read_options.h"
+
+enum {
+    // A client continues after the last entry that it got, so a reply may end early. The keys share
+    // these bytes equally.
+    REPLY_BYTES = 16 * MIB,
+    // The stopped subscriptions of the previous call may still count against the session's limit.
+    BLOCKING_KEYS_MAX = SESSION_SUBSCRIPTIONS_MAX / 2,
+};
+
+struct wanted {
+    struct event_number start; // inclusive
+    bool is_new_only;          // "$": it has no start until its subscription delivers an entry
+};
+
+// The subscription of a key has the tag 1 + the key's index.
+struct xread {
+    struct read_options options;
+    struct wanted *wanted; // for each key
+    uint32_t subscribed_count;
+    uint32_t key;            // the pass is at this key
+    size_t key_offset;       // in the reply, of that key's part
+    size_t entries_offset;   // and of its entries
+    uint32_t answered_count; // keys in the reply
+    bool has_missed;         // a wanted entry was delivered during the pass
+    struct range_reader reader;
+};
+
+// --- The reply ---------------------------------------------------------------------------------
+
+static void begin_key(struct resp_call *call, uint32_t key)
+{
+    struct xread *xread = call->state;
+    xread->key_offset = call->reply.buffer.length;
+    if (call->reply.protocol == 2) {
+        resp_write_array(&call->reply, 2);
+    }
+    resp_write_bulk(&call->reply, xread->options.keys[key]);
+    xread->entries_offset = call->reply.buffer.length;
+}
+
+static void end_key(struct resp_call *call, uint64_t entries_count)
+{
+    struct xread *xread = call->state;
+    if (entries_count == 0) {
+        call->reply.buffer.length = xread->key_offset;
+        return;
+    }
+    resp_insert_array(&call->reply, xread->entries_offset, entries_count);
+    xread->answered_count++;
+}
+
+static int answer(struct resp_call *call)
+{
+    const struct xread *xread = call->state;
+    struct resp_reply *reply = &call->reply;
+    if (xread->answered_count == 0) {
+        resp_write_null_array(reply);
+        return RESP_DONE;
+    }
+    resp_insert_array(reply, 0, xread->answered_count);
+    if (reply->protocol == 3 && reply->failure == 0) {
+        reply->buffer.data[0] = '%'; // a map with that many pairs
+    }
+    return RESP_DONE;
+}
+
+// --- The pass ----------------------------------------------------------------------------------
+
+// A key with "$" is looked up too, because it may have only plain events.
+static void begin_reading(struct resp_call *call, uint32_t key)
+{
+    struct xread *xread = call->state;
+    const struct wanted *wanted = &xread->wanted[key];
+    const struct range_query query = {
+        .key = xread->options.keys[key],
+        .start = wanted->is_new_only ? ENTRY_ID_MAX : wanted->start,
+        .end = ENTRY_ID_MAX,
+        .count = xread->options.count,
+        .bytes_max = REPLY_BYTES / xread->options.keys_count + 1,
+    };
+    xread->key = key;
+    xread->reader = (struct range_reader){.query = query};
+    begin_key(call, key);
+}
+
+static int take_of_pass(struct resp_call *call, const struct session_item *item)
+{
+    struct xread *xread = call->state;
+    int outcome = range_reader_take(&xread->reader, call, item);
+    if (outcome != RANGE_READY) {
+        return outcome;
+    }
+    end_key(call, xread->reader.count);
+    if (xread->key + 1 < xread->options.keys_count && call->reply.buffer.length < 2 * REPLY_BYTES) {
+        begin_reading(call, xread->key + 1);
+    } else if (xread->answered_count > 0 || !xread->options.blocks) {
+        return answer(call);
+    } else if (xread->has_missed) {
+        xread->has_missed = false;
+        begin_reading(call, 0);
+    } else {
+        call->is_blocked = true;
+        call->deadline = xread->options.deadline;
+        return RESP_WAITING;
+    }
+    return range_reader_submit(&xread->reader, call);
+}
+
+// --- Waiting -----------------------------------------------------------------------------------
+
+static int subscribe(struct resp_call *call, uint32_t key)
+{
+    const struct xread *xread = call->state;
+    struct request request = {
+        .kind = REQUEST_SUBSCRIBE,
+        .subscribe = {.entries = {{.text = xread->options.keys[key], .is_exact = true}},
+                      .entries_count = 1,
+                      .start = START_END,
+                      .number_min = 1},
+    };
+    return resp_submit(call, 1 + key, &request);
+}
+
+// The client may ask for an id that this node has not reached, and then earlier entries are
+// skipped.
+static bool find_wanted(struct wanted *wanted, struct entry_walk *walk, struct entry *entry_out)
+{
+    while (entry_next(walk, entry_out)) {
+        if (wanted->is_new_only) {
+            *wanted = (struct wanted){.start = entry_out->id};
+        }
+        if (event_number_compare(entry_out->id, wanted->start) >= 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int take_delivery(struct resp_call *call, uint32_t key, const struct session_item *item)
+{
+    struct xread *xread = call->state;
+    struct entry_walk walk = entry_walk_of(item);
+    struct entry entry;
+    bool is_wanted = find_wanted(&xread->wanted[key], &walk, &entry);
+    if (!is_wanted || !call->is_blocked) {
+        xread->has_missed |= is_wanted;
+        struct request credit = {.kind = REQUEST_CREDIT, .credit.bytes = item->length};
+        return resp_submit(call, 1 + key, &credit);
+    }
+    uint64_t count = 0;
+    begin_key(call, key);
+    do {
+        entry_write(&call->reply, &entry);
+    } while (++count < xread->options.count && entry_next(&walk, &entry));
+    end_key(call, count);
+    return answer(call);
+}
+
+// --- The handler -------------------------------------------------------------------------------
+
+// Returns RESP_WAITING if the arguments are valid.
+static int parse_xread(struct resp_call *call)
+{
+    struct xread *xread = call->state;
+    struct read_options *options = &xread->options;
+    if (!read_options_parse(call, false, options)) {
+        return RESP_DONE;
+    }
+    if (options->blocks && options->keys_count > BLOCKING_KEYS_MAX) {
+        return resp_fail(call, "ERR XREAD can block on at most %d keys: use several connections",
+                         BLOCKING_KEYS_MAX);
+    }
+    xread->wanted = calloc(options->keys_count, sizeof *xread->wanted);
+    if (!xread->wanted) {
+        return ERR_MEMORY;
+    }
+    for (uint32_t i = 0; i < options->keys_count; i++) {
+        struct wanted *wanted = &xread->wanted[i];
+        if (resp_argument_is(options->ids[i], ">")) {
+            return resp_fail(call, "ERR The > ID can be specified only when calling XREADGROUP "
+                                   "using the GROUP <group> <consumer> option.");
+        }
+        wanted->is_new_only = resp_argument_is(options->ids[i], "$");
+        if (!wanted->is_new_only && !entry_id_parse(options->ids[i], &wanted->start)) {
+            return resp_fail_entry_id(call);
+        }
+        entry_id_next(&wanted->start); // no entry has the highest id
+    }
+    begin_reading(call, 0);
+    return RESP_WAITING;
+}
+
+static int run_xread(struct resp_call *call)
+{
+    struct xread *xread = call->state;
+    int outcome = xread->wanted ? RESP_WAITING : parse_xread(call);
+    while (outcome == RESP_WAITING && xread->options.blocks &&
+           xread->subscribed_count < xread->options.keys_count) {
+        outcome = subscribe(call, xread->subscribed_count);
+        xread->subscribed_count += outcome == RESP_WAITING;
+    }
+    return outcome == RESP_WAITING ? range_reader_submit(&xread->reader, call) : outcome;
+}
+
+// When the node stops, the connection ends without an error: libraries reconnect after that, while
+// they hand an error to the program.
+static int take_xread(struct resp_call *call, uint32_t tag, const struct session_item *item)
+{
+    const struct reply *head = &item->head;
+    if (head->kind == DELIVERY_END ||
+        (head->kind == REPLY_ERROR && head->error.code == WIRE_SHUTTING_DOWN)) {
+        buffer_clear(&call->reply.buffer);
+        return RESP_CLOSE;
+    }
+    if (tag == 0) {
+        return take_of_pass(call, item);
+    }
+    if (head->kind == REPLY_ERROR) {
+        return resp_fail_with(call, head);
+    }
+    return head->kind == DELIVERY_SLICES ? take_delivery(call, tag - 1, item) : RESP_WAITING;
+}
+
+static void end_xread(struct resp_call *call)
+{
+    struct xread *xread = call->state;
+    for (uint32_t key = 0; key < xread->subscribed_count; key++) {
+        int outcome = resp_submit(call, 1 + key, &(struct request){.kind = REQUEST_STOP});
+        assert(outcome == RESP_WAITING); // a session always takes flow control
+    }
+    free(xread->wanted);
+}
+
+const struct resp_handler RESP_XREAD = {
+    .run = run_xread,
+    .take = take_xread,
+    .expire = answer,
+    .end = end_xread,
+    .state_size = sizeof(struct xread),
+};
