@@ -6,6 +6,8 @@
 // The service reads all of a backward page, even if only its newest events fit into the answer.
 enum { BACKWARD_PAGE_EVENTS = 1024 };
 
+enum { RESTARTS_MAX = 16 };
+
 static uint64_t smaller(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
@@ -81,10 +83,22 @@ static int write_backward(struct range_reader *reader, struct resp_reply *reply,
 
 static void set_state(struct range_reader *reader, const struct reply_version *state)
 {
+    if (reader->restarts > 0 && state->until_number == reader->state.until_number) {
+        reader->restarts = RESTARTS_MAX; // the range has no newer numbers
+    }
     reader->has_state = true;
     reader->state = *state;
     reader->first = state->from_number > state->first ? state->from_number : state->first;
     reader->last = state->length > 0 ? state->until_number - 1 : 0;
+}
+
+// XADD with MAXLEN may have replaced all entries of the range since its numbers were looked up. The
+// stream was never empty then, so the answer must not be.
+static bool may_be_replaced(const struct range_reader *reader)
+{
+    const struct reply_version *state = &reader->state;
+    return reader->count == 0 && reader->query.count > 0 && state->length > 0 &&
+           state->from_number < state->until_number && reader->restarts < RESTARTS_MAX;
 }
 
 int range_reader_take(struct range_reader *reader, struct resp_call *call,
@@ -99,7 +113,7 @@ int range_reader_take(struct range_reader *reader, struct resp_call *call,
     } else if (item->head.kind == REPLY_ERROR) {
         return resp_fail_with(call, &item->head);
     } else if (item->length == 0) {
-        return RANGE_READY;
+        reader->last = 0;
     } else if (!reader->query.is_reverse) {
         write_forward(reader, &call->reply, entry_walk_of(item));
     } else if (write_backward(reader, &call->reply, entry_walk_of(item))) {
@@ -108,5 +122,12 @@ int range_reader_take(struct range_reader *reader, struct resp_call *call,
     if (call->reply.failure != 0) {
         return call->reply.failure;
     }
-    return is_complete(reader, &call->reply) ? RANGE_READY : range_reader_submit(reader, call);
+    if (is_complete(reader, &call->reply)) {
+        if (!may_be_replaced(reader)) {
+            return RANGE_READY;
+        }
+        reader->restarts++;
+        reader->has_state = false;
+    }
+    return range_reader_submit(reader, call);
 }

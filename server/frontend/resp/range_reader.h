@@ -19,6 +19,7 @@ struct range_reader {
     bool has_state;
     uint64_t first; // the numbers that are left to read
     uint64_t last;
+    uint32_t restarts;
     size_t bytes; // written so far
 
     // results

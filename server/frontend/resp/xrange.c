@@ -9,7 +9,7 @@
 static int run_range(struct resp_call *call, bool is_reverse)
 {
     struct range_reader *reader = call->state;
-    if (reader->has_state) {
+    if (reader->query.key.data) {
         return range_reader_submit(reader, call);
     }
     struct range_query query = {
