@@ -31,6 +31,9 @@ static const struct resp_command COMMANDS[] = {
     {"xrange", -4, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XRANGE},
     {"xrevrange", -4, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XREVRANGE},
     {"xlen", 2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XLEN},
+    {"xinfo", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XINFO},
+    {"exists", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_EXISTS},
+    {"type", 2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_TYPE},
 
     // Consumer groups
 

@@ -21,6 +21,13 @@ extern const struct resp_handler RESP_XLEN;
 // xread.c
 extern const struct resp_handler RESP_XREAD;
 
+// xinfo.c
+extern const struct resp_handler RESP_XINFO;
+
+// exists.c
+extern const struct resp_handler RESP_EXISTS;
+extern const struct resp_handler RESP_TYPE;
+
 // info.c
 extern const struct resp_handler RESP_INFO;
 extern const struct resp_handler RESP_COMMAND;
