@@ -36,6 +36,7 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_GONE_PASSED] = "a consumer passes a removed event after a notice",
     [RARE_ERASED_NOW] = "an erasure is awaited and checked",
     [RARE_TTL_ENDED] = "a time to live ends",
+    [RARE_TRIMMED] = "the leader trims or deletes an event",
     [RARE_KEEPER_CLOCK_AHEAD] = "a keeper whose clock is ahead removes events",
     [RARE_BACKUP_WITH_HOLES] = "a backup has holes",
     [RARE_FULL_DISK_FREED] = "a full node frees itself",

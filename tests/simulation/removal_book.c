@@ -26,6 +26,14 @@ void removal_book_deinit(struct removal_book *book)
     free(book->removals);
     free(book->policies);
     free(book->requests);
+    free(book->steps);
+}
+
+void removal_book_note_step(struct removal_book *book, const struct step *step)
+{
+    book->steps =
+        memory_grow(book->steps, &book->steps_capacity, book->steps_count + 1, sizeof *step);
+    book->steps[book->steps_count++] = *step;
 }
 
 void removal_book_note_request(struct removal_book *book, const struct request_remove *request)
@@ -65,6 +73,7 @@ bool known_removal_takes(const struct known_removal *known, uint16_t actor,
     uint64_t due_ms = known->removal.due_ms;
     return (known->names >> event->name & 1) &&
            (event->name != NAME_SYSTEM || event->kind == KIND_PARKED) &&
+           (known->removal.trimmed.length == 0 || event->number.number > 0) &&
            (due_ms == 0 || (event->due_ms != 0 && event->due_ms <= due_ms)) &&
            position_is_done(&known->removal.position, (struct event_id){event->counter, actor});
 }
@@ -141,6 +150,7 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     memory_must(removal_decode(data, &known.removal));
     known.names = names_matching(&known.removal.names);
     known.removal.names.text = bytes_of(NULL, 0);
+    known.removal.trimmed.data = NULL; // only its length is used
     known.at_ns = book->world->schedule.now.ns;
     world_trace(book->world, "removal", known.id.actor, known.id.counter, known.names);
     removal_check_cause(book, writer, &known);

@@ -7,6 +7,7 @@
 #include "proto/model/policy.h"
 #include "proto/model/removal.h"
 #include "proto/model/request.h"
+#include "proto/model/step.h"
 #include "tests/simulation/history.h"
 #include "tests/simulation/network.h"
 
@@ -40,12 +41,16 @@ struct removal_book {
     struct request_remove *requests; // all that were sent
     uint32_t requests_count;
     uint32_t requests_capacity;
+    struct step *steps; // all trims and deletes that were sent
+    uint32_t steps_count;
+    uint32_t steps_capacity;
     struct event_id hole; // the last one of the current commit that came without its removal
 };
 
 void removal_book_deinit(struct removal_book *book);
 
 void removal_book_note_request(struct removal_book *book, const struct request_remove *request);
+void removal_book_note_step(struct removal_book *book, const struct step *step);
 
 // Takes an event that `writer` is the first to hold. It must be the last one of its strand.
 void removal_book_take(struct removal_book *book, const struct machine *writer,

@@ -1,6 +1,6 @@
-// Each event that a new removal is the first to take needs a cause: a request, a policy that was
-// ever set, a time to live, or the erasure of the original of a parked copy. The rules restate
-// docs/retention.md. Ages count from an event's timestamp to the true time.
+// Each event that a new removal is the first to take needs a cause: a request, a step, a policy
+// that was ever set, a time to live, or the erasure of the original of a parked copy. The rules
+// restate docs/retention.md. Ages count from an event's timestamp to the true time.
 #include <inttypes.h>
 
 #include "tests/simulation/branch.h"
@@ -100,6 +100,38 @@ static bool is_requested(const struct judging *judging, struct event_id id,
     return false;
 }
 
+// Counts the later numbered events of the namespace, also the removed ones.
+static uint64_t count_later(const struct history *history, const struct history_event *event)
+{
+    uint64_t count = 0;
+    for (uint32_t actor = 1; actor < history->strands_count; actor++) {
+        const struct history_strand *strand = history->strands[actor];
+        for (uint32_t i = 0; strand && i < strand->events_count; i++) {
+            const struct history_event *other = &strand->events[i];
+            count += other->name == event->name && other->number.number > 0 &&
+                     other->counter > event->counter;
+        }
+    }
+    return count;
+}
+
+static bool is_trimmed(const struct removal_book *book, const struct history_event *event)
+{
+    uint64_t later = count_later(&book->world->history, event);
+    for (uint32_t i = 0; i < book->steps_count; i++) {
+        const struct step *step = &book->steps[i];
+        int order =
+            event_number_compare(event->number, (struct event_number){step->number, step->time_ms});
+        bool is_taken = step->kind == STEP_TRIM_LENGTH   ? later >= step->number
+                        : step->kind == STEP_TRIM_BEFORE ? order < 0
+                                                         : order == 0;
+        if (is_taken && bytes_equal(step->name, bytes_of_text(HISTORY_NAMES[event->name]))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool reaches_size(const struct policy *policy, struct survivors survivors)
 {
     return (policy->events > 0 && survivors.events >= policy->events) ||
@@ -137,6 +169,10 @@ static bool has_cause(const struct judging *judging, struct event_id id,
         const struct history_event *original = history_find(&book->world->history, event->was);
         world_note(book->world, RARE_PARKED_COPY_ERASED);
         return original && original->is_erased;
+    }
+    if (judging->known->removal.trimmed.length > 0) {
+        world_note(book->world, RARE_TRIMMED);
+        return is_trimmed(book, event);
     }
     if (judging->known->removal.is_erasure) {
         return is_requested(judging, id, event);

@@ -26,6 +26,7 @@ struct remover {
     struct random random;
     struct happening next;
     struct request request;
+    struct buffer steps; // of the request
     int64_t sent_ns;
     struct version_vector held; // by the machine when the request was sent
     uint16_t actor;             // of the machine
@@ -94,6 +95,43 @@ static struct request choose_remove(struct remover *remover, const struct machin
     return request;
 }
 
+// Returns one of the newest numbered events of the namespace, or zeros.
+static struct event_number choose_number(struct remover *remover, unsigned name)
+{
+    const struct history *history = &remover->client.world->history;
+    uint64_t back = below(remover, 12);
+    for (uint32_t actor = history->strands_count; actor-- > 1;) {
+        const struct history_strand *strand = history->strands[actor];
+        for (uint32_t i = strand ? strand->events_count : 0; i-- > 0;) {
+            const struct history_event *event = &strand->events[i];
+            if (event->name == name && event->number.number > 0 && back-- == 0) {
+                return event->number;
+            }
+        }
+    }
+    return (struct event_number){0};
+}
+
+static struct request choose_steps(struct remover *remover)
+{
+    enum step_kind kind = below(remover, 2)   ? STEP_DELETE
+                          : below(remover, 2) ? STEP_TRIM_LENGTH
+                                              : STEP_TRIM_BEFORE;
+    buffer_clear(&remover->steps);
+    for (uint64_t left = 1 + below(remover, kind == STEP_DELETE ? 8 : 2); left > 0; left--) {
+        unsigned name = NAMES_PLAIN + (unsigned)below(remover, NAMES_NUMBERED);
+        struct event_number chosen = kind == STEP_TRIM_LENGTH
+                                         ? (struct event_number){.number = below(remover, 30)}
+                                         : choose_number(remover, name);
+        const struct step step = {kind, bytes_of_text(HISTORY_NAMES[name]), .number = chosen.number,
+                                  .time_ms = chosen.time_ms};
+        memory_must(step_append(&remover->steps, &step));
+        removal_book_note_step(&remover->client.world->removals, &step);
+    }
+    return (struct request){REQUEST_NUMBERED, .numbered = {.conditions.expect = EXPECT_ANY,
+                                                           .steps = buffer_bytes(&remover->steps)}};
+}
+
 static struct request choose_retention(struct remover *remover)
 {
     size_t globs =
@@ -109,6 +147,16 @@ static struct request choose_retention(struct remover *remover)
     request.retention.which = policy_has_limit(policy) ? RETENTION_SET : RETENTION_DELETE;
     request.retention.is_dry_run = policy_has_limit(policy) && below(remover, 10) == 0;
     return request;
+}
+
+static struct request choose_request(struct remover *remover, const struct machine *machine)
+{
+    const struct world *world = machine->world;
+    if (world->numbered_count > 0 && !spares_numbered(world) && below(remover, 3) == 0) {
+        return choose_steps(remover);
+    }
+    return world->options.policies && below(remover, 4) == 0 ? choose_retention(remover)
+                                                             : choose_remove(remover, machine);
 }
 
 void remover_send(struct remover *remover, unsigned machine, const struct request *request)
@@ -127,7 +175,8 @@ void remover_send(struct remover *remover, unsigned machine, const struct reques
     if (request->kind == REQUEST_REMOVE) {
         removal_book_note_request(&world->removals, &request->remove);
     }
-    world_trace(world, request->kind == REQUEST_REMOVE ? "rm" : "retention", machine, 0, 0);
+    const char *verb = request->kind == REQUEST_NUMBERED ? "trim" : "retention";
+    world_trace(world, request->kind == REQUEST_REMOVE ? "rm" : verb, machine, 0, 0);
     plain_client_send(&remover->client, &remover->request);
 }
 
@@ -162,7 +211,7 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
     if (code != 0 && client->world->is_traced) {
         printf("    %.*s\n", (int)reply->error.text.length, reply->error.text.data);
     }
-    if (code == WIRE_DISK_FULL) {
+    if (code == WIRE_DISK_FULL && remover->request.kind != REQUEST_NUMBERED) {
         world_violation(client->world, "freed", "m%u refuses to remove events from its full disk",
                         client->machine);
     } else if (reply->kind == REPLY_REMOVED && remover->request.remove.is_now) {
@@ -212,9 +261,7 @@ static void on_next(struct happening *happening)
                       world->schedule.now.ns < remover->sent_ns + (int64_t)PATIENCE_MS * 1000000;
     disturb(remover, machine);
     if (!is_waiting && machine->is_up) {
-        struct request request = world->options.policies && below(remover, 4) == 0
-                                     ? choose_retention(remover)
-                                     : choose_remove(remover, machine);
+        struct request request = choose_request(remover, machine);
         remover_send(remover, machine->index, &request);
     }
     schedule_set(&world->schedule, happening, world_after_ms(world, (int64_t)below(remover, 800)));
@@ -234,6 +281,7 @@ void remover_free(struct remover *remover)
     schedule_clear(&remover->client.world->schedule, &remover->next);
     plain_client_deinit(&remover->client);
     version_vector_deinit(&remover->held);
+    buffer_deinit(&remover->steps);
     free(remover);
 }
 

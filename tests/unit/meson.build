@@ -38,6 +38,7 @@ unit_tests += {
       'subscription_fold',
       'subscription_row',
       'thin_chunk',
+      'trimmed',
       'uuid',
       'version_vector',
     ],

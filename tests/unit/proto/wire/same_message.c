@@ -205,6 +205,7 @@ static void assert_same_numbered(const struct request_numbered *a, const struct 
     ck_assert_uint_eq(a->events_count, b->events_count);
     assert_same_bytes(a->events, b->events);
     assert_same_conditions(&a->conditions, &b->conditions);
+    assert_same_bytes(a->steps, b->steps);
 }
 
 static void assert_same_page(const struct request_page *a, const struct request_page *b)
@@ -596,6 +597,7 @@ static void assert_same_reply_fields(const struct reply *a, const struct reply *
     case REPLY_NUMBERED:
         assert_same_verdict(&a->numbered.verdict, &b->numbered.verdict);
         ck_assert_uint_eq(a->numbered.remarks, b->numbered.remarks);
+        assert_same_bytes(a->numbered.results, b->numbered.results);
         return;
     case REPLY_VERSION:
         assert_same_version_reply(&a->version, &b->version);

@@ -125,6 +125,7 @@ static void assert_same_numbered(const struct peer_numbered *a, const struct pee
     assert_same_conditions(&a->conditions, &b->conditions);
     ck_assert_uint_eq(a->events_count, b->events_count);
     assert_same_text(a->events, b->events);
+    assert_same_text(a->steps, b->steps);
 }
 
 static void assert_same_judged(const struct peer_judged *a, const struct peer_judged *b)
@@ -135,6 +136,7 @@ static void assert_same_judged(const struct peer_judged *a, const struct peer_ju
     ck_assert_uint_eq(a->head.actor, b->head.actor);
     ck_assert_uint_eq(a->head.counter, b->head.counter);
     assert_same_verdict(&a->verdict, &b->verdict);
+    assert_same_text(a->results, b->results);
 }
 
 static void assert_same_pull(const struct peer_pull *a, const struct peer_pull *b)

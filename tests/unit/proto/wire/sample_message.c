@@ -317,6 +317,7 @@ static void sample_numbered(struct sample *sample, struct request_numbered *numb
     numbered->events_count = number32(sample);
     numbered->events = bytes_up_to(sample, 65536);
     sample_conditions(sample, &numbered->conditions);
+    numbered->steps = bytes_up_to(sample, 300);
 }
 
 static void sample_page(struct sample *sample, struct request_page *page)
@@ -597,6 +598,7 @@ void sample_verdict(struct sample *sample, struct produce_verdict *verdict)
 static void sample_numbered_reply(struct sample *sample, struct reply_numbered *numbered)
 {
     sample_verdict(sample, &numbered->verdict);
+    numbered->results = bytes_up_to(sample, 300);
     numbered->remarks = number32(sample);
 }
 

@@ -221,6 +221,7 @@ static void sample_numbered(struct sample *sample, struct peer_numbered *numbere
     sample_conditions(sample, &numbered->conditions);
     numbered->events_count = (uint32_t)number(sample, 32);
     numbered->events = text(sample, 70000);
+    numbered->steps = bytes_of_text("steps");
 }
 
 static void sample_judged(struct sample *sample, struct peer_judged *judged)
@@ -231,6 +232,7 @@ static void sample_judged(struct sample *sample, struct peer_judged *judged)
     judged->head.actor = (uint16_t)number(sample, 16);
     judged->head.counter = number(sample, 63);
     sample_verdict(sample, &judged->verdict);
+    judged->results = bytes_of_text("results");
 }
 
 static void sample_refuse(struct sample *sample, struct peer_refuse *refuse)

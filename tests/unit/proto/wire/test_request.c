@@ -122,6 +122,7 @@ static size_t optional_elements(struct bytes message)
         return 2;
     case REQUEST_HELLO:         // token
     case REQUEST_SUBSCRIPTIONS: // rights
+    case REQUEST_NUMBERED:      // steps
         return 1;
     default:
         return 0;
@@ -137,6 +138,7 @@ static size_t required_elements(struct bytes message)
     case REQUEST_HELLO:
         return 6;
     case REQUEST_SUBSCRIPTIONS:
+    case REQUEST_NUMBERED:
         return 7;
     default:
         return message_elements(message);

@@ -1,0 +1,104 @@
+// The set of trimmed numbers, compared with an array of flags.
+
+#include "proto/model/trimmed.h"
+#include "tests/unit/check_main.h"
+
+enum { VERSION = 7, FIRST_SERIES = 60001, SECOND_SERIES = 60002, FIRST_SERIES_LAST = 4 };
+
+static struct event_id id_of(uint64_t number)
+{
+    return (struct event_id){.counter = 10 * number,
+                             .actor = number <= FIRST_SERIES_LAST ? FIRST_SERIES : SECOND_SERIES};
+}
+
+static void assert_agrees(const struct trimmed *trimmed, const bool is_gone[VERSION + 1])
+{
+    struct version_vector heads = {0};
+    struct position position = {0};
+    ck_assert_int_eq(version_vector_raise(&heads, FIRST_SERIES, id_of(FIRST_SERIES_LAST).counter),
+                     0);
+    ck_assert_int_eq(version_vector_raise(&heads, SECOND_SERIES, COUNTER_MAX), 0);
+    ck_assert_int_eq(trimmed_position(trimmed, &heads, &position), 0);
+    ck_assert(!position_is_done(&position, (struct event_id){41, FIRST_SERIES})); // beyond its end
+    uint64_t kept = 0;
+    size_t gaps = 0;
+    bool agrees = true;
+    for (uint64_t number = 1; number <= VERSION; number++) {
+        kept += !is_gone[number];
+        gaps += number > 1 && is_gone[number] && !is_gone[number - 1];
+        agrees &= trimmed_has(trimmed, number) == is_gone[number];
+        agrees &= position_is_done(&position, id_of(number)) == is_gone[number];
+        agrees &= trimmed_count_kept(trimmed, trimmed->floor, number) == kept;
+        agrees &= is_gone[number] || trimmed_skip_kept(trimmed, trimmed->floor, kept) == number;
+    }
+    ck_assert(agrees);
+    ck_assert_uint_eq(trimmed_gaps_count(trimmed), gaps);
+    position_deinit(&position);
+    version_vector_deinit(&heads);
+}
+
+static void encode_and_decode(struct trimmed *trimmed)
+{
+    struct buffer data = {0};
+    ck_assert_int_eq(trimmed_encode(trimmed, &data), 0);
+    trimmed_deinit(trimmed);
+    ck_assert_int_eq(trimmed_decode(buffer_bytes(&data), trimmed), 0);
+    buffer_deinit(&data);
+}
+
+// The digits of `choices` name four deletes, and then the number of a trim.
+static void run_choices(unsigned choices)
+{
+    struct trimmed trimmed = {.version = VERSION};
+    bool is_gone[VERSION + 1] = {0};
+    for (unsigned i = 0; i < 4; i++, choices /= VERSION) {
+        uint64_t number = 1 + choices % VERSION;
+        ck_assert(buffer_reserve(&trimmed.gaps, sizeof(struct gap)) == 0 &&
+                  (is_gone[number] || trimmed_delete(&trimmed, number, 1, id_of(number))));
+        is_gone[number] = true;
+    }
+    encode_and_decode(&trimmed);
+    assert_agrees(&trimmed, is_gone);
+    uint64_t floor = 1 + choices;
+    if (!is_gone[floor]) {
+        trimmed_raise_floor(&trimmed, floor, id_of(floor).counter);
+        memset(is_gone, true, floor + 1);
+        assert_agrees(&trimmed, is_gone);
+    }
+    trimmed_deinit(&trimmed);
+}
+
+START_TEST(deletes_in_any_order_merge_also_across_series)
+{
+    for (unsigned choices = 0; choices < VERSION * VERSION * VERSION * VERSION * VERSION;
+         choices++) {
+        run_choices(choices);
+    }
+}
+END_TEST
+
+START_TEST(an_unsound_encoding_is_refused)
+{
+    struct trimmed trimmed = {.version = VERSION};
+    struct buffer data = {0};
+    ck_assert_int_eq(buffer_reserve(&trimmed.gaps, sizeof(struct gap)), 0);
+    ck_assert(trimmed_delete(&trimmed, 3, 1, id_of(3)));
+    ck_assert_int_eq(trimmed_encode(&trimmed, &data), 0);
+    ck_assert_int_eq(trimmed_decode(bytes_of(data.data, data.length - 1), &trimmed), ERR_INVALID);
+    store_be64(data.data + 16, 2); // the floor touches the gap
+    ck_assert_int_eq(trimmed_decode(buffer_bytes(&data), &trimmed), ERR_INVALID);
+    store_be64(data.data + 16, 0);
+    store_be64(data.data, 2); // the gap lies above the version
+    ck_assert_int_eq(trimmed_decode(buffer_bytes(&data), &trimmed), ERR_INVALID);
+    trimmed_deinit(&trimmed);
+    buffer_deinit(&data);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("trimmed");
+    suite_add(suite, deletes_in_any_order_merge_also_across_series);
+    suite_add(suite, an_unsound_encoding_is_refused);
+    return check_main(suite);
+}
