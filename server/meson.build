@@ -227,6 +227,7 @@ frontend_sources = files(
   'frontend/resp/commands.c',
   'frontend/resp/connection.c',
   'frontend/resp/connection_commands.c',
+  'frontend/resp/del.c',
   'frontend/resp/entry.c',
   'frontend/resp/entry_id.c',
   'frontend/resp/errors.c',
@@ -242,9 +243,14 @@ frontend_sources = files(
   'frontend/resp/range_reader.c',
   'frontend/resp/read_options.c',
   'frontend/resp/reply.c',
+  'frontend/resp/transaction.c',
+  'frontend/resp/write_batch.c',
+  'frontend/resp/write_command.c',
+  'frontend/resp/xadd.c',
   'frontend/resp/xinfo.c',
   'frontend/resp/xrange.c',
   'frontend/resp/xread.c',
+  'frontend/resp/xtrim.c',
 )
 http_parser = dependency('libllhttp', required: false)
 if http_parser.found()

@@ -229,11 +229,27 @@ static void add_answer(struct resp *resp, struct bytes answer)
     }
 }
 
+static bool runs_alone(const struct resp_call *call)
+{
+    const struct resp_handler *handler = call->command->handler;
+    return handler != NULL && handler->runs_alone != NULL && handler->runs_alone(call);
+}
+
 // All earlier calls are answered, so QUEUED goes straight behind their answers.
 static int collect_for_exec(struct resp_call *call)
 {
     struct resp *resp = call->resp;
     assert(call == first_call(resp));
+    bool is_atomic = call->command->handler->is_atomic;
+    if (!list_is_empty(&resp->multi_calls) &&
+        call_of(resp->multi_calls.next)->command->handler->is_atomic != is_atomic) {
+        return resp_fail(call, "ERR weir does not support transactions that mix XADD or XTRIM with "
+                               "other commands: use two transactions, or a pipeline without MULTI");
+    }
+    if (is_atomic && runs_alone(call)) {
+        return resp_fail(call, "ERR weir does not support NOMKSTREAM in a transaction: leave it "
+                               "out, or use a pipeline without MULTI");
+    }
     if (resp->multi_bytes + call->charged_bytes > MULTI_BYTES_MAX) {
         return resp_fail(call, "ERR the transaction exceeds %d MiB: split it",
                          MULTI_BYTES_MAX >> 20);
@@ -251,7 +267,8 @@ static int collect_for_exec(struct resp_call *call)
 
 static enum resp_pipeline class_of(const struct resp_call *call)
 {
-    return call->command == NULL || call->resp->is_in_multi ? RESP_ALONE : call->command->pipeline;
+    bool is_alone = call->command == NULL || call->resp->is_in_multi || runs_alone(call);
+    return is_alone ? RESP_ALONE : call->command->pipeline;
 }
 
 static void start_call(struct resp_call *call)
@@ -314,7 +331,7 @@ static void answer_finished(struct resp *resp)
     }
 }
 
-static void start_calls(struct resp *resp)
+void calls_start(struct resp *resp)
 {
     answer_finished(resp);
     while (resp->next_call != NULL && may_start(resp->next_call)) {
@@ -378,7 +395,7 @@ void calls_advance(struct resp *resp)
     struct session_item item;
     while (!resp->is_over) {
         run_queued(resp);
-        start_calls(resp);
+        calls_start(resp);
         if (resp->is_over || !has_room_for_answers(resp) || !session_take(resp->session, &item)) {
             return;
         }
@@ -409,7 +426,9 @@ int calls_add(struct resp *resp, struct bytes bytes, uint32_t words_count,
     if (resp->next_call == NULL) {
         resp->next_call = call;
     }
-    start_calls(resp);
+    if (is_large || class_of(call) != RESP_APPENDS) {
+        calls_start(resp);
+    }
     if (is_large && resp->queued_count > 0 && resp->running_class == RESP_APPENDS) {
         call = call_of(resp->calls.previous);
         if (call->is_queued) {
@@ -504,6 +523,14 @@ int resp_use_token(struct resp *resp, struct bytes token, const struct denial **
     resp->session = session;
     resp->has_token = token.length > 0;
     return 0;
+}
+
+void resp_absorb_next(struct resp_call *call)
+{
+    struct resp_call *next = call->resp->next_call;
+    assert(next != NULL && next == call_after(call));
+    call->resp->next_call = call_after(next);
+    remove_call(next);
 }
 
 void resp_run_multi_calls(struct resp_call *call)

@@ -25,6 +25,11 @@ static const char NO_ADMINISTRATION[] = "administer the node with the weir comma
 
 static const struct resp_command COMMANDS[] = {
     // Writing to streams
+    {"xadd", -5, RESP_RIGHT_PRODUCE, RESP_APPENDS, &RESP_XADD},
+    {"xdel", -3, RESP_RIGHT_TRIM, RESP_APPENDS, &RESP_XDEL},
+    {"xtrim", -4, RESP_RIGHT_TRIM, RESP_APPENDS, &RESP_XTRIM},
+    {"del", -2, RESP_RIGHT_TRIM, RESP_ALONE, &RESP_DEL},
+    {"unlink", -2, RESP_RIGHT_TRIM, RESP_ALONE, &RESP_DEL},
 
     // Reading streams and keys
     {"xread", -4, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XREAD},
@@ -38,6 +43,9 @@ static const struct resp_command COMMANDS[] = {
     // Consumer groups
 
     // Transactions
+    {"multi", 1, RESP_RIGHT_TOKEN, RESP_CONTROL, &RESP_MULTI},
+    {"exec", 1, RESP_RIGHT_TOKEN, RESP_CONTROL, &RESP_EXEC},
+    {"discard", 1, RESP_RIGHT_TOKEN, RESP_CONTROL, &RESP_DISCARD},
 
     // The connection
     {"ping", -1, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_PING},

@@ -230,6 +230,7 @@ static int resp_feed(struct frontend *frontend, struct bytes bytes, struct insta
             connection->half_length = 0;
         }
     }
+    calls_start(resp);
     if (outcome == RESP_WAITING) {
         connection->half_since = connection->half_length > 0 ? connection->half_since : now;
         connection->half_length = rest.length;

@@ -15,9 +15,14 @@ static_assert(sizeof FIELDS_CONTENT_TYPE - 1 == 0x20, "ATTRIBUTES holds this len
 
 // --- Fields to JSON ----------------------------------------------------------------------------
 
-static bool is_utf8(struct bytes text)
+bool fields_have_valid_names(const struct bytes *words, size_t words_count)
 {
-    return ascii_is_printable(text.data, text.length) || utf8_is_valid(text);
+    for (size_t i = 0; i < words_count; i += 2) {
+        if (!ascii_is_printable(words[i].data, words[i].length) && !utf8_is_valid(words[i])) {
+            return false;
+        }
+    }
+    return true;
 }
 
 // Many JSON readers refuse \u0000, so a NUL makes a value binary.
@@ -54,7 +59,7 @@ int fields_append_event(struct buffer *out, struct bytes key, const struct bytes
     struct json_writer to = {.out = scratch};
     json_write(&to, "{");
     for (size_t i = 0; i < words_count && to.err == 0; i += 2) {
-        to.err = is_utf8(words[i]) ? json_append_string(scratch, words[i]) : ERR_INVALID;
+        to.err = json_append_string(scratch, words[i]);
         json_write(&to, ":");
         append_value(&to, words[i + 1]);
         json_write(&to, ",");
@@ -88,33 +93,32 @@ bool fields_are_in(const struct event *event)
     return false;
 }
 
-struct reader {
+struct json_input {
     const uint8_t *at;
     const uint8_t *end;
 };
 
 // The inside of a JSON string, as it is written.
-struct string {
+struct json_string {
     struct bytes raw;
     bool has_escapes;
 };
 
-static inline void skip_blanks(struct reader *reader)
+static inline void skip_blanks(struct json_input *input)
 {
-    while (
-        reader->at < reader->end && *reader->at <= ' ' &&
-        (*reader->at == ' ' || *reader->at == '\n' || *reader->at == '\r' || *reader->at == '\t')) {
-        reader->at++;
+    while (input->at < input->end && *input->at <= ' ' &&
+           (*input->at == ' ' || *input->at == '\n' || *input->at == '\r' || *input->at == '\t')) {
+        input->at++;
     }
 }
 
-static inline bool take_byte(struct reader *reader, uint8_t byte)
+static inline bool take_byte(struct json_input *input, uint8_t byte)
 {
-    skip_blanks(reader);
-    if (reader->at == reader->end || *reader->at != byte) {
+    skip_blanks(input);
+    if (input->at == input->end || *input->at != byte) {
         return false;
     }
-    reader->at++;
+    input->at++;
     return true;
 }
 
@@ -124,41 +128,41 @@ static inline bool word_has(uint64_t word, uint8_t byte)
     return ((word - ASCII_WORD(1)) & ~word & ASCII_WORD(0x80)) != 0;
 }
 
-static inline bool take_string(struct reader *reader, struct string *string_out)
+static inline bool take_string(struct json_input *input, struct json_string *string_out)
 {
-    if (!take_byte(reader, '"')) {
+    if (!take_byte(input, '"')) {
         return false;
     }
-    const uint8_t *at = reader->at;
-    while (reader->end - at >= 8 && !word_has(ascii_load(at), '"') &&
+    const uint8_t *at = input->at;
+    while (input->end - at >= 8 && !word_has(ascii_load(at), '"') &&
            !word_has(ascii_load(at), '\\')) {
         at += 8;
     }
     bool has_escapes = false;
-    for (; at < reader->end && *at != '"'; at++) {
-        if (*at == '\\' && at + 1 < reader->end) {
+    for (; at < input->end && *at != '"'; at++) {
+        if (*at == '\\' && at + 1 < input->end) {
             has_escapes = true;
             at++;
         }
     }
-    if (at == reader->end) {
+    if (at == input->end) {
         return false;
     }
-    *string_out = (struct string){bytes_of(reader->at, (size_t)(at - reader->at)), has_escapes};
-    reader->at = at + 1;
+    *string_out = (struct json_string){bytes_of(input->at, (size_t)(at - input->at)), has_escapes};
+    input->at = at + 1;
     return true;
 }
 
 // Takes the four digits after "\u".
-static bool take_unit(struct reader *reader, uint32_t *unit_out)
+static bool take_unit(struct json_input *input, uint32_t *unit_out)
 {
-    if (reader->end - reader->at < 4) {
+    if (input->end - input->at < 4) {
         return false;
     }
     uint32_t unit = 0;
     for (int i = 0; i < 4; i++) {
-        uint32_t digit = *reader->at - (uint32_t)'0';
-        uint32_t letter = (*reader->at++ | 0x20u) - 'a';
+        uint32_t digit = *input->at - (uint32_t)'0';
+        uint32_t letter = (*input->at++ | 0x20u) - 'a';
         if (digit > 9 && letter > 5) {
             return false;
         }
@@ -169,22 +173,22 @@ static bool take_unit(struct reader *reader, uint32_t *unit_out)
 }
 
 // Takes a character after "\u", which is a pair of surrogates beyond U+FFFF.
-static bool take_code(struct reader *reader, uint32_t *code_out)
+static bool take_code(struct json_input *input, uint32_t *code_out)
 {
     uint32_t high;
-    if (!take_unit(reader, &high)) {
+    if (!take_unit(input, &high)) {
         return false;
     }
     if (high < 0xd800 || high > 0xdfff) {
         *code_out = high;
         return true;
     }
-    if (high > 0xdbff || reader->end - reader->at < 2 || memcmp(reader->at, "\\u", 2) != 0) {
+    if (high > 0xdbff || input->end - input->at < 2 || memcmp(input->at, "\\u", 2) != 0) {
         return false;
     }
-    reader->at += 2;
+    input->at += 2;
     uint32_t low;
-    if (!take_unit(reader, &low) || low < 0xdc00 || low > 0xdfff) {
+    if (!take_unit(input, &low) || low < 0xdc00 || low > 0xdfff) {
         return false;
     }
     *code_out = 0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00);
@@ -209,16 +213,16 @@ static uint8_t *put_unescaped(uint8_t *to, struct bytes raw)
         ['"'] = '"',  ['\\'] = '\\', ['/'] = '/',  ['b'] = '\b',
         ['f'] = '\f', ['n'] = '\n',  ['r'] = '\r', ['t'] = '\t',
     };
-    struct reader reader = {raw.data, raw.data + raw.length};
-    while (reader.at < reader.end) {
-        uint8_t byte = *reader.at++;
+    struct json_input input = {raw.data, raw.data + raw.length};
+    while (input.at < input.end) {
+        uint8_t byte = *input.at++;
         if (byte != '\\') {
             *to++ = byte;
             continue;
         }
-        byte = *reader.at++; // take_string leaves no backslash at the end
+        byte = *input.at++; // take_string leaves no backslash at the end
         uint32_t code = meant[byte];
-        if (code == 0 && (byte != 'u' || !take_code(&reader, &code))) {
+        if (code == 0 && (byte != 'u' || !take_code(&input, &code))) {
             return NULL;
         }
         to = put_utf8(to, code);
@@ -259,10 +263,10 @@ static bool write_decoded(struct resp_reply *reply, struct bytes raw, bool is_ba
     return true;
 }
 
-static inline bool write_string(struct resp_reply *reply, struct reader *reader)
+static inline bool write_string(struct resp_reply *reply, struct json_input *input)
 {
-    struct string string;
-    if (!take_string(reader, &string)) {
+    struct json_string string;
+    if (!take_string(input, &string)) {
         return false;
     }
     if (string.has_escapes) {
@@ -272,37 +276,36 @@ static inline bool write_string(struct resp_reply *reply, struct reader *reader)
     return true;
 }
 
-static bool write_value(struct resp_reply *reply, struct reader *reader)
+static bool write_value(struct resp_reply *reply, struct json_input *input)
 {
-    if (!take_byte(reader, '{')) {
-        return write_string(reply, reader);
+    if (!take_byte(input, '{')) {
+        return write_string(reply, input);
     }
-    struct string name;
-    struct string value;
-    return take_string(reader, &name) && bytes_equal(name.raw, bytes_of_text("base64")) &&
-           take_byte(reader, ':') && take_string(reader, &value) && take_byte(reader, '}') &&
+    struct json_string name;
+    struct json_string value;
+    return take_string(input, &name) && bytes_equal(name.raw, bytes_of_text("base64")) &&
+           take_byte(input, ':') && take_string(input, &value) && take_byte(input, '}') &&
            write_decoded(reply, value.raw, true);
 }
 
 // Returns the number of fields, or 0 if the text is not an object of fields.
-static uint64_t write_members(struct resp_reply *reply, struct reader *reader)
+static uint64_t write_members(struct resp_reply *reply, struct json_input *input)
 {
-    if (!take_byte(reader, '{')) {
+    if (!take_byte(input, '{')) {
         return 0;
     }
     uint64_t count = 0;
     do {
-        if (!write_string(reply, reader) || !take_byte(reader, ':') ||
-            !write_value(reply, reader)) {
+        if (!write_string(reply, input) || !take_byte(input, ':') || !write_value(reply, input)) {
             return 0;
         }
         count++;
-    } while (take_byte(reader, ','));
-    if (!take_byte(reader, '}')) {
+    } while (take_byte(input, ','));
+    if (!take_byte(input, '}')) {
         return 0;
     }
-    skip_blanks(reader);
-    return reader->at == reader->end ? count : 0;
+    skip_blanks(input);
+    return input->at == input->end ? count : 0;
 }
 
 bool fields_write(struct resp_reply *reply, struct bytes json)
@@ -314,8 +317,8 @@ bool fields_write(struct resp_reply *reply, struct bytes json)
     static const char HEADER[] = "*0\r\n";
     size_t start = reply->buffer.length;
     resp_write_raw(reply, bytes_of_text(HEADER));
-    struct reader reader = {json.data, json.data + json.length};
-    uint64_t count = write_members(reply, &reader);
+    struct json_input input = {json.data, json.data + json.length};
+    uint64_t count = write_members(reply, &input);
     if (count == 0) {
         reply->buffer.length = start;
         return false;

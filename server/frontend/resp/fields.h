@@ -7,9 +7,11 @@
 
 #define FIELDS_CONTENT_TYPE "application/vnd.weir.fields+json"
 
-// Appends the event for an entry to `out`. `words` are names and values in turn. The value of a
-// lone field `data` becomes the event's data as it is. `scratch` is overwritten. ERR_INVALID: a
-// name is not UTF-8. ERR_MEMORY. An error leaves `out` as it was.
+// Whether all names are UTF-8. `words` are names and values in turn.
+bool fields_have_valid_names(const struct bytes *words, size_t words_count);
+
+// Appends the event for an entry with valid names to `out`. The value of a lone field `data`
+// becomes the event's data as it is. `scratch` is overwritten. ERR_MEMORY leaves `out` as it was.
 int fields_append_event(struct buffer *out, struct bytes key, const struct bytes *words,
                         size_t words_count, struct buffer *scratch) MUST_CHECK;
 

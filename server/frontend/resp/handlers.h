@@ -3,6 +3,15 @@
 
 #include "server/frontend/resp/resp.h"
 
+// xadd.c, xtrim.c, del.c, transaction.c
+extern const struct resp_handler RESP_XADD;
+extern const struct resp_handler RESP_XTRIM;
+extern const struct resp_handler RESP_XDEL;
+extern const struct resp_handler RESP_DEL;
+extern const struct resp_handler RESP_MULTI;
+extern const struct resp_handler RESP_EXEC;
+extern const struct resp_handler RESP_DISCARD;
+
 // connection_commands.c
 extern const struct resp_handler RESP_AUTH;
 extern const struct resp_handler RESP_HELLO;

@@ -56,6 +56,10 @@ struct resp_handler {
     // client has left. Not called if `run` never was. May be NULL.
     void (*end)(struct resp_call *call);
 
+    // Whether this call, which is not checked yet, must run as RESP_ALONE. May be NULL.
+    bool (*runs_alone)(const struct resp_call *call);
+
+    bool is_atomic;    // EXEC stores such commands together, so MULTI takes no others beside them
     size_t state_size; // of call->state
 };
 
@@ -151,6 +155,10 @@ int resp_submit_for_listener(struct resp *resp, uint32_t tag, struct request *re
 // with the reason in *denial_out. ERR_MEMORY.
 int resp_use_token(struct resp *resp, struct bytes token,
                    const struct denial **denial_out) MUST_CHECK;
+
+// Drops resp->next_call, which must follow `call` directly. `call` then owes the replies to both,
+// or must close the connection.
+void resp_absorb_next(struct resp_call *call);
 
 // Moves resp->multi_calls behind `call`, where they run in order, without blocking.
 void resp_run_multi_calls(struct resp_call *call);

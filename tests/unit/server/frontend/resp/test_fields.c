@@ -87,12 +87,9 @@ END_TEST
 
 START_TEST(refuses_a_binary_name)
 {
-    struct buffer out = {0};
-    struct buffer scratch = {0};
-    const struct bytes words[] = {LITERAL("a"), LITERAL("1"), LITERAL("\xff"), LITERAL("2")};
-    ck_assert_int_eq(fields_append_event(&out, LITERAL("/k"), words, 4, &scratch), ERR_INVALID);
-    ck_assert_uint_eq(out.length, 0);
-    buffer_deinit(&scratch);
+    const struct bytes words[] = {LITERAL("ä"), LITERAL("\xff"), LITERAL("\xff"), LITERAL("2")};
+    ck_assert(fields_have_valid_names(words, 2));
+    ck_assert(!fields_have_valid_names(words, 4));
 }
 END_TEST
 

@@ -1,0 +1,109 @@
+#include "server/frontend/resp/write_batch.h"
+
+#include <assert.h>
+
+#include "proto/model/namespace.h"
+#include "server/frontend/resp/key_state.h"
+
+// A produce without steps reports STEP_PLAIN_ONLY as WIRE_REFUSED, with these words in the text.
+#define TEXT_HAS_PLAIN_ONLY "has only plain events, so it cannot get numbers"
+
+void write_batch_deinit(struct write_batch *batch)
+{
+    buffer_deinit(&batch->events);
+    buffer_deinit(&batch->steps);
+    *batch = (struct write_batch){0};
+}
+
+bool write_key_check(struct resp_call *call, struct bytes key)
+{
+    struct reason reason;
+    if (namespace_validate(key, &reason)) {
+        resp_fail(call, "ERR a key must be a valid namespace: %s", reason.text);
+        return false;
+    }
+    return true;
+}
+
+int write_batch_add_step(struct write_batch *batch, const struct step *step)
+{
+    int err = step_append(&batch->steps, step);
+    batch->steps_count += err == 0;
+    return err;
+}
+
+int write_batch_submit(const struct write_batch *batch, struct resp_call *call, uint32_t tag)
+{
+    assert(batch->steps_count > 0 || batch->events_count > 0);
+    struct request request; // not zeroed: its union has kilobytes
+    request.kind = REQUEST_NUMBERED;
+    request.numbered = (struct request_numbered){
+        .events = buffer_bytes(&batch->events),
+        .events_count = batch->events_count,
+        .conditions = {.expect = EXPECT_ANY},
+        .steps = buffer_bytes(&batch->steps),
+    };
+    return resp_submit(call, tag, &request);
+}
+
+bool write_step_error(struct resp_reply *reply, enum step_outcome outcome)
+{
+    static const char TOO_MANY_GAPS[] =
+        "ERR some entries were not deleted, because the stream has too many gaps: delete the "
+        "entries between the gaps, or trim the stream";
+    switch (outcome) {
+    case STEP_PLAIN_ONLY:
+        resp_write_error(reply, bytes_of_text(TEXT_PLAIN_ONLY));
+        return true;
+    case STEP_TOO_MANY_GAPS:
+        resp_write_error(reply, bytes_of_text(TOO_MANY_GAPS));
+        return true;
+    case STEP_DONE:
+    case STEP_SKIPPED:
+        break;
+    }
+    return false;
+}
+
+static int close_without_reply(struct resp_call *call)
+{
+    buffer_deinit(&call->reply.buffer);
+    call->reply.failure = 0;
+    return RESP_CLOSE;
+}
+
+int write_finish(struct resp_call *call)
+{
+    return call->reply.failure ? close_without_reply(call) : RESP_DONE;
+}
+
+// Other failures make the session refuse all later writes, so that none overtakes the failed one.
+static bool concerns_only_the_request(uint32_t code)
+{
+    switch (code) {
+    case WIRE_INVALID_NAMESPACE:
+    case WIRE_INVALID_EVENT:
+    case WIRE_INVALID_ARGUMENT:
+    case WIRE_TOO_LARGE:
+    case WIRE_DENIED:
+    case WIRE_REFUSED:
+        return true;
+    default:
+        return false;
+    }
+}
+
+int write_fail_with(struct resp_call *call, const struct reply *error)
+{
+    assert(error->kind == REPLY_ERROR);
+    if (error->error.code == WIRE_UNKNOWN_OUTCOME) {
+        return close_without_reply(call);
+    }
+    struct bytes text = error->error.text;
+    if (error->error.code == WIRE_REFUSED && text.length > 0 &&
+        memmem(text.data, text.length, TEXT_HAS_PLAIN_ONLY, strlen(TEXT_HAS_PLAIN_ONLY))) {
+        return resp_fail(call, TEXT_PLAIN_ONLY);
+    }
+    resp_fail_with(call, error);
+    return concerns_only_the_request(error->error.code) ? RESP_DONE : RESP_CLOSE;
+}
