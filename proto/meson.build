@@ -31,6 +31,7 @@ model_sources = files(
   'model/glob.c',
   'model/kept_notice.c',
   'model/lease.c',
+  'model/pending.c',
   'model/member_event.c',
   'model/namespace.c',
   'model/namespace_row.c',
@@ -65,6 +66,7 @@ model = declare_dependency(link_with: model_library, dependencies: [base])
 
 wire_sources = files(
   'wire/envelope.c',
+  'wire/lease_requests.c',
   'wire/frame.c',
   'wire/numbered_fields.c',
   'wire/pack.c',

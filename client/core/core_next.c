@@ -129,6 +129,7 @@ static bool fits(const struct client_subscription *subscription, uint32_t kind)
     case REPLY_RETENTION:
     case REPLY_TAKEN:
     case REPLY_SETTLED:
+    case REPLY_PENDING:
         break;
     }
     return false;

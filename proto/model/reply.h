@@ -37,6 +37,7 @@ enum reply_kind {
     REPLY_RETENTION = 89,
     REPLY_TAKEN = 90, // slices
     REPLY_SETTLED = 91,
+    REPLY_PENDING = 92, // slices
 };
 
 // Errors on the wire: frozen numbers, never reused (docs/protocol.md).
@@ -231,6 +232,21 @@ struct reply_taken {
     struct bytes slices;     // a session's item has them in its block, which is NULL without events
 };
 
+// Fields that the kind of the request does not fill are zero, and so are ids if there is no event.
+struct reply_pending {
+    // SUMMARY: the pending events. ACK, DELETE_HOLDER: the events that are done by the request.
+    // ADD_HOLDER: 1 if the holder is new.
+    uint64_t count;
+    struct event_number first; // SUMMARY: the lowest and the highest pending event
+    struct event_number last;
+    struct event_number delivered; // SUMMARY: the highest event that this coordinator handed out
+    // SUMMARY: the event that a TAKE would get. With a range: the pending event at which a limit
+    // has ended the search.
+    struct event_number next;
+    struct bytes rows;   // pending_row_next; the holders, or the listed or claimed events
+    struct bytes slices; // RESEND, CLAIM, CLAIM_RANGE: as in reply_taken, instead of rows
+};
+
 struct reply {
     uint32_t kind;       // enum reply_kind
     uint64_t id;         // of the request or subscription
@@ -255,6 +271,7 @@ struct reply {
         struct reply_removed removed;
         struct reply_retention retention;
         struct reply_taken taken;
+        struct reply_pending pending;
         struct {
             struct bytes outcomes; // for each lease one byte: enum lease_outcome
         } settled;
@@ -292,3 +309,12 @@ struct reply {
         } end;
     };
 };
+
+// Returns the events of a TAKEN or PENDING, and nothing for another reply.
+static inline struct bytes reply_leased_slices(const struct reply *reply)
+{
+    if (reply->kind == REPLY_PENDING) {
+        return reply->pending.slices;
+    }
+    return reply->kind == REPLY_TAKEN ? reply->taken.slices : bytes_of(NULL, 0);
+}

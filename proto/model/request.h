@@ -9,6 +9,7 @@
 #include "proto/model/filter.h"
 #include "proto/model/lease.h"
 #include "proto/model/numbered.h"
+#include "proto/model/pending.h"
 #include "proto/model/policy.h"
 #include "proto/model/subscription_definition.h"
 #include "proto/model/version_vector.h"
@@ -41,6 +42,7 @@ enum request_kind {
     REQUEST_RETENTION = 25, // list, set, delete policies
     REQUEST_TAKE = 26,      // lease events of a durable subscription
     REQUEST_SETTLE = 27,    // acknowledge, refuse or extend leases
+    REQUEST_PENDING = 28,   // list, claim or acknowledge the events of named holders
 };
 
 // Features that a client announces in hello; bits.
@@ -261,6 +263,7 @@ struct request_take {
     uint32_t wait_ms;    // for the first event; at most TAKE_WAIT_MS_MAX
     struct bytes client; // as in request_attach
     struct bytes rights; // as in request_attach
+    bool is_named; // `holder` is a named holder, even if empty: it gets further events each time
 };
 
 enum settle_kind {
@@ -278,6 +281,34 @@ struct request_settle {
     uint32_t delay_ms;
     struct bytes reason; // as in request_nack
     struct bytes rights; // as in request_attach
+};
+
+// The comments name the fields that a kind uses. reply_pending describes the answers.
+enum pending_kind {
+    PENDING_SUMMARY = 0,
+    PENDING_LIST = 1,          // first, last, events_max, idle_min_ms
+    PENDING_LIST_HOLDER = 2,   // the same, and holder
+    PENDING_RESEND = 3,        // holder, first, last, events_max; counts a delivery
+    PENDING_CLAIM = 4,         // holder, ids, idle_min_ms, is_rows_only
+    PENDING_CLAIM_RANGE = 5,   // holder, first, last, events_max, idle_min_ms, is_rows_only
+    PENDING_ACK = 6,           // ids
+    PENDING_ADD_HOLDER = 7,    // holder
+    PENDING_DELETE_HOLDER = 8, // holder; its events count as done
+};
+
+// The session checks the ranges of these fields. It also overwrites `rights`.
+struct request_pending {
+    struct request_after after;
+    struct bytes name; // of a subscription that wants numbered events only
+    enum pending_kind which;
+    struct bytes holder;       // at most LEASE_HOLDER_NAME_BYTES_MAX; it may be empty
+    struct bytes ids;          // back to back (pending_id_append); at most TAKE_EVENTS_MAX
+    struct event_number first; // both bounds are inclusive, and need not be ids of events
+    struct event_number last;
+    uint32_t events_max;  // at most TAKE_EVENTS_MAX
+    uint64_t idle_min_ms; // only events whose last delivery is at least so old
+    bool is_rows_only;    // the claim counts no delivery, and its answer has no events
+    struct bytes rights;  // as in request_attach
 };
 
 enum subscriptions_request_kind {
@@ -373,5 +404,6 @@ struct request {
         struct request_retention retention;
         struct request_take take;
         struct request_settle settle;
+        struct request_pending pending;
     };
 };

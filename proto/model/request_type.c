@@ -132,7 +132,7 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
         .permission = PERMISSION_ADMINISTRATOR, .handler = HANDLER_FIRST_LOOP,
     },
     [REQUEST_TAKE] = {
-        .name = "take", .elements = 7, .reply = REPLY_TAKEN,
+        .name = "take", .elements = 8, .reply = REPLY_TAKEN,
         .permission = PERMISSION_CLIENT, .handler = HANDLER_FIRST_LOOP,
         .after_offset = AFTER(take),
     },
@@ -140,6 +140,11 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
         .name = "settle", .elements = 7, .reply = REPLY_SETTLED,
         .permission = PERMISSION_CLIENT, .handler = HANDLER_FIRST_LOOP,
         .after_offset = AFTER(settle),
+    },
+    [REQUEST_PENDING] = {
+        .name = "pending", .elements = 11, .reply = REPLY_PENDING,
+        .permission = PERMISSION_CLIENT, .handler = HANDLER_FIRST_LOOP,
+        .after_offset = AFTER(pending),
     },
 };
 // clang-format on

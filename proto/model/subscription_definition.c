@@ -10,7 +10,8 @@ enum {
     MATCH_HEAD_LENGTH = 5,
     FLAG_STABLE_ORDER = 1 << 0,
     FLAG_TRANSIENT = 1 << 1,
-    FLAGS_KNOWN = FLAG_STABLE_ORDER | FLAG_TRANSIENT,
+    FLAG_NUMBERED = 1 << 2,
+    FLAGS_KNOWN = FLAG_STABLE_ORDER | FLAG_TRANSIENT | FLAG_NUMBERED,
     DEFAULT_ATTEMPTS = 10,
     DEFAULT_ACK_WAIT_MS = 30000,
     DEFAULT_CHECKPOINT_EVERY = 1000,
@@ -79,6 +80,13 @@ int subscription_definition_check(const struct subscription_definition *definiti
                           "attribute with a name of 1 to %d bytes",
                           GROUP_COMPONENTS_MAX, ATTRIBUTE_NAME_BYTES_MAX);
     }
+    if (definition->is_numbered &&
+        (definition->entries_count != 1 || !definition->entries[0].is_exact ||
+         definition->key != GROUP_KEY_NONE)) {
+        return reason_set(reason, ERR_INVALID,
+                          "a subscription to numbered events needs one exact namespace, and cannot "
+                          "have a group key");
+    }
     if (definition->concurrency == 0 || definition->concurrency > GROUP_CONSUMERS_MAX) {
         return reason_set(reason, ERR_INVALID, "the concurrency must be from 1 to %d, not %u",
                           GROUP_CONSUMERS_MAX, (unsigned)definition->concurrency);
@@ -116,7 +124,8 @@ bool subscription_definition_equal(const struct subscription_definition *a,
     return a->entries_count == b->entries_count && a->attributes_count == b->attributes_count &&
            filters_equal(a, b) && a->timestamp_min_ms == b->timestamp_min_ms &&
            a->is_stable_order == b->is_stable_order && a->is_transient == b->is_transient &&
-           a->key == b->key && a->key_components == b->key_components &&
+           a->is_numbered == b->is_numbered && a->key == b->key &&
+           a->key_components == b->key_components &&
            bytes_equal(a->key_attribute, b->key_attribute) && a->concurrency == b->concurrency &&
            a->attempts == b->attempts && a->ack_wait_ms == b->ack_wait_ms &&
            a->checkpoint_every == b->checkpoint_every &&
@@ -141,7 +150,8 @@ static size_t encoded_length(const struct subscription_definition *definition)
 static void store_fixed(uint8_t *at, const struct subscription_definition *definition)
 {
     unsigned flags = (definition->is_stable_order ? FLAG_STABLE_ORDER : 0U) |
-                     (definition->is_transient ? FLAG_TRANSIENT : 0U);
+                     (definition->is_transient ? FLAG_TRANSIENT : 0U) |
+                     (definition->is_numbered ? FLAG_NUMBERED : 0U);
     store_be16(at, (uint16_t)flags);
     at[2] = (uint8_t)definition->key;
     at[3] = (uint8_t)definition->key_components;
@@ -213,6 +223,7 @@ static bool take_fixed(struct bytes *rest, struct subscription_definition *defin
     uint16_t flags = load_be16(at);
     definition->is_stable_order = flags & FLAG_STABLE_ORDER;
     definition->is_transient = flags & FLAG_TRANSIENT;
+    definition->is_numbered = flags & FLAG_NUMBERED;
     definition->key = (enum group_key_kind)at[2];
     definition->key_components = at[3];
     definition->timestamp_min_ms = load_be64(at + 4);

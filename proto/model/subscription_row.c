@@ -6,6 +6,9 @@
 
 enum { FIXED_LENGTH = 104, CONSUMER_LENGTH = 39 };
 
+// Released clients refuse a definition with an unknown flag, but ignore such a flag of the row.
+enum { FLAG_NUMBERED = 1 << 1 };
+
 static void store_fixed(uint8_t *at, const struct subscription_row *row)
 {
     event_id_encode_key(row->generation, at);
@@ -40,11 +43,14 @@ int subscription_row_append(struct buffer *out, const struct subscription_row *r
     if (err) {
         return err;
     }
-    store_fixed(out->data + out->length, row);
+    struct subscription_row sent = *row;
+    sent.flags |= row->definition.is_numbered ? FLAG_NUMBERED : 0U;
+    sent.definition.is_numbered = false;
+    store_fixed(out->data + out->length, &sent);
     out->length += FIXED_LENGTH;
     err = buffer_append(out, row->name);
     err = err ? err : buffer_append(out, row->cursor);
-    err = err ? err : subscription_definition_encode(&row->definition, out);
+    err = err ? err : subscription_definition_encode(&sent.definition, out);
     if (err) {
         out->length = before;
     }
@@ -95,6 +101,11 @@ int subscription_row_next(struct bytes *rest, struct subscription_row *row_out)
     struct bytes cursor = row.cursor;
     if (version_vector_skip(&cursor) != 0 || cursor.length != 0 ||
         subscription_definition_decode(&left, &row.definition) != 0) {
+        return ERR_INVALID;
+    }
+    row.definition.is_numbered = row.flags & FLAG_NUMBERED;
+    row.flags &= ~(uint32_t)FLAG_NUMBERED;
+    if (subscription_definition_check(&row.definition, NULL)) {
         return ERR_INVALID;
     }
     *row_out = row;

@@ -79,3 +79,28 @@ struct event_id envelope_unpack_event_id(struct unpack *unpack, const char *fiel
     const uint8_t *key = unpack_bin_exact(unpack, EVENT_ID_KEY_LENGTH, field);
     return key ? event_id_decode_key(key) : (struct event_id){0};
 }
+
+void envelope_pack_pending_id(struct pack *pack, struct event_number id)
+{
+    uint8_t encoded[PENDING_ID_LENGTH];
+    pending_id_encode(id, encoded);
+    pack_bin(pack, bytes_of(encoded, sizeof encoded));
+}
+
+struct event_number envelope_unpack_pending_id(struct unpack *unpack, const char *field)
+{
+    const uint8_t *encoded = unpack_bin_exact(unpack, PENDING_ID_LENGTH, field);
+    return encoded ? pending_id_decode(encoded) : (struct event_number){0};
+}
+
+void envelope_unpack_after(struct unpack *unpack, struct request_after *after)
+{
+    *after = (struct request_after){0};
+    if (unpack_take_nil(unpack)) {
+        return;
+    }
+    uint32_t more = unpack_array_of(unpack, 2, "after");
+    after->cursor = unpack_map_encoded(unpack, "after's cursor");
+    after->timeout_ms = (uint32_t)unpack_uint(unpack, UINT32_MAX, "after's timeout");
+    unpack_skip(unpack, more, "after");
+}

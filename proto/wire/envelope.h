@@ -4,6 +4,8 @@
 
 #include "proto/base/bytes.h"
 #include "proto/model/event_id.h"
+#include "proto/model/pending.h"
+#include "proto/model/request.h"
 #include "proto/wire/pack.h"
 #include "proto/wire/unpack.h"
 
@@ -31,6 +33,7 @@ enum subscribe_option {
     OPTION_QUEUE = 19,
     OPTION_TRANSIENT = 20,
     OPTION_NUMBER_MIN = 21,
+    OPTION_NUMBERED = 22,
 };
 
 enum entry_kind {
@@ -53,6 +56,12 @@ int envelope_finish(struct pack *pack, size_t following) MUST_CHECK;
 
 // An id, as a bin of its ten key bytes.
 void envelope_pack_event_id(struct pack *pack, struct event_id id);
+
+// A time and a number, as a bin of PENDING_ID_LENGTH bytes.
+void envelope_pack_pending_id(struct pack *pack, struct event_number id);
+struct event_number envelope_unpack_pending_id(struct unpack *unpack, const char *field);
+
+void envelope_unpack_after(struct unpack *unpack, struct request_after *after);
 
 struct envelope {
     struct unpack unpack; // behind kind and id

@@ -208,6 +208,17 @@ static void unpack_taken(struct unpack *unpack, struct reply_taken *taken)
     taken->slices = unpack_bin(unpack, "events");
 }
 
+static void unpack_pending(struct unpack *unpack, struct reply_pending *pending)
+{
+    pending->count = unpack_u64(unpack, "count");
+    pending->first = envelope_unpack_pending_id(unpack, "first id");
+    pending->last = envelope_unpack_pending_id(unpack, "last id");
+    pending->delivered = envelope_unpack_pending_id(unpack, "delivered id");
+    pending->next = envelope_unpack_pending_id(unpack, "next id");
+    pending->rows = unpack_bin(unpack, "rows");
+    pending->slices = unpack_bin(unpack, "events");
+}
+
 static void unpack_namespaces(struct unpack *unpack, struct reply *reply)
 {
     reply->namespaces.more = unpack_bool(unpack, "more");
@@ -244,7 +255,7 @@ static const char *describe(uint64_t kind, uint32_t *elements_out)
         [REPLY_NUMBERED] = {"numbered", 9},    [REPLY_BARRIER] = {"barrier", 1},
         [REPLY_VERSION] = {"version", 5},      [REPLY_REMOVED] = {"removed", 6},
         [REPLY_RETENTION] = {"retention", 6},  [REPLY_TAKEN] = {"taken", 7},
-        [REPLY_SETTLED] = {"settled", 2},
+        [REPLY_SETTLED] = {"settled", 2},      [REPLY_PENDING] = {"pending", 8},
     };
     if (kind >= sizeof KINDS / sizeof KINDS[0]) {
         return NULL;
@@ -261,6 +272,8 @@ static void unpack_other(struct unpack *unpack, struct reply *reply)
         unpack_access(unpack, &reply->access);
     } else if (reply->kind == REPLY_TAKEN) {
         unpack_taken(unpack, &reply->taken);
+    } else if (reply->kind == REPLY_PENDING) {
+        unpack_pending(unpack, &reply->pending);
     } else if (reply->kind == REPLY_SETTLED) {
         reply->settled.outcomes = unpack_bin(unpack, "outcomes");
     } else {
@@ -312,6 +325,7 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
     case REPLY_RETENTION:
     case REPLY_TAKEN:
     case REPLY_SETTLED:
+    case REPLY_PENDING:
         unpack_other(unpack, reply);
         return;
     case REPLY_ACKED:

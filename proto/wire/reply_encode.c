@@ -192,11 +192,29 @@ static void pack_taken_head(struct pack *pack, const struct reply *reply, size_t
     pack_bin_head(pack, events_length);
 }
 
+static void pack_pending_head(struct pack *pack, const struct reply *reply, size_t events_length,
+                              struct buffer *out)
+{
+    const struct reply_pending *pending = &reply->pending;
+    pack_front(pack, reply, 7, out);
+    pack_uint(pack, pending->count);
+    envelope_pack_pending_id(pack, pending->first);
+    envelope_pack_pending_id(pack, pending->last);
+    envelope_pack_pending_id(pack, pending->delivered);
+    envelope_pack_pending_id(pack, pending->next);
+    pack_bin(pack, pending->rows);
+    pack_bin_head(pack, events_length);
+}
+
 static void pack_events_head(struct pack *pack, const struct reply *reply, size_t events_length,
                              struct buffer *out)
 {
     if (reply->kind == REPLY_TAKEN) {
         pack_taken_head(pack, reply, events_length, out);
+        return;
+    }
+    if (reply->kind == REPLY_PENDING) {
+        pack_pending_head(pack, reply, events_length, out);
         return;
     }
     bool is_assigned = reply->kind == DELIVERY_ASSIGNED || reply->kind == DELIVERY_ASSIGNED_CHUNKS;
@@ -255,6 +273,7 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
         pack_front(pack, reply, 1, out);
         pack_bin(pack, reply->settled.outcomes);
         return;
+    case REPLY_PENDING:
     case REPLY_TAKEN:
     case REPLY_HELLO:
     case REPLY_PRODUCED:
@@ -369,8 +388,9 @@ int reply_encode(const struct reply *reply, struct buffer *out)
     case DELIVERY_ASSIGNED_CHUNKS:
         pack_events(&pack, reply, reply->assigned.slices, out);
         break;
+    case REPLY_PENDING:
     case REPLY_TAKEN:
-        pack_events(&pack, reply, reply->taken.slices, out);
+        pack_events(&pack, reply, reply_leased_slices(reply), out);
         break;
     case REPLY_SETTLED:
     case REPLY_PONG:
@@ -393,7 +413,7 @@ int reply_encode_head(const struct reply *reply, size_t events_length, struct bu
     assert(reply->kind == REPLY_EVENTS || reply->kind == REPLY_STRAND ||
            reply->kind == DELIVERY_CHUNKS || reply->kind == DELIVERY_SLICES ||
            reply->kind == DELIVERY_ASSIGNED || reply->kind == DELIVERY_ASSIGNED_CHUNKS ||
-           reply->kind == REPLY_TAKEN);
+           reply->kind == REPLY_TAKEN || reply->kind == REPLY_PENDING);
     struct pack pack;
     pack_events_head(&pack, reply, events_length, out);
     return envelope_finish(&pack, events_length);

@@ -8,22 +8,11 @@
 #include "proto/model/position.h"
 #include "proto/model/request_type.h"
 #include "proto/wire/envelope.h"
+#include "proto/wire/lease_requests.h"
 #include "proto/wire/message.h"
 #include "proto/wire/numbered_fields.h"
 
 _Static_assert(PATTERNS_TOTAL_MAX == PATTERNS_MAX, "a request holds as many as a filter takes");
-
-static void unpack_after(struct unpack *unpack, struct request_after *after)
-{
-    *after = (struct request_after){0};
-    if (unpack_take_nil(unpack)) {
-        return;
-    }
-    uint32_t more = unpack_array_of(unpack, 2, "after");
-    after->cursor = unpack_map_encoded(unpack, "after's cursor");
-    after->timeout_ms = (uint32_t)unpack_uint(unpack, UINT32_MAX, "after's timeout");
-    unpack_skip(unpack, more, "after");
-}
 
 static uint32_t unpack_filter(struct unpack *unpack, struct filter_entry *entries)
 {
@@ -202,6 +191,7 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
     case OPTION_CHECKPOINT_AFTER_MS:
     case OPTION_QUEUE:
     case OPTION_TRANSIENT:
+    case OPTION_NUMBERED:
         break;
     }
     unknown_option(unpack);
@@ -211,7 +201,7 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
 static bool unpack_option_key(struct unpack *unpack, uint32_t *seen, enum subscribe_option *out)
 {
     uint64_t option = unpack_uint(unpack, UINT64_MAX, "an option's key");
-    if (option < OPTION_FILTER || option > OPTION_NUMBER_MIN) {
+    if (option < OPTION_FILTER || option > OPTION_NUMBERED) {
         unknown_option(unpack); // unless it failed before
     } else if (*seen & 1u << option) {
         unpack_fail(unpack, ERR_INVALID, "an option", "is given twice");
@@ -226,7 +216,7 @@ static bool unpack_option_key(struct unpack *unpack, uint32_t *seen, enum subscr
 
 static void unpack_subscribe(struct unpack *unpack, struct request_subscribe *subscribe)
 {
-    unpack_after(unpack, &subscribe->after);
+    envelope_unpack_after(unpack, &subscribe->after);
     subscribe->entries_count = 0;
     subscribe->start = START_BEGINNING;
     subscribe->start_id = (struct event_id){0};
@@ -266,7 +256,7 @@ static void unpack_hello(struct unpack *unpack, struct request_hello *hello)
 
 static void unpack_neighbor(struct unpack *unpack, struct request_neighbor *neighbor)
 {
-    unpack_after(unpack, &neighbor->after);
+    envelope_unpack_after(unpack, &neighbor->after);
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
     if (which > NEIGHBOR_PREVIOUS) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
@@ -282,7 +272,7 @@ static void unpack_neighbor(struct unpack *unpack, struct request_neighbor *neig
 
 static void unpack_namespaces(struct unpack *unpack, struct request_namespaces *namespaces)
 {
-    unpack_after(unpack, &namespaces->after);
+    envelope_unpack_after(unpack, &namespaces->after);
     namespaces->pattern = unpack_text(unpack, "pattern");
     namespaces->after_name = unpack_text(unpack, "the name to start behind");
     namespaces->page_max = (uint32_t)unpack_uint(unpack, UINT32_MAX, "the page's length");
@@ -290,14 +280,14 @@ static void unpack_namespaces(struct unpack *unpack, struct request_namespaces *
 
 static void unpack_last(struct unpack *unpack, struct request_last *last)
 {
-    unpack_after(unpack, &last->after);
+    envelope_unpack_after(unpack, &last->after);
     last->events_max = (uint32_t)unpack_uint(unpack, UINT32_MAX, "the number of events");
     last->entries_count = unpack_filter(unpack, last->entries);
 }
 
 static void unpack_produce(struct unpack *unpack, struct request_produce *produce)
 {
-    unpack_after(unpack, &produce->after);
+    envelope_unpack_after(unpack, &produce->after);
     produce->events_count = (uint32_t)unpack_uint(unpack, UINT32_MAX, "the number of events");
     produce->events = unpack_bin(unpack, "events");
     produce->replicas = 0;
@@ -306,7 +296,7 @@ static void unpack_produce(struct unpack *unpack, struct request_produce *produc
 
 static void unpack_numbered(struct unpack *unpack, struct request_numbered *numbered)
 {
-    unpack_after(unpack, &numbered->after);
+    envelope_unpack_after(unpack, &numbered->after);
     unpack_conditions(unpack, &numbered->conditions);
     numbered->events_count = unpack_u32(unpack, "the number of events");
     numbered->events = unpack_bin(unpack, "events");
@@ -316,7 +306,7 @@ static void unpack_numbered(struct unpack *unpack, struct request_numbered *numb
 static void unpack_version(struct unpack *unpack, struct request_version *version)
 {
     *version = (struct request_version){0};
-    unpack_after(unpack, &version->after);
+    envelope_unpack_after(unpack, &version->after);
     version->name = unpack_text(unpack, "namespace");
     version->producer = unpack_bin(unpack, "the producer's name");
     version->tells_length = false;
@@ -325,7 +315,7 @@ static void unpack_version(struct unpack *unpack, struct request_version *versio
 static void unpack_page(struct unpack *unpack, struct request_page *page)
 {
     *page = (struct request_page){0};
-    unpack_after(unpack, &page->after);
+    envelope_unpack_after(unpack, &page->after);
     page->name = unpack_text(unpack, "namespace");
     page->last = unpack_uint(unpack, UINT64_MAX, "the last number");
     page->events_max = unpack_u32(unpack, "the number of events");
@@ -422,6 +412,9 @@ static bool unpack_definition_option(struct unpack *unpack, enum subscribe_optio
     case OPTION_TRANSIENT:
         definition->is_transient = unpack_bool(unpack, "transient");
         return true;
+    case OPTION_NUMBERED:
+        definition->is_numbered = unpack_bool(unpack, "numbered");
+        return true;
     case OPTION_END:
     case OPTION_LIMIT:
     case OPTION_CREDIT_BYTES:
@@ -476,7 +469,7 @@ static void unpack_durable_options(struct unpack *unpack, struct request_attach 
 
 static void unpack_attach(struct unpack *unpack, struct request_attach *attach)
 {
-    unpack_after(unpack, &attach->after);
+    envelope_unpack_after(unpack, &attach->after);
     attach->name = unpack_text(unpack, "name");
     attach->in_flight = 0;
     attach->credit_bytes = 0;
@@ -542,7 +535,7 @@ static void unpack_extend(struct unpack *unpack, struct request_extend *extend)
 
 static void unpack_subscriptions(struct unpack *unpack, struct request_subscriptions *subscriptions)
 {
-    unpack_after(unpack, &subscriptions->after);
+    envelope_unpack_after(unpack, &subscriptions->after);
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
     if (which > SUBSCRIPTIONS_DELETE) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
@@ -553,33 +546,6 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     subscriptions->after_name = unpack_text(unpack, "the name to start behind");
     subscriptions->rights = (struct bytes){0};
     unpack_durable_options(unpack, NULL, &subscriptions->definition, &subscriptions->start);
-}
-
-static void unpack_take(struct unpack *unpack, struct request_take *take)
-{
-    unpack_after(unpack, &take->after);
-    take->name = unpack_text(unpack, "name");
-    take->holder = unpack_bin(unpack, "holder");
-    take->events_max = unpack_u32(unpack, "number of events");
-    take->wait_ms = unpack_u32(unpack, "wait");
-    take->client = unpack_text(unpack, "the client");
-    take->rights = unpack_bin(unpack, "the client's rights");
-}
-
-static void unpack_settle(struct unpack *unpack, struct request_settle *settle)
-{
-    unpack_after(unpack, &settle->after);
-    settle->name = unpack_text(unpack, "name");
-    uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
-    if (which > SETTLE_RETURN) {
-        unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
-        return;
-    }
-    settle->which = (enum settle_kind)which;
-    settle->leases = unpack_bin(unpack, "leases");
-    settle->delay_ms = unpack_u32(unpack, "delay");
-    settle->reason = unpack_text(unpack, "reason");
-    settle->rights = unpack_bin(unpack, "the client's rights");
 }
 
 static void unpack_access(struct unpack *unpack, struct request_access *access)
@@ -597,7 +563,7 @@ static void unpack_access(struct unpack *unpack, struct request_access *access)
 
 static void unpack_remove(struct unpack *unpack, struct request_remove *remove)
 {
-    unpack_after(unpack, &remove->after);
+    envelope_unpack_after(unpack, &remove->after);
     remove->event = unpack_id_or_nil(unpack, "the event's id");
     remove->name = unpack_text(unpack, "namespace");
     bool has_bound = !unpack_take_nil(unpack);
@@ -631,7 +597,7 @@ static void unpack_retention(struct unpack *unpack, struct request_retention *re
 
 static void unpack_get(struct unpack *unpack, struct request_get *get)
 {
-    unpack_after(unpack, &get->after);
+    envelope_unpack_after(unpack, &get->after);
     get->event = envelope_unpack_event_id(unpack, "the event's id");
 }
 
@@ -651,8 +617,12 @@ static void unpack_other(struct unpack *unpack, struct request *request)
         unpack_access(unpack, &request->access);
     } else if (request->kind == REQUEST_TAKE) {
         unpack_take(unpack, &request->take);
+    } else if (request->kind == REQUEST_EXTEND) {
+        unpack_extend(unpack, &request->extend);
     } else if (request->kind == REQUEST_SETTLE) {
         unpack_settle(unpack, &request->settle);
+    } else if (request->kind == REQUEST_PENDING) {
+        unpack_pending(unpack, &request->pending);
     } else {
         unpack_retention(unpack, &request->retention);
     }
@@ -714,9 +684,6 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
     case REQUEST_SUBSCRIPTIONS:
         unpack_subscriptions(unpack, &request->subscriptions);
         return;
-    case REQUEST_EXTEND:
-        unpack_extend(unpack, &request->extend);
-        return;
     case REQUEST_STRAND:
         unpack_strand(unpack, &request->strand);
         return;
@@ -724,7 +691,9 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
     case REQUEST_REMOVE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:
+    case REQUEST_EXTEND:
     case REQUEST_SETTLE:
+    case REQUEST_PENDING:
         unpack_other(unpack, request);
         return;
     }

@@ -395,6 +395,9 @@ static void group_options(struct options *options, const struct subscription_def
     if (option_begins(options, OPTION_TRANSIENT, definition->is_transient)) {
         pack_bool(options->pack, true);
     }
+    if (option_begins(options, OPTION_NUMBERED, definition->is_numbered)) {
+        pack_bool(options->pack, true);
+    }
 }
 
 static void pack_attach(struct pack *pack, const struct request *request, struct buffer *out)
@@ -497,6 +500,7 @@ static void pack_take(struct pack *pack, const struct request *request, struct b
     pack_uint(pack, take->wait_ms);
     pack_text(pack, take->client);
     pack_bin(pack, take->rights);
+    pack_bool(pack, take->is_named);
 }
 
 static void pack_settle(struct pack *pack, const struct request *request, struct buffer *out)
@@ -510,6 +514,23 @@ static void pack_settle(struct pack *pack, const struct request *request, struct
     pack_uint(pack, settle->delay_ms);
     pack_text(pack, settle->reason);
     pack_bin(pack, settle->rights);
+}
+
+static void pack_pending(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    const struct request_pending *pending = &request->pending;
+    pack_envelope(pack, request, out, 0);
+    pack_after(pack, &pending->after);
+    pack_text(pack, pending->name);
+    pack_uint(pack, pending->which);
+    pack_bin(pack, pending->holder);
+    pack_bin(pack, pending->ids);
+    envelope_pack_pending_id(pack, pending->first);
+    envelope_pack_pending_id(pack, pending->last);
+    pack_uint(pack, pending->events_max);
+    pack_uint(pack, pending->idle_min_ms);
+    pack_bool(pack, pending->is_rows_only);
+    pack_bin(pack, pending->rights);
 }
 
 static void pack_access(struct pack *pack, const struct request *request, struct buffer *out)
@@ -565,8 +586,12 @@ static void pack_other(struct pack *pack, const struct request *request, struct 
         pack_access(pack, request, out);
     } else if (request->kind == REQUEST_TAKE) {
         pack_take(pack, request, out);
+    } else if (request->kind == REQUEST_EXTEND) {
+        pack_extend(pack, request, out);
     } else if (request->kind == REQUEST_SETTLE) {
         pack_settle(pack, request, out);
+    } else if (request->kind == REQUEST_PENDING) {
+        pack_pending(pack, request, out);
     } else {
         pack_retention(pack, request, out);
     }
@@ -629,9 +654,6 @@ static void pack_request(struct pack *pack, const struct request *request, struc
     case REQUEST_SUBSCRIPTIONS:
         pack_subscriptions(pack, request, out);
         break;
-    case REQUEST_EXTEND:
-        pack_extend(pack, request, out);
-        break;
     case REQUEST_STRAND:
         pack_strand(pack, request, out);
         break;
@@ -639,7 +661,9 @@ static void pack_request(struct pack *pack, const struct request *request, struc
     case REQUEST_REMOVE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:
+    case REQUEST_EXTEND:
     case REQUEST_SETTLE:
+    case REQUEST_PENDING:
         pack_other(pack, request, out);
     }
 }

@@ -394,12 +394,13 @@ static int take_call_reply(struct peer_forwards *peer, struct lease_call *call,
                            const struct reply *reply)
 {
     uint64_t count = 0;
-    bool has_events = reply->kind == REPLY_TAKEN && reply->taken.slices.length > 0;
-    if (has_events && !slices_count(reply->taken.slices, &count)) {
+    struct bytes slices = reply_leased_slices(reply);
+    bool has_events = slices.length > 0;
+    if (has_events && !slices_count(slices, &count)) {
         peer_forwards_request_close(peer, REFUSAL_MALFORMED, "malformed events for a worker");
         return ERR_INVALID;
     }
-    lease_call_take_reply(call, reply, has_events ? copy_slices(reply->taken.slices, count) : NULL);
+    lease_call_take_reply(call, reply, has_events ? copy_slices(slices, count) : NULL);
     return 0;
 }
 

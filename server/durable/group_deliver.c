@@ -57,8 +57,11 @@ static void take_back(struct hosting *hosting, consumer_id consumer, const struc
     struct instant now = hosting->groups->service->now;
     bool is_back =
         group_give_back(hosting->group, consumer, &range, attempt, duration_ms(HOST_RETRY_MS), now);
-    struct recipient *recipient = is_back ? NULL : host_recipient(hosting, consumer);
+    struct recipient *recipient = host_recipient(hosting, consumer);
     if (recipient) {
+        recipient->has_missed = true;
+    }
+    if (recipient && !is_back) {
         make_short(hosting, recipient);
     }
     group_credit(hosting->group, consumer, run->bytes);

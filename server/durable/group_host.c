@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
-#include "proto/base/planted.h"
 #include "server/durable/groups_state.h"
 #include "server/durable/holders.h"
 
@@ -146,7 +145,7 @@ int host_open(struct durable *durable)
 // What runs for the generation that was.
 static void stop_group(struct hosting *hosting)
 {
-    holders_close(hosting);
+    lease_jobs_close(hosting);
     reader_close(hosting);
     deliver_close(hosting);
     writer_close(hosting);
@@ -211,6 +210,7 @@ static int join(struct hosting *hosting, const struct recipient *recipient)
         .in_flight_max = recipient->in_flight_max,
         .client = recipient->client_number,
         .is_holder = recipient->is_holder,
+        .is_passive = recipient->is_passive,
     };
     int err = group_join(hosting->group, &consumer, hosting->groups->service->now);
     if (err == 0 && recipient->credit > 0) {
@@ -331,7 +331,8 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
         return reason_set(reason, err,
                           "subscription \"%.*s\" already has its maximum number of consumers (%u): "
                           "stop one, or recreate the subscription with a higher concurrency",
-                          (int)name.length, (const char *)name.data, hosting->recipients_count);
+                          (int)name.length, (const char *)name.data,
+                          hosting->definition.concurrency);
     }
     if (err) {
         return reason_set(reason, err, "out of memory");
@@ -517,7 +518,7 @@ static bool is_to_be_let_go(struct hosting *hosting)
     return !rests;
 }
 
-static void arm(struct hosting *hosting, struct instant jobs_due)
+void host_arm(struct hosting *hosting, struct instant jobs_due)
 {
     struct service *service = hosting->groups->service;
     struct instant due = instant_earlier(jobs_due, group_deadline(hosting->group));
@@ -557,11 +558,11 @@ static void tell_caught_up(struct hosting *hosting)
     }
 }
 
-static void host_turn(struct hosting *hosting)
+bool host_turn(struct hosting *hosting)
 {
     if (is_to_be_let_go(hosting)) {
         host_close(hosting, 0, 0, "");
-        return;
+        return false;
     }
     detach_short(hosting);
     host_watch_gone(hosting);
@@ -577,59 +578,5 @@ static void host_turn(struct hosting *hosting)
     deliver_flush(hosting);
     reader_drop_held(hosting);
     tell_caught_up(hosting);
-    arm(hosting, hosting->has_leased ? holders_turn(hosting) : INSTANT_NEVER);
-    if (IS_CHECKED) {
-        group_check(hosting->group);
-    }
-}
-
-// Those whose reader has something.
-static void mark_readers(struct groups *groups)
-{
-    struct list_node *link;
-    while ((link = list_first(&groups->service->ready_inside)) != NULL) {
-        list_remove(link);
-        host_mark(container_of(link, struct session, ready_link)->owner);
-    }
-}
-
-// A removal may end leases in a group that has nothing else to do.
-static void mark_holders(struct groups *groups)
-{
-    uint64_t serial = store_port_gone_serial(groups->service->port);
-    if (groups->gone_serial == serial || groups->holders_count == 0) {
-        return;
-    }
-    groups->gone_serial = serial;
-    LIST_FOR_EACH(&groups->hostings, link)
-    {
-        struct hosting *hosting = container_of(link, struct hosting, link);
-        if (hosting->holders.first) {
-            host_mark(hosting);
-        }
-    }
-}
-
-void groups_turn(struct groups *groups, bool has_all_news)
-{
-    struct list_node due; // each once: what goes on is marked again
-    struct list_node *link;
-    if (groups->is_over) {
-        return;
-    }
-    groups->has_all_news = has_all_news;
-    mark_readers(groups);
-    mark_holders(groups);
-    list_init(&due);
-    for (int i = 0; i < HOSTS_PER_TURN_MAX && (link = list_first(&groups->ready)) != NULL; i++) {
-        list_remove(link);
-        list_append(&due, link);
-    }
-    while ((link = list_first(&due)) != NULL) {
-        list_remove(link);
-        host_turn(container_of(link, struct hosting, ready_link));
-    }
-    if (!list_is_empty(&groups->ready)) {
-        service_wake(groups->service);
-    }
+    return true;
 }

@@ -97,6 +97,7 @@ static int make_filter(const struct durable *durable, struct filter **filter_out
         .attributes = definition.attributes,
         .attributes_count = definition.attributes_count,
         .timestamp_min_ms = definition.timestamp_min_ms,
+        .number_min = definition.is_numbered ? 1 : 0,
     };
     return filter_new_with(definition.entries, definition.entries_count, &conditions, filter_out,
                            &ignored);

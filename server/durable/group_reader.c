@@ -52,6 +52,7 @@ static int subscribe(struct hosting *hosting)
         memcpy(request.subscribe.attributes, definition->attributes,
                definition->attributes_count * sizeof definition->attributes[0]);
         request.subscribe.timestamp_min_ms = definition->timestamp_min_ms;
+        request.subscribe.number_min = definition->is_numbered ? 1 : 0;
         err = session_submit(hosting->session, &request, hosting->groups->service->now);
     }
     buffer_deinit(&cursor);
@@ -59,11 +60,16 @@ static int subscribe(struct hosting *hosting)
     return err;
 }
 
-// Whether chunks can go out as they stand. Where events have keys they are looked at one by one,
-// and what is decoded for that goes out.
+static bool looks_at_events(const struct hosting *hosting)
+{
+    return hosting->definition.key != GROUP_KEY_NONE || hosting->definition.is_numbered;
+}
+
+// Whether chunks can go out as they stand. Where events are looked at one by one, what is decoded
+// for that goes out.
 static bool all_take_chunks(const struct hosting *hosting)
 {
-    bool all = hosting->definition.key == GROUP_KEY_NONE;
+    bool all = !looks_at_events(hosting);
     LIST_FOR_EACH((struct list_node *)&hosting->recipients, link)
     {
         all &= container_of(link, struct recipient, link)->takes_chunks;
@@ -187,7 +193,7 @@ void reader_drop_held(struct hosting *hosting)
 
 // --- Events ------------------------------------------------------------------------------------
 
-// Event by event, where there are keys: runs of one key.
+// Event by event, where there are keys or numbers: runs of one key, or of one time.
 static int offer_events(struct hosting *hosting, const struct slice *slice, uint32_t begin,
                         uint32_t end)
 {
@@ -201,13 +207,17 @@ static int offer_events(struct hosting *hosting, const struct slice *slice, uint
             continue;
         }
         uint64_t key = group_key_hash(&hosting->definition, event.name, event.attributes);
-        if (run.count > 0 && key != run.key) {
+        struct event_number id = {0};
+        bool is_new_time = hosting->definition.is_numbered && event_number_of(&event, &id) &&
+                           (id.time_ms != run.id.time_ms || id.number != run.id.number + run.count);
+        if (run.count > 0 && (key != run.key || is_new_time)) {
             err = group_offer(hosting->group, &run);
             run.count = 0;
         }
         if (run.count == 0) {
             run.first = slice->first + i;
             run.key = key;
+            run.id = id;
             run.bytes = SLICE_HEADER_LENGTH;
             run.timestamp_ms = slice->timestamp_ms;
         }
@@ -301,7 +311,7 @@ static int offer_held(struct hosting *hosting)
         held->last = last > held->last ? last : held->last;
         hosting->reader_at_ms = run.timestamp_ms;
         const struct group_run part = run_of(&run, begin, count);
-        int err = hosting->definition.key == GROUP_KEY_NONE
+        int err = !looks_at_events(hosting)
                       ? group_offer(hosting->group, &part)
                       : offer_keys(hosting, held->block->kind, &run, begin, begin + count);
         if (err) {

@@ -57,6 +57,7 @@ struct recipient {
     bool takes_chunks; // deliveries may be blocks of chunks
     bool leaves_early; // ends when the group begins anew, and may attach again: see rejoin
     bool is_holder;    // of leases (holders.h)
+    bool is_passive;   // see group_consumer
     int64_t credit;    // given and not spent; see groups_credit
 
     struct hosting *hosting; // NULL: not attached
@@ -68,6 +69,7 @@ struct recipient {
     bool is_told;           // that the group has caught up
     bool is_short;          // there was no memory for what goes to it: it is detached soon
     bool is_denied;         // is_short, because it may not read a parked event
+    bool has_missed;        // a run for it could not be read
     bool was_moved;         // what it had in flight may be in flight again
     uint32_t redeliveries;  // to it, that have not gone out: what follows waits behind them
 };

@@ -3,8 +3,8 @@
 // groups.c: which subscriptions there are, and changes to them; group_host.c: the life of a group
 // that is coordinated here, its turns and consumers; group_reader.c: what is read for it;
 // group_deliver.c: what goes out; group_writer.c: checkpoints and parked events; group_lag.c: how
-// far it is behind; group_gone.c: removed and lost events. holders.h has the consumers without a
-// connection.
+// far it is behind; group_gone.c: removed and lost events; group_turns.c: which groups have a turn.
+// holders.h has the consumers without a connection.
 #pragma once
 
 #include "proto/base/list.h"
@@ -164,11 +164,14 @@ struct hosting {
     struct list_node parkings;
 
     // leases (holders.h)
-    bool has_leased;                // a TAKE or SETTLE has come
+    bool has_leased;                // a TAKE, SETTLE or PENDING has come
     struct tree holders;            // by number
+    uint32_t passive_count;         // of the holders
+    uint32_t named_count;           // of the passive holders
     struct list_node jobs;          // in the order of their arrival
     struct kept_notice take_notice; // of removed events, for the next answer to a TAKE
     uint64_t leases_serial;         // leased events are checked against removals up to it
+    uint64_t leases_checked;        // the highest leases_serial whose reads are back
     uint32_t checks_count;          // reads of deliver_check that are not back
 
     struct checkpoint *checkpoint; // that is being written; NULL: none
@@ -215,6 +218,10 @@ void host_keep_open(struct hosting *hosting);
 
 // Something is to be looked at in this turn, or in one soon.
 void host_mark(struct hosting *hosting);
+// Reads and delivers. Returns false if the group was idle and is closed now.
+bool host_turn(struct hosting *hosting);
+// Sets the timer for the group's next turn, which comes at `jobs_due` at the latest.
+void host_arm(struct hosting *hosting, struct instant jobs_due);
 // Without a generation any more, or with its last checkpoint on the way.
 void host_close(struct hosting *hosting, uint32_t reason, enum wire_error error, const char *text);
 void host_landed(struct hosting *hosting); // a read or append is back; may free it

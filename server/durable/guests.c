@@ -162,7 +162,7 @@ int guests_take_request(struct peer_forwards *peer, uint64_t channel, const stru
         return look_up(peer, channel, request);
     }
     if (!attachment && (request->kind == REQUEST_TAKE || request->kind == REQUEST_SETTLE ||
-                        request->kind == REQUEST_STOP)) {
+                        request->kind == REQUEST_PENDING || request->kind == REQUEST_STOP)) {
         return lease_calls_take_request(peer, channel, request) ? out_of_memory(peer) : 0;
     }
     if (!attachment) {

@@ -150,7 +150,9 @@ static int settle_range(const struct lease_job *job, uint64_t number, struct don
     if (which == SETTLE_NACK) {
         return nack_range(job, holder, range);
     }
-    if (holder->state == HOLDER_WORKING && !holder->was_repeated) {
+    if (holder->state == HOLDER_NAMED) {
+        groups_give_back(&holder->recipient, range);
+    } else if (holder->state == HOLDER_WORKING && !holder->was_repeated) {
         holder_give_back(holder);
     }
     return LEASE_SETTLED;

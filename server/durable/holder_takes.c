@@ -1,24 +1,66 @@
 // Jobs wait in their group, in the order of their arrival. A TAKE first needs a place among the
 // consumers, then events. It is answered at the end of the first turn that has given it some, so
-// it gets everything that is ready, and never waits for more.
+// it gets everything that is ready, and never waits for more. A TAKE for a named holder has a
+// holder of its own for that, and also waits for the events that are in the log already.
 
 #include <assert.h>
 
 #include "proto/base/hash.h"
 #include "server/durable/holders.h"
 
-enum { READER_POLL_MS = 2 };
-
-static const char TEXT_MOVED[] = "the subscription moved to another node, or was reset: try again";
+enum {
+    READER_POLL_MS = 2,
+    BATCH_PATIENCE_MS = 1000, // then a named TAKE is answered with the events that it has
+};
 
 static void finish_job(struct lease_job *job, enum wire_error error, const char *text)
 {
     lease_job_finish(job, job->hosting->groups, error, text);
 }
 
+static bool is_named_take(const struct lease_job *job)
+{
+    return job->letter->request.kind == REQUEST_TAKE && job->letter->request.take.is_named;
+}
+
 static uint64_t holder_number(const struct lease_job *job)
 {
-    return hash64(job->letter->request.take.holder);
+    return is_named_take(job) ? holder_unused_number(job->hosting)
+                              : hash64(job->letter->request.take.holder);
+}
+
+// --- Waiting for the reader --------------------------------------------------------------------
+
+// The queue is full of events that cannot be handed out, so the reader stands still.
+static bool is_reader_blocked(const struct hosting *hosting)
+{
+    return hosting->has_left_some && !reader_has_room(hosting);
+}
+
+static bool is_out_of_patience(const struct lease_job *job)
+{
+    return instant_reached(instant_add(job->until, duration_ms(READER_PATIENCE_MS)),
+                           job->hosting->groups->service->now);
+}
+
+// Nothing wakes a group whose reader only passes events that do not match. So the job polls, at
+// intervals that grow with its delay.
+static struct instant next_poll(const struct lease_job *job)
+{
+    struct instant now = job->hosting->groups->service->now;
+    struct instant begin = instant_reached(job->until, now) ? job->until : job->since;
+    struct duration pause = {.ns = (now.ns - begin.ns) / 4 + duration_ms(READER_POLL_MS).ns};
+    return instant_add(now, pause);
+}
+
+// Without the news, the reader may have passed a reset that the group does not know yet.
+static bool has_seen_everything(const struct lease_job *job)
+{
+    struct hosting *hosting = job->hosting;
+    reader_note(hosting);
+    return hosting->groups->has_all_news && !hosting->is_short &&
+           (is_reader_blocked(hosting) ||
+            version_vector_includes(group_read(hosting->group), &job->need));
 }
 
 // --- Answers -----------------------------------------------------------------------------------
@@ -49,10 +91,33 @@ static void finish_take(struct lease_job *job)
     finish_job(job, 0, "");
 }
 
+// The named holder was admitted when the job began, but may have left since.
+static void answer_for_named(struct lease_job *job)
+{
+    struct holder *collector = job->holder;
+    struct hosting *hosting = job->hosting;
+    struct holder *named;
+    struct reason reason = {TEXT_NO_MEMORY};
+    if (holder_get_named(job, job->letter->request.take.holder, &named, &reason) ||
+        holder_fill_answer(collector, job->letter)) {
+        finish_job(job, WIRE_BUSY, reason.text);
+        groups_give_back_last(&collector->recipient, UINT32_MAX);
+        return;
+    }
+    finish_take(job);
+    job->letter->taken.holder = named->by_number.low;
+    group_move_all(hosting->group, collector->recipient.id, named->recipient.id,
+                   hosting->groups->service->now);
+}
+
 static void answer_with_events(struct lease_job *job)
 {
     struct holder *holder = job->holder;
     int err = holder_fill_answer(holder, job->letter);
+    if (err == 0 && job->letter->request.kind == REQUEST_PENDING) {
+        finish_job(job, 0, "");
+        return;
+    }
     if (err == 0) {
         finish_take(job);
         return;
@@ -71,9 +136,16 @@ static void answer_with_events(struct lease_job *job)
 static void end_collecting(struct holder *holder)
 {
     struct lease_job *job = holder->job;
-    if (job && list_is_empty(&holder->deliveries)) {
+    bool is_incomplete = holder->recipient.is_passive && holder->recipient.has_missed;
+    if (job && (is_incomplete || list_is_empty(&holder->deliveries))) {
         job->holder = NULL;
         holder->job = NULL;
+        job->read_at = next_poll(job);
+        if (!is_incomplete) {
+            buffer_clear(&job->runs); // all were removed, so a PENDING selects other events
+        }
+    } else if (job && is_named_take(job)) {
+        answer_for_named(job);
     } else if (job) {
         answer_with_events(job);
     }
@@ -81,13 +153,44 @@ static void end_collecting(struct holder *holder)
     holder->state = HOLDER_WORKING;
 }
 
+static bool has_events(const struct holder *holder)
+{
+    return holder_in_flight(holder) > 0 || !list_is_empty(&holder->deliveries);
+}
+
+// The reads must be back, because other events replace those that they find removed.
+static bool is_batch_complete(const struct holder *holder)
+{
+    const struct lease_job *job = holder->job;
+    if (!job || !is_named_take(job)) {
+        return true;
+    }
+    return holder->recipient.redeliveries == 0 &&
+           (holder_in_flight(holder) >= job->letter->request.take.events_max ||
+            instant_reached(instant_add(job->since, duration_ms(BATCH_PATIENCE_MS)),
+                            holder->groups->service->now) ||
+            has_seen_everything(job));
+}
+
+// Returns when the holder must be looked at again.
+static struct instant named_turn(struct holder *holder)
+{
+    struct instant until = instant_add(holder->seen_at, duration_ms(NAMED_HOLDER_IDLE_MS));
+    if (!instant_reached(until, holder->groups->service->now)) {
+        return until;
+    }
+    if (holder_in_flight(holder) == 0) {
+        holder_release(holder);
+    }
+    return INSTANT_NEVER;
+}
+
 static void holder_turn(struct holder *holder)
 {
     if (holder->recipient.is_short) {
         return; // the next turn detaches it
     }
-    if (holder->state == HOLDER_WAITING &&
-        (holder_in_flight(holder) > 0 || !list_is_empty(&holder->deliveries))) {
+    if (holder->state == HOLDER_WAITING && has_events(holder) && is_batch_complete(holder)) {
         group_stop_delivering(holder->hosting->group, holder->recipient.id);
         holder->state = HOLDER_COLLECTING;
     }
@@ -116,6 +219,9 @@ static void seat_job(struct lease_job *job, struct holder *holder)
 static int find_place(struct lease_job *job, struct reason *reason)
 {
     struct holder *holder = holder_find(job->hosting, holder_number(job));
+    if (holder && holder->recipient.is_passive) {
+        return reason_set(reason, ERR_BUSY, TEXT_HOLDER_IN_USE);
+    }
     if (holder && holder->state == HOLDER_WORKING && holder_in_flight(holder) == 0) {
         holder_release(holder);
         holder = NULL;
@@ -129,7 +235,7 @@ static int find_place(struct lease_job *job, struct reason *reason)
         if (err) {
             return err;
         }
-        groups_credit(&holder->recipient, TAKE_BYTES);
+        groups_credit(&holder->recipient, is_named_take(job) ? TAKEN_BYTES_MAX : TAKE_BYTES);
     }
     seat_job(job, holder);
     return 0;
@@ -140,7 +246,8 @@ static struct instant wait_for_place(struct lease_job *job)
 {
     struct hosting *hosting = job->hosting;
     bool is_late = instant_reached(job->until, hosting->groups->service->now);
-    bool is_full = hosting->recipients_count >= hosting->definition.concurrency;
+    bool is_full =
+        hosting->recipients_count - hosting->passive_count >= hosting->definition.concurrency;
     if (is_full && !is_late && !holder_find(hosting, holder_number(job))) {
         return job->until;
     }
@@ -159,43 +266,25 @@ static struct instant wait_for_place(struct lease_job *job)
     return INSTANT_NEVER;
 }
 
-// --- Waiting for the reader --------------------------------------------------------------------
-
-// The queue is full of events that cannot be handed out, so the reader stands still.
-static bool is_reader_blocked(const struct hosting *hosting)
-{
-    return hosting->has_left_some && !reader_has_room(hosting);
-}
-
-static bool is_out_of_patience(const struct lease_job *job)
-{
-    return instant_reached(instant_add(job->until, duration_ms(READER_PATIENCE_MS)),
-                           job->hosting->groups->service->now);
-}
-
-// Nothing wakes a group whose reader only passes events that do not match. So the job polls, at
-// intervals that grow with its delay.
-static struct instant next_poll(const struct lease_job *job)
-{
-    struct instant now = job->hosting->groups->service->now;
-    struct duration pause = {.ns = (now.ns - job->until.ns) / 4 + duration_ms(READER_POLL_MS).ns};
-    return instant_add(now, pause);
-}
-
-// Without the news, the reader may have passed a reset that the group does not know yet.
-static bool has_seen_everything(const struct lease_job *job)
-{
-    struct hosting *hosting = job->hosting;
-    reader_note(hosting);
-    return hosting->groups->has_all_news && !hosting->is_short &&
-           (is_reader_blocked(hosting) ||
-            version_vector_includes(group_read(hosting->group), &job->need));
-}
+// --- Waiting jobs ------------------------------------------------------------------------------
 
 static struct instant wait_for_events(struct lease_job *job)
 {
     struct holder *holder = job->holder;
     if (holder->state != HOLDER_WAITING || holder->recipient.is_short) {
+        return INSTANT_NEVER;
+    }
+    if (is_named_take(job) && has_events(holder)) {
+        return next_poll(job);
+    }
+    if (is_named_take(job) && group_counts(job->hosting->group).in_flight >= GROUP_OPEN_MAX) {
+        struct reason reason;
+        reason_set(&reason, 0,
+                   "the group has %d pending events, which is the limit: "
+                   "acknowledge some of them",
+                   GROUP_OPEN_MAX);
+        finish_job(job, WIRE_BUSY, reason.text);
+        holder_release(holder);
         return INSTANT_NEVER;
     }
     if (!instant_reached(job->until, job->hosting->groups->service->now)) {
@@ -225,13 +314,51 @@ static struct instant try_settle(struct lease_job *job)
     return INSTANT_NEVER;
 }
 
+static bool is_pending_ready(const struct lease_job *job)
+{
+    return job->hosting->leases_checked >= job->gone_serial &&
+           (!pending_needs_reader(job) || has_seen_everything(job));
+}
+
+static struct instant try_pending(struct lease_job *job)
+{
+    struct reason reason;
+    struct holder *holder;
+    if (job->holder) {
+        return INSTANT_NEVER;
+    }
+    if (!instant_reached(job->read_at, job->hosting->groups->service->now)) {
+        return job->read_at;
+    }
+    bool is_applied = job->runs.length > 0;
+    if (is_applied && is_out_of_patience(job)) {
+        finish_job(job, WIRE_TIMEOUT,
+                   "the coordinator cannot read the pending events: try again, and look at weir "
+                   "cluster status if this lasts");
+        return INSTANT_NEVER;
+    }
+    if (!is_applied && !is_pending_ready(job) && !is_out_of_patience(job)) {
+        return next_poll(job);
+    }
+    int err = is_applied ? 0 : pending_apply(job, &reason);
+    if (err == 0 && job->runs.length == 0) {
+        finish_job(job, 0, "");
+    } else if (err || holder_new_reading(job, &holder, &reason)) {
+        finish_job(job, WIRE_BUSY, reason.text);
+    } else {
+        seat_job(job, holder);
+    }
+    return INSTANT_NEVER;
+}
+
 // --- The group's side --------------------------------------------------------------------------
 
 void holders_submit(struct groups *groups, struct lease_job *job)
 {
     const struct request *request = &job->letter->request;
-    struct bytes name = request->kind == REQUEST_TAKE ? request->take.name : request->settle.name;
+    struct bytes name = lease_request_name(request);
     struct reason reason;
+    struct holder *named;
     assert(!job->hosting && !groups->is_over);
     list_init(&job->link);
     struct durable *durable = durable_find(groups, name);
@@ -249,11 +376,19 @@ void holders_submit(struct groups *groups, struct lease_job *job)
     bool is_first = list_is_empty(&hosting->jobs) ||
                     container_of(list_last(&hosting->jobs), struct lease_job, link)->holder;
     job->hosting = hosting;
+    job->since = job->read_at = groups->service->now;
+    job->gone_serial = store_port_gone_serial(groups->service->port);
+    buffer_clear(&job->runs);
     list_append(&hosting->jobs, &job->link);
     hosting->has_leased = true;
     host_keep_open(hosting);
     if (request->kind == REQUEST_SETTLE) {
         (void)try_settle(job);
+    } else if (request->kind == REQUEST_PENDING) {
+        (void)try_pending(job);
+    } else if (is_named_take(job) &&
+               holder_admit_named(job, request->take.holder, &named, &reason)) {
+        finish_job(job, WIRE_BUSY, reason.text);
     } else if (is_first) {
         (void)!find_place(job, &reason); // holders_turn tries again, and reports a failure
     }
@@ -283,7 +418,11 @@ struct instant holders_turn(struct hosting *hosting)
     while (node) {
         struct holder *holder = container_of(node, struct holder, by_number);
         node = node->next;
-        holder_turn(holder);
+        if (holder->state == HOLDER_NAMED) {
+            due = instant_earlier(due, named_turn(holder));
+        } else {
+            holder_turn(holder);
+        }
     }
     holders_watch_gone(hosting);
     // A job can finish another one, so the jobs move back one by one.
@@ -297,21 +436,13 @@ struct instant holders_turn(struct hosting *hosting)
         list_append(&hosting->jobs, link);
         if (job->letter->request.kind == REQUEST_SETTLE) {
             due = instant_earlier(due, try_settle(job));
+        } else if (job->letter->request.kind == REQUEST_PENDING) {
+            due = instant_earlier(due, try_pending(job));
         } else {
             due = instant_earlier(due, job->holder ? wait_for_events(job) : wait_for_place(job));
         }
     }
     return due;
-}
-
-void holders_close(struct hosting *hosting)
-{
-    const char *text = hosting->groups->service->is_shutting_down ? TEXT_NODE_STOPPING : TEXT_MOVED;
-    struct list_node *link;
-    while ((link = list_first(&hosting->jobs)) != NULL) {
-        finish_job(container_of(link, struct lease_job, link), WIRE_SHUTTING_DOWN, text);
-    }
-    kept_notice_deinit(&hosting->take_notice);
 }
 
 void holders_give_up(struct hosting *hosting)

@@ -7,20 +7,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-void lease_job_finish(struct lease_job *job, struct groups *groups, enum wire_error error,
-                      const char *text)
-{
-    if (job->holder) {
-        job->holder->job = NULL;
-    }
-    job->holder = NULL;
-    job->hosting = NULL;
-    job->letter->error = error;
-    reason_set(&job->letter->reason, 0, "%s", text);
-    list_remove(&job->link);
-    list_append(job->finished, &job->link);
-    service_wake(groups->service);
-}
+#include "proto/base/hash.h"
+
+enum { NAMED_HASH_KEY = 1 }; // so that a named holder and another holder can have the same name
 
 // --- Life --------------------------------------------------------------------------------------
 
@@ -57,6 +46,8 @@ static void holder_free(struct holder *holder)
     holder_drop_deliveries(holder);
     tree_remove(&holder->hosting->holders, &holder->by_number);
     holder->groups->holders_count--;
+    holder->hosting->passive_count -= holder->recipient.is_passive;
+    holder->hosting->named_count -= holder->state == HOLDER_NAMED;
     free(holder);
 }
 
@@ -83,6 +74,7 @@ static void end_holder(struct recipient *recipient, uint32_t reason, enum wire_e
 
 static const struct recipient_ops HOLDER_OPS = {.say = keep_delivery, .ended = end_holder};
 
+// The holder is passive if `events_max` is 0.
 int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max,
                struct holder **holder_out, struct reason *reason)
 {
@@ -107,10 +99,11 @@ int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max
     holder->recipient = (struct recipient){
         .ops = &HOLDER_OPS,
         .client = bytes_of_text(holder->client),
-        .in_flight_max = events_max,
+        .in_flight_max = events_max > 0 ? events_max : 1,
         .actor = job->actor,
         .leaves_early = true,
         .is_holder = true,
+        .is_passive = events_max == 0,
     };
     int err =
         groups_attach(hosting->groups, durable_name(hosting->durable), &holder->recipient, reason);
@@ -124,6 +117,7 @@ int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max
     list_init(&holder->deliveries);
     tree_insert(&hosting->holders, &holder->by_number);
     hosting->groups->holders_count++;
+    hosting->passive_count += holder->recipient.is_passive;
     *holder_out = holder;
     return 0;
 }
@@ -138,6 +132,94 @@ void holder_give_back(struct holder *holder)
 {
     groups_give_back_last(&holder->recipient, UINT32_MAX);
     holder_release(holder);
+}
+
+uint64_t holder_unused_number(struct hosting *hosting)
+{
+    uint64_t number = hosting->groups->consumer_last;
+    while (holder_find(hosting, number)) {
+        number++;
+    }
+    return number;
+}
+
+// --- Named holders -----------------------------------------------------------------------------
+
+struct holder *holder_find_named(struct hosting *hosting, struct bytes name)
+{
+    struct holder *holder = holder_find(hosting, hash64_keyed(name, NAMED_HASH_KEY));
+    return holder && holder->state == HOLDER_NAMED ? holder : NULL;
+}
+
+// A name may have any bytes, but `subscriptions show` prints the client.
+static void set_name(struct holder *holder, struct bytes name)
+{
+    static const char PREFIX[] = "consumer ";
+    static_assert(sizeof PREFIX + sizeof holder->name <= sizeof holder->client, "the name fits");
+    assert(name.length <= sizeof holder->name);
+    memcpy(holder->client, PREFIX, sizeof PREFIX);
+    char *shown = holder->client + sizeof PREFIX - 1;
+    for (size_t i = 0; i < name.length; i++) {
+        holder->name[i] = name.data[i];
+        *shown++ = (char)(name.data[i] >= ' ' && name.data[i] <= '~' ? name.data[i] : '?');
+    }
+    *shown = '\0';
+    holder->name_length = (uint8_t)name.length;
+    holder->recipient.client = bytes_of_text(holder->client);
+}
+
+int holder_get_named(const struct lease_job *job, struct bytes name, struct holder **holder_out,
+                     struct reason *reason)
+{
+    struct hosting *hosting = job->hosting;
+    uint64_t number = hash64_keyed(name, NAMED_HASH_KEY);
+    struct holder *holder = holder_find(hosting, number);
+    if (holder && holder->state != HOLDER_NAMED) {
+        return reason_set(reason, ERR_BUSY, TEXT_HOLDER_IN_USE);
+    }
+    if (!holder) {
+        int err = holder_new(job, number, 0, &holder, reason);
+        if (err) {
+            return err;
+        }
+        holder->state = HOLDER_NAMED;
+        hosting->named_count++;
+        set_name(holder, name);
+    }
+    holder->seen_at = hosting->groups->service->now;
+    *holder_out = holder;
+    return 0;
+}
+
+// Returns the named holder without events whose last request is the oldest, or NULL.
+static struct holder *longest_idle(struct hosting *hosting)
+{
+    struct holder *found = NULL;
+    for (struct tree_node *node = hosting->holders.first; node; node = node->next) {
+        struct holder *holder = holder_of(node);
+        if (holder->state == HOLDER_NAMED && (!found || holder->seen_at.ns < found->seen_at.ns) &&
+            holder_in_flight(holder) == 0) {
+            found = holder;
+        }
+    }
+    return found;
+}
+
+int holder_admit_named(const struct lease_job *job, struct bytes name, struct holder **holder_out,
+                       struct reason *reason)
+{
+    struct hosting *hosting = job->hosting;
+    while (hosting->named_count >= NAMED_HOLDERS_MAX && !holder_find_named(hosting, name)) {
+        struct holder *idle = longest_idle(hosting);
+        if (!idle) {
+            return reason_set(reason, ERR_BUSY,
+                              "the group has %d consumers with pending events: use one of their "
+                              "names to claim or acknowledge these events",
+                              NAMED_HOLDERS_MAX);
+        }
+        holder_release(idle);
+    }
+    return holder_get_named(job, name, holder_out, reason);
 }
 
 // --- Events ------------------------------------------------------------------------------------
@@ -173,6 +255,25 @@ int holder_resend(struct holder *holder)
         deliver_from_log(holder->hosting, &holder->recipient, &runs[i]);
     }
     free(runs);
+    return 0;
+}
+
+int holder_new_reading(const struct lease_job *job, struct holder **holder_out,
+                       struct reason *reason)
+{
+    struct holder *holder;
+    int err = holder_new(job, holder_unused_number(job->hosting), 0, &holder, reason);
+    if (err) {
+        return err;
+    }
+    holder->state = HOLDER_COLLECTING;
+    holder->was_repeated = true;
+    for (size_t at = 0; at < job->runs.length; at += sizeof(struct group_run)) {
+        struct group_action action = {.kind = GROUP_DELIVER, .consumer = holder->recipient.id};
+        memcpy(&action.run, job->runs.data + at, sizeof action.run);
+        deliver_from_log(job->hosting, &holder->recipient, &action);
+    }
+    *holder_out = holder;
     return 0;
 }
 
@@ -242,9 +343,9 @@ int holder_fill_answer(struct holder *holder, struct letter *letter)
     LIST_FOR_EACH(&holder->deliveries, link)
     {
         const struct letter *delivery = container_of(link, struct letter, link);
-        int err = deliver_check_rights(holder->hosting, letter->request.take.rights, BLOCK_SLICES,
-                                       slices_of(delivery));
-        if (err == 0) {
+        int err = deliver_check_rights(holder->hosting, lease_request_rights(&letter->request),
+                                       BLOCK_SLICES, slices_of(delivery));
+        if (err == 0 && letter->request.kind == REQUEST_TAKE) {
             err = append_attempts(&letter->rows, delivery);
         }
         if (err) {
@@ -282,11 +383,20 @@ static void check_leases(struct holder *holder)
 void holders_watch_gone(struct hosting *hosting)
 {
     uint64_t serial = store_port_gone_serial(hosting->groups->service->port);
-    if (hosting->leases_serial == serial || hosting->checks_count > 0) {
+    if (hosting->checks_count > 0) {
+        return;
+    }
+    if (hosting->leases_checked < hosting->leases_serial) {
+        hosting->leases_checked = hosting->leases_serial;
+    }
+    if (hosting->leases_serial == serial) {
         return;
     }
     for (struct tree_node *node = hosting->holders.first; node; node = node->next) {
         check_leases(holder_of(node));
     }
     hosting->leases_serial = serial;
+    if (hosting->checks_count == 0) {
+        hosting->leases_checked = serial;
+    }
 }

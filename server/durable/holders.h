@@ -1,5 +1,6 @@
-// The holders of the groups that this node coordinates, and the TAKE and SETTLE requests that wait
-// for these groups (docs/groups.md, "Leases"). All of it belongs to the first loop's thread.
+// The holders of the groups that this node coordinates, and the TAKE, SETTLE and PENDING requests
+// that wait for these groups (docs/groups.md, "Leases"). All of it belongs to the first loop's
+// thread.
 #pragma once
 
 #include "server/durable/groups_state.h"
@@ -9,22 +10,30 @@ enum {
     TAKE_BYTES = BLOCK_BYTES_MAX,      // the credit of one TAKE, which one run may overdraw
     TAKEN_BYTES_MAX = 4 * 1024 * 1024, // of an answer, unless its first run is larger
     READER_PATIENCE_MS = 5000,         // for a reader that is behind, after the request's own wait
+    NAMED_HOLDER_IDLE_MS = 2 * TAKE_WAIT_MS_MAX, // then a named holder without events leaves
 };
 
-// A TAKE or SETTLE at the coordinator. Its owner fills in the first part.
+#define TEXT_HOLDER_IN_USE "another worker has a name with the same hash: choose another name"
+
+// A request at the coordinator. Its owner fills in the first part, and frees `runs`.
 struct lease_job {
     struct letter *letter;      // has the checked request, and gets the answer or the error
-    struct version_vector need; // TAKE: the reader must pass it before an empty answer
+    struct version_vector need; // the reader must pass it before an empty answer
     struct instant until;       // the end of the request's wait
     uint16_t actor;             // of the node that the client is connected to
     struct list_node *finished; // the job is appended to this list when its letter is filled
 
     struct list_node link;   // of hosting.jobs, then of `finished`
     struct hosting *hosting; // NULL: the job is not waiting
-    struct holder *holder;   // TAKE: NULL while the group has no place for it
+    struct holder *holder;   // collects the answer's events; NULL while the group has no place
+    struct instant since;    // of holders_submit
+    uint64_t gone_serial;    // PENDING: leases must be checked against the removals up to it
+    struct buffer runs;      // PENDING: each a struct group_run, to be read for the answer
+    struct instant read_at;  // PENDING: after a failed read, the runs are read again then
 };
 
-// A consumer without a connection. It exists while it has events or collects them for a TAKE.
+// A consumer without a connection. It exists while it has events or collects them for a job.
+// A named holder only gets events from other holders, and stays for a while without any.
 struct holder {
     struct recipient recipient;
     struct tree_node by_number; // of hosting.holders; `low` is the number in its leases
@@ -34,11 +43,15 @@ struct holder {
         HOLDER_WAITING,    // for events, with a job
         HOLDER_COLLECTING, // gets no further events, but some of its events are still being read
         HOLDER_WORKING,    // its TAKE is answered
+        HOLDER_NAMED,
     } state;
     bool was_repeated;           // two answers may name its events, so RETURN has no effect
-    struct lease_job *job;       // the TAKE that gets `deliveries`, or NULL
+    struct lease_job *job;       // the request that gets `deliveries`, or NULL
     struct list_node deliveries; // ASSIGNED letters
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
+    struct instant seen_at; // NAMED: of its last request
+    uint8_t name_length;
+    uint8_t name[LEASE_HOLDER_NAME_BYTES_MAX];
 };
 
 // --- holder_takes.c ----------------------------------------------------------------------------
@@ -54,9 +67,6 @@ void holders_cancel(struct lease_job *job);
 // when it must be called again.
 struct instant holders_turn(struct hosting *hosting);
 
-// Finishes all jobs before the group ends or is reset. The holders end as recipients.
-void holders_close(struct hosting *hosting);
-
 // Ends the leases of a group that another node coordinates now, and asks for a checkpoint.
 void holders_give_up(struct hosting *hosting);
 
@@ -68,6 +78,15 @@ bool settle_needs_reader(const struct lease_job *job);
 // Applies the request and writes the outcomes into its letter. ERR_MEMORY: a part was applied.
 int settle_apply(struct lease_job *job) MUST_CHECK;
 
+// --- holder_pending.c --------------------------------------------------------------------------
+
+// Whether the answer depends on events that the group's reader may not have brought yet.
+bool pending_needs_reader(const struct lease_job *job);
+
+// Applies the request, and writes the answer into its letter. If the answer has events, it fills
+// the job's `runs`. ERR_BUSY; ERR_MEMORY: a part was applied; both with a reason.
+int pending_apply(struct lease_job *job, struct reason *reason) MUST_CHECK;
+
 // --- holders.c ---------------------------------------------------------------------------------
 
 // Returns the holder of that number, or NULL.
@@ -77,6 +96,24 @@ struct holder *holder_find(struct hosting *hosting, uint64_t number);
 // place; ERR_MEMORY; both with a reason.
 int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max,
                struct holder **holder_out, struct reason *reason) MUST_CHECK;
+
+// Returns a number that no holder of the group has.
+uint64_t holder_unused_number(struct hosting *hosting);
+
+// Attaches a passive holder that reads the job's `runs` into its deliveries. Fails as holder_new.
+int holder_new_reading(const struct lease_job *job, struct holder **holder_out,
+                       struct reason *reason) MUST_CHECK;
+
+// Returns the named holder, or NULL.
+struct holder *holder_find_named(struct hosting *hosting, struct bytes name);
+
+// Finds or attaches the named holder, and notes its request. Fails as holder_new.
+int holder_get_named(const struct lease_job *job, struct bytes name, struct holder **holder_out,
+                     struct reason *reason) MUST_CHECK;
+
+// The same within NAMED_HOLDERS_MAX. To make room, it may release named holders without events.
+int holder_admit_named(const struct lease_job *job, struct bytes name, struct holder **holder_out,
+                       struct reason *reason) MUST_CHECK;
 
 // Detaches and frees the holder. Its events come again, and no failure is counted.
 void holder_release(struct holder *holder);
@@ -90,12 +127,21 @@ void holder_drop_deliveries(struct holder *holder);
 // Reads the holder's events from the log again, into its deliveries. ERR_MEMORY.
 int holder_resend(struct holder *holder) MUST_CHECK;
 
-// Copies the deliveries into the letter, as the events of a TAKEN. ERR_MEMORY; ERR_DENIED: the
+// Copies the deliveries into the letter, as the events of its answer. ERR_MEMORY; ERR_DENIED: the
 // request's rights do not cover a parked event.
 int holder_fill_answer(struct holder *holder, struct letter *letter) MUST_CHECK;
 
 // Looks for leased events that new removals have taken, so that their leases end.
 void holders_watch_gone(struct hosting *hosting);
+
+// --- lease_job.c -------------------------------------------------------------------------------
+
+// Finishes all jobs before the group ends or is reset. The holders end as recipients.
+void lease_jobs_close(struct hosting *hosting);
+
+// Return the subscription's name and the client's rights in a TAKE, SETTLE or PENDING.
+struct bytes lease_request_name(const struct request *request);
+struct bytes lease_request_rights(const struct request *request);
 
 // Takes the job out of its group and appends it to its `finished` list. `error` may be 0.
 void lease_job_finish(struct lease_job *job, struct groups *groups, enum wire_error error,

@@ -1,7 +1,7 @@
-// A call is a TAKE or SETTLE on its way to the coordinator, at the client's node and, if it is
-// forwarded, again at the coordinator. A forwarded call has a channel of the link, and gets exactly
-// one answer on it. STOP only asks for that answer at once, so an answer that crosses it still
-// finds its call, which gives the events back. Both requests can be repeated safely, so a call
+// A call is a TAKE, SETTLE or PENDING on its way to the coordinator, at the client's node and, if
+// it is forwarded, again at the coordinator. A forwarded call has a channel of the link, and gets
+// exactly one answer on it. STOP only asks for that answer at once, so an answer that crosses it
+// still finds its call, which gives the events back. All requests can be repeated safely, so a call
 // whose coordinator ends or changes is simply placed again.
 
 #include <assert.h>
@@ -15,6 +15,7 @@ enum {
     CALLS_BYTES_MAX = 128 * 1024 * 1024, // of the open calls of a node
     CALL_RETRY_MS = 20,
     CALL_RETRIES_MAX = ATTACHMENT_RETRIES_MS / CALL_RETRY_MS,
+    CALL_UNKNOWN_RETRIES_MAX = 10, // for a subscription that another node may just have created
 };
 
 enum call_place {
@@ -56,7 +57,18 @@ static bool is_take(const struct lease_call *call)
 
 static struct bytes name_of(const struct lease_call *call)
 {
-    return is_take(call) ? request_of(call)->take.name : request_of(call)->settle.name;
+    return lease_request_name(request_of(call));
+}
+
+static bool has_need(const struct lease_call *call)
+{
+    return request_of(call)->kind != REQUEST_SETTLE;
+}
+
+static bool is_for_named(const struct lease_call *call)
+{
+    const struct request *request = request_of(call);
+    return request->kind == REQUEST_PENDING || (is_take(call) && request->take.is_named);
 }
 
 static struct lease_call *call_of(struct tree_node *by_session)
@@ -120,6 +132,7 @@ static void call_end(struct lease_call *call)
     send_answer(attachments, call->asker, letter);
     version_vector_deinit(&call->job.need);
     buffer_deinit(&call->cursor);
+    buffer_deinit(&call->job.runs);
     free(call);
 }
 
@@ -141,7 +154,7 @@ static void mark_ready(struct lease_call *call, enum call_place place)
 static void call_forward(struct lease_call *call, struct peer_forwards *peer)
 {
     buffer_clear(&call->cursor);
-    int err = is_take(call) ? version_vector_encode(&call->job.need, &call->cursor) : 0;
+    int err = has_need(call) ? version_vector_encode(&call->job.need, &call->cursor) : 0;
     if (err == 0) {
         err = channel_add(&peer->calls, peer->channel_last + 1, call, FORWARD_CHANNELS_MAX);
     }
@@ -157,11 +170,30 @@ static void call_forward(struct lease_call *call, struct peer_forwards *peer)
     mark_ready(call, CALL_UNSENT);
 }
 
+// Returns the call's subscription, or NULL if this node knows of none.
+static const struct durable *subscription_of(const struct lease_call *call)
+{
+    const struct durable *durable = durable_find(call->attachments->groups, name_of(call));
+    bool exists = durable && !event_id_is_none(subscription_fold_generation(durable->fold));
+    return exists ? durable : NULL;
+}
+
+static bool lacks_numbers(const struct lease_call *call)
+{
+    const struct durable *durable = is_for_named(call) ? subscription_of(call) : NULL;
+    struct subscription_definition definition;
+    if (!durable) {
+        return false;
+    }
+    subscription_fold_definition(durable->fold, &definition);
+    return !definition.is_numbered;
+}
+
 static void call_place(struct lease_call *call)
 {
     struct attachments *attachments = call->attachments;
     const struct request *request = request_of(call);
-    struct bytes rights = is_take(call) ? request->take.rights : request->settle.rights;
+    struct bytes rights = lease_request_rights(request);
     struct reason reason = {0};
     assert(call->place == CALL_NOWHERE);
     if (attachments->is_closed || attachments->groups->is_over) {
@@ -171,6 +203,12 @@ static void call_place(struct lease_call *call)
     enum wire_error wrong = check_request(attachments, name_of(call), rights, NULL, &reason);
     if (wrong) {
         call_fail(call, wrong, reason.text);
+        return;
+    }
+    if (lacks_numbers(call)) {
+        call_fail(call, WIRE_NOT_FOUND,
+                  "named holders need a subscription that wants numbered events only: create one "
+                  "under another name");
         return;
     }
     struct peer_forwards *peer =
@@ -205,8 +243,10 @@ static bool should_retry(const struct lease_call *call)
     if (error != WIRE_NOT_FOUND) {
         return error == WIRE_SHUTTING_DOWN;
     }
-    const struct durable *durable = durable_find(call->attachments->groups, name_of(call));
-    return durable && !event_id_is_none(subscription_fold_generation(durable->fold));
+    // The workers of named holders cannot pass the cursor of the creation as `after`.
+    return subscription_of(call) ||
+           (is_for_named(call) && call->retries < CALL_UNKNOWN_RETRIES_MAX &&
+            !list_is_empty(&call->attachments->peers));
 }
 
 // The letter has an answer or an error.
@@ -246,9 +286,33 @@ static bool are_leases_valid(struct bytes leases)
     return true;
 }
 
+static int check_holder(struct bytes name, bool is_named, struct reason *reason)
+{
+    if (name.length > LEASE_HOLDER_NAME_BYTES_MAX) {
+        return reason_set(reason, ERR_LIMIT, "the name of a %s has at most %d bytes",
+                          is_named ? "consumer" : "request", LEASE_HOLDER_NAME_BYTES_MAX);
+    }
+    return 0;
+}
+
+static int check_pending(const struct request_pending *pending, struct reason *reason)
+{
+    if (pending->ids.length % PENDING_ID_LENGTH != 0) {
+        return reason_set(reason, ERR_INVALID, "each id must have %d bytes", PENDING_ID_LENGTH);
+    }
+    if (pending->ids.length / PENDING_ID_LENGTH > TAKE_EVENTS_MAX ||
+        pending->events_max > TAKE_EVENTS_MAX) {
+        return reason_set(reason, ERR_LIMIT, "ask for at most %d events at once", TAKE_EVENTS_MAX);
+    }
+    return check_holder(pending->holder, true, reason);
+}
+
 static int check_arguments(const struct request *request, struct reason *reason)
 {
     const struct request_take *take = &request->take;
+    if (request->kind == REQUEST_PENDING) {
+        return check_pending(&request->pending, reason);
+    }
     if (request->kind == REQUEST_SETTLE) {
         if (request->settle.leases.length > (size_t)TAKE_EVENTS_MAX * LEASE_LENGTH) {
             return reason_set(reason, ERR_LIMIT, "send at most %d leases at once", TAKE_EVENTS_MAX);
@@ -264,17 +328,13 @@ static int check_arguments(const struct request *request, struct reason *reason)
         return reason_set(reason, ERR_LIMIT, "wait for at most %d s, and then ask again",
                           TAKE_WAIT_MS_MAX / 1000);
     }
-    if (take->holder.length > LEASE_HOLDER_NAME_BYTES_MAX) {
-        return reason_set(reason, ERR_LIMIT, "the name of a request has at most %d bytes",
-                          LEASE_HOLDER_NAME_BYTES_MAX);
-    }
-    return 0;
+    return check_holder(take->holder, take->is_named, reason);
 }
 
-// A forwarded TAKE has the cursor of the client's node as its `after`.
+// A forwarded TAKE or PENDING has the cursor of the client's node as its `after`.
 static int set_need(struct lease_call *call, struct bytes after)
 {
-    if (!is_take(call)) {
+    if (!has_need(call)) {
         return 0;
     }
     if (call->asker && after.length > 0) {
@@ -479,6 +539,22 @@ static size_t count_slices(const struct block *block)
     return count;
 }
 
+static int copy_pending(struct letter *letter, const struct reply_pending *pending)
+{
+    struct pending_row row;
+    for (struct bytes rest = pending->rows; rest.length > 0;) {
+        if (pending_row_next(&rest, &row)) {
+            return ERR_INVALID;
+        }
+    }
+    if (pending->slices.length > 0 && !letter->block) {
+        return ERR_MEMORY;
+    }
+    letter->pending = *pending;
+    letter->pending.rows = letter->pending.slices = bytes_of(NULL, 0);
+    return buffer_append(&letter->rows, pending->rows);
+}
+
 // Returns ERR_INVALID if the reply does not fit the request, or ERR_MEMORY.
 static int copy_answer(struct letter *letter, const struct reply *reply)
 {
@@ -488,6 +564,9 @@ static int copy_answer(struct letter *letter, const struct reply *reply)
         bool fits = reply->kind == REPLY_SETTLED &&
                     reply->settled.outcomes.length * LEASE_LENGTH == request->settle.leases.length;
         return fits ? buffer_append(&letter->rows, reply->settled.outcomes) : ERR_INVALID;
+    }
+    if (request->kind == REQUEST_PENDING) {
+        return reply->kind == REPLY_PENDING ? copy_pending(letter, &reply->pending) : ERR_INVALID;
     }
     if (reply->kind != REPLY_TAKEN) {
         return ERR_INVALID;

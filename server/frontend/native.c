@@ -138,6 +138,8 @@ static size_t views_length(const struct reply *reply)
     case REPLY_TAKEN:
         return reply->taken.attempts.length + reply->taken.gone.names.length +
                reply->taken.gone.up_to.length;
+    case REPLY_PENDING:
+        return reply->pending.rows.length;
     case REPLY_SETTLED:
         return reply->settled.outcomes.length;
     case DELIVERY_MARK:
@@ -172,7 +174,7 @@ static bool has_events(const struct reply *reply)
     return reply->kind == REPLY_EVENTS || reply->kind == REPLY_STRAND ||
            reply->kind == DELIVERY_CHUNKS || reply->kind == DELIVERY_SLICES ||
            reply->kind == DELIVERY_ASSIGNED || reply->kind == DELIVERY_ASSIGNED_CHUNKS ||
-           reply->kind == REPLY_TAKEN;
+           reply->kind == REPLY_TAKEN || reply->kind == REPLY_PENDING;
 }
 
 static int send_item(struct native *native, const struct session_item *item)

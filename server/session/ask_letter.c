@@ -36,11 +36,13 @@ struct letter *letter_of_client(const struct session *session, enum letter_kind 
         own.subscriptions.rights = buffer_bytes(&rights);
     } else if (own.kind == REQUEST_SETTLE) {
         own.settle.rights = buffer_bytes(&rights);
+    } else if (own.kind == REQUEST_PENDING) {
+        own.pending.rights = buffer_bytes(&rights);
     } else if (own.kind == REQUEST_TAKE) {
         own.take.rights = buffer_bytes(&rights);
         own.take.client = bytes_of_text(session->client);
     }
-    if (own.kind == REQUEST_TAKE && own.take.holder.length == 0) {
+    if (own.kind == REQUEST_TAKE && !own.take.is_named && own.take.holder.length == 0) {
         const struct node_env *env = &session->service->env;
         env->random(env->context, holder, sizeof holder);
         own.take.holder = bytes_of(holder, sizeof holder);

@@ -121,6 +121,11 @@ static size_t views_length(const struct request *request)
         return settle->name.length + settle->leases.length + settle->reason.length +
                settle->rights.length;
     }
+    if (request->kind == REQUEST_PENDING) {
+        const struct request_pending *pending = &request->pending;
+        return pending->name.length + pending->holder.length + pending->ids.length +
+               pending->rights.length;
+    }
     if (request->kind == REQUEST_ACK) {
         return request->ack.ranges.length;
     }
@@ -169,6 +174,11 @@ static int copy_request(struct letter *letter, const struct request *request)
         keep(text, &copy->settle.leases);
         keep(text, &copy->settle.reason);
         keep(text, &copy->settle.rights);
+    } else if (copy->kind == REQUEST_PENDING) {
+        keep(text, &copy->pending.name);
+        keep(text, &copy->pending.holder);
+        keep(text, &copy->pending.ids);
+        keep(text, &copy->pending.rights);
     } else if (copy->kind == REQUEST_ACK) {
         keep(text, &copy->ack.ranges);
     } else if (copy->kind == REQUEST_EXTEND) {
@@ -234,6 +244,10 @@ static void fill_answer(const struct letter *letter, struct reply *head)
         head->taken = letter->taken;
         head->taken.attempts = buffer_bytes(&letter->rows);
         head->taken.gone = letter->gone.notice;
+    } else if (letter->request.kind == REQUEST_PENDING) {
+        head->kind = REPLY_PENDING;
+        head->pending = letter->pending;
+        head->pending.rows = buffer_bytes(&letter->rows);
     } else if (letter->request.kind == REQUEST_SETTLE) {
         head->kind = REPLY_SETTLED;
         head->settled.outcomes = buffer_bytes(&letter->rows);

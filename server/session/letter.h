@@ -81,6 +81,7 @@ struct letter {
         struct reply_removed removed;     // its views point into this letter
         struct reply_retention retention; // its views point into this letter
         struct reply_taken taken;         // without views: the attempts are in `rows`
+        struct reply_pending pending;     // without views
     };
 };
 

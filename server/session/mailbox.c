@@ -80,27 +80,45 @@ void letter_reply(struct node *node, struct letter *letter)
     pthread_mutex_unlock(&node->mailbox->lock);
 }
 
+// One lease gives back all events of its holder, unless that is a named holder.
+static int append_leases(const struct letter *letter, struct buffer *out)
+{
+    struct bytes slices = block_bytes(letter->block);
+    while (slices.length > 0) {
+        struct block_run run;
+        block_run_next(BLOCK_SLICES, &slices, &run);
+        for (uint64_t counter = run.first; counter < run.first + run.count; counter++) {
+            const struct lease lease = {letter->taken.generation,
+                                        letter->taken.holder,
+                                        {.counter = counter, .actor = run.actor}};
+            uint8_t encoded[LEASE_LENGTH];
+            lease_encode(&lease, encoded);
+            int err = buffer_append(out, bytes_of(encoded, sizeof encoded));
+            if (err || !letter->request.take.is_named) {
+                return err;
+            }
+        }
+    }
+    return 0;
+}
+
 void letter_return_events(struct node *node, struct letter *letter)
 {
     if (!letter->block || letter->request.kind != REQUEST_TAKE) {
         return;
     }
-    struct bytes slices = block_bytes(letter->block);
-    struct block_run run;
-    block_run_next(BLOCK_SLICES, &slices, &run);
-    const struct lease lease = {
-        letter->taken.generation, letter->taken.holder, {.counter = run.first, .actor = run.actor}};
-    uint8_t encoded[LEASE_LENGTH];
-    lease_encode(&lease, encoded);
+    struct buffer leases = {0};
+    int err = append_leases(letter, &leases);
     const struct request request = {
         .kind = REQUEST_SETTLE,
         .id = letter->request.id,
         .settle = {.name = letter->request.take.name,
                    .which = SETTLE_RETURN,
-                   .leases = bytes_of(encoded, sizeof encoded),
+                   .leases = buffer_bytes(&leases),
                    .rights = letter->request.take.rights},
     };
-    struct letter *returning = letter_of(LETTER_RETURN, &request);
+    struct letter *returning = err ? NULL : letter_of(LETTER_RETURN, &request);
+    buffer_deinit(&leases);
     if (returning && !letter_send(node, returning)) {
         letter_free(returning);
     }
@@ -139,7 +157,7 @@ static bool asks_for_after(const struct letter *letter)
     bool is_durable = letter->kind == LETTER_ATTACH ||
                       (letter->kind == LETTER_ASK &&
                        (request->kind == REQUEST_SUBSCRIPTIONS || request->kind == REQUEST_TAKE ||
-                        request->kind == REQUEST_SETTLE));
+                        request->kind == REQUEST_SETTLE || request->kind == REQUEST_PENDING));
     return is_durable && request_after_of(request).cursor.length > 0;
 }
 

@@ -75,6 +75,7 @@ static void answer_release(struct answer *answer)
     case REPLY_REMOVED:
     case REPLY_RETENTION:
     case REPLY_SETTLED:
+    case REPLY_PENDING:
         letter_free(answer->letter);
         break;
     case REPLY_TAKEN: // it still has its events if the front end has not taken it
@@ -112,6 +113,9 @@ static size_t answer_bytes(const struct answer *answer)
     }
     if (answer->kind == REPLY_NUMBERED) {
         return answer->code;
+    }
+    if (answer->kind == REPLY_PENDING) {
+        return answer->letter->length + answer->letter->rows.length;
     }
     if (answer->kind == REPLY_TAKEN) {
         return answer->letter->length;

@@ -74,6 +74,7 @@ static void fill_head(struct session *session, struct session_item *item)
         letter_fill(answer->letter, 0, head);
         return;
     case REPLY_TAKEN:
+    case REPLY_PENDING:
         letter_fill(answer->letter, 0, head);
         item->block = answer->letter->block; // the reference goes with it
         item->length = answer->letter->length;
@@ -106,7 +107,8 @@ static void take_answer(struct session *session, struct session_item *item_out)
     };
     item_out->head.cursor = session_cursor(session);
     fill_head(session, item_out);
-    if (item_out->head.kind == REPLY_EVENTS || item_out->head.kind == REPLY_TAKEN) {
+    if (item_out->head.kind == REPLY_EVENTS || item_out->head.kind == REPLY_TAKEN ||
+        item_out->head.kind == REPLY_PENDING) {
         session_strip_item(session, item_out);
     }
     queries_start(session);

@@ -18,7 +18,7 @@ LINES_MAX = {
     "client-cli": (0, 2000),
     "proto": (0, 0),
     "replication": (1600, 1600),
-    "server": (4000, 4200),
+    "server": (3850, 4000),
     "storage": (1200, 1500),
 }
 SLACK = 200  # a circle this much smaller than its limit lowers the limit

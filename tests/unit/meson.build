@@ -258,6 +258,7 @@ unit_tests += {
       'group_order',
       'groups',
       'leases',
+      'pending',
     ],
     'sources': files('server/cluster_fixture.c', 'server/durable/groups_fixture.c'),
   },

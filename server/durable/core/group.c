@@ -126,6 +126,7 @@ static int offer_part(struct group *group, const struct group_run *run, uint64_t
     }
     struct group_run part = *run;
     part.first = first;
+    part.id.number += run->id.number > 0 ? first - run->first : 0;
     part.count = (uint32_t)(last - first + 1);
     part.bytes = run->bytes * part.count / run->count;
     segment_offer(group, lane, &part);
@@ -212,8 +213,8 @@ void consumer_place(struct group *group, struct consumer *consumer)
                     consumer->in_flight_count < consumer->in_flight_max;
     bool is_ready = may_take && !consumer->is_silent;
     bool is_bound = is_ready && !list_is_empty(&consumer->lanes);
-    bool is_able =
-        !consumer->is_silent && !consumer->is_leaving && (consumer->credit > 0 || !has_none);
+    bool is_able = !consumer->is_silent && !consumer->is_leaving && !consumer->is_passive &&
+                   (consumer->credit > 0 || !has_none);
     group->able_count = group->able_count + is_able - consumer->is_able;
     consumer->is_able = is_able;
     if (consumer->is_ready) {
@@ -328,7 +329,8 @@ int group_join(struct group *group, const struct group_consumer *joining, struct
 {
     assert(joining->id != 0 && !consumer_find(group, joining->id));
     assert(joining->in_flight_max >= 1 && joining->in_flight_max <= GROUP_IN_FLIGHT_MAX);
-    if (group->consumers_count >= group->concurrency) {
+    if (!joining->is_passive &&
+        group->consumers_count - group->passive_count >= group->concurrency) {
         return ERR_BUSY;
     }
     struct consumer *consumer = calloc(1, sizeof *consumer);
@@ -336,7 +338,8 @@ int group_join(struct group *group, const struct group_consumer *joining, struct
         return ERR_MEMORY;
     }
     consumer->id = joining->id;
-    consumer->in_flight_max = joining->in_flight_max;
+    consumer->in_flight_max = joining->is_passive ? 0 : joining->in_flight_max;
+    consumer->is_passive = joining->is_passive;
     consumer->is_holder = joining->is_holder;
     consumer->turn = ++group->turn;
     list_init(&consumer->in_flight);
@@ -348,6 +351,7 @@ int group_join(struct group *group, const struct group_consumer *joining, struct
     consumer->by_id.low = consumer->id;
     tree_insert(&group->consumers, &consumer->by_id);
     group->consumers_count++;
+    group->passive_count += consumer->is_passive;
     return 0;
 }
 
@@ -416,6 +420,7 @@ void group_leave(struct group *group, consumer_id id, enum group_farewell how, s
     tree_remove(&group->consumers, &consumer->by_id);
     client_remove(group, consumer);
     group->consumers_count--;
+    group->passive_count -= consumer->is_passive;
     if (group->consumers_count == 0 && !consumer->is_holder) {
         due_flush(group);
     }

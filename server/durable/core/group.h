@@ -8,6 +8,7 @@
 #include "proto/base/instant.h"
 #include "proto/base/limits.h"
 #include "proto/model/farewell.h"
+#include "proto/model/numbered.h"
 #include "proto/model/position.h"
 #include "proto/model/subscription_event.h"
 
@@ -29,7 +30,8 @@ struct group_consumer {
     consumer_id id;
     uint32_t in_flight_max; // events; 1 .. GROUP_IN_FLIGHT_MAX
     uint64_t client;        // those with the same number share a connection; 0: with nobody
-    bool is_holder; // it lives for one batch of events, so its leaving asks for no checkpoint
+    bool is_holder;  // it lives for one batch of events, so its leaving asks for no checkpoint
+    bool is_passive; // it only gets events by group_move, and does not count towards `concurrency`
 };
 
 // ERR_BUSY: `concurrency` consumers are attached. ERR_MEMORY.
@@ -62,7 +64,18 @@ struct group_run {
     uint64_t bytes; // of all its events as they are sent
     uint64_t timestamp_ms;
     bool is_joined; // to be handed out: it may be of several that were offered
+    // Of the first event, or zero. The others have the same time, and the numbers that follow.
+    struct event_number id;
 };
+
+// Keeps at most `count` events of the run, with their share of its bytes.
+static inline void group_run_shorten(struct group_run *run, uint64_t count)
+{
+    if (count < run->count) {
+        run->bytes = run->bytes * count / run->count;
+        run->count = (uint32_t)count;
+    }
+}
 
 // Whether more events may be offered now: otherwise the reader is given no credit.
 bool group_wants(const struct group *group);
@@ -171,6 +184,38 @@ enum group_lease {
 // `id` is 0 for a holder that is not attached.
 enum group_lease group_lease(struct group *group, consumer_id id, struct done_range *range);
 
+// --- Pending events ----------------------------------------------------------------------------
+
+// These functions know the events that were offered with an `id` and are not done. Such an event is
+// pending while it is in flight at a passive consumer. Ids are zero if there is no such event.
+
+struct group_numbered {
+    struct group_run run;
+    uint32_t attempts;
+    consumer_id holder;   // 0: the events are not pending
+    struct instant since; // of pending events: their last move
+};
+
+// Finds one event, pending or not.
+bool group_find_numbered(struct group *group, struct event_number id,
+                         struct group_numbered *found_out);
+
+// Finds the first run of pending events at or after `from`.
+bool group_next_pending(struct group *group, struct event_number from,
+                        struct group_numbered *found_out);
+
+struct event_number group_last_pending(struct group *group);
+struct event_number group_last_moved(const struct group *group); // the highest that was pending
+struct event_number group_next_to_deliver(const struct group *group);
+
+// Moves a pending run that was just found, or a part of it, to a passive consumer, and restarts its
+// ack wait. `is_delivery` counts an attempt. ERR_MEMORY changes nothing.
+int group_move(struct group *group, const struct group_run *run, consumer_id to, bool is_delivery,
+               struct instant now) MUST_CHECK;
+
+// Moves all events that are in flight at `from` in the same way, without counting an attempt.
+void group_move_all(struct group *group, consumer_id from, consumer_id to, struct instant now);
+
 // --- What is to be done ------------------------------------------------------------------------
 
 enum group_action_kind {
@@ -212,8 +257,8 @@ void group_flush(struct group *group);
 bool group_is_covered(const struct group *group);
 
 // Another coordinator's checkpoint has come: what is done there is not handed out here any more.
-// What is in flight here stays so until it ends, without coming again. ERR_MEMORY: a part was
-// taken; say it again.
+// What is in flight here stays so until it ends, without coming again; pending events end at once.
+// ERR_MEMORY: a part was taken; say it again.
 int group_merge(struct group *group, const struct position *done, struct instant now) MUST_CHECK;
 
 // Whether it knows of attempts that have failed, or of events that are to come alone, and is small:

@@ -11,6 +11,7 @@ struct sums {
     uint64_t waiting;
     uint64_t waiting_bytes;
     uint64_t parkings;
+    uint64_t numbered; // segments
 };
 
 static void add(struct sums *sums, const struct segment *segment)
@@ -23,6 +24,7 @@ static void add(struct sums *sums, const struct segment *segment)
     sums->in_flight += segment->state == SEGMENT_IN_FLIGHT ? segment->count : 0;
     sums->waiting += is_waiting ? segment->count : 0;
     sums->waiting_bytes += is_waiting ? segment->bytes : 0;
+    sums->numbered += segment->by_number.low != 0;
     sums->parkings += segment->state == SEGMENT_PARKING;
 }
 
@@ -67,7 +69,11 @@ void group_check(const struct group *group)
         check_consumer(container_of(node, struct consumer, by_id));
         consumers++;
     }
-    assert(consumers == group->consumers_count);
+    for (struct tree_node *node = group->numbered.first; node; node = node->next) {
+        assert(container_of(node, struct segment, by_number)->state != SEGMENT_DONE);
+        sums.numbered--;
+    }
+    assert(consumers == group->consumers_count && sums.numbered == 0);
     assert(sums.done_segments == group->done_segments && sums.open == group->open_events);
     assert(sums.takeable == group->takeable && sums.in_flight == group->counts.in_flight);
     assert(sums.waiting == group->first_waiting && sums.parkings == group->parkings);

@@ -31,6 +31,20 @@ static void place(struct tree *tree, struct segment *segment, uint64_t high)
     tree_insert(tree, &segment->place);
 }
 
+// A sound log never has one id twice. If it does, only the first segment is found by this id.
+static void set_number(struct group *group, struct segment *segment, struct event_number id)
+{
+    segment->by_number = (struct tree_node){0};
+    if (id.number == 0) {
+        return;
+    }
+    const struct tree_node *below = tree_at_or_below(&group->numbered, id.time_ms, id.number);
+    if (!below || below->high != id.time_ms || below->low != id.number) {
+        segment->by_number = (struct tree_node){.high = id.time_ms, .low = id.number};
+        tree_insert(&group->numbered, &segment->by_number);
+    }
+}
+
 // The part of the bytes of `total` events that belongs to `count` of them, as far as is known.
 static uint64_t share_of(uint64_t bytes, uint64_t count, uint64_t total)
 {
@@ -93,6 +107,9 @@ void segment_divide(struct group *group, struct segment *segment, uint64_t count
         second->reason->references++;
     }
     tree_insert(&group->segments, &second->by_id);
+    struct event_number id = segment_number(segment);
+    id.number += id.number > 0 ? count : 0;
+    set_number(group, second, id);
     join_state(group, segment, second);
 }
 
@@ -116,6 +133,13 @@ static bool is_small(const struct segment *segment)
     return segment->is_joined || segment->count <= JOINED_RUN_MAX;
 }
 
+static bool numbers_go_on(const struct segment *segment, const struct group_run *run)
+{
+    const struct event_number id = segment_number(segment);
+    return run->id.number == 0 ||
+           (run->id.time_ms == id.time_ms && run->id.number == id.number + segment->count);
+}
+
 // What was brought last and waits in the lane, if the run goes on from it and both are small. They
 // need not be of one chunk: the driver finds out when they are handed out.
 static struct segment *continued(const struct group *group, const struct lane *lane,
@@ -125,7 +149,7 @@ static struct segment *continued(const struct group *group, const struct lane *l
     struct segment *last = node ? container_of(node, struct segment, list) : NULL;
     bool goes_on = last && segment_actor(last) == run->actor &&
                    segment_last(last) + 1 == run->first &&
-                   last->sequence + last->count == group->sequence;
+                   last->sequence + last->count == group->sequence && numbers_go_on(last, run);
     bool fits = goes_on && is_small(last) && run->count <= JOINED_RUN_MAX &&
                 last->count + run->count <= JOINED_EVENTS_MAX &&
                 last->bytes + run->bytes <= JOINED_BYTES_MAX &&
@@ -149,6 +173,7 @@ static void new_segment(struct group *group, struct lane *lane, const struct gro
     list_init(&segment->list);
     list_init(&segment->by_time);
     tree_insert(&group->segments, &segment->by_id);
+    set_number(group, segment, run->id);
     list_append(&lane->waiting, &segment->list);
     lane->segments++;
 }
@@ -392,6 +417,10 @@ void segment_done(struct group *group, struct segment *segment)
     segment_leave_state(group, segment);
     reason_unref(segment->reason);
     group->open_events -= segment->count;
+    if (segment->by_number.low != 0) {
+        tree_remove(&group->numbered, &segment->by_number);
+        segment->by_number = (struct tree_node){0};
+    }
     uint64_t cursor = version_vector_get(&group->cursor, segment_actor(segment));
     if (keep_above(group, segment, cursor)) {
         set_done(group, segment);

@@ -3,7 +3,7 @@
 // group.c: what comes in, who attaches, and who gets what comes next; group_open.c: what is not
 // done, by id; group_keys.c: lanes, in which order is kept; group_clients.c: which consumers fail
 // together; group_acks.c: what consumers say; group_due.c: what time brings; group_position.c: what
-// is done; group_leases.c: holders.
+// is done; group_leases.c: holders; group_pending.c: events by time and number.
 #pragma once
 
 #include <assert.h>
@@ -76,10 +76,11 @@ struct ending {
 // together they are everything that the reader has brought and is not done, and what is done above
 // its cursor.
 struct segment {
-    struct tree_node by_id;   // of group.segments: the actor, the first counter
-    struct tree_node place;   // DELAYED: of group.delayed; RETURNED: of lane.returned
-    struct list_node list;    // of lane.waiting, lane.delayed, consumer.in_flight, group.to_park
-    struct list_node by_time; // IN_FLIGHT: of group.in_flight
+    struct tree_node by_id;     // of group.segments: the actor, the first counter
+    struct tree_node by_number; // of group.numbered: the time, the first number; else zero
+    struct tree_node place;     // DELAYED: of group.delayed; RETURNED: of lane.returned
+    struct list_node list;      // of lane.waiting, lane.delayed, consumer.in_flight, group.to_park
+    struct list_node by_time;   // IN_FLIGHT: of group.in_flight
     uint64_t count;
     uint64_t bytes;
     uint64_t timestamp_ms;
@@ -156,6 +157,7 @@ struct consumer {
     uint64_t answered; // the turn of the last event that it has acknowledged or refused
     bool is_ready;     // is in group.ready
     bool is_holder;
+    bool is_passive;
     bool is_bound;
     bool is_tried;           // is in group.silent
     bool is_silent;          // let an event go silent, and has said nothing since
@@ -177,6 +179,8 @@ struct group {
 
     struct version_vector cursor; // the reader's: what is covered and in no segment is done
     struct tree segments;
+    struct tree numbered; // the segments that have numbers and are not done
+    struct event_number last_moved;
     struct pool segments_pool;
     uint64_t done_segments; // how many of them are DONE
     uint64_t open_events;   // in the others
@@ -194,6 +198,7 @@ struct group {
     struct list_node clients_by_turn;
     struct tree consumers;
     uint32_t consumers_count;
+    uint32_t passive_count; // of the consumers
     struct tree ready;
     uint64_t ready_count;
     uint64_t ready_in_flight; // events that those have
@@ -262,6 +267,12 @@ static inline struct segment *segment_next(const struct segment *segment)
     return segment_of(segment->by_id.next);
 }
 
+static inline struct event_number segment_number(const struct segment *segment)
+{
+    return (struct event_number){.time_ms = segment->by_number.high,
+                                 .number = segment->by_number.low};
+}
+
 static inline struct group_run segment_run(const struct segment *segment)
 {
     return (struct group_run){
@@ -271,6 +282,7 @@ static inline struct group_run segment_run(const struct segment *segment)
         .key = segment->lane->by_key.low,
         .bytes = segment->bytes,
         .is_joined = segment->is_joined && segment->count > 1,
+        .id = segment_number(segment),
     };
 }
 

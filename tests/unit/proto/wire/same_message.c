@@ -294,7 +294,23 @@ static void assert_same_take(const struct request_take *a, const struct request_
     assert_same_bytes(a->holder, b->holder);
     ck_assert_uint_eq(a->events_max, b->events_max);
     ck_assert_uint_eq(a->wait_ms, b->wait_ms);
+    ck_assert(a->is_named == b->is_named);
     assert_same_bytes(a->client, b->client);
+    assert_same_bytes(a->rights, b->rights);
+}
+
+static void assert_same_pending(const struct request_pending *a, const struct request_pending *b)
+{
+    assert_same_after(&a->after, &b->after);
+    assert_same_bytes(a->name, b->name);
+    ck_assert_int_eq(a->which, b->which);
+    assert_same_bytes(a->holder, b->holder);
+    assert_same_bytes(a->ids, b->ids);
+    ck_assert_int_eq(pending_id_compare(a->first, b->first), 0);
+    ck_assert_int_eq(pending_id_compare(a->last, b->last), 0);
+    ck_assert_uint_eq(a->events_max, b->events_max);
+    ck_assert_uint_eq(a->idle_min_ms, b->idle_min_ms);
+    ck_assert(a->is_rows_only == b->is_rows_only);
     assert_same_bytes(a->rights, b->rights);
 }
 
@@ -315,6 +331,10 @@ static void assert_same_other(const struct request *a, const struct request *b)
         assert_same_take(&a->take, &b->take);
     } else if (a->kind == REQUEST_ACCESS) {
         assert_same_access_request(&a->access, &b->access);
+    } else if (a->kind == REQUEST_PENDING) {
+        assert_same_pending(&a->pending, &b->pending);
+    } else if (a->kind == REQUEST_EXTEND) {
+        assert_same_extend(&a->extend, &b->extend);
     } else if (a->kind == REQUEST_SETTLE) {
         assert_same_settle(&a->settle, &b->settle);
     } else {
@@ -369,9 +389,6 @@ static void assert_same_fields(const struct request *a, const struct request *b)
     case REQUEST_SUBSCRIPTIONS:
         assert_same_subscriptions(&a->subscriptions, &b->subscriptions);
         return;
-    case REQUEST_EXTEND:
-        assert_same_extend(&a->extend, &b->extend);
-        return;
     case REQUEST_NUMBERED:
         assert_same_numbered(&a->numbered, &b->numbered);
         return;
@@ -388,7 +405,9 @@ static void assert_same_fields(const struct request *a, const struct request *b)
     case REQUEST_REMOVE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:
+    case REQUEST_EXTEND:
     case REQUEST_SETTLE:
+    case REQUEST_PENDING:
         assert_same_other(a, b);
         return;
     }
@@ -573,6 +592,17 @@ static void assert_same_taken(const struct reply_taken *a, const struct reply_ta
     assert_same_bytes(a->slices, b->slices);
 }
 
+static void assert_same_pending_reply(const struct reply_pending *a, const struct reply_pending *b)
+{
+    ck_assert_uint_eq(a->count, b->count);
+    ck_assert_int_eq(pending_id_compare(a->first, b->first), 0);
+    ck_assert_int_eq(pending_id_compare(a->last, b->last), 0);
+    ck_assert_int_eq(pending_id_compare(a->delivered, b->delivered), 0);
+    ck_assert_int_eq(pending_id_compare(a->next, b->next), 0);
+    assert_same_bytes(a->rows, b->rows);
+    assert_same_bytes(a->slices, b->slices);
+}
+
 static void assert_same_other_reply(const struct reply *a, const struct reply *b)
 {
     if (a->kind == REPLY_REMOVED) {
@@ -581,6 +611,10 @@ static void assert_same_other_reply(const struct reply *a, const struct reply *b
         assert_same_access(&a->access, &b->access);
     } else if (a->kind == REPLY_TAKEN) {
         assert_same_taken(&a->taken, &b->taken);
+    } else if (a->kind == REPLY_PENDING) {
+        assert_same_pending_reply(&a->pending, &b->pending);
+    } else if (a->kind == REPLY_ACKED) {
+        ck_assert_uint_eq(a->acked.count, b->acked.count);
     } else if (a->kind == REPLY_SETTLED) {
         assert_same_bytes(a->settled.outcomes, b->settled.outcomes);
     } else {
@@ -633,11 +667,10 @@ static void assert_same_reply_fields(const struct reply *a, const struct reply *
     case REPLY_REMOVED:
     case REPLY_RETENTION:
     case REPLY_TAKEN:
-    case REPLY_SETTLED:
-        assert_same_other_reply(a, b);
-        return;
     case REPLY_ACKED:
-        ck_assert_uint_eq(a->acked.count, b->acked.count);
+    case REPLY_SETTLED:
+    case REPLY_PENDING:
+        assert_same_other_reply(a, b);
         return;
     case REPLY_SUBSCRIPTIONS:
         assert_same_subscriptions_reply(a, b);

@@ -10,6 +10,7 @@
 #include "proto/base/limits.h"
 #include "proto/model/position.h"
 #include "tests/unit/proto/model/sample_definition.h"
+#include "tests/unit/proto/wire/sample_values.h"
 
 const enum request_kind REQUEST_KINDS[] = {
     REQUEST_HELLO,         REQUEST_PING,    REQUEST_PRODUCE, REQUEST_SUBSCRIBE, REQUEST_CREDIT,
@@ -17,7 +18,7 @@ const enum request_kind REQUEST_KINDS[] = {
     REQUEST_STATUS,        REQUEST_CLUSTER, REQUEST_ATTACH,  REQUEST_ACK,       REQUEST_NACK,
     REQUEST_SUBSCRIPTIONS, REQUEST_EXTEND,  REQUEST_ACCESS,  REQUEST_STRAND,    REQUEST_NUMBERED,
     REQUEST_BARRIER,       REQUEST_VERSION, REQUEST_PAGE,    REQUEST_REMOVE,    REQUEST_RETENTION,
-    REQUEST_TAKE,          REQUEST_SETTLE,
+    REQUEST_TAKE,          REQUEST_SETTLE,  REQUEST_PENDING,
 };
 const size_t REQUEST_KINDS_COUNT = sizeof REQUEST_KINDS / sizeof REQUEST_KINDS[0];
 
@@ -31,6 +32,7 @@ const enum reply_kind REPLY_KINDS[] = {
     REPLY_ACCESS,        REPLY_STRAND,      REPLY_NUMBERED,
     REPLY_BARRIER,       REPLY_VERSION,     REPLY_REMOVED,
     REPLY_RETENTION,     REPLY_TAKEN,       REPLY_SETTLED,
+    REPLY_PENDING,
 };
 const size_t REPLY_KINDS_COUNT = sizeof REPLY_KINDS / sizeof REPLY_KINDS[0];
 
@@ -44,47 +46,6 @@ void sample_init(struct sample *sample, uint64_t seed)
 void sample_deinit(struct sample *sample)
 {
     free(sample->arena);
-}
-
-static uint64_t number(struct sample *sample, unsigned bits)
-{
-    uint64_t length = random_below(&sample->random, bits + 1);
-    return length == 0 ? 0 : random_u64(&sample->random) >> (64 - length);
-}
-
-static uint32_t number32(struct sample *sample)
-{
-    return (uint32_t)number(sample, 32);
-}
-
-static bool toss(struct sample *sample)
-{
-    return random_below(&sample->random, 2) == 1;
-}
-
-static struct bytes keep(struct sample *sample, size_t length)
-{
-    ck_assert_uint_le(length, SAMPLE_ARENA_BYTES - sample->used);
-    struct bytes bytes = bytes_of(sample->arena + sample->used, length);
-    random_bytes(&sample->random, sample->arena + sample->used, length);
-    sample->used += length;
-    return bytes;
-}
-
-static struct bytes bytes_up_to(struct sample *sample, size_t length_max)
-{
-    static const size_t LENGTHS[] = {0, 1, 31, 32, 255, 256, 65535, 65536};
-    size_t length = LENGTHS[random_below(&sample->random, sizeof LENGTHS / sizeof LENGTHS[0])];
-    if (length > length_max || toss(sample)) {
-        size_t usual = length_max < 64 ? length_max : 64;
-        length = random_below(&sample->random, usual + 1);
-    }
-    return keep(sample, length);
-}
-
-static struct event_id event_id(struct sample *sample)
-{
-    return (struct event_id){.counter = number(sample, 64), .actor = (uint16_t)number(sample, 16)};
 }
 
 static struct bytes cursor(struct sample *sample)
@@ -384,6 +345,29 @@ static void sample_take(struct sample *sample, struct request_take *take)
     take->wait_ms = number32(sample);
     take->client = bytes_up_to(sample, 300);
     take->rights = bytes_up_to(sample, 300);
+    take->is_named = toss(sample);
+}
+
+static struct event_number pending_id(struct sample *sample)
+{
+    struct event_number id = {.number = number(sample, 64)};
+    id.time_ms = number(sample, 64);
+    return id;
+}
+
+static void sample_pending(struct sample *sample, struct request_pending *pending)
+{
+    pending->after = after(sample);
+    pending->name = bytes_up_to(sample, 300);
+    pending->which = (enum pending_kind)random_below(&sample->random, PENDING_DELETE_HOLDER + 1);
+    pending->holder = bytes_up_to(sample, 300);
+    pending->ids = bytes_up_to(sample, 65536);
+    pending->first = pending_id(sample);
+    pending->last = pending_id(sample);
+    pending->events_max = number32(sample);
+    pending->idle_min_ms = number(sample, 64);
+    pending->is_rows_only = toss(sample);
+    pending->rights = bytes_up_to(sample, 300);
 }
 
 static void sample_settle(struct sample *sample, struct request_settle *settle)
@@ -405,8 +389,12 @@ static void sample_other(struct sample *sample, struct request *request_out)
         sample_access(sample, &request_out->access);
     } else if (request_out->kind == REQUEST_TAKE) {
         sample_take(sample, &request_out->take);
+    } else if (request_out->kind == REQUEST_EXTEND) {
+        sample_extend(sample, &request_out->extend);
     } else if (request_out->kind == REQUEST_SETTLE) {
         sample_settle(sample, &request_out->settle);
+    } else if (request_out->kind == REQUEST_PENDING) {
+        sample_pending(sample, &request_out->pending);
     } else {
         sample_retention(sample, &request_out->retention);
     }
@@ -459,9 +447,6 @@ static void sample_fields(struct sample *sample, struct request *request_out)
     case REQUEST_SUBSCRIPTIONS:
         sample_subscriptions(sample, &request_out->subscriptions);
         return;
-    case REQUEST_EXTEND:
-        sample_extend(sample, &request_out->extend);
-        return;
     case REQUEST_NUMBERED:
         sample_numbered(sample, &request_out->numbered);
         return;
@@ -478,7 +463,9 @@ static void sample_fields(struct sample *sample, struct request *request_out)
     case REQUEST_REMOVE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:
+    case REQUEST_EXTEND:
     case REQUEST_SETTLE:
+    case REQUEST_PENDING:
         sample_other(sample, request_out);
         return;
     }
@@ -681,6 +668,17 @@ static void sample_taken(struct sample *sample, struct reply_taken *taken)
     taken->slices = bytes_up_to(sample, 65536);
 }
 
+static void sample_pending_reply(struct sample *sample, struct reply_pending *pending)
+{
+    pending->count = number(sample, 64);
+    pending->first = pending_id(sample);
+    pending->last = pending_id(sample);
+    pending->delivered = pending_id(sample);
+    pending->next = pending_id(sample);
+    pending->rows = bytes_up_to(sample, 300);
+    pending->slices = bytes_up_to(sample, 65536);
+}
+
 static void sample_other_reply(struct sample *sample, struct reply *reply_out)
 {
     if (reply_out->kind == REPLY_REMOVED) {
@@ -689,6 +687,8 @@ static void sample_other_reply(struct sample *sample, struct reply *reply_out)
         sample_access_reply(sample, &reply_out->access);
     } else if (reply_out->kind == REPLY_TAKEN) {
         sample_taken(sample, &reply_out->taken);
+    } else if (reply_out->kind == REPLY_PENDING) {
+        sample_pending_reply(sample, &reply_out->pending);
     } else if (reply_out->kind == REPLY_SETTLED) {
         reply_out->settled.outcomes = bytes_up_to(sample, 300);
     } else {
@@ -732,6 +732,7 @@ static void sample_reply_fields(struct sample *sample, enum reply_kind kind,
     case REPLY_RETENTION:
     case REPLY_TAKEN:
     case REPLY_SETTLED:
+    case REPLY_PENDING:
         sample_other_reply(sample, reply_out);
         return;
     case REPLY_STATUS:

@@ -1,0 +1,47 @@
+// Ends the jobs of a group. Nothing here calls the group, so the group can call it when it closes.
+
+#include "server/durable/holders.h"
+
+static const char TEXT_MOVED[] = "the subscription moved to another node, or was reset: try again";
+
+struct bytes lease_request_name(const struct request *request)
+{
+    if (request->kind == REQUEST_PENDING) {
+        return request->pending.name;
+    }
+    return request->kind == REQUEST_TAKE ? request->take.name : request->settle.name;
+}
+
+struct bytes lease_request_rights(const struct request *request)
+{
+    if (request->kind == REQUEST_PENDING) {
+        return request->pending.rights;
+    }
+    return request->kind == REQUEST_TAKE ? request->take.rights : request->settle.rights;
+}
+
+void lease_job_finish(struct lease_job *job, struct groups *groups, enum wire_error error,
+                      const char *text)
+{
+    if (job->holder) {
+        job->holder->job = NULL;
+    }
+    job->holder = NULL;
+    job->hosting = NULL;
+    job->letter->error = error;
+    reason_set(&job->letter->reason, 0, "%s", text);
+    list_remove(&job->link);
+    list_append(job->finished, &job->link);
+    service_wake(groups->service);
+}
+
+void lease_jobs_close(struct hosting *hosting)
+{
+    const char *text = hosting->groups->service->is_shutting_down ? TEXT_NODE_STOPPING : TEXT_MOVED;
+    struct list_node *link;
+    while ((link = list_first(&hosting->jobs)) != NULL) {
+        lease_job_finish(container_of(link, struct lease_job, link), hosting->groups,
+                         WIRE_SHUTTING_DOWN, text);
+    }
+    kept_notice_deinit(&hosting->take_notice);
+}

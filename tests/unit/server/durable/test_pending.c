@@ -1,0 +1,434 @@
+// Named holders and PENDING through sessions. Most tests run twice: with the first worker at the
+// coordinator, and at the node that forwards to it.
+
+#include "proto/model/step.h"
+#include "server/durable/holders.h"
+#include "tests/unit/server/durable/workers_fixture.h"
+
+enum { NUMBERS_MAX = GROUP_OPEN_MAX + 100 };
+
+static const struct event_number HIGHEST = {UINT64_MAX, UINT64_MAX};
+static uint64_t times[NUMBERS_MAX]; // by number
+static struct reply_pending got;    // the last answer, without its views
+static uint64_t got_idle_ms;        // of its last row
+static uint32_t got_events;
+
+static void prepare_numbered(void)
+{
+    prepare();
+    definition.entries[0].is_exact = true;
+    definition.is_numbered = true;
+    definition.attempts = 0;
+    definition.ack_wait_ms = UINT32_MAX;
+}
+
+static struct event_number id_of(uint64_t number)
+{
+    return (struct event_number){.number = number, .time_ms = times[number]};
+}
+
+// Submits the request to the leader, and returns its verdict.
+static struct produce_verdict judge(struct request_numbered numbered)
+{
+    struct worker writer;
+    struct session_item item;
+    worker_open(&writer, coordinator);
+    submit(&writer, &(struct request){REQUEST_NUMBERED, .numbered = numbered});
+    cluster_settle(&fixture);
+    for (unsigned waited = 0; !session_take(writer.session, &item); waited++) {
+        ck_assert_uint_lt(waited, 1000);
+        cluster_pass_ms(&fixture, 10);
+    }
+    ck_assert_msg(item.head.kind == REPLY_NUMBERED, "%s", item.head.error.text.data);
+    worker_close(&writer);
+    cluster_pass_ms(&fixture, 2);
+    return item.head.numbered.verdict;
+}
+
+// The events of one call share their time.
+static void add_sized(uint32_t count, size_t length)
+{
+    static const uint8_t DATA[60000];
+    struct buffer events = {0};
+    for (uint32_t i = 0; i < count; i++) {
+        ck_assert(
+            !event_append_plain(&events, bytes_of_text(EVENTS_SPACE), bytes_of(DATA, length)));
+    }
+    struct produce_verdict verdict = judge((struct request_numbered){
+        .events_count = count, .events = buffer_bytes(&events), .conditions.expect = EXPECT_ANY});
+    for (uint32_t i = 0; i < count; i++) {
+        times[verdict.number + i] = verdict.time_ms;
+    }
+    buffer_deinit(&events);
+}
+
+static void add_events(uint32_t count)
+{
+    add_sized(count, 1);
+}
+
+static void delete_event(uint64_t number)
+{
+    struct buffer steps = {0};
+    const struct step step = {STEP_DELETE, bytes_of_text(EVENTS_SPACE), .number = number,
+                              .time_ms = times[number]};
+    ck_assert_int_eq(step_append(&steps, &step), 0);
+    judge(
+        (struct request_numbered){.steps = buffer_bytes(&steps), .conditions.expect = EXPECT_ANY});
+    buffer_deinit(&steps);
+}
+
+static void begin_named(bool is_forwarded, uint32_t count)
+{
+    begin(is_forwarded);
+    session_set_features(first.session, FEATURE_NUMBERS);
+    session_set_features(second.session, FEATURE_NUMBERS);
+    if (count > 0) {
+        add_events(count);
+    }
+}
+
+static void note_numbers(struct worker *worker, const struct session_item *item)
+{
+    struct bytes rest = item->block ? block_bytes(item->block) : bytes_of(NULL, 0);
+    struct slice slice;
+    while (rest.length > 0 && slice_next(&rest, &slice) == 0) {
+        for (uint32_t i = 0; i < slice.count; i++, got_events++) {
+            struct event event;
+            struct event_number id;
+            size_t length = strlen(worker->text);
+            event_next_trusted(&slice.events, &event);
+            ck_assert(event_number_of(&event, &id));
+            snprintf(worker->text + length, sizeof worker->text - length, "%u ",
+                     (unsigned)id.number);
+        }
+    }
+}
+
+static void note_rows(struct worker *worker, struct bytes rest)
+{
+    while (rest.length > 0) {
+        struct pending_row row;
+        size_t length = strlen(worker->text);
+        ck_assert_int_eq(pending_row_next(&rest, &row), 0);
+        ck_assert_uint_eq(row.id.time_ms, times[row.id.number]);
+        snprintf(worker->text + length, sizeof worker->text - length, "%u%.*s#%u ",
+                 (unsigned)row.id.number, (int)row.holder.length, (const char *)row.holder.data,
+                 row.count);
+        got_idle_ms = row.idle_ms;
+    }
+}
+
+// Returns "1 2 " for events, "1a#2 " for rows (number, holder, count), an error's name, or "open".
+static const char *named_answer(struct worker *worker)
+{
+    struct session_item item;
+    cluster_settle(&fixture);
+    if (!session_take(worker->session, &item)) {
+        return "open";
+    }
+    if (item.head.kind == REPLY_ERROR) {
+        return wire_error_name(item.head.error.code);
+    }
+    memset(worker->text, 0, sizeof worker->text);
+    got_events = 0;
+    note_numbers(worker, &item);
+    if (item.head.kind == REPLY_PENDING) {
+        got = item.head.pending;
+        note_rows(worker, got.rows);
+    }
+    block_unref(item.block);
+    return worker->text;
+}
+
+static void ask_named(struct worker *worker, const char *holder, uint32_t events_max,
+                      uint32_t wait_ms)
+{
+    submit(worker, &(struct request){REQUEST_TAKE, .take = {.name = bytes_of_text(GROUP_NAME),
+                                                            .holder = bytes_of_text(holder),
+                                                            .events_max = events_max,
+                                                            .wait_ms = wait_ms,
+                                                            .is_named = true}});
+}
+
+static const char *take_named(const char *holder, uint32_t events_max)
+{
+    ask_named(&first, holder, events_max, 0);
+    return named_answer(&first);
+}
+
+// Without `last` and `events_max`, the range is open and has at most 100 events.
+static const char *pending(enum pending_kind which, const char *holder,
+                           struct request_pending request)
+{
+    request.name = bytes_of_text(GROUP_NAME);
+    request.which = which;
+    request.holder = bytes_of_text(holder);
+    request.last = request.last.time_ms > 0 ? request.last : HIGHEST;
+    request.events_max = request.events_max > 0 ? request.events_max : 100;
+    submit(&first, &(struct request){REQUEST_PENDING, .pending = request});
+    return named_answer(&first);
+}
+
+#define PENDING(which, holder, ...) pending(which, holder, (struct request_pending){__VA_ARGS__})
+#define LIST() PENDING(PENDING_LIST, "", .idle_min_ms = 0)
+#define SUMMARY() PENDING(PENDING_SUMMARY, "", .idle_min_ms = 0)
+
+// Encodes the ids of events whose numbers are these digits. Valid until the next call.
+static struct bytes ids_of(const char *digits)
+{
+    static uint8_t encoded[16 * PENDING_ID_LENGTH];
+    for (size_t i = 0; digits[i]; i++) {
+        pending_id_encode(id_of((uint64_t)(digits[i] - '0')), encoded + i * PENDING_ID_LENGTH);
+    }
+    return bytes_of(encoded, strlen(digits) * PENDING_ID_LENGTH);
+}
+
+static uint64_t ack_digits(const char *digits)
+{
+    EXPECT(PENDING(PENDING_ACK, "", .ids = ids_of(digits)), "");
+    return got.count;
+}
+
+START_TEST(a_named_holder_takes_further_events_and_skips_plain_ones)
+{
+    begin_named(_i, 3);
+    produce(&fixture, 2);
+    add_events(2);
+    add_events(1);
+    EXPECT(take_named("a", 2), "1 2 ");
+    EXPECT(take_named("", 2), "3 4 ");
+    EXPECT(take_named("a", 9), "5 6 ");
+    EXPECT(take_named("a", 9), "");
+    EXPECT(LIST(), "1a#1 2a#1 3#1 4#1 5a#1 6a#1 ");
+    ck_assert_uint_eq(ack_digits("2442"), 2);
+    times[3]++;
+    ck_assert_uint_eq(ack_digits("3"), 0);
+    times[3]--;
+    EXPECT(LIST(), "1a#1 3#1 5a#1 6a#1 ");
+    ck_assert_uint_eq(count_lag(&fixture), coordinator == 0 ? 4 : 6);
+}
+END_TEST
+
+START_TEST(a_listing_obeys_range_count_holder_and_idle_time)
+{
+    begin_named(_i, 4);
+    add_events(2);
+    EXPECT(take_named("a", 3), "1 2 3 ");
+    cluster_pass_ms(&fixture, 1000);
+    EXPECT(take_named("b", 2), "4 5 ");
+    EXPECT(PENDING(PENDING_LIST, "", .first = id_of(2), .last = id_of(2)), "2a#1 ");
+    ck_assert_uint_eq(got_idle_ms, 1000);
+    ck_assert_uint_eq(got.next.number, 0);
+    EXPECT(PENDING(PENDING_LIST, "", .first = {0, times[5]}), "5b#1 ");
+    EXPECT(PENDING(PENDING_LIST, "", .last = {UINT64_MAX, times[1]}), "1a#1 2a#1 3a#1 4b#1 ");
+    EXPECT(PENDING(PENDING_LIST, "", .events_max = 2), "1a#1 2a#1 ");
+    ck_assert_uint_eq(got.next.number, 3);
+    EXPECT(PENDING(PENDING_LIST, "", .idle_min_ms = 1000), "1a#1 2a#1 3a#1 ");
+    EXPECT(PENDING(PENDING_LIST_HOLDER, "b", .events_max = 1), "4b#1 ");
+    EXPECT(PENDING(PENDING_LIST_HOLDER, "nobody", .events_max = 1), "");
+    const char *holders = SUMMARY();
+    ck_assert_msg(!strcmp(holders, "0a#3 0b#2 ") || !strcmp(holders, "0b#2 0a#3 "), "%s", holders);
+    ck_assert(got.count == 5 && got.first.number == 1 && got.last.number == 5);
+    ck_assert(got.delivered.number == 5 && pending_id_compare(got.next, id_of(6)) == 0);
+}
+END_TEST
+
+START_TEST(resending_and_claiming_count_deliveries)
+{
+    begin_named(_i, 5);
+    EXPECT(take_named("a", 4), "1 2 3 4 ");
+    cluster_pass_ms(&fixture, 1000);
+    EXPECT(PENDING(PENDING_RESEND, "a", .first = id_of(2), .events_max = 1), "2 ");
+    EXPECT(PENDING(PENDING_RESEND, "b", .events_max = 9), "");
+    EXPECT(PENDING(PENDING_CLAIM, "b", .ids = ids_of("5321"), .idle_min_ms = 500), "3 1 ");
+    EXPECT(PENDING(PENDING_CLAIM, "c", .ids = ids_of("4"), .is_rows_only = true), "4#1 ");
+    EXPECT(LIST(), "1b#2 2a#2 3b#2 4c#1 ");
+    ck_assert_uint_eq(got_idle_ms, 0);
+    EXPECT(PENDING(PENDING_CLAIM_RANGE, "c", .events_max = 2), "1 2 ");
+    ck_assert_uint_eq(got.next.number, 3);
+    EXPECT(PENDING(PENDING_CLAIM_RANGE, "c", .first = got.next), "3 4 ");
+    ck_assert_uint_eq(got.next.number, 0);
+    EXPECT(LIST(), "1c#3 2c#3 3c#3 4c#2 ");
+    add_events(20);
+    take_named("a", 100);
+    EXPECT(PENDING(PENDING_CLAIM_RANGE, "c", .events_max = 1, .idle_min_ms = 5000), "");
+    ck_assert_uint_eq(got.next.number, 11);
+}
+END_TEST
+
+START_TEST(takes_of_one_name_wait_together_and_unsent_events_go_back)
+{
+    definition.concurrency = 2;
+    begin_named(_i, 1);
+    EXPECT(take_named("a", 1), "1 ");
+    ask_named(&second, "a", 1, 5000);
+    EXPECT(named_answer(&second), "open");
+    ask_named(&first, "a", 9, 5000);
+    EXPECT(PENDING(PENDING_RESEND, "a", .events_max = 9), "1 ");
+    add_events(1);
+    EXPECT(named_answer(&second), "2 ");
+    add_events(2);
+    add_events(1);
+    worker_close(&first);
+    worker_open(&first, first.node);
+    session_set_features(first.session, FEATURE_NUMBERS);
+    cluster_settle(&fixture);
+    EXPECT(take_named("b", 9), "3 4 5 ");
+    EXPECT(LIST(), "1a#2 2a#1 3b#1 4b#1 5b#1 ");
+}
+END_TEST
+
+START_TEST(holders_are_added_deleted_and_forgotten)
+{
+    begin_named(_i, 3);
+    EXPECT(PENDING(PENDING_ADD_HOLDER, "idle", .events_max = 1), "");
+    ck_assert_uint_eq(got.count, 1);
+    EXPECT(PENDING(PENDING_ADD_HOLDER, "idle", .events_max = 1), "");
+    ck_assert_uint_eq(got.count, 0);
+    EXPECT(SUMMARY(), "0idle#0 ");
+    EXPECT(take_named("a", 2), "1 2 ");
+    EXPECT(take_named("b", 1), "3 ");
+    EXPECT(PENDING(PENDING_DELETE_HOLDER, "a", .events_max = 1), "");
+    ck_assert_uint_eq(got.count, 2);
+    cluster_pass_ms(&fixture, NAMED_HOLDER_IDLE_MS + 1000);
+    EXPECT(SUMMARY(), "0b#1 ");
+    EXPECT(take_named("b", 9), "");
+    change(&second, SUBSCRIPTIONS_RESET);
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(SUMMARY(), "");
+    ck_assert_uint_eq(got.next.number, 1);
+}
+END_TEST
+
+START_TEST(deleted_events_leave_the_list_and_are_not_delivered)
+{
+    begin_named(_i, 7);
+    EXPECT(take_named("a", 3), "1 2 3 ");
+    delete_event(2);
+    delete_event(5);
+    EXPECT(LIST(), "1a#1 3a#1 ");
+    EXPECT(PENDING(PENDING_RESEND, "a", .events_max = 9), "1 3 ");
+    EXPECT(take_named("a", 3), "4 6 7 ");
+}
+END_TEST
+
+START_TEST(the_next_coordinator_accepts_acknowledgements)
+{
+    begin_named(true, 4);
+    EXPECT(take_named("a", 3), "1 2 3 ");
+    cluster_part(&fixture, 0, 1, true);
+    cluster_cut(&fixture, 0, 1);
+    cluster_pass_ms(&fixture, 100);
+    ck_assert_uint_eq(ack_digits("13"), 2);
+    EXPECT(take_named("a", 1), "2 ");
+    ck_assert_uint_eq(ack_digits("2"), 1);
+    cluster_pass_ms(&fixture, 2000);
+    cluster_part(&fixture, 0, 1, false);
+    cluster_pass_ms(&fixture, 10000);
+    EXPECT(LIST(), "");
+    EXPECT(take_named("a", 9), "4 ");
+}
+END_TEST
+
+START_TEST(pending_events_and_holders_are_limited)
+{
+    char name[16];
+    begin_named(false, 0);
+    for (int i = 0; i < 8; i++) {
+        add_events(GROUP_OPEN_MAX / 8 + 1);
+    }
+    for (int i = 0; i < NAMED_HOLDERS_MAX; i++) {
+        snprintf(name, sizeof name, "%d", i);
+        take_named(name, i == 0 ? 1 : 2);
+    }
+    EXPECT(take_named("new", 1), "busy");
+    ck_assert_uint_eq(ack_digits("1"), 1);
+    for (uint32_t left = GROUP_OPEN_MAX - 2 * NAMED_HOLDERS_MAX + 2; left > 0; left -= got_events) {
+        take_named("new", TAKE_EVENTS_MAX);
+        ck_assert_uint_eq(got_events, left < TAKE_EVENTS_MAX ? left : TAKE_EVENTS_MAX);
+    }
+    EXPECT(take_named("new", 1), "busy");
+    ck_assert_uint_eq(ack_digits("2"), 1);
+    EXPECT(take_named("new", 9), "65538 ");
+}
+END_TEST
+
+START_TEST(answers_are_bounded_and_lose_nothing)
+{
+    uint32_t total = 0;
+    begin_named(_i, 0);
+    for (int i = 0; i < 10; i++) {
+        add_sized(10, 60000);
+    }
+    for (int i = 0; i < 2; i++) {
+        take_named("a", 100);
+        ck_assert_uint_le(got_events, TAKEN_BYTES_MAX / 60000);
+        total += got_events;
+    }
+    ck_assert_uint_eq(total, 100);
+    PENDING(PENDING_CLAIM_RANGE, "b", .events_max = 100);
+    ck_assert(got_events > 0 && got_events <= TAKEN_BYTES_MAX / 60000);
+    ck_assert_uint_eq(got.next.number, got_events + 1);
+}
+END_TEST
+
+START_TEST(a_resend_that_cannot_be_read_fails)
+{
+    begin_named(false, 2);
+    ask_named(&first, "a", 2, 0);
+    answer(&first);
+    cluster_part(&fixture, 0, 1, true);
+    cluster_cut(&fixture, 0, 1);
+    cluster_lose_chunk(&fixture, coordinator, first.leases[0].event);
+    EXPECT(PENDING(PENDING_RESEND, "a", .events_max = 9), "open");
+    cluster_pass_ms(&fixture, 2 * READER_PATIENCE_MS);
+    EXPECT(named_answer(&first), "timeout");
+    EXPECT(LIST(), "1a#2 2a#2 ");
+}
+END_TEST
+
+START_TEST(bad_requests_are_refused)
+{
+    char name[LEASE_HOLDER_NAME_BYTES_MAX + 2] = {0};
+    memset(name, 'n', sizeof name - 1);
+    begin_named(_i, 1);
+    EXPECT(PENDING(PENDING_ACK, "", .ids = bytes_of_text("short")), "invalid_argument");
+    EXPECT(PENDING(PENDING_LIST, "", .events_max = TAKE_EVENTS_MAX + 1), "invalid_argument");
+    EXPECT(PENDING(PENDING_ADD_HOLDER, name, .events_max = 1), "invalid_argument");
+    EXPECT(take_named(name + 1, 1), "1 ");
+    change(&first, SUBSCRIPTIONS_DELETE);
+    EXPECT(LIST(), "open"); // another node may just have created it
+    cluster_pass_ms(&fixture, 1000);
+    EXPECT(named_answer(&first), "not_found");
+    definition.is_numbered = false;
+    create(&fixture, &definition);
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(LIST(), "not_found");
+    EXPECT(take_named("a", 1), "not_found");
+    grant("/other");
+    EXPECT(LIST(), "denied");
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *at_both_nodes[] = {
+        a_named_holder_takes_further_events_and_skips_plain_ones,
+        a_listing_obeys_range_count_holder_and_idle_time,
+        resending_and_claiming_count_deliveries,
+        takes_of_one_name_wait_together_and_unsent_events_go_back,
+        holders_are_added_deleted_and_forgotten,
+        deleted_events_leave_the_list_and_are_not_delivered,
+        answers_are_bounded_and_lose_nothing,
+        bad_requests_are_refused,
+    };
+    const TTest *once[] = {
+        the_next_coordinator_accepts_acknowledgements,
+        pending_events_and_holders_are_limited,
+        a_resend_that_cannot_be_read_fails,
+    };
+    return run_worker_tests("pending", prepare_numbered, at_both_nodes,
+                            sizeof at_both_nodes / sizeof(const TTest *), once,
+                            sizeof once / sizeof(const TTest *));
+}
