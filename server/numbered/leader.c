@@ -80,6 +80,10 @@ static void follow_series(struct leader *leader)
         leader->is_fetching) {
         return;
     }
+    if (is_leading && leader->is_interrupted && !leader_log_has_head(leader)) {
+        return;
+    }
+    leader->is_interrupted = false;
     if (is_leading || leader->cache.rows_count > 0) {
         leader_rows_reset(leader);
         leader->term = is_leading ? TERM_SERVING : leader->term;
@@ -179,7 +183,8 @@ static bool take_step(struct leader *leader)
     if (series->may_propose && (series->must_propose || !list_is_empty(&leader->prepared))) {
         int result = leader_round_begin(leader);
         if (result < 0) {
-            end_term(leader); // the next step serves the same term again, with an empty cache
+            end_term(leader); // it is served again, with an empty cache
+            leader->is_interrupted = true;
         }
         // The batch may also have ended because all prepared requests failed.
         return result != ROUND_NOT_NEEDED ||

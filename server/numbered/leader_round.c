@@ -156,7 +156,7 @@ static int judge_steps(struct leader *leader, struct round_draft *round,
         return MUST_WAIT;
     }
     if (!leader_steps_plan(leader, request, &plan)) {
-        if (leader->slot.events == 0) {
+        if (leader->slot.events == 0 && leader_log_has_head(leader)) {
             leader_fetch_begin(leader, &plan.missing);
         }
         return MUST_WAIT;

@@ -57,6 +57,7 @@ struct leader {
     struct leader_config config;
     bool is_shut_down;
     enum term_state term;
+    bool is_interrupted; // the term has stopped serving, because its cache was ahead of its slots
     struct series_status series; // as of this turn
 
     struct list_node submitted;
@@ -90,6 +91,13 @@ static inline struct leader_request *request_first(const struct list_node *list)
 {
     struct list_node *link = list_first(list);
     return link ? container_of(link, struct leader_request, link) : NULL;
+}
+
+// The next round may begin before this node's log holds the slot that was chosen last.
+static inline bool leader_log_has_head(const struct leader *leader)
+{
+    const struct version_vector *log = leader->config.env.vector(leader->config.env.context);
+    return version_vector_get(log, leader->series.actor) >= leader->series.head;
 }
 
 // --- leader_request.c --------------------------------------------------------------------------
