@@ -272,7 +272,7 @@ static void commit_publish(struct store *store)
 {
     bool has_moved = commit_has_moved(store);
     uint64_t events = store->commit.totals.events - store->commit.undo->totals.events;
-    bool has_removals = !list_is_empty(&store->commit.removals);
+    bool has_urgent_removals = commit_has_urgent_removals(store);
     commit_publish_gone(store);
     for (size_t i = 0; i < store->commit.blocks_count; i++) {
         if (commit_may_cache(store, store->commit.blocks[i])) {
@@ -292,7 +292,7 @@ static void commit_publish(struct store *store)
     commit_complete(store, 0);
     store_wake_ports(store);
     pthread_mutex_unlock(&store->published.lock);
-    sweep_note_publish(store, has_removals);
+    sweep_note_publish(store, has_urgent_removals);
     if (has_repaired) {
         store_signal_index(store);
     } else if (has_moved) {

@@ -82,6 +82,8 @@ int commit_record_old_losses(struct store *store) MUST_CHECK;
 // Writes the state, if it has changed. The commit's vector must be set.
 int commit_put_gone(struct store *store) MUST_CHECK;
 void commit_undo_gone(struct store *store);
+// Whether the commit's removals should wake the sweep. Call it before commit_publish_gone.
+bool commit_has_urgent_removals(struct store *store);
 void commit_publish_gone(struct store *store);
 // False if the block has a chunk that is thin, or that a pending removal may touch.
 bool commit_may_cache(struct store *store, const struct block *block);

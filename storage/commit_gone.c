@@ -6,6 +6,7 @@
 #include "proto/model/member_event.h"
 #include "storage/commit.h"
 #include "storage/gone_records.h"
+#include "storage/sweep.h"
 
 struct gone_state *commit_change_gone(struct store *store)
 {
@@ -137,6 +138,19 @@ static uint64_t newest_touched(struct store *store)
     }
     version_vector_deinit(&bound);
     return result < 0 ? UINT64_MAX : ordinal;
+}
+
+bool commit_has_urgent_removals(struct store *store)
+{
+    size_t count = atomic_load(&store->gone.pending_count);
+    LIST_FOR_EACH(&store->commit.removals, link)
+    {
+        const struct pending_removal *pending = container_of(link, struct pending_removal, link);
+        if (pending->removal.trimmed.length == 0 || ++count >= SWEEP_TRIMS_GATHERED) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void commit_publish_gone(struct store *store)

@@ -6,8 +6,6 @@
 #include "storage/gone_records.h"
 #include "storage/store_state.h"
 
-enum { ATTEMPTS_MAX = 4 };
-
 struct removal_search {
     struct row_lookup *lookup;
     struct version_vector *removed; // NULL if other removals do not matter
@@ -31,7 +29,8 @@ static int note_removal(void *context, const struct pending_removal *found)
     return err == ERR_INVALID ? ERR_CORRUPT : err;
 }
 
-// A removal is written as settled before it stops being pending, so this order misses none.
+// A removal is written as settled before it stops being pending, and the newest settled trim is
+// dropped in the batch that settles its successor. So this order never misses the newest trim.
 static int visit_removals(struct store *store, struct filter_entry names,
                           struct removal_search *search)
 {
@@ -39,21 +38,15 @@ static int visit_removals(struct store *store, struct filter_entry names,
     return err ? err : gone_each_settled(store->log, &names, names.is_exact, note_removal, search);
 }
 
-// The sweep may drop the only settled removal for a successor that arrived during the visit.
 static int find_removals(struct store *store, struct removal_search *search)
 {
     const struct filter_entry name = {.text = search->lookup->name, .is_exact = true};
-    uint64_t serial = 0;
-    for (int attempt = 0; attempt < ATTEMPTS_MAX && search->newest == 0; attempt++) {
-        uint64_t before = serial;
-        serial = gone_serial(&store->gone);
-        int err = serial != before ? visit_removals(store, name, search) : 0;
-        if (err) {
-            return err;
-        }
+    if (gone_serial(&store->gone) == 0) {
+        return 0;
     }
-    return search->removed && serial != 0 ? visit_removals(store, (struct filter_entry){0}, search)
-                                          : 0;
+    int err = visit_removals(store, name, search);
+    return err == 0 && search->removed ? visit_removals(store, (struct filter_entry){0}, search)
+                                       : err;
 }
 
 int lookup_read_trimmed(struct store *store, struct row_lookup *lookup,

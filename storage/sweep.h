@@ -12,11 +12,14 @@ void sweep_close(struct store *store); // also if sweep_open was not called, or 
 // Fills the sweep's fields of the status, and subtracts the swept events from its totals.
 void sweep_status(struct store *store, struct store_status *status);
 
+// The sweep is not woken for trims until so many removals are pending.
+enum { SWEEP_TRIMS_GATHERED = 256 };
+
 // The commit calls these three: when it puts a new chunk into its batch, when
 // it has written the batch but still holds chunks_lock, and when it has published the batch.
 void sweep_note_chunk(struct store *store, const struct chunk_header *header);
 void sweep_note_write(struct store *store);
-void sweep_note_publish(struct store *store, bool has_removals);
+void sweep_note_publish(struct store *store, bool is_urgent);
 
 // Ends store_wait_sweep, because there may be new work. Any thread.
 void sweep_wake(struct store *store);

@@ -15,6 +15,7 @@
 enum {
     MEMBERS_PER_STEP = SWEEP_STEP_CHUNKS,
     CHUNKS_PER_NAME = 8, // a scan passes about so many chunks while the index looks up one name
+    TRIMS_GATHER_MS = 250,
 };
 
 static void round_end(struct sweep_round *round)
@@ -136,6 +137,7 @@ static int collect_members(struct store *store, bool retries)
     struct sweep_round *round = &store->sweep->round;
     struct gone *gone = &store->gone;
     size_t idle = 0;
+    round->had_trims = false;
     pthread_rwlock_rdlock(&gone->lock);
     round->members =
         calloc(atomic_load(&gone->pending_count) + 1, sizeof(struct pending_removal *));
@@ -150,6 +152,7 @@ static int collect_members(struct store *store, bool retries)
         } else if (retries || pending->serial < round->blocked_first ||
                    pending->serial > round->blocked_last) {
             round->members[round->count++] = pending;
+            round->had_trims |= pending->removal.trimmed.length > 0;
         }
     }
     pthread_rwlock_unlock(&gone->lock);
@@ -175,6 +178,7 @@ static int round_begin(struct store *store)
     round->prepared = 0;
     round->finished = 0;
     round->group_end = 0;
+    round->began_ms = sweep->now_ms;
     err = collect_members(store, retries);
     if (err) {
         return err;
@@ -197,9 +201,11 @@ static int visit_settled(struct record_reader *reader, struct disk *log,
     return err ? err : record_reader_visit(reader, found, context);
 }
 
+// Members with the same name.
 struct preparation {
     struct gone *gone;
-    struct pending_removal *pending;
+    struct pending_removal *const *members;
+    size_t count;
 };
 
 // Each trim repeats the gaps of the previous one, so the sweep resumes at the first new event.
@@ -220,22 +226,31 @@ static int skip_repeated(struct pending_removal *pending, const struct position 
     return 0;
 }
 
-static int skip_settled(void *context, const struct pending_removal *settled)
+static int skip_settled(struct gone *gone, struct pending_removal *pending,
+                        const struct pending_removal *settled)
 {
-    const struct preparation *preparation = context;
-    struct pending_removal *pending = preparation->pending;
     uint64_t due_ms = settled->removal.due_ms;
     bool is_trim = settled->removal.trimmed.length > 0;
     if (settled->removal.is_behind_seals || (is_trim && pending->removal.trimmed.length == 0) ||
         (due_ms != 0 && (pending->removal.due_ms == 0 || pending->removal.due_ms > due_ms))) {
         return 0;
     }
-    pthread_rwlock_wrlock(&preparation->gone->lock);
+    pthread_rwlock_wrlock(&gone->lock);
     int err = version_vector_merge(&pending->swept, &settled->removal.position.vector);
     if (err == 0 && is_trim) {
         err = skip_repeated(pending, &settled->removal.position);
     }
-    pthread_rwlock_unlock(&preparation->gone->lock);
+    pthread_rwlock_unlock(&gone->lock);
+    return err;
+}
+
+static int prepare_name(void *context, const struct pending_removal *settled)
+{
+    const struct preparation *preparation = context;
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < preparation->count; i++) {
+        err = skip_settled(preparation->gone, preparation->members[i], settled);
+    }
     return err;
 }
 
@@ -246,10 +261,15 @@ static int prepare_members(struct store *store)
     struct record_reader reader = {0};
     int err = 0;
     for (unsigned i = 0; err == 0 && i < MEMBERS_PER_STEP && round->prepared < round->count; i++) {
-        struct preparation preparation = {&store->gone, round->members[round->prepared]};
-        err = visit_settled(&reader, store->log, &preparation.pending->removal.names, skip_settled,
+        struct pending_removal *const *members = round->members + round->prepared;
+        struct preparation preparation = {&store->gone, members, 1};
+        while (round->prepared + preparation.count < round->count &&
+               names_compare(members[0], members[preparation.count]) == 0) {
+            preparation.count++;
+        }
+        err = visit_settled(&reader, store->log, &members[0]->removal.names, prepare_name,
                             &preparation);
-        round->prepared += err == 0;
+        round->prepared += err == 0 ? preparation.count : 0;
     }
     record_reader_deinit(&reader);
     return err;
@@ -423,13 +443,10 @@ static int settle_member(struct store *store, struct settling *settling, size_t 
     const struct pending_removal *pending = round->members[at];
     const struct pending_removal *next = at + 1 < round->group_end ? round->members[at + 1] : NULL;
     settling->pending = pending;
-    int result = visit_settled(&settling->reader, store->log, &pending->removal.names,
-                               drop_superseded, settling);
-    if (result != 0) {
-        return result;
-    }
     if (!next || names_compare(pending, next) != 0 || !is_superseded(pending, next)) {
-        return gone_put_settled(settling->batch, pending);
+        int result = visit_settled(&settling->reader, store->log, &pending->removal.names,
+                                   drop_superseded, settling);
+        return result != 0 ? result : gone_put_settled(settling->batch, pending);
     }
     if (settling->targets.count == SWEEP_STEP_CHUNKS) {
         return SWEEP_AGAIN;
@@ -509,9 +526,21 @@ static int group_settle(struct store *store)
 
 // --- The step ------------------------------------------------------------------------------------
 
+// Trims may come with every commit, and a round costs about as much for many of them as for one.
+static bool should_gather_trims(struct store *store)
+{
+    const struct sweep_round *round = &store->sweep->round;
+    return round->had_trims && !round->is_retry_wanted &&
+           store->sweep->now_ms - round->began_ms < TRIMS_GATHER_MS &&
+           atomic_load(&store->gone.pending_count) < SWEEP_TRIMS_GATHERED;
+}
+
 int sweep_step_round(struct store *store)
 {
     struct sweep_round *round = &store->sweep->round;
+    if (!round->members && should_gather_trims(store)) {
+        return SWEEP_IDLE;
+    }
     if (!round->members) {
         int err = round_begin(store);
         if (err) {

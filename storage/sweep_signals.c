@@ -46,12 +46,12 @@ void sweep_note_write(struct store *store)
     }
 }
 
-void sweep_note_publish(struct store *store, bool has_removals)
+void sweep_note_publish(struct store *store, bool is_urgent)
 {
     if (store->commit.has_thin_chunk) {
         atomic_store(&store->sweep->has_new_revisits, true);
     }
-    if (has_removals) {
+    if (is_urgent) {
         sweep_wake(store);
     }
 }

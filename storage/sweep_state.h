@@ -105,6 +105,8 @@ struct sweep_round {
     uint64_t blocked_first;        // the lowest serial of a removal that met damage, or 0
     uint64_t blocked_last;
     bool is_retry_wanted;
+    bool had_trims; // among the members of this round, or of the last one
+    uint64_t began_ms;
     uint64_t retried_ms;      // when the last round began that included those removals
     unsigned retried_repairs; // sweep.repairs at that time
     uint64_t swept_serial;    // no removal up to it takes an event that the log still has

@@ -237,56 +237,25 @@ int row_reader_find(struct row_reader *reader, struct row_lookup *lookup)
     return lookup->kind == ROW_VERSION ? find_name(reader, lookup) : 0;
 }
 
-static void reverse_rows(struct row *rows, size_t count)
-{
-    for (size_t i = 0; i < count / 2; i++) {
-        struct row row = rows[i];
-        rows[i] = rows[count - 1 - i];
-        rows[count - 1 - i] = row;
-    }
-}
-
-// Adds the runs of the next `count` numbers. The keys sort downwards, so it reads them backwards.
-static int add_runs(struct row_reader *reader, struct bytes name, uint64_t count,
-                    struct number_runs *runs)
+int row_reader_runs(struct row_reader *reader, struct bytes name, struct number_runs *runs)
 {
     struct row_key key;
     struct row row;
-    size_t before = runs->rows.length;
-    uint64_t after = runs->last;
-    row_key_of_number(&key, name, after + count);
-    disk_iterator_seek_for_prev(reader->iterator, row_key_bytes(&key));
-    if (row_at(reader, &key, &row) == ROW_NONE) {
-        disk_iterator_seek(reader->iterator, row_key_bytes(&key));
+    int result = iterator_prepare(reader);
+    if (result != 0) {
+        return result;
     }
-    int result;
-    for (; (result = row_at(reader, &key, &row)) == 0 && row.number > after;
-         disk_iterator_next(reader->iterator)) {
-        if (!is_visible(reader, &row)) {
-            continue;
-        }
+    row_key_of_number(&key, name, runs->last + 1);
+    disk_iterator_seek_for_prev(reader->iterator, row_key_bytes(&key));
+    while (runs->rows.length < NUMBER_RUNS_MAX * sizeof row &&
+           (result = row_at(reader, &key, &row)) == 0 && is_visible(reader, &row)) {
         if (buffer_append(&runs->rows, bytes_of(&row, sizeof row))) {
             return ERR_MEMORY;
         }
-        runs->last = row.number > runs->last ? row.number : runs->last;
-    }
-    if (runs->rows.length > before) {
-        reverse_rows((void *)(runs->rows.data + before), (runs->rows.length - before) / sizeof row);
+        runs->last = row.number;
+        disk_iterator_previous(reader->iterator);
     }
     return result < 0 ? result : 0;
-}
-
-int row_reader_runs(struct row_reader *reader, struct bytes name, struct number_runs *runs)
-{
-    int err = iterator_prepare(reader);
-    uint64_t before = UINT64_MAX;
-    while (err == 0 && runs->last != before &&
-           runs->rows.length < NUMBER_RUNS_MAX / 2 * sizeof(struct row)) {
-        before = runs->last;
-        err =
-            add_runs(reader, name, NUMBER_RUNS_MAX - runs->rows.length / sizeof(struct row), runs);
-    }
-    return err;
 }
 
 int row_reader_version(struct row_reader *reader, struct bytes name, uint64_t *version_out)

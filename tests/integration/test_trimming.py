@@ -8,6 +8,7 @@ import struct
 
 import wire
 from cluster import Cluster
+from resp_client import Resp
 from weir_test import Server, expect, expect_equal, main, test, test_seed, wait_until
 
 APPEND, TRIM_LENGTH, TRIM_BEFORE, DELETE = range(4)
@@ -45,6 +46,11 @@ def run(node, *steps):
 
 def numbers(node, name):
     return [event.get("number") for event in node.events("-n", name)]
+
+
+def length(node, name):
+    with Resp(node.port) as client:
+        return client.call("XLEN", name)
 
 
 def removals(node):
@@ -130,6 +136,7 @@ def expect_models(node, models):
     wait_until(passes_barrier, "a barrier is answered", 30)
     for name, model in models.items():
         expect_equal(numbers(node, name), [number for _, number in model.kept], f"events of {name}")
+        expect_equal(length(node, name), len(model.kept), f"length of {name}")
 
 
 @test
@@ -224,6 +231,19 @@ def steps_leave_events_without_numbers_alone(folder):
     expect_equal(server.events("-n", "/a"), [], "events")
     results = run(server, step(TRIM_LENGTH, "/a"), step(APPEND, "/a", 1))
     expect_equal([r[1] for r in results], [0, 3], "results")
+
+
+@test
+def the_length_leaves_out_the_oldest_events_that_other_removals_took(folder):
+    server = Server(folder)
+    ((_, _, time),) = run(server, step(APPEND, "/a", 20))
+    run(server, *[step(DELETE, "/a", number=number, time=time) for number in (3, 6, 7, 19)])
+    (eighth,) = [event["id"] for event in server.events("-n", "/a") if event["number"] == 8]
+    server.weir("rm", "--namespace", "/a", "--before", eighth, "--yes")
+    expect_equal(length(server, "/a"), 12, "length after rm")
+    server.weir("retention", "set", "/*", "--age", "1s", "--yes")
+    wait_until(lambda: not numbers(server, "/a"), "the policy removes the rest", 30)
+    expect_equal(length(server, "/a"), 0, "length after the policy")
 
 
 @test
