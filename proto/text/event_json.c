@@ -10,8 +10,9 @@
 #include "proto/model/ttl.h"
 #include "proto/text/event_json_plain.h"
 #include "proto/text/json.h"
+#include "proto/text/json_members.h"
 
-enum { VALUES_MAX = 16384 }; // of a line
+enum { VALUES_MAX = 16384 }; // of a line; no event has nearly as many
 
 void event_json_deinit(struct event_json *event)
 {
@@ -308,25 +309,6 @@ static int refuse(struct bytes line, const json_error_t *error, struct reason *r
     return reason_set(reason, ERR_INVALID, "not JSON: %s", error->text);
 }
 
-// A value takes up to 80 bytes of memory where it may take 3 of the line. No event has nearly as
-// many as are let through, and no line that could not have more is looked at.
-static bool has_many_values(struct bytes line)
-{
-    bool is_inside = false; // a string
-    size_t count = 0;
-    for (size_t i = 0; line.length > VALUES_MAX && i < line.length && count <= VALUES_MAX; i++) {
-        uint8_t byte = line.data[i];
-        if (byte == '"') {
-            is_inside = !is_inside;
-        } else if (is_inside) {
-            i += byte == '\\';
-        } else {
-            count += byte == ',' || byte == '[' || byte == '{';
-        }
-    }
-    return count > VALUES_MAX;
-}
-
 static bool is_blank(uint8_t byte)
 {
     return byte == ' ' || byte == '\t' || byte == '\r';
@@ -409,7 +391,7 @@ static json_t *load_cell(struct bytes line)
         i += line.data[i] == '"' && line.data[i + 1] == '"';
     }
     struct bytes unquoted = buffer_bytes(&text);
-    json_t *object = has_many_values(unquoted) ? NULL : load(unquoted, &error);
+    json_t *object = json_has_more_values(unquoted, VALUES_MAX) ? NULL : load(unquoted, &error);
     buffer_deinit(&text);
     return object;
 }
@@ -435,7 +417,7 @@ static int read_line(struct event_json *event, struct bytes line, struct reason 
     if (event_json_read_plain(event, line)) {
         return 0;
     }
-    if (has_many_values(line)) {
+    if (json_has_more_values(line, VALUES_MAX)) {
         return line.data[0] == '['
                    ? refuse(line, NULL, reason)
                    : reason_set(reason, ERR_INVALID,

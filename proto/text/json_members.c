@@ -65,3 +65,20 @@ int json_members_read(struct bytes text, json_member_found *found, void *context
     json_decref(object);
     return result;
 }
+
+bool json_has_more_values(struct bytes text, size_t max)
+{
+    bool is_in_string = false;
+    size_t count = 0;
+    for (size_t i = 0; text.length > max && i < text.length && count <= max; i++) {
+        uint8_t byte = text.data[i];
+        if (byte == '"') {
+            is_in_string = !is_in_string;
+        } else if (is_in_string) {
+            i += byte == '\\';
+        } else {
+            count += byte == ',' || byte == '[' || byte == '{';
+        }
+    }
+    return count > max;
+}

@@ -13,3 +13,7 @@ typedef int json_member_found(void *context, struct bytes name, struct bytes val
 // with a reason; ERR_MEMORY.
 int json_members_read(struct bytes text, json_member_found *found, void *context,
                       struct reason *reason) MUST_CHECK;
+
+// Whether a JSON text may have more than `max` values. Ask before jansson reads a long text: a
+// value of 3 bytes can take 80 times as much memory.
+bool json_has_more_values(struct bytes text, size_t max);
