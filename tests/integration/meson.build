@@ -67,6 +67,8 @@ integration_tests = {
   'prometheus': 300,
   'read_only': 120,
   'readiness': 120,
+  'redis_eventflowdb': 120,
+  'redis_meilies': 120,
   'released_tests': 300,
   'released_upgrade': 120,
   'removal_copies': 120,
@@ -95,7 +97,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_connection', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_connection', 'redis_eventflowdb', 'redis_meilies', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

@@ -119,8 +119,13 @@ LIBRARIES = {
     ),
     "systemd/": (("server/",), 2),
     "jansson.h": (
-        ("proto/text/event_json.c", "proto/text/json_members.c", "client/weir_json.h"),
-        3,
+        (
+            "proto/text/event_json.c",
+            "proto/text/json_members.c",
+            "server/frontend/resp/eventflow_argument.c",
+            "client/weir_json.h",
+        ),
+        4,
     ),
     "argp.h": (("server/config/", "server/main.c", "client-cli/"), None),
     "sys/socket.h": (("proto/tls/tls.c", "server/net/", "client/", "examples/"), None),

@@ -3,6 +3,24 @@
 
 #include "server/frontend/resp/resp.h"
 
+// meilies.c, meilies_subscribe.c
+extern const struct resp_handler RESP_MEILIES_PUBLISH;
+extern const struct resp_handler RESP_MEILIES_LAST_NUMBER;
+extern const struct resp_handler RESP_MEILIES_STREAM_NAMES;
+extern const struct resp_handler RESP_MEILIES_SUBSCRIBE;
+
+// eventflow_add.c, eventflow_read.c, eventflow_status.c
+extern const struct resp_handler RESP_EVENTFLOW_ADD;
+extern const struct resp_handler RESP_EVENTFLOW_GET;
+extern const struct resp_handler RESP_EVENTFLOW_GETALL;
+extern const struct resp_handler RESP_EVENTFLOW_CHECKSUM;
+extern const struct resp_handler RESP_EVENTFLOW_LISTSTREAMS;
+extern const struct resp_handler RESP_EVENTFLOW_EVENTCOUNT;
+extern const struct resp_handler RESP_EVENTFLOW_STREAMCOUNT;
+extern const struct resp_handler RESP_EVENTFLOW_SIZE;
+extern const struct resp_handler RESP_EVENTFLOW_UPTIME;
+extern const struct resp_handler RESP_EVENTFLOW_VERSION;
+
 // xadd.c, xtrim.c, del.c, transaction.c
 extern const struct resp_handler RESP_XADD;
 extern const struct resp_handler RESP_XTRIM;

@@ -141,10 +141,10 @@ void resp_write_map(struct resp_reply *reply, uint64_t pairs)
     }
 }
 
-void resp_insert_array(struct resp_reply *reply, size_t offset, uint64_t count)
+static void insert_header(struct resp_reply *reply, size_t offset, uint8_t type, uint64_t count)
 {
     uint8_t header[HEADER_BYTES_MAX];
-    size_t length = (size_t)(put_header(header, '*', count) - header);
+    size_t length = (size_t)(put_header(header, type, count) - header);
     if (resp_reserve(reply, length) == NULL) {
         return;
     }
@@ -153,4 +153,15 @@ void resp_insert_array(struct resp_reply *reply, size_t offset, uint64_t count)
     memmove(at + length, at, reply->buffer.length - offset);
     memcpy(at, header, length);
     reply->buffer.length += length;
+}
+
+void resp_insert_array(struct resp_reply *reply, size_t offset, uint64_t count)
+{
+    insert_header(reply, offset, '*', count);
+}
+
+void resp_enclose_bulk(struct resp_reply *reply, size_t offset)
+{
+    insert_header(reply, offset, '$', reply->buffer.length - offset);
+    resp_write_raw(reply, bytes_of_text("\r\n"));
 }

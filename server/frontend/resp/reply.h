@@ -32,5 +32,8 @@ void resp_write_map(struct resp_reply *reply, uint64_t pairs); // RESP2: a flat 
 // known. It moves the bytes behind it.
 void resp_insert_array(struct resp_reply *reply, size_t offset, uint64_t count);
 
+// Makes a bulk string of the raw bytes that were written from `offset` on.
+void resp_enclose_bulk(struct resp_reply *reply, size_t offset);
+
 // Writes a number without a NUL, and returns the position behind it. It needs up to 20 bytes.
 uint8_t *resp_put_decimal(uint8_t *out, uint64_t value);
