@@ -357,6 +357,7 @@ unit_tests += {
       'group_acks',
       'group_attempts',
       'group_leases',
+      'group_pending',
       'group_model',
       'group_position',
     ],

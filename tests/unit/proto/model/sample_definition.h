@@ -52,6 +52,13 @@ static inline void sample_definition(struct random *random,
         definition->checkpoint_after_ms = sample_number(random);
         definition->queue = sample_number(random);
     }
+    if (random_below(random, 8) == 0 && definition->entries_count > 0) {
+        definition->is_numbered = definition->entries[0].is_exact = true;
+        definition->entries_count = 1;
+        definition->key = GROUP_KEY_NONE;
+        definition->key_components = 0;
+        definition->key_attribute = bytes_of(NULL, 0);
+    }
     struct reason reason = {0};
     ck_assert_msg(subscription_definition_check(definition, &reason) == 0, "%s", reason.text);
 }

@@ -174,6 +174,26 @@ START_TEST(what_is_no_cursor_or_definition_is_refused)
 }
 END_TEST
 
+START_TEST(the_definition_in_a_row_has_no_flag_that_released_clients_refuse)
+{
+    struct subscription_row row = sample();
+    struct subscription_row read;
+    struct buffer plain = {0};
+    struct buffer out = {0};
+    row.definition.entries[0] = (struct filter_entry){bytes_of_text("/a"), .is_exact = true};
+    row.definition.entries_count = 1;
+    ck_assert_int_eq(subscription_definition_encode(&row.definition, &plain), 0);
+    row.definition.is_numbered = true;
+    ck_assert_int_eq(subscription_row_append(&out, &row), 0);
+    ck_assert_mem_eq(out.data + out.length - plain.length, plain.data, plain.length);
+    struct bytes rest = buffer_bytes(&out);
+    ck_assert_int_eq(subscription_row_next(&rest, &read), 0);
+    assert_same(&row, &read);
+    buffer_deinit(&plain);
+    buffer_deinit(&out);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("subscription_row");
@@ -182,5 +202,6 @@ int main(void)
     suite_add(suite, every_prefix_is_refused);
     suite_add(suite, consumers_come_back_as_they_were);
     suite_add(suite, what_is_no_cursor_or_definition_is_refused);
+    suite_add(suite, the_definition_in_a_row_has_no_flag_that_released_clients_refuse);
     return check_main(suite);
 }

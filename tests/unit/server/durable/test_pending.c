@@ -411,6 +411,27 @@ START_TEST(bad_requests_are_refused)
 }
 END_TEST
 
+START_TEST(a_numbered_subscription_needs_one_name_no_key_and_the_new_format)
+{
+    struct request request = {REQUEST_SUBSCRIPTIONS,
+                              .subscriptions = {.which = SUBSCRIPTIONS_CREATE,
+                                                .name = bytes_of_text("other"),
+                                                .definition = definition}};
+    struct subscription_definition *wanted = &request.subscriptions.definition;
+    begin_named(false, 0);
+    for (int wrong = 0; wrong < 2; wrong++) {
+        wanted->entries[0].is_exact = wrong == 1;
+        wanted->key = wrong == 1 ? GROUP_KEY_NAMESPACE : GROUP_KEY_NONE;
+        submit(&first, &request);
+        EXPECT(answer(&first), "invalid_argument");
+    }
+    *wanted = definition;
+    atomic_store(&fixture.nodes[first.node].node->view.format, FORMAT_NUMBERED - 1);
+    submit(&first, &request);
+    EXPECT(answer(&first), "needs_upgrade");
+}
+END_TEST
+
 int main(void)
 {
     const TTest *at_both_nodes[] = {
@@ -427,6 +448,7 @@ int main(void)
         the_next_coordinator_accepts_acknowledgements,
         pending_events_and_holders_are_limited,
         a_resend_that_cannot_be_read_fails,
+        a_numbered_subscription_needs_one_name_no_key_and_the_new_format,
     };
     return run_worker_tests("pending", prepare_numbered, at_both_nodes,
                             sizeof at_both_nodes / sizeof(const TTest *), once,

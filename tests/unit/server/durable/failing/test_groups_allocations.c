@@ -318,12 +318,81 @@ START_TEST(a_worker_finishes_all_events_whichever_allocation_fails)
 }
 END_TEST
 
+// Takes, resends, claims, lists and acknowledges. Returns how many events are done so far.
+static uint64_t try_named_work(struct session *session)
+{
+    static const enum pending_kind KINDS[] = {PENDING_RESEND, PENDING_CLAIM_RANGE, PENDING_LIST,
+                                              PENDING_SUMMARY, PENDING_DELETE_HOLDER};
+    struct session_item item;
+    struct request request = {
+        REQUEST_TAKE, 1,
+        .take = {.name = bytes_of_text(GROUP_NAME), .events_max = 2, .is_named = true}};
+    bool is_answered = try_request(session, &request, &item);
+    for (size_t i = 0; i < sizeof KINDS / sizeof *KINDS; i++) {
+        block_unref(is_answered ? item.block : NULL);
+        request = (struct request){REQUEST_PENDING, 1,
+                                   .pending = {.name = bytes_of_text(GROUP_NAME),
+                                               .which = KINDS[i],
+                                               .last = {UINT64_MAX, UINT64_MAX},
+                                               .events_max = 1}};
+        is_answered = try_request(session, &request, &item);
+    }
+    struct group_row row = look(&fixture);
+    position_deinit(&row.position);
+    return row.counts.acked;
+}
+
+static void produce_numbered(struct session *session, uint32_t count)
+{
+    struct buffer events = {0};
+    struct session_item item;
+    for (uint32_t i = 0; i < count; i++) {
+        ck_assert(!event_append_plain(&events, bytes_of_text(EVENTS_SPACE), bytes_of_text("x")));
+    }
+    const struct request request = {REQUEST_NUMBERED, 1,
+                                    .numbered = {.events_count = count,
+                                                 .events = buffer_bytes(&events),
+                                                 .conditions.expect = EXPECT_ANY}};
+    ck_assert(try_request(session, &request, &item));
+    buffer_deinit(&events);
+}
+
+START_TEST(a_named_holder_finishes_all_events_whichever_allocation_fails)
+{
+    struct subscription_definition definition;
+    uint64_t count = 0;
+    definition_begin(&definition);
+    definition.entries[0].is_exact = definition.is_numbered = true;
+    definition.ack_wait_ms = UINT32_MAX;
+    for (failing_nth = 0; failing_nth <= count; failing_nth++) {
+        struct session *session;
+        groups_open(&fixture);
+        create(&fixture, &definition);
+        ck_assert_int_eq(session_open(fixture.nodes[0].service, &fixture, &session), 0);
+        session_set_features(session, FEATURE_NUMBERS);
+        allocations = 0;
+        produce_numbered(session, 3);
+        is_testing = true;
+        for (unsigned round = 0; try_named_work(session) < 3 && !has_failed(); round++) {
+            ck_assert_uint_lt(round, ROUNDS_MAX);
+            cluster_pass_ms(&fixture, 100);
+        }
+        is_testing = false;
+        count = failing_nth == 0 ? allocations : count;
+        session_close(session);
+        groups_close(&fixture);
+    }
+    ck_assert_uint_gt(count, 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
         every_allocation_may_fail_once,
         a_reset_without_memory_lets_consumers_attach_again,
         a_worker_finishes_all_events_whichever_allocation_fails,
+        a_named_holder_finishes_all_events_whichever_allocation_fails,
     };
     Suite *suite = suite_create("groups allocations");
     for (size_t i = 0; i < sizeof tests / sizeof *tests; i++) {
