@@ -244,6 +244,7 @@ frontend_sources = files(
   'frontend/resp/fields.c',
   'frontend/resp/gate.c',
   'frontend/resp/group_name.c',
+  'frontend/resp/group_request.c',
   'frontend/resp/info.c',
   'frontend/resp/key_exists.c',
   'frontend/resp/key_groups.c',
@@ -259,11 +260,18 @@ frontend_sources = files(
   'frontend/resp/ulid.c',
   'frontend/resp/write_batch.c',
   'frontend/resp/write_command.c',
+  'frontend/resp/xack.c',
   'frontend/resp/xadd.c',
+  'frontend/resp/xclaim.c',
+  'frontend/resp/xgroup.c',
   'frontend/resp/xinfo.c',
+  'frontend/resp/xinfo_groups.c',
+  'frontend/resp/xpending.c',
   'frontend/resp/xrange.c',
   'frontend/resp/xread.c',
+  'frontend/resp/xreadgroup.c',
   'frontend/resp/xtrim.c',
+  'frontend/resp/zcount.c',
 )
 http_parser = dependency('libllhttp', required: false)
 if http_parser.found()

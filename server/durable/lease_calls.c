@@ -15,7 +15,7 @@ enum {
     CALLS_BYTES_MAX = 128 * 1024 * 1024, // of the open calls of a node
     CALL_RETRY_MS = 20,
     CALL_RETRIES_MAX = ATTACHMENT_RETRIES_MS / CALL_RETRY_MS,
-    CALL_UNKNOWN_RETRIES_MAX = 10, // for a subscription that another node may just have created
+    CALL_UNKNOWN_RETRIES_MAX = 25, // for a subscription that another node may just have created
 };
 
 enum call_place {

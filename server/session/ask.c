@@ -126,6 +126,11 @@ void asks_cancel_takes(struct session *session, enum wire_error error, const cha
     }
 }
 
+void session_cancel_takes(struct session *session)
+{
+    asks_cancel_takes(session, WIRE_SHUTTING_DOWN, "the request was withdrawn");
+}
+
 void asks_deny(struct session *session, const struct denial *why)
 {
     LIST_FOR_EACH(&session->asks, link)

@@ -117,6 +117,12 @@ enum { SESSION_SATURATED = 1 };
 int session_submit(struct session *session, const struct request *request,
                    struct instant now) MUST_CHECK;
 
+enum { SESSION_TAKES_MAX = 64 }; // open at once
+
+// Ends the session's open TAKEs. Each still gets one answer: an error, or its events if they were
+// already on their way.
+void session_cancel_takes(struct session *session);
+
 // Answers a request that the front end itself refuses, in order with the other replies; outcomes as
 // session_submit.
 int session_refuse(struct session *session, uint64_t id, enum wire_error code,

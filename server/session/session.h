@@ -17,7 +17,6 @@ struct subscription;
 enum {
     SESSION_WAITERS_MAX = 256,  // requests that wait for a cursor or a parent
     SESSION_QUERIES_MAX = 1024, // single reads queued or running
-    SESSION_TAKES_MAX = 64,     // open at once
     SESSION_QUERIES_WEIGHT = 8, // of those that run at once: a large one weighs this, a small one 1
     SESSION_READERS_MAX = 4,    // subscriptions that read from the disk at once
     SESSION_PATIENCE_MS = 50,   // a busy loop sends answers to acknowledgements with other things

@@ -58,6 +58,8 @@ integration_tests = {
   'operations': 120,
   'packages': 120,
   'redis_connection': 120,
+  'redis_groups': 120,
+  'redis_workers': 180,
   'released': 240,
   'released_cluster': 240,
   'released_library': 240,
@@ -97,7 +99,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_connection', 'redis_eventflowdb', 'redis_meilies', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_workers', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

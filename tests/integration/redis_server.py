@@ -1,6 +1,9 @@
 """A real Redis, against which tests of the Redis protocol run too, to show that they are right."""
 
-from weir_test import Process, free_port
+import functools
+
+from resp_client import Resp
+from weir_test import Process, Server, free_port, test
 
 
 class RedisServer:
@@ -32,3 +35,16 @@ class RedisServer:
 
     def kill(self):
         self.process.kill()
+
+
+def on_both(function):
+    """Calls the test with a client of Redis, and then with a client of weir."""
+
+    @functools.wraps(function)
+    def run(folder):
+        with RedisServer() as redis, Resp(redis.port) as client:
+            function(client)
+        with Resp(Server(folder).port) as client:
+            function(client)
+
+    return test(run)

@@ -1,27 +1,13 @@
 #!/usr/bin/env python3
 """XADD, XTRIM, XDEL, DEL and transactions. Tests of what Redis does too also run against Redis."""
 
-import functools
 import os
 import re
 
 from cluster import Cluster, secret_env
-from redis_server import RedisServer
+from redis_server import RedisServer, on_both
 from resp_client import Error, Resp, encode
 from weir_test import Server, expect, expect_equal, main, test, wait_until
-
-
-def on_both(function):
-    """Calls the test with a client of Redis, and then with a client of weir."""
-
-    @functools.wraps(function)
-    def run(folder):
-        with RedisServer() as redis, Resp(redis.port) as client:
-            function(client)
-        with Resp(Server(folder).port) as client:
-            function(client)
-
-    return test(run)
 
 
 def expect_error(reply, pattern):

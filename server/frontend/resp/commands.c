@@ -41,6 +41,13 @@ static const struct resp_command COMMANDS[] = {
     {"type", 2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_TYPE},
 
     // Consumer groups
+    {"xreadgroup", -7, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XREADGROUP},
+    {"xack", -4, RESP_RIGHT_CONSUME, RESP_ACKS, &RESP_XACK},
+    {"xpending", -3, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XPENDING},
+    {"xclaim", -6, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XCLAIM},
+    {"xautoclaim", -6, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XAUTOCLAIM},
+    {"xgroup", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XGROUP},
+    {"zcount", 4, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_ZCOUNT},
 
     // Transactions
     {"multi", 1, RESP_RIGHT_TOKEN, RESP_CONTROL, &RESP_MULTI},

@@ -74,3 +74,15 @@ void entry_write(struct resp_reply *reply, const struct entry *entry)
         write_data_and_attributes(reply, &entry->event);
     }
 }
+
+void entry_finish_keys(struct resp_reply *reply, uint64_t keys_count)
+{
+    if (keys_count == 0) {
+        resp_write_null_array(reply);
+        return;
+    }
+    resp_insert_array(reply, 0, keys_count);
+    if (reply->protocol == 3 && reply->failure == 0) {
+        reply->buffer.data[0] = '%'; // a map with that many pairs
+    }
+}

@@ -28,3 +28,6 @@ bool entry_next(struct entry_walk *walk, struct entry *entry_out);
 // Writes [id, [name, value, ...]]. An event that does not hold fields has the field `data`,
 // followed by its attributes.
 void entry_write(struct resp_reply *reply, const struct entry *entry);
+
+// Completes the reply of XREAD or XREADGROUP, which holds the entries of so many keys.
+void entry_finish_keys(struct resp_reply *reply, uint64_t keys_count);

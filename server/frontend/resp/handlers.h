@@ -55,6 +55,17 @@ extern const struct resp_handler RESP_XINFO;
 extern const struct resp_handler RESP_EXISTS;
 extern const struct resp_handler RESP_TYPE;
 
+// Consumer groups: the files are named after the commands.
+extern const struct resp_handler RESP_XGROUP;
+extern const struct resp_handler RESP_XREADGROUP;
+extern const struct resp_handler RESP_XACK;
+extern const struct resp_handler RESP_XPENDING;
+extern const struct resp_handler RESP_XCLAIM;
+extern const struct resp_handler RESP_XAUTOCLAIM;
+extern const struct resp_handler RESP_XINFO_GROUPS;
+extern const struct resp_handler RESP_XINFO_CONSUMERS;
+extern const struct resp_handler RESP_ZCOUNT;
+
 // info.c
 extern const struct resp_handler RESP_INFO;
 extern const struct resp_handler RESP_COMMAND;

@@ -95,7 +95,7 @@ int key_groups_start(struct key_groups *groups, struct resp_call *call, uint32_t
 static int take_row(struct key_groups *groups, const struct subscription_row *row)
 {
     const struct subscription_definition *definition = &row->definition;
-    if (definition->entries_count != 1) {
+    if (!definition->is_numbered || definition->entries_count != 1) {
         return 0;
     }
     struct bytes key = definition->entries[0].text;

@@ -148,6 +148,8 @@ static int run_xinfo(struct resp_call *call)
         struct resp_command row;
     } SUBCOMMANDS[] = {
         {"stream", {"xinfo", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &XINFO_STREAM}},
+        {"groups", {"xinfo", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XINFO_GROUPS}},
+        {"consumers", {"xinfo", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XINFO_CONSUMERS}},
     };
     for (size_t i = 0; i < sizeof SUBCOMMANDS / sizeof *SUBCOMMANDS; i++) {
         if (resp_argument_is(call->args[1], SUBCOMMANDS[i].name)) {

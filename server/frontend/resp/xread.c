@@ -65,15 +65,7 @@ static void end_key(struct resp_call *call, uint64_t entries_count)
 static int answer(struct resp_call *call)
 {
     const struct xread *xread = call->state;
-    struct resp_reply *reply = &call->reply;
-    if (xread->answered_count == 0) {
-        resp_write_null_array(reply);
-        return RESP_DONE;
-    }
-    resp_insert_array(reply, 0, xread->answered_count);
-    if (reply->protocol == 3 && reply->failure == 0) {
-        reply->buffer.data[0] = '%'; // a map with that many pairs
-    }
+    entry_finish_keys(&call->reply, xread->answered_count);
     return RESP_DONE;
 }
 
