@@ -1,6 +1,7 @@
 #include "server/frontend/resp/range_reader.h"
 
 #include "server/frontend/resp/entry.h"
+#include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/key_state.h"
 
 // The service reads all of a backward page, even if only its newest events fit into the answer.
@@ -83,8 +84,10 @@ static int write_backward(struct range_reader *reader, struct resp_reply *reply,
 
 static void set_state(struct range_reader *reader, const struct reply_version *state)
 {
-    if (reader->restarts > 0 && state->until_number == reader->state.until_number) {
-        reader->restarts = RESTARTS_MAX; // the range has no newer numbers
+    // The version comes from the newest trim, which the index may not have reached yet.
+    if (reader->restarts > 0 && state->until_number == reader->state.until_number &&
+        state->until_number > state->version) {
+        reader->restarts = RESTARTS_MAX; // no entry was added
     }
     reader->has_state = true;
     reader->state = *state;
@@ -93,11 +96,12 @@ static void set_state(struct range_reader *reader, const struct reply_version *s
 }
 
 // XADD with MAXLEN may have replaced all entries of the range since its numbers were looked up. The
-// stream was never empty then, so the answer must not be.
+// stream was never empty then, so a range that is open at its end should not be empty either.
 static bool may_be_replaced(const struct range_reader *reader)
 {
     const struct reply_version *state = &reader->state;
     return reader->count == 0 && reader->query.count > 0 && state->length > 0 &&
+           event_number_compare(reader->query.end, ENTRY_ID_MAX) == 0 &&
            state->from_number < state->until_number && reader->restarts < RESTARTS_MAX;
 }
 
