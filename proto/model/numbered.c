@@ -142,6 +142,13 @@ static bool origin_decode(struct bytes value, struct event_origin *origin_out)
 
 bool event_number_of(const struct event *event, struct event_number *number_out)
 {
+    // Reads by number call this for every event, so the form that the leader writes is not parsed.
+    static const uint8_t HEAD[] = {MSGPACK_FIXSTR | 2, '$', 'n', MSGPACK_BIN8, NUMBER_LENGTH};
+    const uint8_t *at = event->attributes.data;
+    if (event->attributes.length >= 1 + sizeof HEAD + NUMBER_LENGTH &&
+        (at[0] & 0xf0) == MSGPACK_FIXARRAY && memcmp(at + 1, HEAD, sizeof HEAD) == 0) {
+        return number_decode(bytes_of(at + 1 + sizeof HEAD, NUMBER_LENGTH), number_out);
+    }
     struct attribute_rest rest = rest_of(event);
     struct bytes value;
     return rest_take(&rest, ATTRIBUTE_NUMBER, &value) && number_decode(value, number_out);

@@ -76,7 +76,14 @@ int fields_append_event(struct buffer *out, struct bytes key, const struct bytes
 
 bool fields_are_in(const struct event *event)
 {
+    // An entry from XADD has "$n", and then only the content type.
+    enum { NUMBER_BYTES = 21, TYPE_BYTES = sizeof ATTRIBUTES - 2 };
     struct bytes rest = event->attributes;
+    if (rest.length == 1 + NUMBER_BYTES + TYPE_BYTES &&
+        memcmp(rest.data, "\x94\xa2$n\xc4\x10", 6) == 0 &&
+        memcmp(rest.data + 1 + NUMBER_BYTES, &ATTRIBUTES[1], TYPE_BYTES) == 0) {
+        return true;
+    }
     size_t count;
     if (rest.length < sizeof FIELDS_CONTENT_TYPE || attributes_begin(&rest, &count)) {
         return false;

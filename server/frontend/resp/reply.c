@@ -16,13 +16,22 @@ uint8_t *resp_reserve(struct resp_reply *reply, size_t length)
 
 uint8_t *resp_put_decimal(uint8_t *out, uint64_t value)
 {
-    size_t length = 1;
-    for (uint64_t rest = value; rest >= 10; rest /= 10) {
+    if (value < 10) {
+        *out = (uint8_t)('0' + value);
+        return out + 1;
+    }
+    size_t length = 2;
+    for (uint64_t limit = 100; length < DIGITS_MAX && value >= limit; limit *= 10) {
         length++;
     }
-    for (size_t i = length; i > 0; i--) {
-        out[i - 1] = (uint8_t)('0' + value % 10);
-        value /= 10;
+    uint8_t *at = out + length;
+    for (; value >= 10; value /= 100) {
+        unsigned pair = (unsigned)(value % 100);
+        *--at = (uint8_t)('0' + pair % 10);
+        *--at = (uint8_t)('0' + pair / 10);
+    }
+    if (at > out) {
+        *out = (uint8_t)('0' + value);
     }
     return out + length;
 }
