@@ -57,6 +57,12 @@ static void canonical_free(struct read_state *state)
     free(canonical);
 }
 
+// Without a filter the source does not use the index, and brings every chunk inside the bounds.
+static const struct filter *index_filter(const struct read *read)
+{
+    return read->skips_index ? NULL : read->filter;
+}
+
 static int canonical_open(struct store *store, struct read *read)
 {
     struct canonical *canonical = calloc(1, sizeof *canonical);
@@ -73,7 +79,7 @@ static int canonical_open(struct store *store, struct read *read)
         result = canonical->cache == NULL ? ERR_MEMORY : 0;
     }
     if (result == 0) {
-        result = source_open(store, read->filter, &read->lower, &read->upper, read->hides_by,
+        result = source_open(store, index_filter(read), &read->lower, &read->upper, read->hides_by,
                              &canonical->source);
     }
     if (result != 0) {
@@ -566,7 +572,8 @@ static int canonical_reopen(struct read *read)
         open_chunk_release(canonical, open);
     }
     canonical->base.is_stale = false;
-    return source_reopen(&canonical->source, read->filter, &read->lower, read->hides_by, first_min);
+    return source_reopen(&canonical->source, index_filter(read), &read->lower, read->hides_by,
+                         first_min);
 }
 
 int read_step_canonical(struct store *store, struct read *read)

@@ -350,6 +350,7 @@ struct read {
     uint64_t events_max; // CANONICAL: stop after so many events; 0: no limit
     size_t bytes_max;    // CANONICAL, ARRIVAL: about how many bytes in this step
     bool slices_only;    // CANONICAL, ARRIVAL: the reader of these takes no encoded chunks
+    bool skips_index;    // CANONICAL: the bounds are so narrow that a scan is cheaper
     bool takes_halves;   // STRAND: also of a produce whose rest is hollow, and what follows
     bool tells_hollow;   // STRAND: a step that meets a hollow range first brings `hollow` alone
     bool tells_events;   // TALLY: see struct tally

@@ -107,7 +107,7 @@ struct request_page {
     uint64_t last;       // 0, or a number above the version: the version
     uint32_t events_max; // 1 .. LAST_EVENTS_MAX
     // Only front ends set this. If it is not 0, the page has the first events from this number on.
-    // Large events make the page shorter, but it is empty only if the range has no event.
+    // Large or removed events make it shorter, but it is empty only if the range has no event.
     uint64_t first;
 };
 

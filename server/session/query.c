@@ -26,10 +26,11 @@
 #include "server/session/waiter.h"
 
 enum {
-    LAST_BYTES_MAX = 16 * MIB,    // of the reply to LAST, or one larger event
-    LAST_RESTARTS_MAX = 3,        // after removals; then the reply may have fewer events
-    PAGE_FORWARD_BYTES = 1 * MIB, // a page that is read forward ends after about so many
-    STRAND_BYTES = 1 * MIB,       // about, of a reply to STRAND, or one larger produce
+    LAST_BYTES_MAX = 16 * MIB, // of the reply to LAST, or one larger event
+    LAST_RESTARTS_MAX = 3,     // after removals; then the reply may have fewer events
+    // A page is read without the index if its ids span at most so many counters for each number.
+    PAGE_DENSE_COUNTERS = 32,
+    STRAND_BYTES = 1 * MIB, // about, of a reply to STRAND, or one larger produce
 };
 
 struct query {
@@ -57,7 +58,7 @@ struct query {
             uint64_t from; // 0: the page has the last numbers up to `last`
             uint64_t last; // 0: not known yet
             uint32_t events_max;
-            bool has_skipped; // it looks before its numbers, because they are all gone
+            bool has_skipped; // it looks beyond its numbers, because they are all gone
         } page;
     };
 };
@@ -256,12 +257,20 @@ static uint64_t page_first_number(const struct query *query)
     return last > query->page.events_max ? last - query->page.events_max + 1 : 1;
 }
 
+static uint64_t page_end_number(const struct query *query)
+{
+    uint64_t last = query->page.last > 0 ? query->page.last : UINT64_MAX;
+    uint64_t first = page_first_number(query);
+    bool is_cut = query->page.from > 0 && !query->page.has_skipped && first <= last &&
+                  last - first >= query->page.events_max;
+    return is_cut ? first + query->page.events_max - 1 : last;
+}
+
 static void page_prepare_lookup(struct query *query)
 {
     number_lookup_prepare(&query->page.first, &query->read, query->session->service,
                           buffer_bytes(&query->name), page_first_number(query));
-    number_lookup_add_end(&query->page.first, &query->read,
-                          query->page.last > 0 ? query->page.last : UINT64_MAX);
+    number_lookup_add_end(&query->page.first, &query->read, page_end_number(query));
 }
 
 // Makes the filter select the numbers from `first` to the page's last. ERR_MEMORY.
@@ -295,7 +304,7 @@ static int page_skip_gone(struct query *query)
     return version_vector_copy(&query->read.upper, &query->before);
 }
 
-// Sets `out` to the events of `held` up to an id, which need not exist. ERR_MEMORY.
+// Sets `out` to the series' events in `held` up to an id, which need not exist. ERR_MEMORY.
 static int vector_through(const struct version_vector *held, struct event_id id,
                           struct version_vector *out)
 {
@@ -304,8 +313,8 @@ static int vector_through(const struct version_vector *held, struct event_id id,
     for (uint32_t i = 0; err == 0 && i < held->count; i++) {
         struct version_entry entry = held->entries[i];
         uint64_t counter = id.counter - (entry.actor > id.actor);
-        err =
-            version_vector_set(out, entry.actor, counter < entry.counter ? counter : entry.counter);
+        counter = counter < entry.counter ? counter : entry.counter;
+        err = entry.actor >= SERIES_ACTOR_MIN ? version_vector_set(out, entry.actor, counter) : 0;
     }
     return err;
 }
@@ -326,18 +335,41 @@ static int page_begin_reading(struct query *query)
     const struct version_vector *held = store_port_vector(query->session->service->port);
     struct event_id before = number_lookup_id(&query->page.first);
     before.actor--;
+    struct event_id end = number_lookup_end_id(&query->page.first);
     struct read *read = &query->read;
     read_deinit(read);
     read_init(read, READ_CANONICAL);
     if (page_set_filter(query, page_first_number(query)) ||
         vector_through(held, before, &query->before) ||
         version_vector_copy(&read->lower, &query->before) ||
-        vector_through(held, number_lookup_end_id(&query->page.first), &read->upper)) {
+        vector_through(held, end, &read->upper)) {
         return ERR_MEMORY;
     }
+    uint64_t numbers = page_end_number(query) - page_first_number(query) + 1;
+    read->skips_index = numbers <= query->page.events_max &&
+                        end.counter - before.counter <= numbers * PAGE_DENSE_COUNTERS;
     read->events_max = query->page.events_max;
     read->filter = filter_ref(query->filter);
     read->slices_only = true;
+    return 0;
+}
+
+static bool is_forward_page(const struct query *query)
+{
+    return query->kind == REQUEST_PAGE && query->page.from > 0;
+}
+
+// All numbers of a forward page are gone, so it takes the first events after them. Returns 1 if the
+// range has no further numbers.
+static int page_look_further(struct query *query)
+{
+    uint64_t end = page_end_number(query);
+    if (end == query->page.last) {
+        return 1;
+    }
+    query->page.from = end + 1;
+    query->page.has_skipped = true;
+    page_prepare_lookup(query);
     return 0;
 }
 
@@ -438,12 +470,12 @@ static int last_advance(struct query *query)
     if (err) {
         return err;
     }
-    if (query->kind == REQUEST_PAGE && query->page.from > 0) {
-        return query->read.done || query->gathered.length >= PAGE_FORWARD_BYTES;
-    }
     last_trim(query);
     if (!query->read.done) {
         return 0;
+    }
+    if (is_forward_page(query)) {
+        return page_look_further(query);
     }
     if (last_may_be_short(query)) {
         return last_restart(query);
@@ -486,7 +518,9 @@ static bool has_thin_chunk(const struct block *block)
 static void query_succeeded(struct query *query)
 {
     struct block *block = query->read.block;
-    if (query->kind == REQUEST_LAST || query->kind == REQUEST_PAGE) {
+    // A forward page is the first block of its read.
+    bool is_page_read = is_forward_page(query) && block;
+    if (query->kind == REQUEST_LAST || (query->kind == REQUEST_PAGE && !is_page_read)) {
         last_completed(query);
     } else if (query->kind == REQUEST_VERSION) {
         answer_version(query);

@@ -22,10 +22,11 @@ int range_reader_submit(struct range_reader *reader, struct resp_call *call)
     }
     uint64_t wanted = smaller(query->count - reader->count, reader->last - reader->first + 1);
     uint64_t page_max = query->is_reverse ? BACKWARD_PAGE_EVENTS : LAST_EVENTS_MAX;
+    bool is_backward = query->is_reverse && reader->first < reader->last; // forward is cheaper
     struct request request = {
         .kind = REQUEST_PAGE,
         .page = {.name = query->key,
-                 .first = query->is_reverse ? 0 : reader->first,
+                 .first = is_backward ? 0 : reader->first,
                  .last = reader->last,
                  .events_max = (uint32_t)smaller(wanted, page_max)},
     };

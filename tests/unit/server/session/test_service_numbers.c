@@ -353,7 +353,7 @@ static void ask_forward(uint64_t first, uint64_t last, uint32_t events_max)
                          .page = {.name = bytes_of_text("/a"), last, events_max, first}});
 }
 
-START_TEST(a_forward_page_fills_up_over_removed_numbers)
+START_TEST(a_forward_page_is_empty_only_without_events)
 {
     begin(FEATURE_NUMBERS);
     ask_forward(1, 0, 5);
@@ -372,6 +372,8 @@ START_TEST(a_forward_page_fills_up_over_removed_numbers)
     remove_11_to_40();
     ask_forward(11, 0, 5);
     expect_numbers(41, 45);
+    ask_forward(9, 0, 5);
+    expect_numbers(9, 10);
     ask_forward(11, 40, 5);
     expect_numbers(1, 0);
     end();
@@ -463,7 +465,7 @@ int main(void)
     suite_add(suite, numbers_that_are_gone_cause_a_mark_and_pages_skip_them);
     suite_add(suite, version_tells_the_last_number_and_the_producer);
     suite_add(suite, version_finds_the_numbers_of_a_range_of_times);
-    suite_add(suite, a_forward_page_fills_up_over_removed_numbers);
+    suite_add(suite, a_forward_page_is_empty_only_without_events);
     suite_add(suite, namespaces_come_with_their_versions);
     suite_add(suite, attribute_filters_do_not_see_numbers);
     suite_add(suite, an_old_client_gets_no_system_attributes_except_in_strands);
