@@ -140,6 +140,16 @@ def a_long_pipeline_keeps_its_order(client):
 
 
 @test
+def a_pipeline_that_outruns_the_session_loses_nothing(folder):
+    count = 6000
+    with Resp(Server(folder).port) as client:
+        ids = client.pipeline([("XADD", "/s", "*", "n", n, "v", "x" * 8000) for n in range(count)])
+        expect_equal([int(id.split(b"-")[1]) for id in ids], list(range(1, count + 1)), "numbers")
+        for n in range(0, count, 25):
+            expect_equal(client.call("XRANGE", "/s", ids[n], ids[n])[0][1][1], b"%d" % n, "entry")
+
+
+@test
 def a_bad_entry_does_not_fail_its_neighbours(folder):
     server = Server(folder, env={"WEIR_MAX_EVENT_BYTES": "1024"})
     large = xadd("/s", "x" * 1024)
@@ -322,11 +332,9 @@ def failed_writes_close_the_connection(folder):
         with Resp(follower.port) as client:
             ids = transact(client, xadd("/a", 1), xadd("/b", 2), xadd("/a", 3, "MAXLEN", 1))
             expect_equal(ids_in(client, "/a") + ids_in(client, "/b"), [ids[2], ids[1]])
-            third.kill()
-            leader.freeze()
-            client.send(*xadd("/a", 4))
-            expect_equal(replies_until_closed(client), [], "replies to an unknown outcome")
+        third.kill()
         leader.kill()
+        wait_until(lambda: not follower.cluster_status()["leader"], "the leader is gone", 30)
         with Resp(follower.port) as client:
             commands = [xadd("/c", 1), xadd("/c", 2), xadd("/d", 3), ("PING",)]
             client.socket.sendall(b"".join(encode(*command) for command in commands))

@@ -140,7 +140,7 @@ unit_tests += {
   'server/frontend/resp/served': {
     'folder': 'server/frontend/resp',
     'dependencies': [frontend, node, storage, replication, wire, text, model, base],
-    'names': ['connection'],
+    'names': ['connection', 'write_batch'],
     'sources': files('server/cluster_fixture.c', 'server/frontend/resp/resp_fixture.c'),
   },
 }

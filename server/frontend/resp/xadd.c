@@ -1,6 +1,6 @@
 // XADD. A request to the leader costs far more than an event in it, so an XADD absorbs the
-// pipelined XADDs after it that have the same key and options, and answers for all of them. Their
-// key and their sizes are such that the service accepts either all or none.
+// pipelined XADDs after it that have the same key and options, and answers for all of them. Only
+// valid, small entries are joined, so a bad entry never fails its neighbours.
 //
 // For NOMKSTREAM, a key exists while it has an entry or a group. The leader knows only the entries,
 // so the groups are listed if it finds none, and the entry is then sent without that condition.
@@ -21,9 +21,9 @@ enum {
 };
 
 struct xadd {
-    struct write_batch batch; // until it is submitted
-    uint32_t count;           // of the commands that this call answers
-    bool has_groups;
+    struct write_batch batch;  // until it is submitted
+    uint32_t count;            // of the commands that this call answers
+    bool has_groups;           // NOMKSTREAM has found a group
     struct key_groups *groups; // owned; NULL until the leader has found no entries
 };
 
