@@ -255,6 +255,7 @@ frontend_sources = files(
   'frontend/resp/range_reader.c',
   'frontend/resp/read_options.c',
   'frontend/resp/reply.c',
+  'frontend/resp/scan.c',
   'frontend/resp/stream_list.c',
   'frontend/resp/transaction.c',
   'frontend/resp/ulid.c',

@@ -39,6 +39,9 @@ static const struct resp_command COMMANDS[] = {
     {"xinfo", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XINFO},
     {"exists", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_EXISTS},
     {"type", 2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_TYPE},
+    {"scan", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_SCAN},
+    {"keys", 2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_KEYS},
+    {"dbsize", 1, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_DBSIZE},
 
     // Consumer groups
     {"xreadgroup", -7, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XREADGROUP},

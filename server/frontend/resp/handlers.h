@@ -55,6 +55,11 @@ extern const struct resp_handler RESP_XINFO;
 extern const struct resp_handler RESP_EXISTS;
 extern const struct resp_handler RESP_TYPE;
 
+// scan.c
+extern const struct resp_handler RESP_SCAN;
+extern const struct resp_handler RESP_KEYS;
+extern const struct resp_handler RESP_DBSIZE;
+
 // Consumer groups: the files are named after the commands.
 extern const struct resp_handler RESP_XGROUP;
 extern const struct resp_handler RESP_XREADGROUP;

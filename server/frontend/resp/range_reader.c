@@ -9,7 +9,7 @@ enum { BACKWARD_PAGE_EVENTS = 1024 };
 
 enum { RESTARTS_MAX = 16 };
 
-static uint64_t smaller(uint64_t a, uint64_t b)
+static uint64_t smaller_of(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
@@ -20,7 +20,7 @@ int range_reader_submit(struct range_reader *reader, struct resp_call *call)
     if (!reader->has_state) {
         return key_state_submit(call, 0, query->key, query->start, query->end);
     }
-    uint64_t wanted = smaller(query->count - reader->count, reader->last - reader->first + 1);
+    uint64_t wanted = smaller_of(query->count - reader->count, reader->last - reader->first + 1);
     uint64_t page_max = query->is_reverse ? BACKWARD_PAGE_EVENTS : LAST_EVENTS_MAX;
     bool is_backward = query->is_reverse && reader->first < reader->last; // forward is cheaper
     struct request request = {
@@ -28,7 +28,7 @@ int range_reader_submit(struct range_reader *reader, struct resp_call *call)
         .page = {.name = query->key,
                  .first = is_backward ? 0 : reader->first,
                  .last = reader->last,
-                 .events_max = (uint32_t)smaller(wanted, page_max)},
+                 .events_max = (uint32_t)smaller_of(wanted, page_max)},
     };
     return resp_submit(call, 0, &request);
 }

@@ -7,6 +7,7 @@
 // Zero-initialised, it begins with the first name.
 struct stream_list {
     struct buffer after_name;
+    uint8_t flags; // of the row that is being visited: enum namespace_flag
 };
 
 enum { STREAM_LIST_READY = 16 }; // differs from the results of a handler

@@ -62,7 +62,7 @@ static void end_key(struct resp_call *call, uint64_t entries_count)
     xread->answered_count++;
 }
 
-static int answer(struct resp_call *call)
+static int answer_keys(struct resp_call *call)
 {
     const struct xread *xread = call->state;
     entry_finish_keys(&call->reply, xread->answered_count);
@@ -99,7 +99,7 @@ static int take_of_pass(struct resp_call *call, const struct session_item *item)
     if (xread->key + 1 < xread->options.keys_count && call->reply.buffer.length < 2 * REPLY_BYTES) {
         begin_reading(call, xread->key + 1);
     } else if (xread->answered_count > 0 || !xread->options.blocks) {
-        return answer(call);
+        return answer_keys(call);
     } else if (xread->has_missed) {
         xread->has_missed = false;
         begin_reading(call, 0);
@@ -113,7 +113,7 @@ static int take_of_pass(struct resp_call *call, const struct session_item *item)
 
 // --- Waiting -----------------------------------------------------------------------------------
 
-static int subscribe(struct resp_call *call, uint32_t key)
+static int subscribe_to_key(struct resp_call *call, uint32_t key)
 {
     const struct xread *xread = call->state;
     struct request request = {
@@ -158,7 +158,7 @@ static int take_delivery(struct resp_call *call, uint32_t key, const struct sess
         entry_write(&call->reply, &entry);
     } while (++count < xread->options.count && entry_next(&walk, &entry));
     end_key(call, count);
-    return answer(call);
+    return answer_keys(call);
 }
 
 // --- The handler -------------------------------------------------------------------------------
@@ -201,7 +201,7 @@ static int run_xread(struct resp_call *call)
     int outcome = xread->wanted ? RESP_WAITING : parse_xread(call);
     while (outcome == RESP_WAITING && xread->options.blocks &&
            xread->subscribed_count < xread->options.keys_count) {
-        outcome = subscribe(call, xread->subscribed_count);
+        outcome = subscribe_to_key(call, xread->subscribed_count);
         xread->subscribed_count += outcome == RESP_WAITING;
     }
     return outcome == RESP_WAITING ? range_reader_submit(&xread->reader, call) : outcome;
@@ -239,7 +239,7 @@ static void end_xread(struct resp_call *call)
 const struct resp_handler RESP_XREAD = {
     .run = run_xread,
     .take = take_xread,
-    .expire = answer,
+    .expire = answer_keys,
     .end = end_xread,
     .state_size = sizeof(struct xread),
 };
