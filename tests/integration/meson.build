@@ -71,6 +71,7 @@ integration_tests = {
   'readiness': 120,
   'redis_eventflowdb': 120,
   'redis_meilies': 120,
+  'redis_reads': 180,
   'redis_writes': 120,
   'released_tests': 300,
   'released_upgrade': 120,
@@ -100,7 +101,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_workers', 'redis_writes', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_reads', 'redis_workers', 'redis_writes', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
 
 foreach name, seconds : integration_tests
   suites = ['integration']
