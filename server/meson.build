@@ -227,6 +227,7 @@ frontend_sources = files(
   'frontend/http/target.c',
   'frontend/resp/argument.c',
   'frontend/resp/budget.c',
+  'frontend/resp/call.c',
   'frontend/resp/calls.c',
   'frontend/resp/commands.c',
   'frontend/resp/connection.c',

@@ -7,18 +7,14 @@
 #include "server/frontend/resp/calls.h"
 
 #include <assert.h>
-#include <stdalign.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "proto/base/limits.h"
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/budget.h"
-#include "server/frontend/resp/parser.h"
-#include "server/turn.h"
+#include "server/frontend/resp/call.h"
 
 enum {
-    TAG_BITS = 24, // of a request's id; the call's serial is above them, 0 for the listener
     CALLS_BYTES_MAX = 1024 * 1024, // a single call may be larger
     CALLS_BYTES_MAX_SMALL = 32 * 1024,
     LARGE_COMMAND_BYTES = 64 * 1024,
@@ -26,67 +22,6 @@ enum {
     ANSWERS_BYTES_MAX_SMALL = 64 * 1024, // also for a listener
     MULTI_BYTES_MAX = 16 * 1024 * 1024,
 };
-
-static_assert(RESP_TAG_MAX == (1 << TAG_BITS) - 1, "a tag fills its bits");
-
-static struct resp_call *call_of(const struct list_node *link)
-{
-    return container_of(link, struct resp_call, link);
-}
-
-static struct resp_call *first_call(const struct resp *resp)
-{
-    return list_is_empty(&resp->calls) ? NULL : call_of(resp->calls.next);
-}
-
-static struct resp_call *call_after(const struct resp_call *call)
-{
-    return call->link.next == &call->resp->calls ? NULL : call_of(call->link.next);
-}
-
-static size_t aligned(size_t size)
-{
-    return (size + alignof(max_align_t) - 1) & ~(alignof(max_align_t) - 1);
-}
-
-// One allocation holds the call, the handler's state, the views of the words and their bytes.
-static struct resp_call *call_new(struct resp *resp, struct bytes bytes, uint32_t words_count,
-                                  const struct resp_command *command)
-{
-    size_t state_at = aligned(sizeof(struct resp_call));
-    size_t state_size = command && command->handler ? command->handler->state_size : 0;
-    size_t args_at = state_at + aligned(state_size);
-    size_t bytes_at = args_at + words_count * sizeof(struct bytes);
-    uint8_t *memory = malloc(bytes_at + bytes.length);
-    if (memory == NULL) {
-        return NULL;
-    }
-    struct resp_call *call = (void *)memory;
-    struct bytes *args = (void *)(memory + args_at);
-    memset(memory + state_at, 0, state_size);
-    memcpy(memory + bytes_at, bytes.data, bytes.length);
-    resp_split(bytes_of(memory + bytes_at, bytes.length), args, words_count);
-    resp->serial = resp->serial == UINT32_MAX ? 1 : resp->serial + 1;
-    *call = (struct resp_call){
-        .resp = resp,
-        .command = command,
-        .args = args,
-        .args_count = words_count,
-        .deadline = INSTANT_NEVER,
-        .state = memory + state_at,
-        .may_block = true,
-        .serial = resp->serial,
-        .charged_bytes = bytes_at + bytes.length,
-    };
-    return call;
-}
-
-static void call_free(struct resp_call *call)
-{
-    list_remove(&call->link);
-    buffer_deinit(&call->reply.buffer);
-    free(call);
-}
 
 // Ends the handler's work on a running call.
 static void stop_call(struct resp_call *call)
@@ -369,7 +304,7 @@ static void give_to_listener(struct resp *resp, uint32_t tag, const struct sessi
 
 static void give_item(struct resp *resp, const struct session_item *item)
 {
-    uint64_t serial = item->head.id >> TAG_BITS;
+    uint64_t serial = item->head.id >> CALL_TAG_BITS;
     uint32_t tag = (uint32_t)(item->head.id & RESP_TAG_MAX);
     if (serial == 0 && resp->listener != NULL) {
         give_to_listener(resp, tag, item);
@@ -453,14 +388,6 @@ void calls_expire_first(struct resp *resp)
     settle_call(call, call->command->handler->expire(call));
 }
 
-static void drop_listener(struct resp *resp)
-{
-    if (resp->listener != NULL) {
-        resp->listener->free(resp->listener);
-        resp->listener = NULL;
-    }
-}
-
 void calls_drop(struct resp *resp)
 {
     while (!list_is_empty(&resp->calls)) {
@@ -468,90 +395,5 @@ void calls_drop(struct resp *resp)
     }
     resp->next_call = NULL;
     resp_drop_multi_calls(resp);
-    drop_listener(resp);
-}
-
-// --- For handlers ------------------------------------------------------------------------------
-
-static int submit(struct resp *resp, uint64_t serial, uint32_t tag, struct request *request)
-{
-    assert(tag <= RESP_TAG_MAX);
-    request->id = serial << TAG_BITS | tag;
-    int outcome = session_submit(resp->session, request, service_now(resp->config.service));
-    return outcome == 0 ? RESP_WAITING : outcome;
-}
-
-int resp_submit(struct resp_call *call, uint32_t tag, struct request *request)
-{
-    return submit(call->resp, call->serial, tag, request);
-}
-
-int resp_submit_for_listener(struct resp *resp, uint32_t tag, struct request *request)
-{
-    return submit(resp, 0, tag, request);
-}
-
-int resp_use_token(struct resp *resp, struct bytes token, const struct denial **denial_out)
-{
-    const struct frontend_config *config = &resp->config;
-    struct session *session;
-    service_adopt_access(config->service);
-    int err = session_open(config->service, config->owner, &session);
-    if (err != 0) {
-        return err;
-    }
-    session_set_protocol(session, PROTOCOL_RESP);
-    session_set_features(session, FEATURE_NUMBERS | FEATURE_GONE);
-    if (config->is_local) {
-        session_set_local(session);
-    }
-    if (config->is_administrator) {
-        session_set_administrator(session);
-    }
-    session_set_client(session, config->peer_name ? config->peer_name : "");
-    err = session_set_token(session, token);
-    if (err == 0 && token.length > 0 && session_denial(session) != NULL) {
-        *denial_out = session_denial(session);
-        err = ERR_DENIED;
-    }
-    if (err != 0) {
-        session_close(session);
-        return err;
-    }
-    drop_listener(resp);
-    session_close(resp->session);
-    resp->session = session;
-    resp->has_token = token.length > 0;
-    return 0;
-}
-
-void resp_absorb_next(struct resp_call *call)
-{
-    struct resp_call *next = call->resp->next_call;
-    assert(next != NULL && next == call_after(call));
-    call->resp->next_call = call_after(next);
-    remove_call(next);
-}
-
-void resp_run_multi_calls(struct resp_call *call)
-{
-    struct resp *resp = call->resp;
-    assert(!resp->is_in_multi);
-    while (!list_is_empty(&resp->multi_calls)) {
-        struct resp_call *last = call_of(resp->multi_calls.previous);
-        last->may_block = false;
-        list_remove(&last->link);
-        list_insert_before(call->link.next, &last->link);
-    }
-    resp->calls_bytes += resp->multi_bytes;
-    resp->multi_bytes = 0;
-    resp->next_call = call_after(call);
-}
-
-void resp_drop_multi_calls(struct resp *resp)
-{
-    while (!list_is_empty(&resp->multi_calls)) {
-        call_free(call_of(resp->multi_calls.next));
-    }
-    resp->multi_bytes = 0;
+    resp_drop_listener(resp);
 }

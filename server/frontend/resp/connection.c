@@ -98,7 +98,7 @@ static bool has_only_blocked_calls(const struct resp *resp)
     return list_is_empty(&resp->calls) || (first != NULL && first->is_blocked);
 }
 
-static void advance(struct resp_connection *connection)
+static void advance_connection(struct resp_connection *connection)
 {
     struct resp *resp = &connection->resp;
     resp->now = service_now(resp->config.service);
@@ -131,7 +131,7 @@ static size_t resp_peek(struct frontend *frontend, struct iovec *out, size_t max
             buffer_deinit(&connection->out);
         }
         resp->sending_bytes = 0;
-        advance(connection);
+        advance_connection(connection);
         struct buffer spare = connection->out;
         buffer_clear(&spare);
         connection->out = resp->answers;
@@ -199,7 +199,7 @@ static int take_command(struct resp_connection *connection, struct bytes bytes, 
     const struct resp_command *row = resp_command_find(resp_first_word(command));
     outcome = calls_add(resp, command, parser->words_count, row);
     if (outcome == RESP_AGAIN) {
-        advance(connection);
+        advance_connection(connection);
         outcome = resp->is_over ? RESP_CLOSE : calls_add(resp, command, parser->words_count, row);
     }
     if (outcome < 0) {
@@ -325,7 +325,7 @@ static int resp_tick(struct frontend *frontend, struct instant now)
     } else if (is_late) {
         end_with(connection, "NOAUTH ", "Authentication required within 10 seconds.");
     }
-    advance(connection);
+    advance_connection(connection);
     if (is_late) {
         return ERR_DENIED;
     }

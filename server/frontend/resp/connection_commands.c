@@ -8,7 +8,7 @@
 enum { RESP_NAME_BYTES_MAX = 1024 };
 
 // Returns true if the connection now has the token. Otherwise the call has its error.
-static bool authenticate(struct resp_call *call, struct bytes given)
+static bool accept_token(struct resp_call *call, struct bytes given)
 {
     struct resp *resp = call->resp;
     char text[TOKEN_TEXT_LENGTH + 1] = "";
@@ -63,7 +63,7 @@ static int run_auth(struct resp_call *call)
     if (call->args_count > 3) {
         return resp_fail_syntax(call);
     }
-    if (authenticate(call, call->args[call->args_count - 1])) {
+    if (accept_token(call, call->args[call->args_count - 1])) {
         resp_write_ok(&call->reply);
     }
     return RESP_DONE;
@@ -117,7 +117,7 @@ static int run_hello(struct resp_call *call)
         }
     }
     if ((name != NULL && !check_name(call, *name)) ||
-        (token != NULL && !authenticate(call, *token))) {
+        (token != NULL && !accept_token(call, *token))) {
         return RESP_DONE;
     }
     if (session_denial(resp->session) != NULL) {

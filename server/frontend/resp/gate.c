@@ -3,6 +3,7 @@
 #include <assert.h>
 
 #include "server/frontend/resp/resp.h"
+#include "server/turn.h"
 
 // Returns why the node's configuration keeps the client out, or NULL.
 static const char *denial_of(const struct resp *resp)
@@ -64,4 +65,46 @@ int resp_fail_denied(struct resp_call *call)
                      call->resp->has_token ? denial->text
                                            : "send a weir token with AUTH or HELLO 3 AUTH. An "
                                              "administrator makes one with weir access add");
+}
+
+void resp_drop_listener(struct resp *resp)
+{
+    if (resp->listener != NULL) {
+        resp->listener->free(resp->listener);
+        resp->listener = NULL;
+    }
+}
+
+int resp_use_token(struct resp *resp, struct bytes token, const struct denial **denial_out)
+{
+    const struct frontend_config *config = &resp->config;
+    struct session *session;
+    service_adopt_access(config->service);
+    int err = session_open(config->service, config->owner, &session);
+    if (err != 0) {
+        return err;
+    }
+    session_set_protocol(session, PROTOCOL_RESP);
+    session_set_features(session, FEATURE_NUMBERS | FEATURE_GONE);
+    if (config->is_local) {
+        session_set_local(session);
+    }
+    if (config->is_administrator) {
+        session_set_administrator(session);
+    }
+    session_set_client(session, config->peer_name ? config->peer_name : "");
+    err = session_set_token(session, token);
+    if (err == 0 && token.length > 0 && session_denial(session) != NULL) {
+        *denial_out = session_denial(session);
+        err = ERR_DENIED;
+    }
+    if (err != 0) {
+        session_close(session);
+        return err;
+    }
+    resp_drop_listener(resp);
+    session_close(resp->session);
+    resp->session = session;
+    resp->has_token = token.length > 0;
+    return 0;
 }

@@ -32,7 +32,7 @@ enum resp_pipeline {
     RESP_ACKS,    // its order among its neighbours of this class does not matter
 };
 
-// The right that a command needs. The session checks it; NOPERM errors name it.
+// The right that a command needs. The session checks it, and a test compares the two.
 enum resp_right {
     RESP_RIGHT_NONE,  // allowed before AUTH
     RESP_RIGHT_TOKEN, // any accepted token
@@ -137,7 +137,7 @@ struct resp {
     bool is_over;          // `answers` has the last bytes
 };
 
-// --- calls.c -----------------------------------------------------------------------------------
+// --- call.c ------------------------------------------------------------------------------------
 
 enum { RESP_TAG_MAX = 0xffffff };
 
@@ -149,12 +149,6 @@ int resp_submit(struct resp_call *call, uint32_t tag, struct request *request) M
 
 // The same for a request whose items go to resp->listener.
 int resp_submit_for_listener(struct resp *resp, uint32_t tag, struct request *request) MUST_CHECK;
-
-// Replaces the session by one with this token, or without a token if it is empty. Drops the
-// listener. If the node does not accept the token, the old session stays, and it returns ERR_DENIED
-// with the reason in *denial_out. ERR_MEMORY.
-int resp_use_token(struct resp *resp, struct bytes token,
-                   const struct denial **denial_out) MUST_CHECK;
 
 // Drops resp->next_call, which must follow `call` directly. `call` then owes the replies to both,
 // or must close the connection.
@@ -176,6 +170,15 @@ int resp_gate(struct resp_call *call);
 
 // Answers NOAUTH, or LOADING if the node does not know its tokens yet. The session must be denied.
 int resp_fail_denied(struct resp_call *call);
+
+// Replaces the session by one with this token, or without a token if it is empty. Drops the
+// listener. If the node does not accept the token, the old session stays, and it returns ERR_DENIED
+// with the reason in *denial_out. ERR_MEMORY.
+int resp_use_token(struct resp *resp, struct bytes token,
+                   const struct denial **denial_out) MUST_CHECK;
+
+// Frees resp->listener, if there is one.
+void resp_drop_listener(struct resp *resp);
 
 // --- commands.c --------------------------------------------------------------------------------
 
