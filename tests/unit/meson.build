@@ -137,6 +137,17 @@ unit_tests += {
     'dependencies': [frontend, node, storage, wire, text, model, base],
     'names': ['fields', 'parser'],
   },
+  'server/frontend/resp/failing': {
+    'dependencies': [
+      frontend,
+      node,
+      storage,
+      declare_dependency(link_args: '-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'),
+    ],
+    'names': ['resp_allocations'],
+    'sources': files('server/cluster_fixture.c', 'server/frontend/resp/resp_fixture.c'),
+    'suites': ['faults'],
+  },
   'server/frontend/resp/served': {
     'folder': 'server/frontend/resp',
     'dependencies': [frontend, node, storage, replication, wire, text, model, base],

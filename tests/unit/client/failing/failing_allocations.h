@@ -9,8 +9,16 @@
 static uint64_t allocations;
 static uint64_t failing; // 0: none
 
+// A test may define this condition first, to spare the allocations of its fixture.
+#ifndef ALLOCATIONS_ARE_COUNTED
+#define ALLOCATIONS_ARE_COUNTED true
+#endif
+
 static bool fails(void)
 {
+    if (!(ALLOCATIONS_ARE_COUNTED)) {
+        return false;
+    }
     allocations++;
     return failing != 0 && allocations == failing;
 }

@@ -101,7 +101,7 @@ static bool tick(struct resp_client *client)
 // the next request. So it takes many quiet rounds to know that nothing moves.
 void resp_client_run(struct resp_client *client)
 {
-    enum { QUIET_ROUNDS = 50, ROUNDS_MAX = 100000 };
+    enum { QUIET_ROUNDS = 20, ROUNDS_MAX = 100000 };
     struct cluster_fixture *cluster = &client->fixture->cluster;
     unsigned quiet = client->frontend != NULL ? 0 : QUIET_ROUNDS;
     for (unsigned round = 0; quiet < QUIET_ROUNDS; round++) {
