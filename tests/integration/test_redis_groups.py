@@ -64,7 +64,8 @@ def entries_are_shared_and_pending_until_acknowledged(client):
     expect_equal(read(client, "a", "/s", "COUNT", 2), ids[1:3])
     expect_equal(read(client, "b", "/s"), ids[3:])
     expect_equal(read(client, "idle", "/s"), None)
-    expect_equal(client.call("XPENDING", "/s", "g"), [5, ids[0], ids[4], [[b"a", b"2"], [b"b", b"3"]]])
+    summary = client.call("XPENDING", "/s", "g")
+    expect_equal(summary, [5, ids[0], ids[4], [[b"a", b"2"], [b"b", b"3"]]])
     expect_equal(pending(client, "/s", b"(" + ids[0], "+", 1), [(ids[1], b"a", 1)])
     expect_equal(pending(client, "/s", "-", ids[3], 9, "b"), [(ids[0], b"b", 1), (ids[3], b"b", 1)])
     expect_equal(pending(client, "/s", "IDLE", 3600000, "-", "+", 9), [])
@@ -94,7 +95,8 @@ def consumer_reads_its_history_and_others_claim_it(client):
     )
     cursor, entries, deleted = client.call("XAUTOCLAIM", "s", "g", "d", 0, "0", "COUNT", 3)
     expect_equal((cursor, ids_of(entries), deleted), (ids[3], ids[:3], []))
-    expect_equal(client.call("XAUTOCLAIM", "s", "g", "e", 0, cursor, "JUSTID"), [b"0-0", ids[3:], []])
+    rest = client.call("XAUTOCLAIM", "s", "g", "e", 0, cursor, "JUSTID")
+    expect_equal(rest, [b"0-0", ids[3:], []])
     expect_equal(client.call("XGROUP", "DELCONSUMER", "s", "g", "d"), 3)
     expect_equal(pending(client, "s"), [(ids[3], b"e", 2)])
     expect_equal(read(client, "e", "s"), None)
@@ -186,6 +188,31 @@ def blocked_reader_learns_that_its_group_is_gone(client):
     expect_equal(reader.call("PING"), "PONG")
 
 
+@on_both
+def entries_that_wake_a_reader_at_once_are_all_delivered(client):
+    keys = "abcd"
+    for key in keys:
+        create(client, key)
+    for turn in range(10):
+        with block(client, f"w{turn}", *keys) as reader:
+            client.pipeline([("MULTI",), *[("XADD", key, "*", "f", 1) for key in keys], ("EXEC",)])
+            woken = {key.decode(): ids_of(entries) for key, entries in reader.read()}
+        for key in keys:
+            ids = woken.get(key) or read(client, "other", key)
+            expect_equal([(row[0], row[2]) for row in pending(client, key)], [(ids[0], 1)])
+            client.call("XACK", key, "g", *ids)
+
+
+@test
+def blocked_reader_is_disconnected_when_its_node_stops(folder):
+    server = Server(folder)
+    client = Resp(server.port)
+    create(client, "s")
+    reader = block(client, "w", "s")
+    server.stop()
+    expect_equal(reader.file.read(), b"")
+
+
 @test
 def errors_are_those_of_redis(folder):
     commands = """
@@ -224,6 +251,7 @@ def unsupported_requests_are_refused_with_a_remedy(folder):
     for remedy, *command in (
         ("shorter names", "XGROUP", "CREATE", "s", "g" * 199, 0),
         ("use $", "XGROUP", "CREATE", "s", "h", 2**62),
+        ("another key", "XGROUP", "CREATE", "/$weir/x", "g", 0, "MKSTREAM"),
         ("XGROUP has", "XGROUP", "HELP"),
         ("only JUSTID", "XCLAIM", "s", "g", "c", 0, "1-1", "FORCE"),
         ("several commands", "XCLAIM", "s", "g", "c", 0, *["1-1"] * 10001),
@@ -245,6 +273,7 @@ def group_is_a_subscription_that_skips_plain_events_and_survives_a_restart(folde
     create(client, "/s")
     server.weir("subscriptions", "create", "native@%2Fs", "-n", "/s")
     expect_equal([row[b"name"] for row in info(client, "GROUPS", "/s")], [b"g"])
+    expect_equal(client.call("XGROUP", "DESTROY", "/s", "native"), 0)
     expect_equal(read(client, "c", "/s"), ids)
     client.call("XACK", "/s", "g", ids[1])
     shown = json.loads(server.weir("subscriptions", "show", "g@%2Fs", "--output", "json").stdout)
@@ -279,6 +308,7 @@ def large_entries_of_many_keys_come_in_several_replies(folder):
 @test
 def group_is_usable_at_every_node_at_once(folder):
     with Cluster(folder, 3) as cluster:
+        cluster[1].produce("first", "x", options=("--expect", "any", "--key", "elects a leader"))
         clients = [Resp(node.port) for node in cluster.nodes.values()]
         for turn in range(6):
             a, b, c = (clients[(turn + i) % 3] for i in range(3))

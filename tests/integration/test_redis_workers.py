@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The command sequences of common worker frameworks, on Redis, on weir, and while weir's nodes die.
 
-Each loop is a generator that yields after a round, with the entries that it has processed in it.
+Each loop is a generator that yields the entries of a round before it acknowledges them.
 """
 
 import json
@@ -231,10 +231,8 @@ def blocked_reader_survives_the_death_of_the_coordinator(folder):
         cluster.wait_equal()
         reader, observer = Connection(survivor.port), Connection(survivor.port)
         reader.send("XREADGROUP", "GROUP", GROUP, "x", "BLOCK", 0, "STREAMS", "symfony", ">")
-        wait_until(
-            lambda: b"x" in [row[1] for row in observer.call("XINFO", "CONSUMERS", "symfony", GROUP)],
-            "the reader waits",
-        )
+        consumers = ("XINFO", "CONSUMERS", "symfony", GROUP)
+        wait_until(lambda: b"x" in [row[1] for row in observer.call(*consumers)], "it waits")
         coordinator.kill()
         add_jobs(survivor, [7])
         expect_equal(jobs_of(reader.read()[0][1])[0], 7)

@@ -4,6 +4,7 @@
 // Every worker sends CREATE when it starts, so an existing group is reported before the barrier,
 // which would need a leader.
 
+#include "proto/model/namespace.h"
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/group_request.h"
@@ -117,6 +118,9 @@ static int parse(struct resp_call *call, struct xgroup *state)
     state->subcommand = (enum subcommand)i;
     state->key = call->args[2];
     state->group = call->args[3];
+    if (i == CREATE && namespace_is_system(state->key)) {
+        return resp_fail(call, "ERR keys that begin with /$ belong to weir: choose another key");
+    }
     state->phase = i == CREATECONSUMER || i == DELCONSUMER ? PHASE_HOLDER : PHASE_INSPECT;
     if (!SUBCOMMANDS[i].has_options) {
         return RESP_WAITING;
