@@ -99,7 +99,7 @@ static int parse_start(struct resp_call *call, struct xgroup *state)
     return RESP_WAITING;
 }
 
-static int parse(struct resp_call *call, struct xgroup *state)
+static int parse_arguments(struct resp_call *call, struct xgroup *state)
 {
     unsigned i = 0;
     while (i < SUBCOMMANDS_COUNT && !resp_argument_is(call->args[1], SUBCOMMANDS[i].name)) {
@@ -171,7 +171,7 @@ static int submit_change(struct resp_call *call, const struct xgroup *state)
 static int run_xgroup(struct resp_call *call)
 {
     struct xgroup *state = call->state;
-    if (state->phase == PHASE_PARSE && parse(call, state) == RESP_DONE) {
+    if (state->phase == PHASE_PARSE && parse_arguments(call, state) == RESP_DONE) {
         return RESP_DONE;
     }
     switch (state->phase) {
@@ -192,7 +192,7 @@ static int run_xgroup(struct resp_call *call)
     return ERR_INVALID;
 }
 
-static int enter(struct resp_call *call, enum phase phase)
+static int enter_phase(struct resp_call *call, enum phase phase)
 {
     struct xgroup *state = call->state;
     state->phase = phase;
@@ -222,13 +222,13 @@ static int take_groups(struct resp_call *call, struct xgroup *state,
     }
     bool exists = key_groups_has(&state->groups, state->group);
     if (state->subcommand == CREATE) {
-        return exists ? fail_busy(call) : enter(call, PHASE_BARRIER);
+        return exists ? fail_busy(call) : enter_phase(call, PHASE_BARRIER);
     }
     if (exists && state->subcommand == SETID) {
-        return enter(call, PHASE_BARRIER);
+        return enter_phase(call, PHASE_BARRIER);
     }
     if (exists && state->subcommand == DESTROY) {
-        return enter(call, PHASE_CHANGE);
+        return enter_phase(call, PHASE_CHANGE);
     }
     return answer_missing(call, state);
 }
@@ -253,14 +253,14 @@ static int take_start(struct resp_call *call, struct xgroup *state, const struct
     } else {
         state->start_number = key->from_number > key->first ? key->from_number : key->first;
     }
-    return enter(call, PHASE_CHANGE);
+    return enter_phase(call, PHASE_CHANGE);
 }
 
 // Another client may have created or deleted the group since it was listed.
 static int take_error(struct resp_call *call, const struct xgroup *state, const struct reply *error)
 {
     if (group_is_missing(error)) {
-        return state->phase == PHASE_HOLDER ? enter(call, PHASE_INSPECT)
+        return state->phase == PHASE_HOLDER ? enter_phase(call, PHASE_INSPECT)
                                             : answer_missing(call, state);
     }
     return error->error.code == WIRE_EXISTS ? fail_busy(call) : resp_fail_with(call, error);
@@ -279,7 +279,7 @@ static int take_xgroup(struct resp_call *call, uint32_t tag, const struct sessio
         return take_error(call, state, &item->head);
     }
     if (state->phase == PHASE_BARRIER) {
-        return enter(call, PHASE_FIND_START);
+        return enter_phase(call, PHASE_FIND_START);
     }
     if (state->phase == PHASE_HOLDER) {
         resp_write_integer(&call->reply, (int64_t)item->head.pending.count);

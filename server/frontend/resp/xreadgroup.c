@@ -42,7 +42,7 @@ static bool wants_new(const struct xreadgroup *state, uint32_t key)
 }
 
 // Returns RESP_WAITING if the command is sound.
-static int parse(struct resp_call *call, struct xreadgroup *state)
+static int parse_arguments(struct resp_call *call, struct xreadgroup *state)
 {
     const struct read_options *options = &state->options;
     if (!read_options_parse(call, true, &state->options)) {
@@ -62,6 +62,7 @@ static int parse(struct resp_call *call, struct xreadgroup *state)
         return resp_fail(call, "ERR XREADGROUP can block on %d keys: use further connections",
                          SESSION_TAKES_MAX);
     }
+    assert(options->keys_count > 0);
     if (options->is_noack) {
         state->taken_ids = calloc(options->keys_count, sizeof *state->taken_ids);
         if (!state->taken_ids) {
@@ -87,7 +88,7 @@ static uint32_t wait_ms(const struct resp_call *call, struct instant deadline)
     return left_ms < TAKE_WAIT_MS_MAX ? (uint32_t)left_ms : TAKE_WAIT_MS_MAX;
 }
 
-static int submit(struct resp_call *call, const struct xreadgroup *state, uint32_t key)
+static int submit_for_key(struct resp_call *call, const struct xreadgroup *state, uint32_t key)
 {
     const struct read_options *options = &state->options;
     uint32_t count = options->count < TAKE_EVENTS_MAX ? (uint32_t)options->count : TAKE_EVENTS_MAX;
@@ -132,7 +133,7 @@ static int submit_due(struct resp_call *call, struct xreadgroup *state)
     while (state->next_key < state->options.keys_count && !is_phase_cut(call, state) &&
            (state->open_count == 0 || state->phase == PHASE_WAIT)) {
         if (state->phase != PHASE_ACK || state->taken_ids[state->next_key].length > 0) {
-            int outcome = submit(call, state, state->next_key);
+            int outcome = submit_for_key(call, state, state->next_key);
             if (outcome != RESP_WAITING) {
                 return outcome;
             }
@@ -165,7 +166,7 @@ static int answer_error(struct resp_call *call, const struct xreadgroup *state)
     return resp_fail_with(call, &error);
 }
 
-static int answer(struct resp_call *call, const struct xreadgroup *state)
+static int finish_reply(struct resp_call *call, const struct xreadgroup *state)
 {
     if (state->keys_written == 0 && state->error != 0) {
         return answer_error(call, state);
@@ -195,7 +196,7 @@ static bool enter_next_phase(const struct resp_call *call, struct xreadgroup *st
 static int run_xreadgroup(struct resp_call *call)
 {
     struct xreadgroup *state = call->state;
-    int outcome = state->phase == PHASE_PARSE ? parse(call, state) : RESP_WAITING;
+    int outcome = state->phase == PHASE_PARSE ? parse_arguments(call, state) : RESP_WAITING;
     while (outcome == RESP_WAITING) {
         outcome = submit_due(call, state);
         call->is_blocked = state->phase == PHASE_WAIT && state->keys_written == 0;
@@ -203,7 +204,7 @@ static int run_xreadgroup(struct resp_call *call)
             break;
         }
         if (!enter_next_phase(call, state)) {
-            return answer(call, state);
+            return finish_reply(call, state);
         }
     }
     return outcome;
