@@ -9,6 +9,9 @@ static struct resp_fixture fixture;
 #define ALLOCATIONS_ARE_COUNTED fixture.is_in_frontend
 #include "tests/unit/client/failing/failing_allocations.h"
 
+#define STREAM "{\"stream\":\"8f14e45f-ceea-467f-a0e6-1b3c5d7e9f02\""
+#define EVENTS ",\"events\":[{\"type\":\"t\",\"data\":\"e30=\",\"metadata\":\"m\"}]}"
+
 static const char *const COMMANDS[] = {
     "XADD /a * k v;XADD /a * data x;XADD /a MAXLEN 5 * k w",
     "XRANGE /a - +;XREVRANGE /a + - COUNT 1;XLEN /a",
@@ -23,6 +26,8 @@ static const char *const COMMANDS[] = {
     "MULTI;XADD /a * k v;XTRIM /b MAXLEN 1;EXEC",
     "XDEL /a ID;DEL /a",
     "PUBLISH s name data;LAST-EVENT-NUMBER s;STREAM-NAMES",
+    ("ADD " STREAM EVENTS),
+    ("GET " STREAM "};GETALL {};LISTSTREAMS;CHECKSUM;EVENTCOUNT"),
     "SUBSCRIBE s:0",
     "RESET",
     "HELLO 3 SETNAME shop",
