@@ -5,8 +5,8 @@
 
 struct store;
 
-// Fills `trimmed` after row_reader_find. ERR_MEMORY; other errors are those of the log, and set
-// the reason.
+// Fills `trimmed` after row_reader_find. With `counts_removals`, it adds the vectors of the
+// namespace's other removals to `removed`. Errors are those of the log, and set the reason.
 int lookup_read_trimmed(struct store *store, struct row_lookup *lookup,
                         struct version_vector *removed, struct reason *reason) MUST_CHECK;
 

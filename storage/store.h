@@ -433,6 +433,9 @@ void store_request_erasure(struct store *store, uint64_t serial);
 enum { STORE_ERASING = 5 };
 int store_erasure_result(struct store *store, uint64_t serial, struct reason *reason) MUST_CHECK;
 
+// Returns the number of removals that the sweep has not settled yet. Any thread.
+size_t store_removals_pending(struct store *store);
+
 // Sets the time, in ms since 1970, by which the sweep judges the age of stubs. 0 means that the
 // time is not known, as after a start. The sweep then drops no stub.
 void store_set_keeper_time(struct store *store, uint64_t now_ms);

@@ -22,6 +22,11 @@ void sweep_status(struct store *store, struct store_status *status)
         subtract_or_0(atomic_load(&store->gone.pending_count), atomic_load(&sweep->removals_idle));
 }
 
+size_t store_removals_pending(struct store *store)
+{
+    return atomic_load(&store->gone.pending_count);
+}
+
 // --- The commit ----------------------------------------------------------------------------------
 
 // A sender keeps a stub of every event that may need one, and cuts empty ranges at its blocks.

@@ -47,6 +47,12 @@ static const struct version_vector *log_vector(void *context)
     return store_port_vector(cluster->service->port);
 }
 
+static size_t removals_pending(void *context)
+{
+    const struct cluster *cluster = context;
+    return store_removals_pending(cluster->node->store);
+}
+
 // Counters only grow, so their sum changes whenever one of these strands does.
 static uint64_t foreign_ordinal(void *context, uint16_t series)
 {
@@ -111,6 +117,7 @@ int cluster_make_leader(struct cluster *cluster)
                 .ask_for_turn = wake_first_loop,
                 .foreign_ordinal = foreign_ordinal,
                 .vector = log_vector,
+                .removals_pending = removals_pending,
             },
         .seed = cluster->node->seed,
         .cache_bytes_max = cache_share < CACHE_BYTES_MAX ? cache_share : CACHE_BYTES_MAX,

@@ -24,7 +24,7 @@ struct leader_chain {
 struct leader_request {
     struct ballot ballot; // of the term that is to judge it
     uint64_t clock;       // the new ids lie above this counter
-    bool is_barrier;      // stores nothing; the next seven fields are not read
+    bool is_barrier;      // stores nothing; the fields up to `results` are not read
     struct bytes name;
     struct bytes events; // validated, all of `name`, at most NUMBERED_BYTES_MAX
     uint32_t events_count;
@@ -73,6 +73,7 @@ struct leader_env {
     // No chunk after this ordinal is of another actor than the series.
     uint64_t (*foreign_ordinal)(void *context, uint16_t series);
     const struct version_vector *(*vector)(void *context); // of the log
+    size_t (*removals_pending)(void *context);             // see store_removals_pending
 };
 
 struct leader_config {

@@ -6,6 +6,28 @@
 
 // --- Removals ----------------------------------------------------------------------------------
 
+// The sweep settles about 10,000 removals a second. Trims never stop altogether, because it may
+// be blocked for long, and other requests wait behind them.
+enum { BACKLOG_REMOVALS = 32768, PACE_PERIOD_MS = 100, PACE_REMOVALS = 400 };
+
+bool leader_removals_admit(struct leader *leader, uint32_t count)
+{
+    const struct leader_env *env = &leader->config.env;
+    if (count == 0 || env->removals_pending(env->context) < BACKLOG_REMOVALS) {
+        return true;
+    }
+    uint64_t period = leader->slot.place.timestamp_ms / PACE_PERIOD_MS;
+    if (period != leader->pace_period) {
+        leader->pace_period = period;
+        leader->paced_removals = 0;
+    }
+    if (leader->paced_removals >= PACE_REMOVALS) {
+        return false;
+    }
+    leader->paced_removals += count;
+    return true;
+}
+
 struct removal_scratch {
     struct version_vector heads;
     struct buffer trimmed;

@@ -128,7 +128,7 @@ static int store_steps(struct leader *leader, struct leader_request *request,
     if (plan->events + plan->changes == 0) {
         return leader_steps_apply(leader, request);
     }
-    if (leader_rows_are_behind(leader)) {
+    if (leader_rows_are_behind(leader) || !leader_removals_admit(leader, plan->removals.events)) {
         return MUST_WAIT;
     }
     int err = slot_reserve(&leader->slot, request->events.length + plan->removals.bytes,

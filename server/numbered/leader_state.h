@@ -83,6 +83,8 @@ struct leader {
     bool is_covering;
     struct coverage covering;
     struct coverage covered;
+    uint64_t pace_period; // the period of time in which `paced_removals` were planned
+    uint32_t paced_removals;
     struct runs_fetch fetch;
     bool is_fetching;
 };
@@ -163,6 +165,10 @@ bool leader_steps_plan(const struct leader *leader, struct leader_request *reque
 int leader_steps_apply(struct leader *leader, struct leader_request *request) MUST_CHECK;
 
 // --- leader_removals.c -------------------------------------------------------------------------
+
+// Whether the open slot may owe `count` more removals, which it then counts. They are slowed down
+// while the sweep is far behind, because pending removals take memory.
+bool leader_removals_admit(struct leader *leader, uint32_t count);
 
 // Adds the removals that the slot owes. After an error the cache is ahead of the slot, so neither
 // may be used.

@@ -49,7 +49,7 @@ void trimming_note_events(struct trimming *trimming, struct event_number first, 
         last->count <= UINT32_MAX - count) {
         row.count += last->count;
         *last = row;
-    } else if (rows_count(runs) == NUMBER_RUNS_MAX ||
+    } else if (rows_count(runs) >= NUMBER_RUNS_MAX ||
                buffer_append(&runs->rows, bytes_of(&row, sizeof row))) {
         return;
     }

@@ -404,6 +404,12 @@ unit_tests += {
     'names': ['leader_model'],
     'sources': files('server/numbered/leader_fixture.c'),
   },
+  'server/numbered/steps': {
+    'folder': 'server/numbered',
+    'dependencies': [node, model, base, declare_dependency(link_args: '-Wl,--wrap=realloc')],
+    'names': ['leader_steps'],
+    'sources': files('server/numbered/leader_fixture.c'),
+  },
 }
 
 # Allocations of the service and its front end fail, one at a time.

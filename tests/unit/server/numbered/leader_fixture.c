@@ -61,6 +61,8 @@ static void log_chosen(struct leader_fixture *fixture)
         fixture->events[fixture->logged_count++].ordinal = fixture->ordinal;
     }
     fixture->series.confirmed_head = fixture->series.head;
+    fixture->head = (struct version_entry){.actor = SERIES, .counter = fixture->series.head};
+    fixture->vector = (struct version_vector){.entries = &fixture->head, .count = 1};
 }
 
 void fixture_end_round(struct leader_fixture *fixture)
@@ -140,8 +142,30 @@ static bool row_of(const struct logged *logged, struct row *row_out)
     return true;
 }
 
+// The index knows no trims, and each event is a run.
+static void look_up_runs(const struct leader_fixture *fixture, uint32_t count,
+                         struct row_lookup *lookup)
+{
+    struct number_runs *runs = lookup->runs;
+    buffer_clear(&runs->rows);
+    runs->first = 1;
+    runs->last = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct row row;
+        if (bytes_equal(bytes_of_text(fixture->events[i].name), lookup->name)) {
+            row_of(&fixture->events[i], &row);
+            row.count = 1;
+            runs->last = row.number;
+            ck_assert_int_eq(buffer_append(&runs->rows, bytes_of(&row, sizeof row)), 0);
+        }
+    }
+}
+
 static void look_up(const struct leader_fixture *fixture, uint32_t count, struct row_lookup *lookup)
 {
+    if (lookup->runs) {
+        look_up_runs(fixture, count, lookup);
+    }
     if (lookup->kind == ROW_VERSION) {
         lookup->is_found = row_of(fixture_last_number(fixture, count, lookup->name), &lookup->row);
         lookup->is_known =
@@ -231,6 +255,16 @@ static uint64_t env_foreign_ordinal(void *context, uint16_t series)
     return ((struct leader_fixture *)context)->plain_ordinal;
 }
 
+static const struct version_vector *env_vector(void *context)
+{
+    return &((struct leader_fixture *)context)->vector;
+}
+
+static size_t env_removals_pending(void *context)
+{
+    return ((struct leader_fixture *)context)->removals_pending;
+}
+
 static uint64_t env_clock(void *context)
 {
     return ((struct leader_fixture *)context)->clock;
@@ -268,7 +302,8 @@ struct leader_fixture *fixture_new(struct leader_config limits)
     fixture->index_ordinal = fixture->ordinal;
     struct leader_config config = {
         .env = {fixture, env_series, env_propose, env_read, env_ordinal, env_clock, env_refusal,
-                env_wall_ms, env_compress_state, env_wake, env_foreign_ordinal},
+                env_wall_ms, env_compress_state, env_wake, env_foreign_ordinal, env_vector,
+                env_removals_pending},
         .cache_bytes_max = limits.cache_bytes_max ? limits.cache_bytes_max : 16 * MIB,
         .lag_events_max = limits.lag_events_max ? limits.lag_events_max : 1000000,
         .request_bytes_max = limits.request_bytes_max ? limits.request_bytes_max : 16 * MIB,

@@ -49,7 +49,10 @@ struct leader_fixture {
     uint32_t chosen_count;
     uint32_t logged_count;
     struct hash128 proposed_hash;
-    uint64_t ordinal; // of the log
+    uint64_t ordinal;             // of the log
+    struct version_entry head;    // of the log
+    struct version_vector vector; // has only `head`
+    size_t removals_pending;
     uint64_t plain_ordinal;
     uint64_t index_ordinal; // at most `ordinal`
 

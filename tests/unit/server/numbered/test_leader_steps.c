@@ -1,0 +1,164 @@
+// Trims at a leader with scripted rounds: the cases that depend on timing or on failures.
+// tests/integration/test_trimming.py checks the results of steps.
+
+#include "tests/unit/check_main.h"
+#include "tests/unit/server/numbered/leader_fixture.h"
+
+static const struct produce_conditions any = {.expect = EXPECT_ANY};
+static unsigned reallocations_left; // the last of them fails; 0 if none does
+
+// Linked with --wrap: buffers of our own code grow through this function.
+void *__real_realloc(void *old, size_t length);
+void *__wrap_realloc(void *old, size_t length);
+
+void *__wrap_realloc(void *old, size_t length)
+{
+    return reallocations_left > 0 && --reallocations_left == 0 ? NULL : __real_realloc(old, length);
+}
+
+struct trim {
+    struct leader_request request;
+    bool is_done;
+    uint8_t steps[64];
+    uint8_t result[STEP_RESULT_LENGTH];
+};
+
+static void trim_done(struct leader_request *request)
+{
+    container_of(request, struct trim, request)->is_done = true;
+}
+
+static void submit_trim(struct leader_fixture *fixture, struct trim *trim, uint64_t keep)
+{
+    *trim = (struct trim){0};
+    struct buffer steps = {.data = trim->steps, .capacity = sizeof trim->steps};
+    const struct step step = {STEP_TRIM_LENGTH, bytes_of_text("/a"), .number = keep};
+    ck_assert_int_eq(step_append(&steps, &step), 0);
+    trim->request = (struct leader_request){
+        .ballot = fixture->series.ballot,
+        .steps = buffer_bytes(&steps),
+        .steps_count = 1,
+        .results = trim->result,
+        .done = trim_done,
+    };
+    leader_submit(fixture->leader, &trim->request);
+}
+
+static void assert_trimmed(const struct trim *trim, uint64_t count)
+{
+    ck_assert(trim->is_done);
+    ck_assert_msg(trim->request.error == 0, "%s", trim->request.reason.text);
+    ck_assert_uint_eq(step_result_at(bytes_of(trim->result, STEP_RESULT_LENGTH), 0).number, count);
+}
+
+// Returns a leader whose first slot, with four events, is chosen but not yet in its log.
+static struct leader_fixture *begin_with_chosen_slot(struct test_request *append)
+{
+    struct leader_fixture *fixture = fixture_new((struct leader_config){0});
+    fixture->is_index_lazy = true;
+    fixture_submit(fixture, append, "/a", 4, any, NULL);
+    fixture_settle_reads(fixture);
+    fixture_end_round(fixture);
+    ck_assert_uint_lt(fixture->logged_count, fixture->chosen_count);
+    return fixture;
+}
+
+START_TEST(a_trim_waits_until_the_index_can_have_its_boundary)
+{
+    struct test_request append;
+    struct trim trim;
+    struct leader_fixture *fixture = begin_with_chosen_slot(&append);
+    submit_trim(fixture, &trim, 9); // loads the trimmed numbers, from an index that has no runs yet
+    fixture_settle(fixture);
+    fixture_submit(fixture, &append, "/a", 4, any, NULL);
+    fixture_settle_reads(fixture);
+    fixture_end_round(fixture);
+    submit_trim(fixture, &trim, 1);
+    fixture_settle(fixture);
+    assert_trimmed(&trim, 7);
+    fixture_free(fixture);
+}
+END_TEST
+
+START_TEST(a_trim_fails_with_its_lookup_and_the_next_one_asks_again)
+{
+    struct test_request append;
+    struct trim trim;
+    struct leader_fixture *fixture = begin_with_chosen_slot(&append);
+    fixture_settle(fixture);
+    submit_trim(fixture, &trim, 1);
+    leader_turn(fixture->leader);
+    fixture_answer_read(fixture, 0, ERR_CORRUPT);
+    fixture_settle(fixture);
+    ck_assert(trim.is_done && trim.request.error == WIRE_CORRUPT);
+    submit_trim(fixture, &trim, 1);
+    fixture_settle(fixture);
+    assert_trimmed(&trim, 3);
+    fixture_free(fixture);
+}
+END_TEST
+
+// Returns false once the trim needs fewer reallocations than that.
+static bool trim_with_failure(unsigned reallocation)
+{
+    struct test_request appends[3];
+    struct trim trim;
+    struct leader_fixture *fixture = begin_with_chosen_slot(&appends[0]);
+    submit_trim(fixture, &trim, 3); // makes the leader fetch and keep the runs
+    fixture_settle(fixture);
+    fixture_submit(fixture, &appends[1], "/a", 4, any, NULL);
+    fixture_settle_reads(fixture);
+    fixture_end_round(fixture);
+    submit_trim(fixture, &trim, 1);
+    reallocations_left = reallocation;
+    leader_turn(fixture->leader);
+    bool has_failed = reallocations_left == 0;
+    reallocations_left = 0;
+    fixture_submit(fixture, &appends[2], "/a", 1, any, NULL);
+    fixture_settle(fixture);
+    ck_assert(trim.is_done);
+    ck_assert_int_eq(trim.request.error, has_failed ? WIRE_BUSY : 0);
+    ck_assert_uint_eq(appends[2].request.verdict.number, 9);
+    fixture_free(fixture);
+    return has_failed;
+}
+
+START_TEST(numbers_continue_after_a_removal_found_no_memory)
+{
+    unsigned reallocation = 1;
+    while (trim_with_failure(reallocation)) {
+        reallocation++;
+    }
+    ck_assert_uint_gt(reallocation, 3);
+}
+END_TEST
+
+START_TEST(trims_slow_down_while_the_sweep_is_far_behind)
+{
+    struct test_request append;
+    struct trim trim = {.is_done = true};
+    struct leader_fixture *fixture = begin_with_chosen_slot(&append);
+    fixture_settle(fixture);
+    fixture->removals_pending = 1000000;
+    for (unsigned i = 0; i < 1000 && trim.is_done; i++) {
+        fixture_submit(fixture, &append, "/a", 1, any, NULL);
+        submit_trim(fixture, &trim, 4);
+        fixture_settle(fixture);
+    }
+    ck_assert(!trim.is_done);
+    fixture->wall_ms += 100;
+    fixture_settle(fixture);
+    assert_trimmed(&trim, 1);
+    fixture_free(fixture);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("leader_steps");
+    suite_add(suite, a_trim_waits_until_the_index_can_have_its_boundary);
+    suite_add(suite, a_trim_fails_with_its_lookup_and_the_next_one_asks_again);
+    suite_add(suite, numbers_continue_after_a_removal_found_no_memory);
+    suite_add(suite, trims_slow_down_while_the_sweep_is_far_behind);
+    return check_main(suite);
+}
