@@ -103,7 +103,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_bad_days', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_bad_days', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions', 'trimming']
 
 foreach name, seconds : integration_tests
   suites = ['integration']
