@@ -104,7 +104,7 @@ def ranges_over_holes_are_those_of_redis(folder):
     ids = []
     for _ in range(25):
         ids += pair.add("s", chance.choice((1, 2, 5, 70)))
-        pair.add("other", 2)
+        pair.add("other", chance.choice((2, 2, 300)))  # a sparse page is read through the index
         if chance.random() < 0.3:
             pair.server.produce("s", "plain")
         at = chance.randrange(len(ids))
