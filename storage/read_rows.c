@@ -53,12 +53,27 @@ static int answer_lookup(struct store *store, struct row_reader *reader, struct 
     return err == 0 && lookup->runs ? lookup_read_runs(reader, lookup) : err;
 }
 
+// A trim hides events before its slot is published. Rows without that slot would show a reader that
+// the old events are gone, and not the events that replaced them. The read waits only once, because
+// there may always be a newer trim.
+static bool must_wait_for_trim(const struct row_reader *reader, const struct row_lookup *lookup)
+{
+    return lookup->trimmed && lookup->counts_removals && !lookup->has_waited &&
+           lookup->trimmed->version > lookup->row.number &&
+           !version_vector_covers(&reader->watermark.vector, lookup->trim_id);
+}
+
 static int answer_lookups(struct store *store, struct row_reader *reader, struct read *read)
 {
     for (uint32_t i = 0; i < read->lookups_count; i++) {
         int err = answer_lookup(store, reader, &read->lookups[i], &read->reason);
         if (err) {
             return err;
+        }
+        if (must_wait_for_trim(reader, &read->lookups[i])) {
+            read->lookups[i].has_waited = true;
+            read->ordinal_end = reader->watermark.ordinal + 1;
+            return READ_AGAIN;
         }
     }
     read->ordinal = reader->watermark.ordinal;
@@ -99,7 +114,8 @@ int read_step_rows(struct store *store, struct read *read)
         read->reason.text[0] = '\0';
         result = read->kind == READ_ROWS ? answer_lookups(store, &reader, read)
                                          : answer_versions(&reader, read);
-        if (result != 0 && result != ERR_MEMORY && read->reason.text[0] == '\0') {
+        if (result != 0 && result != READ_AGAIN && result != ERR_MEMORY &&
+            read->reason.text[0] == '\0') {
             store_lose_index(store, result);
             result = READ_AGAIN;
         }

@@ -9,7 +9,7 @@
 struct removal_search {
     struct row_lookup *lookup;
     struct version_vector *removed; // NULL if other removals do not matter
-    uint64_t newest;                // the counter of the removal that `trimmed` is from
+    struct event_id newest;         // the removal that `trimmed` is from
 };
 
 static int note_removal(void *context, const struct pending_removal *found)
@@ -21,10 +21,10 @@ static int note_removal(void *context, const struct pending_removal *found)
                             removal_matches_name(removal, found->glob, search->lookup->name);
         return takes_prefix ? version_vector_merge(search->removed, &removal->position.vector) : 0;
     }
-    if (found->id.counter <= search->newest) {
+    if (found->id.counter <= search->newest.counter) {
         return 0;
     }
-    search->newest = found->id.counter;
+    search->newest = found->id;
     int err = trimmed_decode(removal->trimmed, search->lookup->trimmed);
     return err == ERR_INVALID ? ERR_CORRUPT : err;
 }
@@ -60,6 +60,7 @@ int lookup_read_trimmed(struct store *store, struct row_lookup *lookup,
         return reason_set(reason, err, "cannot read the removals of the namespace: %s",
                           err_text(err));
     }
+    lookup->trim_id = search.newest;
     if (lookup->row.number > trimmed->version) {
         trimmed->version = lookup->row.number;
         trimmed->time_ms = lookup->row.time_ms;

@@ -59,6 +59,8 @@ struct row_lookup {
     bool is_known; // VERSION: the namespace has events; without a row, they are all plain
     // PRODUCER: `row` has this epoch and a higher sequence, and `older` is the request asked about.
     bool has_older;
+    struct event_id trim_id; // VERSION: the removal that `trimmed` is from, or the none id
+    bool has_waited;         // the store's: for the rows of that removal's slot
     struct row row;
     struct row older;
 };
