@@ -14,7 +14,8 @@
 #include "tests/fuzz/fuzz_node.h"
 #include "tests/fuzz/fuzz_target.h"
 
-enum { PIECES = 32, WAITS = 4, WAIT_MS = 20000 };
+// Short steps of time let the node elect itself and answer. Long ones reach the deadlines.
+enum { PIECES = 32, SHORT_STEPS = 400, SHORT_MS = 50, LONG_STEPS = 4, LONG_MS = 20000 };
 
 // Removes the bytes up to the next separator from *rest, and the separator too, and returns them.
 static struct bytes take_until(struct bytes *rest, uint8_t separator)
@@ -112,8 +113,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
     size_t commands = is_raw ? 0 : encode_lines(text, &encoded);
     fuzz_node_open(&node, &FRONTEND_RESP, true);
     fuzz_node_send(&node, is_raw ? text : buffer_bytes(&encoded.buffer), data[0] % PIECES);
-    for (unsigned i = 0; i < WAITS && !node.has_ended; i++) {
-        fuzz_node_pass_ms(&node, WAIT_MS);
+    for (unsigned i = 0; i < SHORT_STEPS + LONG_STEPS && !node.has_ended; i++) {
+        fuzz_node_pass_ms(&node, i < SHORT_STEPS ? SHORT_MS : LONG_MS);
     }
     check_replies(&node, text, commands);
     fuzz_node_close(&node);

@@ -16,7 +16,7 @@ static const char *const COMMANDS[] = {
     "XADD /a * k v;XADD /a * data x;XADD /a MAXLEN 5 * k w",
     "XRANGE /a - +;XREVRANGE /a + - COUNT 1;XLEN /a",
     "XREAD STREAMS /a /b 0 0",
-    "XINFO STREAM /a;EXISTS /a /b;TYPE /a",
+    "XINFO STREAM /a;EXISTS /a /b;TYPE /a;SCAN 0",
     "XGROUP CREATE /a g 0",
     "XREADGROUP GROUP g c COUNT 2 STREAMS /a >",
     "XREADGROUP GROUP g c STREAMS /a 0;XPENDING /a g;XPENDING /a g - + 9",
