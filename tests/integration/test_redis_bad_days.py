@@ -107,7 +107,9 @@ def a_stopping_node_closes_waiting_clients_and_answers_its_writes(folder):
     expect(all(error.startswith("TRYAGAIN ") for error in errors), "wrong errors", errors)
     with Resp(server.start().port) as client:
         stored = [entry[0] for entry in client.call("XRANGE", "/a", "-", "+")]
-    expect_equal(stored, replies[: len(replies) - len(errors)], "the stored entries")
+    ids = replies[: len(replies) - len(errors)]
+    # Without an error, the outcome of the unanswered writes is unknown.
+    expect_equal(stored if errors else stored[: len(ids)], ids, "the stored entries")
 
 
 if __name__ == "__main__":

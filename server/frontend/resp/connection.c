@@ -9,6 +9,7 @@
 #include "server/frontend/resp/budget.h"
 #include "server/frontend/resp/calls.h"
 #include "server/frontend/resp/parser.h"
+#include "server/session/readiness.h"
 
 enum {
     COMMAND_BYTES_MAX_BEFORE_AUTH = 16 * 1024,
@@ -31,6 +32,7 @@ struct resp_connection {
     size_t out_sent;
     struct instant read_at; // when the network last took bytes of `out`, or got a new `out`
     bool is_saturated;      // the last feed left a whole command with the network
+    bool is_writing;        // it is counted among the requests under way
     char *last_error;       // ends the connection behind the earlier answers; NULL: none
 };
 
@@ -67,11 +69,23 @@ static int resp_open(const struct frontend_config *config, struct frontend **fro
     return 0;
 }
 
+// A stopping node waits a moment for running writes, so that their clients learn the outcome.
+static void count_writes(struct resp_connection *connection)
+{
+    const struct resp *resp = &connection->resp;
+    bool is_writing = resp->running_count > 0 && resp->running_class == RESP_APPENDS;
+    if (is_writing != connection->is_writing) {
+        connection->is_writing = is_writing;
+        readiness_count_request(resp->config.service, is_writing ? 1 : -1);
+    }
+}
+
 static void resp_close(struct frontend *frontend)
 {
     struct resp_connection *connection = connection_of(frontend);
     struct resp *resp = &connection->resp;
     calls_drop(resp);
+    count_writes(connection);
     budget_charge(resp, 0);
     session_close(resp->session);
     buffer_deinit(&resp->name);
@@ -112,6 +126,7 @@ static void advance_connection(struct resp_connection *connection)
     if (resp->is_over) {
         calls_drop(resp);
     }
+    count_writes(connection);
     calls_charge(resp);
     if (session_denial(resp->session) == NULL) {
         connection->denied_since = INSTANT_NEVER;
@@ -239,6 +254,7 @@ static int resp_feed(struct frontend *frontend, struct bytes bytes, struct insta
         *wanted_out = 0;
     }
     connection->is_saturated = outcome == RESP_AGAIN;
+    count_writes(connection);
     calls_charge(resp);
     *taken_out = outcome == RESP_CLOSE ? bytes.length : bytes.length - rest.length;
     return 0;

@@ -3,6 +3,7 @@
 #include <assert.h>
 
 #include "server/frontend/resp/resp.h"
+#include "server/session/readiness.h"
 #include "server/turn.h"
 
 // Returns why the node's configuration keeps the client out, or NULL.
@@ -50,6 +51,13 @@ int resp_gate(struct resp_call *call)
     bool needs_token = call->command == NULL || call->command->right != RESP_RIGHT_NONE;
     if (needs_token && session_denial(resp->session) != NULL) {
         return resp_fail_denied(call);
+    }
+    // A write that is under way when the node shuts down has an unknown outcome.
+    bool is_write = call->command != NULL && call->command->pipeline == RESP_APPENDS;
+    if (is_write && !resp->settings->has_stop_delay &&
+        readiness_is_stopping(resp->config.service)) {
+        resp_fail(call, "TRYAGAIN nothing was stored: " TEXT_NODE_STOPPING);
+        return RESP_CLOSE;
     }
     return RESP_WAITING;
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -21,5 +22,6 @@ struct resp_shared {
 // Zero-initialised: the defaults.
 struct resp_settings {
     enum resp_openness openness;
+    bool has_stop_delay;        // the node takes new writes after SIGTERM
     struct resp_shared *shared; // NULL: there is no budget, and all client ids are 0
 };

@@ -1,7 +1,6 @@
 // A connection of a Redis client: the order of replies, deadlines, and bounds of memory.
 
 #include "proto/base/limits.h"
-#include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/frontend/resp/resp_fixture.h"
 #include "tests/unit/server/given_access.h"
@@ -178,6 +177,27 @@ START_TEST(others_keep_to_their_allowance_while_the_budget_is_used_up)
 }
 END_TEST
 
+START_TEST(a_stopping_node_finishes_running_writes_and_takes_no_others)
+{
+    begin();
+    struct node *node = fixture.cluster.nodes[0].node;
+    resp_client_say(&client, "XADD /a * k v"); // it waits for the first election
+    ck_assert_uint_eq(node_requests_under_way(node), 1);
+    atomic_store(&node->is_draining, true);
+    resp_client_say(&client, "XADD /a * k w");
+    resp_client_pass_ms(&client, 2000);
+    const char *replies = resp_client_take(&client);
+    ck_assert_msg(strstr(replies, "-1\r\n-TRYAGAIN nothing was stored") != NULL, "%s", replies);
+    ck_assert(client.has_ended);
+    ck_assert_uint_eq(node_requests_under_way(node), 0);
+    fixture.settings.has_stop_delay = true;
+    resp_client_say(&other, "XADD /a * k x");
+    resp_client_pass_ms(&other, 500);
+    ck_assert_ptr_nonnull(strstr(resp_client_take(&other), "-2\r\n"));
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/resp_connection");
@@ -190,5 +210,6 @@ int main(void)
     suite_add(suite, a_client_that_waits_for_its_own_write_is_closed);
     suite_add(suite, a_client_that_does_not_read_stays_until_the_budget_is_used_up);
     suite_add(suite, others_keep_to_their_allowance_while_the_budget_is_used_up);
+    suite_add(suite, a_stopping_node_finishes_running_writes_and_takes_no_others);
     return check_main(suite);
 }
