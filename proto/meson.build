@@ -108,6 +108,7 @@ text_library = static_library(
     'text/event_text.c',
     'text/json.c',
     'text/json_members.c',
+    'text/json_scan.c',
     'text/json_writer.c',
     'text/moment.c',
     'text/parse.c',

@@ -86,6 +86,7 @@ unit_tests += {
       'event_json_plain',
       'event_text',
       'json',
+      'json_scan',
       'moment',
       'parse',
     ],
