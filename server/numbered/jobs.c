@@ -129,7 +129,7 @@ int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
         .steps_count = draft->steps_count,
         .results = results,
         .chain = (numbered->flags & NUMBERED_CHAINED) ? &jobs->chain : NULL,
-        .done = job_done,
+        .finished = job_done,
     };
     list_init(&job->link);
     job->jobs = jobs;

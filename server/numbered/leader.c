@@ -158,7 +158,7 @@ static void call_done(struct leader *leader)
     while ((request = request_first(&leader->finished)) != NULL) {
         list_remove(&request->link);
         leader->request_bytes -= bytes_of_request(request);
-        request->done(request);
+        request->finished(request);
     }
 }
 

@@ -20,7 +20,7 @@ struct leader_chain {
 };
 
 // The submitter owns the request and the bytes that it points to, and leaves both alone from
-// leader_submit until `done` is called.
+// leader_submit until `finished` is called.
 struct leader_request {
     struct ballot ballot; // of the term that is to judge it
     uint64_t clock;       // the new ids lie above this counter
@@ -36,7 +36,7 @@ struct leader_request {
     struct leader_chain *chain; // may be NULL
     // Called by leader_turn or leader_shut_down, never by leader_submit. It may free the request,
     // and submit others.
-    void (*done)(struct leader_request *request);
+    void (*finished)(struct leader_request *request);
 
     // Results. WIRE_UNKNOWN_OUTCOME: the events may have been stored. After any other error they
     // were not: WIRE_NO_LEADER, WIRE_BUSY, WIRE_DISK_FULL, WIRE_CORRUPT, WIRE_INTERNAL,

@@ -4,7 +4,7 @@
 //   submitted  it holds no rows yet
 //   prepared   it holds its rows, which may still be looked up
 //   judged     its round has begun
-//   finished   `done` is due; a request that fails comes here from any list
+//   finished   `finished` is due; a request that fails comes here from any list
 #pragma once
 
 #include "proto/model/step.h"

@@ -362,7 +362,7 @@ void fixture_submit(struct leader_fixture *fixture, struct test_request *request
         .events_count = count,
         .conditions = conditions,
         .chain = chain,
-        .done = request_done,
+        .finished = request_done,
     };
     leader_submit(fixture->leader, &request->request);
     ck_assert(!request->is_done);

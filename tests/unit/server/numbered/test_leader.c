@@ -310,7 +310,7 @@ START_TEST(ids_lie_above_the_clocks_of_leader_and_askers)
     fixture_settle(fixture);
     ck_assert_uint_eq(request.request.verdict.first.counter, 501);
     static const uint64_t clocks[] = {900, 2 * COUNTER_JUMP_MAX};
-    request.request.done = ignore_done;
+    request.request.finished = ignore_done;
     for (size_t i = 0; i < 2; i++) {
         request.request.clock = clocks[i];
         leader_submit(fixture->leader, &request.request);

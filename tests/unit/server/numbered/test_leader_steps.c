@@ -39,7 +39,7 @@ static void submit_trim(struct leader_fixture *fixture, struct trim *trim, uint6
         .steps = buffer_bytes(&steps),
         .steps_count = 1,
         .results = trim->result,
-        .done = trim_done,
+        .finished = trim_done,
     };
     leader_submit(fixture->leader, &trim->request);
 }
