@@ -105,9 +105,15 @@ static enum reach position_reach(const struct search *search, const struct posit
             range_reach(search, (struct done_range){entry->actor, 1, entry->counter});
         highest = reach > highest ? reach : highest;
     }
-    for (uint32_t i = 0; i < position->ranges_count; i++) {
-        enum reach reach = range_reach(search, position->ranges[i]);
-        highest = reach > highest ? reach : highest;
+    // Of each actor, the first range above `lower` decides. A trim may have thousands of ranges.
+    for (uint32_t i = 0; i < position->ranges_count;) {
+        uint16_t actor = position->ranges[i].actor;
+        i = position_range_from(position, actor, version_vector_get(search->lower, actor) + 1);
+        if (i < position->ranges_count && position->ranges[i].actor == actor) {
+            enum reach reach = range_reach(search, position->ranges[i]);
+            highest = reach > highest ? reach : highest;
+            i = position_range_from(position, actor, UINT64_MAX);
+        }
     }
     return highest;
 }

@@ -50,8 +50,7 @@ static bool is_behind(const struct done_range *range, uint16_t actor, uint64_t c
     return range->actor != actor ? range->actor < actor : range->last < counter;
 }
 
-// The index of the first range that does not end before this event.
-static uint32_t find(const struct position *position, uint16_t actor, uint64_t counter)
+uint32_t position_range_from(const struct position *position, uint16_t actor, uint64_t counter)
 {
     uint32_t begin = 0;
     uint32_t left = position->ranges_count;
@@ -69,7 +68,7 @@ static uint32_t find(const struct position *position, uint16_t actor, uint64_t c
 static uint32_t count_reached(const struct position *position, uint32_t begin, uint16_t actor,
                               uint64_t counter)
 {
-    uint32_t end = find(position, actor, counter);
+    uint32_t end = position_range_from(position, actor, counter);
     if (end < position->ranges_count && position->ranges[end].actor == actor &&
         position->ranges[end].first <= counter) {
         end++;
@@ -109,7 +108,7 @@ int position_add(struct position *position, uint16_t actor, uint64_t first, uint
     }
     // Those that overlap or touch it.
     bool is_at_vector = first <= covered + 1;
-    uint32_t begin = find(position, actor, is_at_vector ? 0 : first - 1);
+    uint32_t begin = position_range_from(position, actor, is_at_vector ? 0 : first - 1);
     uint32_t count = count_reached(position, begin, actor, last + 1);
     if (count > 0) {
         struct done_range *lowest = &position->ranges[begin];
@@ -210,7 +209,7 @@ bool position_is_done(const struct position *position, struct event_id id)
     if (version_vector_covers(&position->vector, id)) {
         return true;
     }
-    uint32_t i = find(position, id.actor, id.counter);
+    uint32_t i = position_range_from(position, id.actor, id.counter);
     return i < position->ranges_count && position->ranges[i].actor == id.actor &&
            position->ranges[i].first <= id.counter;
 }
@@ -225,7 +224,7 @@ uint64_t position_run(const struct position *position, uint16_t actor, uint64_t 
     uint64_t end = version_vector_get(&position->vector, actor);
     *is_done_out = first <= end;
     if (!*is_done_out) {
-        uint32_t i = find(position, actor, first);
+        uint32_t i = position_range_from(position, actor, first);
         bool is_there = i < position->ranges_count && position->ranges[i].actor == actor;
         *is_done_out = is_there && position->ranges[i].first <= first;
         end = !is_there      ? last
