@@ -261,11 +261,12 @@ int holder_resend(struct holder *holder)
 int holder_new_reading(const struct lease_job *job, struct holder **holder_out,
                        struct reason *reason)
 {
-    struct holder *holder;
+    struct holder *holder = NULL;
     int err = holder_new(job, holder_unused_number(job->hosting), 0, &holder, reason);
     if (err) {
         return err;
     }
+    assert(holder);
     holder->state = HOLDER_COLLECTING;
     holder->was_repeated = true;
     for (size_t at = 0; at < job->runs.length; at += sizeof(struct group_run)) {

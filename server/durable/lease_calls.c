@@ -1,7 +1,7 @@
 // A call is a TAKE, SETTLE or PENDING on its way to the coordinator, at the client's node and, if
 // it is forwarded, again at the coordinator. A forwarded call has a channel of the link, and gets
 // exactly one answer on it. STOP only asks for that answer at once, so an answer that crosses it
-// still finds its call, which gives the events back. All requests can be repeated safely, so a call
+// still finds its call, which gives the events back. Repeating a request loses no event, so a call
 // whose coordinator ends or changes is simply placed again.
 
 #include <assert.h>
