@@ -58,7 +58,7 @@ def the_first_message_must_be_hello(folder):
     with Connection(server, hello=False) as connection:
         connection.send(wire.HELLO, 1000, 1001, "from the future", 0)
         connection.expect_error(connection.expect_closed()[0], wire.VERSION)
-    for greeting in (b"GET / HTTP/1.1\r\n\r\n", b"*1\r\n$4\r\nPING\r\n", b"\x16\x03\x01"):
+    for greeting in (b"GET / HTTP/1.1\r\n\r\n", b"version\r\n", b"\x16\x03\x01"):
         with Connection(server, hello=False) as connection:
             connection.send_bytes(greeting)
             connection.socket.shutdown(socket.SHUT_WR)
