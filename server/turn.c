@@ -226,9 +226,15 @@ static void run_turn(struct service *service, struct instant now)
         numbered_flush(service);
         cluster_nudge(service->node);
     }
+    service->has_new_requests = false;
     if (IS_CHECKED) {
         subscriptions_check(service);
     }
+}
+
+bool service_has_new_requests(const struct service *service)
+{
+    return service->has_new_requests;
 }
 
 void service_turn(struct service *service, struct instant now)

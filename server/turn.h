@@ -19,6 +19,9 @@ bool service_turn_or_claim(struct service *service, struct instant now);
 // Writes and syncs that append. It does not touch the service: another thread may run it meanwhile.
 void service_commit(struct service *service);
 
+// Whether requests were submitted since the last turn. A front end may submit while it sends.
+bool service_has_new_requests(const struct service *service);
+
 // Applies the node's current tokens and rights to all sessions. Every turn does this too, but a new
 // session may receive requests before the next turn.
 void service_adopt_access(struct service *service);

@@ -247,6 +247,7 @@ static void end_turn(struct loop *loop)
         take_ready(loop);
         is_all_sent = flush_some(loop);
         free_dead(loop);
+        loop->turn_wanted |= service_has_new_requests(loop->service);
         if (!loop->turn_wanted) {
             break;
         }

@@ -37,6 +37,7 @@ struct service {
 
     struct buffer cursor; // the node's vector, encoded
     bool is_cursor_stale;
+    bool has_new_requests; // submitted since the last turn
 
     struct timers timers;
     struct list_node waiters;

@@ -127,6 +127,7 @@ int session_submit(struct session *session, const struct request *request, struc
                              "id %llu already belongs to an open subscription: use another id",
                              (unsigned long long)request->id);
     } else {
+        service->has_new_requests = true;
         submit_admitted(session, request);
     }
     return 0;

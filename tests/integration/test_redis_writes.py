@@ -7,7 +7,7 @@ import re
 from cluster import Cluster, secret_env
 from redis_server import RedisServer, on_both
 from resp_client import Error, Resp, encode
-from weir_test import Server, expect, expect_equal, main, test, wait_until
+from weir_test import Server, deadline_in, expect, expect_equal, main, test, wait_until
 
 
 def expect_error(reply, pattern):
@@ -323,6 +323,18 @@ def leader_and_followers(cluster):
         add(client, "/first", 1)
     found = wait_until(leader, "three voters with a leader", 30)
     return [found] + [node for node in cluster.nodes.values() if node is not found]
+
+
+@test
+def a_write_after_another_command_does_not_wait_for_a_timer(folder):
+    """These deletes sync nothing. If each waited for the next timer, they would take a minute."""
+    with Resp(Server(folder).port) as client:
+        add(client, "/a", 1)
+        client.socket.sendall((encode("XDEL", "/a", "1-1") + encode("PING")) * 2000)
+        deadline = deadline_in(20)
+        for _ in range(2000):
+            expect_equal([client.read(), client.read()], [0, "PONG"])
+            expect(deadline_in(0) < deadline, "the pipeline is stalled")
 
 
 @test
