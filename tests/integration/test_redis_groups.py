@@ -147,6 +147,16 @@ def info_shows_groups_consumers_and_lag(client):
     expect_equal(info(client, "GROUPS", "s")[1][b"lag"], None)
 
 
+@test
+def a_stream_without_entries_has_no_lag(folder):
+    with Resp(Server(folder).port) as client:
+        add(client, "s", 5)
+        create(client, "s")
+        read(client, "a", "s", "COUNT", 1)
+        client.call("XTRIM", "s", "MAXLEN", 0)
+        expect_equal(info(client, "GROUPS", "s")[0][b"lag"], 0)
+
+
 @on_both
 def any_bytes_name_a_group(client):
     names = [b"", b".", b"%2F", b"/", b"a", b"a@b", b"\x00\n", "é".encode(), b"\xff"]

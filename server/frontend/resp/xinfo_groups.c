@@ -103,7 +103,7 @@ static int sort_names(struct xinfo_groups *state)
 // As in Redis, the lag is unknown while XDEL has left gaps among the undelivered entries.
 static void write_lag(struct resp_reply *reply, const struct reply_version *key, uint64_t next)
 {
-    if (next == 0) {
+    if (next == 0 || key->length == 0) {
         resp_write_integer(reply, 0);
     } else if (next <= key->first) {
         resp_write_integer(reply, (int64_t)key->length);
