@@ -221,6 +221,7 @@ frontend_sources = files(
   'frontend/http/remove.c',
   'frontend/http/replay.c',
   'frontend/http/routes.c',
+  'frontend/http/sender_check.c',
   'frontend/http/settle.c',
   'frontend/http/stream.c',
   'frontend/http/subscriptions.c',

@@ -53,7 +53,9 @@ static const struct argp_option option_table[] = {
      1},
 
     {"url", OPTION_URL, NULL, 0,
-     "Web pages may send it in a URL (?token=), so it may only consume, and must expire", 1},
+     "Pages and webhooks may send it in a URL (?token=), so it may either consume or produce, and "
+     "must expire",
+     1},
 
     {NULL, 0, NULL, 0, "Connection:", 90},
     {0},

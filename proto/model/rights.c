@@ -18,6 +18,9 @@ enum {
     TRIM_TAG = 't',
     TRIM_HEAD_LENGTH = 2,
     MONITOR_TAG = 'm', // for the same reason, after the rights to trim
+    // Replaces FLAG_URL if the token produces, which released versions refuse together with that
+    // flag. They see an ordinary token that produces, and do not accept it in a URL.
+    URL_TAG = 'u',
 };
 
 static_assert(RIGHTS_ENTRIES_MAX <= PATTERNS_MAX, "a list of them is a filter");
@@ -93,13 +96,11 @@ static int check_list(const struct rights_list *list, struct reason *reason)
 
 int rights_check(const struct rights *rights, struct reason *reason)
 {
-    if (rights->is_for_url &&
-        (rights->is_admin || rights->may_monitor || rights->produce.count > 0 ||
-         rights->trim.count > 0 || rights->consume.count == 0)) {
-        return reason_set(
-            reason, ERR_INVALID,
-            "others may see a token for URLs, so it can have rights to consume, and no "
-            "others");
+    if (rights->is_for_url && (rights->is_admin || rights->may_monitor || rights->trim.count > 0 ||
+                               (rights->produce.count > 0) == (rights->consume.count > 0))) {
+        return reason_set(reason, ERR_INVALID,
+                          "others may see a token for URLs, so it can have rights either to "
+                          "consume or to produce, and no others");
     }
     int err = check_list(&rights->produce, reason);
     if (err == 0) {
@@ -153,13 +154,15 @@ int rights_encode(const struct rights *rights, struct buffer *out)
     assert(rights_check(rights, NULL) == 0);
     size_t length = HEAD_LENGTH + list_length(&rights->produce) + list_length(&rights->consume);
     length += rights->trim.count > 0 ? TRIM_HEAD_LENGTH + list_length(&rights->trim) : 0;
-    length += rights->may_monitor;
+    bool has_url_tag = rights->is_for_url && rights->produce.count > 0;
+    length += rights->may_monitor || has_url_tag;
     int err = buffer_reserve(out, length);
     if (err) {
         return err;
     }
     uint8_t *at = out->data + out->length;
-    at[0] = (rights->is_admin ? FLAG_ADMIN : 0) | (rights->is_for_url ? FLAG_URL : 0);
+    at[0] =
+        (rights->is_admin ? FLAG_ADMIN : 0) | (rights->is_for_url && !has_url_tag ? FLAG_URL : 0);
     at[1] = (uint8_t)rights->produce.count;
     at[2] = (uint8_t)rights->consume.count;
     at = store_list(&rights->consume, store_list(&rights->produce, at + HEAD_LENGTH));
@@ -169,8 +172,8 @@ int rights_encode(const struct rights *rights, struct buffer *out)
         store_list(&rights->trim, at + TRIM_HEAD_LENGTH);
     }
     out->length += length;
-    if (rights->may_monitor) {
-        out->data[out->length - 1] = MONITOR_TAG;
+    if (rights->may_monitor || has_url_tag) {
+        out->data[out->length - 1] = has_url_tag ? URL_TAG : MONITOR_TAG;
     }
     return 0;
 }
@@ -221,16 +224,20 @@ int rights_decode(struct bytes *rest, struct rights *rights_out)
     const uint8_t *head = rest->data;
     struct bytes left = bytes_of(head + HEAD_LENGTH, rest->length - HEAD_LENGTH);
     rights_out->is_admin = (head[0] & FLAG_ADMIN) != 0;
-    rights_out->is_for_url = (head[0] & FLAG_URL) != 0;
     if (load_list(&left, head[1], &rights_out->produce) ||
         load_list(&left, head[2], &rights_out->consume) || load_trim(&left, &rights_out->trim)) {
         return ERR_INVALID;
     }
     rights_out->may_monitor = left.length > 0 && left.data[0] == MONITOR_TAG;
-    if (rights_check(rights_out, NULL)) {
+    bool has_url_tag = left.length > 0 && left.data[0] == URL_TAG;
+    rights_out->is_for_url = (head[0] & FLAG_URL) != 0 || has_url_tag;
+    bool needs_url_tag = rights_out->is_for_url && rights_out->produce.count > 0;
+    if (has_url_tag != needs_url_tag || (has_url_tag && head[0] != 0) ||
+        rights_check(rights_out, NULL)) {
         return ERR_INVALID;
     }
-    *rest = rights_out->may_monitor ? bytes_of(left.data + 1, left.length - 1) : left;
+    size_t tag_length = rights_out->may_monitor || has_url_tag;
+    *rest = bytes_of(left.data + tag_length, left.length - tag_length);
     return 0;
 }
 

@@ -234,6 +234,11 @@ bool session_may_monitor(const struct session *session)
     return !session->rights || session->rights->may_monitor;
 }
 
+const struct rights *session_rights(const struct session *session)
+{
+    return session->rights;
+}
+
 bool session_has_url_token(const struct session *session)
 {
     return session->rights && session->rights->is_for_url;

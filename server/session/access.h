@@ -20,6 +20,10 @@ struct session;
 int node_set_access(struct node *node, const struct access_fold *fold, bool is_on, bool is_closed,
                     uint64_t now_ms, uint64_t *until_ms) MUST_CHECK;
 
+// Returns the rights of the session's client, or NULL if the client is not restricted. They are
+// valid until the service adopts another access.
+const struct rights *session_rights(const struct session *session);
+
 // --- For the service ---------------------------------------------------------------------------
 
 struct access;

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Who may come in over HTTP."""
 
+import base64
 import http.client
 import json
 import os
@@ -9,6 +10,7 @@ import socket
 
 from certificates import Authority
 from machines import Network
+from raw_http import request
 from weir_test import SLOWNESS, Server
 from weir_test import expect, expect_equal, main, test
 
@@ -127,6 +129,135 @@ def tokens_for_urls_only_read_streams_and_expire(folder):
     expect("in URLs" in server.weir("access", "list").stdout, "the list does not say so")
     server.stop()
     expect(token not in server.process.stderr.text(), "the token is in the log")
+
+
+@test
+def tokens_for_urls_that_produce_only_post_events_and_expire(folder):
+    server = Server(folder, "--log", "trace")
+    add = ("access", "add", "hook", "--url", "--produce", "/orders")
+    for wrong in ((), ("--expires", "1d", "--monitor"), ("--expires", "1d", "--trim", "/orders")):
+        refusal = server.weir(*add, *wrong, status=1).stderr
+        expect("others may see a token for URLs" in refusal, "no reason", refusal)
+    token = server.weir(*add, "--expires", "1d").stdout.strip()
+    ordinary = make_token(server, "shop", "--produce", "/orders")
+    server.weir("access", "change", "hook", "--expires", "never", status=1)
+    server.weir("access", "change", "hook", "--expires", "2d")
+    expect("in URLs" in server.weir("access", "list").stdout, "the list does not say so")
+    server.weir("access", "on")
+    path = f"{EVENTS}?token={token}"
+    expect_equal(ask(server, path, "POST", "paid")[0], 201, "status")
+    with server.connect() as late:  # the body arrives after the node has checked the head
+        late.sendall(request(f"POST {path}", "Expect: 100-continue", "Content-Length: 4"))
+        expect(b" 100 " in late.recv(1000), "the node does not ask for the body")
+        late.sendall(b"sent")
+        expect_equal(late.recv(12)[9:], b"201", "status with a late body")
+    expect_equal(ask(server, path, "HEAD")[0], 200, "status of HEAD")
+    refused(ask(server, f"/events/other?token={token}", "POST", "x"), 403, "produce")
+    for method, target in (
+        ("GET", path),
+        ("GET", f"{path}&follow"),
+        ("DELETE", path),
+        ("GET", f"/status?token={token}"),
+        ("POST", f"/subscriptions/a/next?token={token}"),
+    ):
+        refused(ask(server, target, method), 400, "only POST /events")
+    refused(ask(server, path, "POST", "x", Authorization=basic(ordinary)), 400, "header alone")
+    behind_proxy = ask(server, path, "POST", "proxied", Authorization=basic("hunter2"))
+    expect_equal(behind_proxy[0], 201, "status with the password of a proxy")
+    refused(ask(server, f"{EVENTS}?token={ordinary}", "POST", "x"), 403, "--produce NAMES")
+    server.weir("access", "remove", "hook")
+    refused(ask(server, path, "POST", "x"), 401, "not valid here")
+    server.weir("access", "off")
+    expect_equal(stored(server), ["paid", "sent", "proxied"], "events")
+    server.stop()
+    expect(token not in server.process.stderr.text(), "the token is in the log")
+
+
+# --- Senders -----------------------------------------------------------------------------------
+
+
+def make_token(server, name, *rights):
+    return server.weir("access", "add", name, *rights).stdout.strip()
+
+
+def basic(password, user="weir"):
+    return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
+
+
+def stored(server):
+    lines = map(json.loads, ask(server, EVENTS)[2].splitlines())
+    return [line["data"] for line in lines if "data" in line]
+
+
+@test
+def a_basic_password_is_a_token_except_in_browsers(folder):
+    server = Server(folder)
+    token = make_token(server, "shop", "--produce", "/orders")
+    expect_equal(post(server, Authorization=basic("hunter2"))[0], 201, "a password of a proxy")
+    refused(post(server, Authorization=basic("weir_short")), 401, "weir_")
+    server.weir("access", "on")
+    for user in ("weir", "", "u" * 1000):
+        expect_equal(post(server, Authorization=basic(token, user))[0], 201, "status")
+    refused(ask(server, EVENTS, Authorization=basic(token)), 403, "no right")
+    own_page = f"http://127.0.0.1:{server.port}"
+    for word, headers in (
+        ("ignored", {"Authorization": basic(token), "Origin": own_page}),
+        ("ignored", {"Authorization": basic(token), "Sec_Fetch_Site": "none"}),
+        ("the password", {"Authorization": basic("", user=token)}),
+        ("the password", {"Authorization": basic("hunter2")}),
+        ("the password", {"Authorization": "Basic !"}),
+        ("not valid here", {"Authorization": basic("weir_" + "A" * 43)}),
+    ):
+        answer = post(server, **headers)
+        refused(answer, 401, word)
+        expect_equal(answer[1].get_all("WWW-Authenticate"), ["Bearer"], "challenges")
+    server.weir("access", "off")
+    expect_equal(len(stored(server)), 4, "events")
+
+
+@test
+def head_tells_a_sender_whether_it_may_produce(folder):
+    server = Server(folder)
+    writer = make_token(server, "writer", "--produce", "/orders")
+    reader = make_token(server, "reader", "--consume", "/orders")
+    mixed = make_token(server, "mixed", "--produce", "/orders", "--consume", "/other")
+    expect_equal(ask(server, f"{EVENTS}?split=lines", "HEAD")[0], 200, "status without access")
+    server.weir("access", "on")
+    expect_equal(ask(server, f"{EVENTS}?split=lines", "HEAD")[0], 401, "status without a token")
+    for token, path, status in (
+        (writer, EVENTS, 200),
+        (writer, f"{EVENTS}?split=lines&header=X-Kind", 200),
+        (writer, "/events", 200),
+        (writer, "/events?namespace=/orders", 200),
+        (writer, "/events?namespace=/other", 403),
+        (writer, "/events/other", 403),
+        (writer, "/events/a//b", 400),
+        (mixed, EVENTS, 200),
+        (reader, EVENTS, 200),
+        (reader, f"{EVENTS}?split=lines", 403),
+    ):
+        answer = ask(server, path, "HEAD", Authorization=f"Bearer {token}")
+        expect_equal(answer[0], status, f"status of {path}")
+    refused(ask(server, EVENTS, Authorization=f"Bearer {writer}"), 403, "no right")
+
+
+@test
+def the_webhook_handshake_is_answered_and_grants_no_rights(folder):
+    server = Server(folder)
+    token = make_token(server, "shop", "--produce", "/orders")
+    server.weir("access", "on")
+    sender = "emitter.example"
+    for more in ({}, {"Origin": sender}):
+        status, headers, _ = ask(server, EVENTS, "OPTIONS", WebHook_Request_Origin=sender, **more)
+        granted = (status, headers["WebHook-Allowed-Origin"], headers["WebHook-Allowed-Rate"])
+        expect_equal(granted, (200, sender, "*"), "handshake")
+        expect("POST" in headers["Allow"], "POST is not allowed", headers)
+        refused(post(server, WebHook_Request_Origin=sender, **more), 401, "needs a token")
+        expect_equal(post(server, Authorization=f"Bearer {token}", **more)[0], 201, "delivery")
+    elsewhere = ask(server, "/status", "OPTIONS", WebHook_Request_Origin=sender)
+    expect_equal(elsewhere[1]["WebHook-Allowed-Origin"], None, "consent for another path")
+    refused(post(server, Origin=sender, Sec_Fetch_Site="cross-site"), 403, "http_origins")
+    refused(ask(server, EVENTS, Origin=sender), 403, "http_origins")
 
 
 # --- Browsers ----------------------------------------------------------------------------------

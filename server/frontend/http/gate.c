@@ -3,11 +3,14 @@
 // and one whose name was made to lead here says that name (Host). They cannot know a token.
 #include <strings.h>
 
+#include "proto/base/base64.h"
 #include "proto/model/token.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
+#include "server/frontend/http/sender_check.h"
 #include "server/frontend/http/settings.h"
+#include "server/session/access.h"
 #include "server/session/token_log.h"
 
 enum { SHOWN_LENGTH_MAX = 200 }; // of what a client says
@@ -93,6 +96,17 @@ static bool is_foreign_part(const struct http_head *head)
     return !is_link && (http_name_is(site, "cross-site") || http_name_is(site, "same-site"));
 }
 
+// Version 1.0 of the CloudEvents webhook specification has senders put their DNS name into Origin.
+// A browser never sends such a value: its origins have a scheme, or are "null".
+static bool is_webhook_origin(const struct http_request *request, struct bytes origin)
+{
+    enum http_verb verb = request->head.verb;
+    return (verb == HTTP_VERB_POST || verb == HTTP_VERB_OPTIONS) &&
+           http_path_takes_events(request) && !has_header(&request->head, "Sec-Fetch-Site") &&
+           memchr(origin.data, '.', origin.length) != NULL &&
+           memchr(origin.data, ':', origin.length) == NULL;
+}
+
 static int judge_page(struct http *http, struct http_request *request)
 {
     const struct http_settings *settings = http->settings;
@@ -120,7 +134,7 @@ static int judge_page(struct http *http, struct http_request *request)
             "server, and add its address to http_origins in the node's configuration");
     }
     // Pages cannot set Sec-Fetch-Site: behind a proxy that changes Host it tells their own node.
-    if (is_own_origin(origin, host_of(request)) ||
+    if (is_own_origin(origin, host_of(request)) || is_webhook_origin(request, origin) ||
         http_name_is(http_header_find(head, "Sec-Fetch-Site"), "same-origin")) {
         return 0;
     }
@@ -144,18 +158,48 @@ static int answer_preflight(struct http *http)
 
 // --- Tokens ------------------------------------------------------------------------------------
 
-// The token in "Bearer weir_..."; length 0: no token. Other schemes are for a proxy.
-static struct bytes bearer_of(const struct http_head *head)
+// Returns the text after the scheme in Authorization, or no bytes if the header has another scheme.
+static struct bytes credentials_of(const struct http_head *head, const char *wanted_scheme)
 {
     struct bytes value = http_header_find(head, "Authorization");
     struct bytes scheme;
-    if (!http_take_until(&value, ' ', &scheme) || !http_name_is(scheme, "Bearer")) {
+    if (!http_take_until(&value, ' ', &scheme) || !http_name_is(scheme, wanted_scheme)) {
         return bytes_of(NULL, 0);
     }
     while (value.length > 0 && *value.data == ' ') {
         value = bytes_of(value.data + 1, value.length - 1);
     }
     return value;
+}
+
+// A browser remembers a Basic password, and adds it to the requests of any page.
+static bool is_from_browser(const struct http_head *head)
+{
+    return has_header(head, "Origin") || has_header(head, "Sec-Fetch-Site");
+}
+
+// Finds the token in Authorization: a Bearer token, or a Basic password that begins like a token.
+// Other credentials are meant for a proxy, and give no bytes. The result may point into `decoded`.
+static int find_header_token(const struct http_head *head, struct buffer *decoded,
+                             struct bytes *token_out)
+{
+    static const char prefix[] = "weir_";
+    struct bytes basic = credentials_of(head, "Basic");
+    *token_out = credentials_of(head, "Bearer");
+    if (basic.length == 0 || is_from_browser(head)) {
+        return 0;
+    }
+    int err = base64_decode(BASE64_STANDARD, basic, decoded);
+    if (err != 0) {
+        return err == ERR_INVALID ? 0 : err;
+    }
+    struct bytes password = buffer_bytes(decoded);
+    struct bytes user;
+    if (http_take_until(&password, ':', &user) && password.length >= strlen(prefix) &&
+        memcmp(password.data, prefix, strlen(prefix)) == 0) {
+        *token_out = password;
+    }
+    return 0;
 }
 
 // EventSource cannot send headers.
@@ -185,17 +229,55 @@ static int use_token(struct http *http, struct bytes given)
     return http_use_token(http, bytes_of(token, given.length > 0 ? sizeof token : 0));
 }
 
-static int judge_token(struct http *http, struct http_request *request)
+// Senders try their URL with HEAD before they post to it.
+static bool is_delivery(const struct http_request *request)
+{
+    enum http_verb verb = request->head.verb;
+    return (verb == HTTP_VERB_POST || verb == HTTP_VERB_HEAD) && http_path_takes_events(request);
+}
+
+static int refuse_token_in_url(struct http *http)
+{
+    return http_answer_problem(
+        http, &HTTP_BAD_PARAMETER,
+        "only streams (GET /events with follow, or EventSource) take a token that consumes in the "
+        "URL, and only POST /events takes a token that produces there, never together with a token "
+        "in the header Authorization: use the header alone");
+}
+
+static int judge_token_in_url(struct http *http, struct http_request *request)
+{
+    if (!session_has_url_token(http->session)) {
+        return http_answer_problem(
+            http, &HTTP_FORBIDDEN,
+            "others may see the token in a URL, and this one was not made for that: use one that "
+            "was made with weir access add NAME %s NAMES --expires 1d --url",
+            is_stream(http, request) ? "--consume" : "--produce");
+    }
+    bool produces = session_rights(http->session)->produce.count > 0;
+    bool is_allowed = produces ? is_delivery(request) : is_stream(http, request);
+    return is_allowed ? 0 : refuse_token_in_url(http);
+}
+
+static const char *missing_token_advice(const struct http_head *head)
+{
+    if (credentials_of(head, "Basic").length == 0) {
+        return "";
+    }
+    return is_from_browser(head)
+               ? ". Basic authentication is ignored in requests with Origin or Sec-Fetch-Site"
+               : ". With Basic authentication, the token must be the password";
+}
+
+static int judge_given_token(struct http *http, struct http_request *request,
+                             struct bytes in_header)
 {
     const struct http_parameter *in_url = http_parameter_find(&request->target, "token");
-    struct bytes bearer = bearer_of(&request->head);
-    if (in_url != NULL && (bearer.length > 0 || !is_stream(http, request))) {
-        return http_answer_problem(
-            http, &HTTP_BAD_PARAMETER,
-            "only streams take a token in the URL (GET /events with follow, or EventSource), and "
-            "not together with the header Authorization: use the header alone");
+    if (in_url != NULL &&
+        (in_header.length > 0 || !(is_stream(http, request) || is_delivery(request)))) {
+        return refuse_token_in_url(http);
     }
-    int err = use_token(http, in_url != NULL ? in_url->value : bearer);
+    int err = use_token(http, in_url != NULL ? in_url->value : in_header);
     if (err != 0) {
         return err;
     }
@@ -204,21 +286,28 @@ static int judge_token(struct http *http, struct http_request *request)
         http_answer_error(http, denial->code, bytes_of_text(denial->text));
         return HTTP_ANSWERED;
     }
+    if (denial != NULL && http->has_token) {
+        return http_answer_problem(http, &HTTP_NO_TOKEN, "%s", denial->text);
+    }
     if (denial != NULL) {
-        return http_answer_problem(http, &HTTP_NO_TOKEN, "%s",
-                                   http->has_token
-                                       ? denial->text
-                                       : "this node needs a token: send it as Authorization: "
-                                         "Bearer TOKEN. An administrator makes one with weir "
-                                         "access add");
+        return http_answer_problem(http, &HTTP_NO_TOKEN,
+                                   "this node needs a token: send it as Authorization: Bearer "
+                                   "TOKEN. An administrator makes one with weir access add%s",
+                                   missing_token_advice(&request->head));
     }
-    if (in_url != NULL && http->has_token && !session_has_url_token(http->session)) {
-        return http_answer_problem(
-            http, &HTTP_FORBIDDEN,
-            "others may see the token in a URL, and this one was not made for that: use one that "
-            "was made with weir access add NAME --consume NAMES --expires 1d --url");
+    return in_url != NULL && http->has_token ? judge_token_in_url(http, request) : 0;
+}
+
+static int judge_token(struct http *http, struct http_request *request)
+{
+    struct buffer decoded = {0};
+    struct bytes in_header;
+    int err = find_header_token(&request->head, &decoded, &in_header);
+    if (err == 0) {
+        err = judge_given_token(http, request, in_header);
     }
-    return 0;
+    buffer_deinit(&decoded);
+    return err;
 }
 
 // --- Names -------------------------------------------------------------------------------------
@@ -353,7 +442,8 @@ static int check_client(struct http *http, struct http_request *request)
     int err = judge_machine(http, head);
     err = err != 0 ? err : judge_page(http, request);
     if (err == 0 && head->verb == HTTP_VERB_OPTIONS) {
-        return answer_preflight(http);
+        err = http_handshake_answer(http, request);
+        return err != 0 ? err : answer_preflight(http);
     }
     if (err != 0) {
         return err;

@@ -9,6 +9,7 @@
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/parameter.h"
+#include "server/frontend/http/sender_check.h"
 #include "server/frontend/http/settings.h"
 #include "server/session/readiness.h"
 #include "server/turn.h"
@@ -349,6 +350,14 @@ static int ask_route(struct http *http, struct http_request *request)
         http_add_header(http, "Allow", bytes_of_text(verbs));
         return http_answer_problem(http, &HTTP_WRONG_METHOD, "this path takes only %s", verbs);
     }
+    if (request->head.verb == HTTP_VERB_POST) {
+        (void)http_parameter_find(&request->target, "token"); // the gate has checked it
+    }
+    int err = http_sender_head_answer(http, request);
+    if (err != 0) {
+        end_route(http);
+        return err;
+    }
     bool is_linearizable = false;
     if (http->route->reads_events &&
         http_flag_read(http, &request->target, "linearizable", &is_linearizable) != 0) {
@@ -358,7 +367,7 @@ static int ask_route(struct http *http, struct http_request *request)
         http->route = &barrier;
     }
     http->request_id++;
-    int err = http->route->ask(http, request);
+    err = http->route->ask(http, request);
     if (err != 0) {
         end_route(http);
     }

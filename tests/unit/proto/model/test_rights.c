@@ -270,6 +270,32 @@ START_TEST(the_right_to_monitor_comes_last)
 }
 END_TEST
 
+START_TEST(a_url_token_that_produces_has_a_tag_instead_of_the_flag)
+{
+    static const char *const wrong[] = {
+        "02 01 00  01 0002 2f61",                   // released versions could not list it
+        "02 01 00  01 0002 2f61  75",               // the same
+        "00 00 01  01 0002 2f61  75",               // a token that consumes has the flag
+        "00 01 01  01 0002 2f61  01 0002 2f61  75", // it may do both
+    };
+    struct rights rights = {.is_for_url = true, .produce = LIST("/a")};
+    struct rights decoded;
+    struct buffer out = {0};
+    ck_assert_int_eq(rights_encode(&rights, &out), 0);
+    assert_bytes_are(buffer_bytes(&out), "00 01 00  01 0002 2f61  75");
+    struct bytes rest = buffer_bytes(&out);
+    ck_assert_int_eq(rights_decode(&rest, &decoded), 0);
+    ck_assert(rest.length == 0 && rights_equal(&rights, &decoded));
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        size_t left;
+        buffer_clear(&out);
+        append_hex(&out, wrong[i]);
+        ck_assert_int_eq(decode_exactly(buffer_bytes(&out), &left), ERR_INVALID);
+    }
+    buffer_deinit(&out);
+}
+END_TEST
+
 START_TEST(what_is_not_understood_is_refused)
 {
     static const char *const wrong[] = {
@@ -316,6 +342,7 @@ int main(void)
     suite_add(suite, bytes_are_the_published_ones_and_come_back);
     suite_add(suite, rights_to_trim_follow_the_bytes_that_released_versions_read);
     suite_add(suite, the_right_to_monitor_comes_last);
+    suite_add(suite, a_url_token_that_produces_has_a_tag_instead_of_the_flag);
     suite_add(suite, what_is_not_understood_is_refused);
     return check_main(suite);
 }
