@@ -332,5 +332,23 @@ def group_is_usable_at_every_node_at_once(folder):
             expect_equal(a.call("XACK", key, "g", *ids), 1)
 
 
+@test
+def taken_entries_are_sent_while_others_use_up_the_memory_for_replies(folder):
+    server = Server(folder)
+    with Resp(server.port) as client, Resp(server.port) as deaf:
+        add(client, "/large", 300, "x" * 100_000)
+        ids = {key: add(client, key, 5, "x" * 100_000) for key in ("/a", "/b", "/c")}
+        for key in ids:
+            create(client, key)
+        deaf.send("XRANGE", "/large", "-", "+")
+        deaf.socket.recv(1)
+        expect_error(client.call("ECHO", "x" * 300_000), "OOM ")
+        expect_equal(read(client, "w", "/a", "NOACK"), ids["/a"], "entries with NOACK")
+        for key in (b"/b", b"/c"):
+            reply = client.call("XREADGROUP", "GROUP", "g", "w", "STREAMS", "/b", "/c", ">", ">")
+            expect(not isinstance(reply, Error), "XREADGROUP has failed", reply)
+            expect_equal([(k, ids_of(e)) for k, e in reply], [(key, ids[key.decode()])])
+
+
 if __name__ == "__main__":
     main()

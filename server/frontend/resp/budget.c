@@ -25,6 +25,11 @@ bool budget_is_taken(const struct resp *resp)
     return is_used_up_without(resp, resp->budget_bytes);
 }
 
+bool budget_is_exceeded(const struct resp *resp, size_t bytes)
+{
+    return bytes > RESP_ALLOWANCE_BYTES && budget_is_taken(resp);
+}
+
 bool budget_is_burdened_by(const struct resp *resp)
 {
     return resp->budget_bytes > 0 && is_used_up_without(resp, 0);

@@ -13,5 +13,8 @@ void budget_charge(struct resp *resp, size_t held_bytes);
 // allowance. Its own bytes do not count: a lone client can always have the largest reply.
 bool budget_is_taken(const struct resp *resp);
 
+// Whether so many bytes are above the allowance while the budget is taken.
+bool budget_is_exceeded(const struct resp *resp, size_t bytes);
+
 // Whether the budget is used up, and this connection has a share in that.
 bool budget_is_burdened_by(const struct resp *resp);

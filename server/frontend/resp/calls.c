@@ -96,11 +96,6 @@ static bool has_small_limits(const struct resp *resp)
     return session_denial(resp->session) != NULL || budget_is_taken(resp);
 }
 
-static bool exceeds_budget(const struct resp *resp, size_t bytes)
-{
-    return bytes > RESP_ALLOWANCE_BYTES && budget_is_taken(resp);
-}
-
 static int fail_budget(struct resp_call *call)
 {
     return resp_fail(call,
@@ -151,7 +146,7 @@ static int check_call(struct resp_call *call)
         return resp_fail_arity(call, command->name);
     }
     // The session has a budget of its own for appends.
-    if (command->pipeline != RESP_APPENDS && exceeds_budget(call->resp, call->charged_bytes)) {
+    if (command->pipeline != RESP_APPENDS && budget_is_exceeded(call->resp, call->charged_bytes)) {
         return fail_budget(call);
     }
     return RESP_WAITING;
@@ -189,7 +184,7 @@ static int collect_for_exec(struct resp_call *call)
         return resp_fail(call, "ERR the transaction exceeds %d MiB: split it",
                          MULTI_BYTES_MAX >> 20);
     }
-    if (exceeds_budget(resp, resp->multi_bytes + call->charged_bytes)) {
+    if (budget_is_exceeded(resp, resp->multi_bytes + call->charged_bytes)) {
         return fail_budget(call);
     }
     resp->calls_bytes -= call->charged_bytes;
@@ -319,7 +314,8 @@ static void give_item(struct resp *resp, const struct session_item *item)
     }
     int outcome = call->command->handler->take(call, tag, item);
     bool is_growing = outcome == RESP_WAITING || outcome == RESP_AGAIN;
-    if (is_growing && exceeds_budget(resp, call->reply.buffer.length)) {
+    if (is_growing && !call->command->handler->keeps_budget &&
+        budget_is_exceeded(resp, call->reply.buffer.length)) {
         outcome = fail_budget(call);
     }
     settle_call(call, outcome);

@@ -59,7 +59,9 @@ struct resp_handler {
     // Whether this call, which is not checked yet, must run as RESP_ALONE. May be NULL.
     bool (*runs_alone)(const struct resp_call *call);
 
-    bool is_atomic;    // EXEC stores such commands together, so MULTI takes no others beside them
+    bool is_atomic; // EXEC stores such commands together, so MULTI takes no others beside them
+    bool
+        keeps_budget; // it limits its reply itself, so the node's budget never fails a started call
     size_t state_size; // of call->state
 };
 

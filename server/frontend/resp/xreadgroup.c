@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "server/frontend/resp/argument.h"
+#include "server/frontend/resp/budget.h"
 #include "server/frontend/resp/entry.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/group_request.h"
@@ -124,6 +125,7 @@ static bool is_phase_cut(const struct resp_call *call, const struct xreadgroup *
     }
     return state->error != 0 || call->reply.failure != 0 ||
            call->reply.buffer.length >= REPLY_BYTES_ENOUGH ||
+           budget_is_exceeded(call->resp, call->reply.buffer.length) ||
            (state->phase == PHASE_WAIT && state->keys_written > 0);
 }
 
@@ -278,5 +280,6 @@ const struct resp_handler RESP_XREADGROUP = {
     .run = run_xreadgroup,
     .take = take_xreadgroup,
     .end = end_xreadgroup,
+    .keeps_budget = true,
     .state_size = sizeof(struct xreadgroup),
 };
