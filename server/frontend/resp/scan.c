@@ -187,6 +187,10 @@ static int begin_scan(struct resp_call *call, struct bytes pattern)
         return answer_names(call); // no key has such a name
     }
     memcpy(scan->pattern, pattern.data, pattern.length);
+    // Matching a name costs its length times the length of the pattern after the first star. A long
+    // pattern gets short pages, so that other connections have their turns.
+    const char *star = strchr(scan->pattern, '*');
+    scan->list.page_max = NAMESPACES_PAGE_MAX / (1 + (star ? (uint32_t)strlen(star) / 16 : 0));
     scan->step = LISTING_GROUPS;
     return continue_scan(call);
 }

@@ -9,7 +9,8 @@ int stream_list_submit(const struct stream_list *list, struct resp_call *call, c
     struct request request = {
         .kind = REQUEST_NAMESPACES,
         .namespaces = {.pattern = bytes_of_text(pattern),
-                       .after_name = buffer_bytes(&list->after_name)},
+                       .after_name = buffer_bytes(&list->after_name),
+                       .page_max = list->page_max},
     };
     return resp_submit(call, 0, &request);
 }
