@@ -393,8 +393,13 @@ void holders_watch_gone(struct hosting *hosting)
     if (hosting->leases_serial == serial) {
         return;
     }
-    for (struct tree_node *node = hosting->holders.first; node; node = node->next) {
-        check_leases(holder_of(node));
+    // Most removals concern other namespaces, and a group may have thousands of leased runs.
+    uint64_t after = hosting->leases_serial;
+    if (store_port_may_be_gone(hosting->groups->service->port, hosting->filter,
+                               &(struct version_vector){0}, reader_reach(hosting), &after)) {
+        for (struct tree_node *node = hosting->holders.first; node; node = node->next) {
+            check_leases(holder_of(node));
+        }
     }
     hosting->leases_serial = serial;
     if (hosting->checks_count == 0) {
