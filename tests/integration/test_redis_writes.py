@@ -203,6 +203,24 @@ def xdel_counts_each_entry_once(client):
 
 
 @on_both
+def xdel_takes_its_ids_in_any_order(client):
+    ids = add(client, "/s", 10_000)
+    expect_equal(client.call("XDEL", "/s", *ids[1::2], *ids[:0:-2], *ids[2::2]), 9999, "deleted")
+    expect_equal(values_in(client, "/s"), [0])
+
+
+@on_both
+def many_keys_are_trimmed_and_deleted_at_once(client):
+    keys = [f"/k{n}" for n in range(1000)]
+    client.pipeline([xadd(key, n) for n in (1, 2) for key in keys])
+    trims = [("XTRIM", key, "MAXLEN", 1) for key in keys]
+    expect_equal(transact(client, *trims[:300] * 2), [1] * 300 + [0] * 300, "in a transaction")
+    expect_equal(client.pipeline(trims[299:600]), [0] + [1] * 300, "in a pipeline")
+    expect_equal([values_in(client, key) for key in keys[:600:50]], [[2]] * 12, "entries")
+    expect_equal(client.pipeline([("DEL", *keys), ("DBSIZE",)]), [1000, 0], "after DEL")
+
+
+@on_both
 def del_removes_entries_and_groups(client):
     add(client, "/entries", 3)
     add(client, "/both", 3)
