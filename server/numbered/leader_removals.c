@@ -115,30 +115,36 @@ int leader_removals_add(struct leader *leader)
 
 // --- Fetching ----------------------------------------------------------------------------------
 
-// The first attempt does not wait for the index, because it usually has the wanted runs.
-void leader_fetch_begin(struct leader *leader, const struct runs_question *question)
+static void prepare_lookup(struct runs_fetch *fetch, uint32_t i)
 {
-    assert(!leader->is_fetching && leader->slot.events == 0);
-    const struct leader_env *env = &leader->config.env;
-    struct runs_fetch *fetch = &leader->fetch;
+    const struct runs_question *question = &fetch->questions[i];
     const struct trimming *trimming = question->row->trimming;
-    *fetch = (struct runs_fetch){
-        .question = *question,
-        .newest_ordinal = env->ordinal(env->context),
-        .runs = {.has_bound = question->has_bound, .bound = question->bound},
-    };
     uint64_t floor = trimming->trimmed.floor;
-    fetch->lookup = (struct row_lookup){
+    fetch->runs[i] =
+        (struct number_runs){.has_bound = question->has_bound, .bound = question->bound};
+    fetch->lookups[i] = (struct row_lookup){
         .kind = ROW_VERSION,
         .name = question->row->key.name,
         .number = question->from > floor ? question->from : floor + 1,
-        .trimmed = trimming->is_loaded ? NULL : &fetch->trimmed,
-        .runs = &fetch->runs,
+        .trimmed = trimming->is_loaded ? NULL : &fetch->trimmed[i],
+        .runs = &fetch->runs[i],
     };
     question->row->references++;
+}
+
+// The first attempt does not wait for the index, because it usually has the wanted runs.
+void leader_fetch_begin(struct leader *leader)
+{
+    struct runs_fetch *fetch = &leader->fetch;
+    assert(!leader->is_fetching && leader->slot.events == 0 && fetch->count > 0);
+    const struct leader_env *env = &leader->config.env;
+    for (uint32_t i = 0; i < fetch->count; i++) {
+        prepare_lookup(fetch, i);
+    }
+    fetch->newest_ordinal = env->ordinal(env->context);
     read_init(&fetch->read, READ_ROWS);
-    fetch->read.lookups = &fetch->lookup;
-    fetch->read.lookups_count = 1;
+    fetch->read.lookups = fetch->lookups;
+    fetch->read.lookups_count = fetch->count;
     fetch->read.ordinal_end = leader->covered.ordinal;
     leader->is_fetching = true;
     env->read(env->context, &fetch->read);
@@ -146,26 +152,31 @@ void leader_fetch_begin(struct leader *leader, const struct runs_question *quest
 
 static bool is_answered(const struct runs_fetch *fetch)
 {
-    const struct row *last = &fetch->lookup.row;
-    if (fetch->question.has_bound) {
-        return event_number_compare((struct event_number){last->number, last->time_ms},
-                                    fetch->question.bound) >= 0;
+    for (uint32_t i = 0; i < fetch->count; i++) {
+        const struct runs_question *question = &fetch->questions[i];
+        const struct row *row = &fetch->lookups[i].row;
+        const struct event_number last = {row->number, row->time_ms};
+        if (question->has_bound ? event_number_compare(last, question->bound) < 0
+                                : last.number < question->number) {
+            return false;
+        }
     }
-    return last->number >= fetch->question.number;
+    return true;
 }
 
-static void keep_answer(struct leader *leader, struct runs_fetch *fetch)
+static void keep_answer(struct leader *leader, struct runs_fetch *fetch, uint32_t i)
 {
-    struct trimming *trimming = fetch->question.row->trimming;
+    struct cached_row *row = fetch->questions[i].row;
+    struct trimming *trimming = row->trimming;
     if (!trimming->is_loaded) {
         trimming->is_loaded = true;
-        trimming->trimmed = fetch->trimmed;
-        fetch->trimmed = (struct trimmed){0};
+        trimming->trimmed = fetch->trimmed[i];
+        fetch->trimmed[i] = (struct trimmed){0};
     }
     buffer_deinit(&trimming->runs.rows);
-    trimming->runs = fetch->runs;
-    fetch->runs = (struct number_runs){0};
-    row_cache_weigh(&leader->cache, fetch->question.row);
+    trimming->runs = fetch->runs[i];
+    fetch->runs[i] = (struct number_runs){0};
+    row_cache_weigh(&leader->cache, row);
 }
 
 void leader_fetch_end(struct leader *leader)
@@ -183,14 +194,17 @@ void leader_fetch_end(struct leader *leader)
     }
     // Unless it has failed meanwhile, the first prepared request is the one that asked.
     struct leader_request *request = request_first(&leader->prepared);
-    if (read->result == 0) {
-        keep_answer(leader, fetch);
-    } else if (request && request->plan) {
+    if (read->result != 0 && request && request->plan) {
         request_fail_for_read(leader, request, read);
     }
+    for (uint32_t i = 0; i < fetch->count; i++) {
+        if (read->result == 0) {
+            keep_answer(leader, fetch, i);
+        }
+        row_cache_unref(&leader->cache, fetch->questions[i].row);
+        trimmed_deinit(&fetch->trimmed[i]);
+        buffer_deinit(&fetch->runs[i].rows);
+    }
     leader->is_fetching = false;
-    row_cache_unref(&leader->cache, fetch->question.row);
-    trimmed_deinit(&fetch->trimmed);
-    buffer_deinit(&fetch->runs.rows);
     read_deinit(read);
 }

@@ -157,7 +157,8 @@ static int judge_steps(struct leader *leader, struct round_draft *round,
     }
     if (!leader_steps_plan(leader, request, &plan)) {
         if (leader->slot.events == 0 && leader_log_has_head(leader)) {
-            leader_fetch_begin(leader, &plan.missing);
+            leader_steps_look_ahead(leader);
+            leader_fetch_begin(leader);
         }
         return MUST_WAIT;
     }

@@ -37,14 +37,19 @@ struct runs_question {
     struct event_number bound;
 };
 
-// The row stays in use during the read, so the results come here first.
+enum { FETCH_QUESTIONS_MAX = 128 };
+
+// One read answers the questions about many rows. The rows stay in use during the read, so the
+// results come here first.
 struct runs_fetch {
-    struct runs_question question;
-    uint64_t newest_ordinal; // of the log when the question was asked
+    uint64_t serial; // of the current set of questions
+    uint32_t count;
+    uint64_t newest_ordinal; // of the log when the questions were asked
     struct read read;
-    struct row_lookup lookup;
-    struct trimmed trimmed;
-    struct number_runs runs;
+    struct runs_question questions[FETCH_QUESTIONS_MAX];
+    struct row_lookup lookups[FETCH_QUESTIONS_MAX];
+    struct trimmed trimmed[FETCH_QUESTIONS_MAX];
+    struct number_runs runs[FETCH_QUESTIONS_MAX];
 };
 
 enum term_state {
@@ -149,7 +154,7 @@ struct steps_plan {
     uint32_t events;           // that it appends
     uint32_t changes;          // namespaces that it trims
     struct slot_room removals; // the additional room that the slot owes them
-    struct runs_question missing;
+    struct runs_fetch *fetch;  // collects the questions
 };
 
 // Takes the rows of the steps. After ERR_MEMORY the request must fail.
@@ -157,9 +162,13 @@ int leader_steps_hold(struct leader *leader, struct leader_request *request) MUS
 bool leader_steps_have_row_in(const struct leader_request *request, enum cached_state state);
 void leader_steps_release(struct row_cache *cache, struct leader_request *request);
 
-// Plans a request whose rows are known. Returns false if it first needs `plan->missing`.
-bool leader_steps_plan(const struct leader *leader, struct leader_request *request,
+// Plans a request whose rows are known. Returns false if it first needs the answers to the
+// questions that it has put into `leader->fetch`. No fetch may be under way.
+bool leader_steps_plan(struct leader *leader, struct leader_request *request,
                        struct steps_plan *plan);
+
+// Adds the questions that the next prepared requests will probably have.
+void leader_steps_look_ahead(struct leader *leader);
 
 // Applies the plan that was just made, for which the slot has room. ERR_MEMORY changes nothing.
 int leader_steps_apply(struct leader *leader, struct leader_request *request) MUST_CHECK;
@@ -174,8 +183,8 @@ bool leader_removals_admit(struct leader *leader, uint32_t count);
 // may be used.
 int leader_removals_add(struct leader *leader) MUST_CHECK;
 
-// Reads the answer to a question. The log must hold every event that this leader has numbered.
-void leader_fetch_begin(struct leader *leader, const struct runs_question *question);
+// Reads the answers to the questions. The log must hold every event that this leader has numbered.
+void leader_fetch_begin(struct leader *leader);
 void leader_fetch_end(struct leader *leader);
 
 // --- leader_round.c ----------------------------------------------------------------------------

@@ -10,7 +10,10 @@
 
 #include "server/numbered/leader_state.h"
 
-enum { RUNS_BACK = 64 }; // workers delete out of order, so a window begins a little earlier
+enum {
+    RUNS_BACK = 64, // workers delete out of order, so a window begins a little earlier
+    LOOK_AHEAD_STEPS_MAX = 4 * FETCH_QUESTIONS_MAX,
+};
 
 // A namespace between two steps.
 struct extent {
@@ -113,11 +116,19 @@ void leader_steps_release(struct row_cache *cache, struct leader_request *reques
 // --- Planning ----------------------------------------------------------------------------------
 
 // Returns false, for the caller to pass on.
+static bool ask_for_runs(struct steps_plan *plan, struct runs_question question)
+{
+    struct runs_fetch *fetch = plan->fetch;
+    assert(fetch->count < FETCH_QUESTIONS_MAX);
+    question.row->trimming->asked_in = fetch->serial;
+    fetch->questions[fetch->count++] = question;
+    return false;
+}
+
 static bool miss_number(struct steps_plan *plan, struct cached_row *row, uint64_t number)
 {
     uint64_t from = number > RUNS_BACK ? number - RUNS_BACK : 1;
-    plan->missing = (struct runs_question){.row = row, .from = from, .number = number};
-    return false;
+    return ask_for_runs(plan, (struct runs_question){.row = row, .from = from, .number = number});
 }
 
 static void plan_append(struct steps_plan *plan, struct leader_step *step, uint64_t now_ms)
@@ -154,8 +165,8 @@ static bool find_before(struct steps_plan *plan, struct leader_step *step, uint6
         return true;
     }
     if (!step->is_resolved && !trimming_find_before(step->row->trimming, bound, &step->before)) {
-        plan->missing = (struct runs_question){.row = step->row, .has_bound = true, .bound = bound};
-        return false;
+        return ask_for_runs(
+            plan, (struct runs_question){.row = step->row, .has_bound = true, .bound = bound});
     }
     step->is_resolved = true;
     *number_out = step->before;
@@ -209,8 +220,7 @@ static bool plan_step(struct steps_plan *plan, struct leader_step *step, uint64_
 {
     const struct cached_row *row = step->row;
     if (row->trimming && !row->trimming->is_loaded) {
-        plan->missing = (struct runs_question){.row = step->row};
-        return false;
+        return ask_for_runs(plan, (struct runs_question){.row = step->row});
     }
     struct extent stored = {row->last.number, row->last.time_ms,
                             row->trimming ? row->trimming->trimmed.floor : 0};
@@ -275,25 +285,48 @@ static void plan_removal(struct steps_plan *plan, const struct leader_step *last
     plan->removals.bytes += gaps * (GAP_LENGTH + DONE_RANGE_LENGTH);
 }
 
-bool leader_steps_plan(const struct leader *leader, struct leader_request *request,
-                       struct steps_plan *plan)
+// A namespace that has a question is left out. The plan is then void, and the other namespaces are
+// planned only to find their questions.
+static void plan_request(struct steps_plan *plan, struct leader_request *request, uint64_t now_ms)
 {
-    *plan = (struct steps_plan){.next_id = slot_next_id(&leader->slot)};
-    for (uint32_t i = 0; i < request->steps_count; i++) {
-        if (!plan_step(plan, &request->plan[i], leader->slot.place.timestamp_ms)) {
-            return false;
-        }
-    }
-    for (uint32_t i = 0; i < request->steps_count; i++) {
+    const struct runs_fetch *fetch = plan->fetch;
+    for (uint32_t i = 0; i < request->steps_count && fetch->count < FETCH_QUESTIONS_MAX; i++) {
         struct leader_step *step = &request->plan[i];
-        if (raises_floor(step) && !find_floor_counter(plan, step)) {
-            return false;
+        const struct trimming *trimming = step->row->trimming;
+        if (step->row->state != CACHED_KNOWN || (trimming && trimming->asked_in == fetch->serial) ||
+            !plan_step(plan, step, now_ms)) {
+            continue;
         }
-        if (raises_floor(step) || (step->is_last && step->deletes > 0)) {
+        if (raises_floor(step) ? find_floor_counter(plan, step)
+                               : step->is_last && step->deletes > 0) {
             plan_removal(plan, step);
         }
     }
-    return true;
+}
+
+bool leader_steps_plan(struct leader *leader, struct leader_request *request,
+                       struct steps_plan *plan)
+{
+    assert(!leader->is_fetching);
+    *plan = (struct steps_plan){.next_id = slot_next_id(&leader->slot), .fetch = &leader->fetch};
+    leader->fetch.serial++;
+    leader->fetch.count = 0;
+    plan_request(plan, request, leader->slot.place.timestamp_ms);
+    return leader->fetch.count == 0;
+}
+
+void leader_steps_look_ahead(struct leader *leader)
+{
+    struct steps_plan plan = {.fetch = &leader->fetch};
+    uint32_t steps = 0;
+    for (struct list_node *link = leader->prepared.next->next;
+         link != &leader->prepared && steps < LOOK_AHEAD_STEPS_MAX; link = link->next) {
+        struct leader_request *request = container_of(link, struct leader_request, link);
+        if (request->plan) {
+            plan_request(&plan, request, leader->slot.place.timestamp_ms);
+        }
+        steps += request->plan ? request->steps_count : 1;
+    }
 }
 
 // --- Applying ----------------------------------------------------------------------------------

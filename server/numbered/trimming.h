@@ -12,7 +12,8 @@ struct trimming {
     bool is_loaded;
     struct trimmed trimmed;
     struct number_runs runs;
-    bool is_changed; // the open slot owes a removal, and holds a reference to the row
+    uint64_t asked_in; // the serial of the last set of questions that named this namespace
+    bool is_changed;   // the open slot owes a removal, and holds a reference to the row
     struct cached_row *next_changed;
 };
 

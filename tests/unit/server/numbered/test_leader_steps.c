@@ -1,6 +1,8 @@
 // Trims at a leader with scripted rounds: the cases that depend on timing or on failures.
 // tests/integration/test_trimming.py checks the results of steps.
 
+#include <stdio.h>
+
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/numbered/leader_fixture.h"
 
@@ -28,11 +30,12 @@ static void trim_done(struct leader_request *request)
     container_of(request, struct trim, request)->is_done = true;
 }
 
-static void submit_trim(struct leader_fixture *fixture, struct trim *trim, uint64_t keep)
+static void submit_trim_of(struct leader_fixture *fixture, struct trim *trim, const char *name,
+                           uint64_t keep)
 {
     *trim = (struct trim){0};
     struct buffer steps = {.data = trim->steps, .capacity = sizeof trim->steps};
-    const struct step step = {STEP_TRIM_LENGTH, bytes_of_text("/a"), .number = keep};
+    const struct step step = {STEP_TRIM_LENGTH, bytes_of_text(name), .number = keep};
     ck_assert_int_eq(step_append(&steps, &step), 0);
     trim->request = (struct leader_request){
         .ballot = fixture->series.ballot,
@@ -42,6 +45,11 @@ static void submit_trim(struct leader_fixture *fixture, struct trim *trim, uint6
         .finished = trim_done,
     };
     leader_submit(fixture->leader, &trim->request);
+}
+
+static void submit_trim(struct leader_fixture *fixture, struct trim *trim, uint64_t keep)
+{
+    submit_trim_of(fixture, trim, "/a", keep);
 }
 
 static void assert_trimmed(const struct trim *trim, uint64_t count)
@@ -94,6 +102,33 @@ START_TEST(a_trim_fails_with_its_lookup_and_the_next_one_asks_again)
     submit_trim(fixture, &trim, 1);
     fixture_settle(fixture);
     assert_trimmed(&trim, 3);
+    fixture_free(fixture);
+}
+END_TEST
+
+// All other writes wait for these reads.
+START_TEST(the_first_trims_of_many_namespaces_share_their_reads)
+{
+    enum { NAMES = 300 };
+    static struct test_request appends[NAMES];
+    static struct trim trims[NAMES];
+    struct leader_fixture *fixture = fixture_new((struct leader_config){0});
+    fixture->is_index_lazy = true;
+    for (unsigned i = 0; i < NAMES; i++) {
+        char name[TEXT_BYTES_MAX];
+        (void)snprintf(name, sizeof name, "/%u", i);
+        fixture_submit(fixture, &appends[i], name, 2 + i % 3, any, NULL);
+    }
+    fixture_settle(fixture);
+    uint32_t reads_before = fixture->reads_count;
+    for (unsigned i = 0; i < NAMES; i++) {
+        submit_trim_of(fixture, &trims[i], appends[i].name, 1);
+    }
+    fixture_settle(fixture);
+    for (unsigned i = 0; i < NAMES; i++) {
+        assert_trimmed(&trims[i], 1 + i % 3);
+    }
+    ck_assert_uint_lt(fixture->reads_count - reads_before, 20);
     fixture_free(fixture);
 }
 END_TEST
@@ -158,6 +193,7 @@ int main(void)
     Suite *suite = suite_create("leader_steps");
     suite_add(suite, a_trim_waits_until_the_index_can_have_its_boundary);
     suite_add(suite, a_trim_fails_with_its_lookup_and_the_next_one_asks_again);
+    suite_add(suite, the_first_trims_of_many_namespaces_share_their_reads);
     suite_add(suite, numbers_continue_after_a_removal_found_no_memory);
     suite_add(suite, trims_slow_down_while_the_sweep_is_far_behind);
     return check_main(suite);
