@@ -118,6 +118,7 @@ contents = [
   ['rocksdb', 'Apache-2.0 OR GPL-2.0-only', versions['rocksdb/version.h']],
   ['systemd', 'LGPL-2.1-or-later', systemd.version()],
   ['xxhash', 'BSD-2-Clause', xxhash.version()],
+  ['zlib', 'Zlib', zlib.version()],
 ]
 custom_target(
   'contents',

@@ -202,12 +202,15 @@ frontend_sources = files(
   'frontend/peer.c',
   'frontend/http/answer.c',
   'frontend/http/backwards.c',
+  'frontend/http/body.c',
+  'frontend/http/cloud_event.c',
   'frontend/http/conditions.c',
   'frontend/http/console.c',
   'frontend/http/cursor.c',
   'frontend/http/definition.c',
   'frontend/http/event.c',
   'frontend/http/gate.c',
+  'frontend/http/gzip.c',
   'frontend/http/http.c',
   'frontend/http/info.c',
   'frontend/http/info_json.c',
@@ -217,6 +220,7 @@ frontend_sources = files(
   'frontend/http/parameter.c',
   'frontend/http/parser.c',
   'frontend/http/produce.c',
+  'frontend/http/produce_options.c',
   'frontend/http/read.c',
   'frontend/http/remove.c',
   'frontend/http/replay.c',
@@ -282,12 +286,13 @@ if http_parser.found()
 else # Debian 12 has its predecessor
   http_parser = compiler.find_library('http_parser', has_headers: 'http_parser.h')
 endif
+zlib = dependency('zlib')
 subdir('frontend/http/console')
 frontend_library = static_library(
   'weir-server-frontend',
   frontend_sources,
   console_table,
-  dependencies: [node, wire, text, http_parser, dependency('jansson')],
+  dependencies: [node, wire, text, http_parser, zlib, dependency('jansson')],
 )
 frontend = declare_dependency(link_with: frontend_library, dependencies: [node, wire, text])
 

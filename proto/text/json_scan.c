@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-struct scan {
+struct json_scan {
     const uint8_t *at;
     const uint8_t *end;
 };
@@ -24,14 +24,14 @@ void json_skip_blanks(struct bytes *rest)
 
 // --- Checking ----------------------------------------------------------------------------------
 
-static void skip_blanks(struct scan *scan)
+static void skip_blanks(struct json_scan *scan)
 {
     while (scan->at < scan->end && is_blank(*scan->at)) {
         scan->at++;
     }
 }
 
-static bool take_byte(struct scan *scan, uint8_t byte)
+static bool take_byte(struct json_scan *scan, uint8_t byte)
 {
     if (scan->at == scan->end || *scan->at != byte) {
         return false;
@@ -40,7 +40,7 @@ static bool take_byte(struct scan *scan, uint8_t byte)
     return true;
 }
 
-static bool take_word(struct scan *scan, const char *word)
+static bool take_word(struct json_scan *scan, const char *word)
 {
     size_t length = strlen(word);
     if ((size_t)(scan->end - scan->at) < length || memcmp(scan->at, word, length) != 0) {
@@ -50,7 +50,7 @@ static bool take_word(struct scan *scan, const char *word)
     return true;
 }
 
-static bool take_digits(struct scan *scan)
+static bool take_digits(struct json_scan *scan)
 {
     const uint8_t *first = scan->at;
     while (scan->at < scan->end && *scan->at >= '0' && *scan->at <= '9') {
@@ -59,7 +59,7 @@ static bool take_digits(struct scan *scan)
     return scan->at > first;
 }
 
-static bool take_number(struct scan *scan)
+static bool take_number(struct json_scan *scan)
 {
     (void)take_byte(scan, '-');
     if (!take_byte(scan, '0') && !take_digits(scan)) {
@@ -76,7 +76,7 @@ static bool take_number(struct scan *scan)
 }
 
 // Takes the part of an escape after its backslash, and yields a UTF-16 code unit.
-static bool take_escape(struct scan *scan, uint32_t *unit_out)
+static bool take_escape(struct json_scan *scan, uint32_t *unit_out)
 {
     static const char letters[] = "\"\\/bfnrt";
     static const char meanings[] = "\"\\/\b\f\n\r\t";
@@ -103,7 +103,7 @@ static bool take_escape(struct scan *scan, uint32_t *unit_out)
     return true;
 }
 
-static bool take_string(struct scan *scan)
+static bool take_string(struct json_scan *scan)
 {
     uint32_t unit;
     if (!take_byte(scan, '"')) {
@@ -122,7 +122,7 @@ static bool take_string(struct scan *scan)
     return false;
 }
 
-static bool take_scalar(struct scan *scan)
+static bool take_scalar(struct json_scan *scan)
 {
     if (scan->at < scan->end && *scan->at == '"') {
         return take_string(scan);
@@ -132,7 +132,7 @@ static bool take_scalar(struct scan *scan)
 }
 
 // Takes a member's name and the colon.
-static bool take_name(struct scan *scan)
+static bool take_name(struct json_scan *scan)
 {
     skip_blanks(scan);
     if (!take_string(scan)) {
@@ -142,7 +142,7 @@ static bool take_name(struct scan *scan)
     return take_byte(scan, ':');
 }
 
-static bool take_value(struct scan *scan)
+static bool take_value(struct json_scan *scan)
 {
     uint8_t closers[JSON_DEPTH_MAX];
     size_t depth = 0;
@@ -178,7 +178,7 @@ bool json_take_value(struct bytes *rest, struct bytes *value_out)
     if (rest->length == 0) {
         return false;
     }
-    struct scan scan = {rest->data, rest->data + rest->length};
+    struct json_scan scan = {rest->data, rest->data + rest->length};
     bool is_valid = take_value(&scan);
     if (is_valid) {
         *value_out = bytes_of(rest->data, (size_t)(scan.at - rest->data));
@@ -241,7 +241,7 @@ int json_append_compact(struct buffer *out, struct bytes value)
 }
 
 // Takes an escape after its backslash, or both escapes of a surrogate pair.
-static bool take_code_point(struct scan *scan, uint32_t *code_out)
+static bool take_code_point(struct json_scan *scan, uint32_t *code_out)
 {
     uint32_t high;
     uint32_t low;
@@ -279,7 +279,7 @@ int json_append_unescaped(struct buffer *out, struct bytes string)
     if (err != 0) {
         return err;
     }
-    struct scan scan = {string.data + 1, string.data + string.length - 1};
+    struct json_scan scan = {string.data + 1, string.data + string.length - 1};
     uint8_t *to = out->data + out->length;
     while (scan.at < scan.end) {
         uint32_t code;

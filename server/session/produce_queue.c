@@ -10,6 +10,7 @@
 #include "server/session/node.h"
 #include "server/session/numbered_request.h"
 #include "server/session/produce_check.h"
+#include "server/session/produce_room.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/waiter.h"
@@ -380,6 +381,15 @@ bool produce_must_wait(struct session *session, const struct request *request)
         produce_may_wait(session, request) ||
         (node_is_loaded(service->node, true, length) && produce_lacks_parent(service, events));
     return waits_for_node(session, is_waiting, length);
+}
+
+int produce_room_check(struct session *session, const struct request *request, size_t length)
+{
+    if (!waits_for_node(session, produce_may_wait(session, request), length)) {
+        return 0;
+    }
+    session->is_saturated = true;
+    return SESSION_SATURATED;
 }
 
 bool session_waits_for_cluster(const struct session *session)

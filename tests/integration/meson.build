@@ -35,6 +35,7 @@ integration_tests = {
   'gone': 120,
   'hand_over': 120,
   'http_bad_days': 180,
+  'http_bodies': 120,
   'http_clients': 180,
   'http_gate': 60,
   'http_page': 120,
@@ -105,7 +106,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions', 'trimming']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions', 'trimming']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

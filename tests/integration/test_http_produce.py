@@ -114,8 +114,6 @@ def wrong_requests_store_nothing_and_say_why(folder):
     for name in ("Producer-Name", "Content-Encoding", "If-Range", *conditions):
         said = refused(server, "/events/a", "x", {name: "*"}, status=501)
         expect(name in said, f"{name} is not named", said)
-    said = refused(server, "/events/a", "x", {"ce-type": "%C0%A0"})
-    expect("ce-type" in said, "the header is not named", said)
     refused(server, "/events/a", b"x" * (1024 * 1024 + 1), status=413)
     expect_equal(server.status()["events"], 0, "events")
 

@@ -281,7 +281,7 @@ def what_a_machine_needs_is_in_its_place(folder):
     # The list of what a build contains has every library that the server links.
     document = json.loads(read(os.path.join(prefix, "share/doc/weir/weir.spdx.json")))
     listed = {package["name"].removeprefix("lib") for package in document["packages"]}
-    names = {"crypto": "openssl", "http_parser": "http-parser", "ssl": "openssl"}
+    names = {"crypto": "openssl", "http_parser": "http-parser", "ssl": "openssl", "z": "zlib"}
     for library in re.findall(r"NEEDED.*\[lib(\w+)", call("readelf", "-d", SERVER)):
         expect(names.get(library, library) in listed | {"c"}, f"{library} is not listed")
     for package in document["packages"]:

@@ -16,7 +16,7 @@ simulated_library = static_library(
   client_core_sources,
   c_args: ['-DWEIR_PLANTED', '-DFILTER_CACHE_SLOTS=16', '-DSERIES_ACTOR_MIN=25'],
   include_directories: root_include,
-  dependencies: [text, http_parser, xxhash, lz4, libcrypto, msgpack, rocksdb, threads],
+  dependencies: [text, http_parser, zlib, xxhash, lz4, libcrypto, msgpack, rocksdb, threads],
   build_by_default: false,
 )
 

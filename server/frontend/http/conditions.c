@@ -103,6 +103,26 @@ static int read_producer(struct http *http, const struct http_head *head,
     return read_producer_number(http, head, HEADER_SEQUENCE, &asked->sequence);
 }
 
+// ?key-header=NAME makes that header the key, in place of Idempotency-Key.
+static int read_key_header(struct http *http, const struct http_head *head, struct bytes name,
+                           struct produce_conditions *asked)
+{
+    char text[NAME_SHOWN_MAX + 1];
+    message_format(text, sizeof text, "%.*s", (int)name.length, (const char *)name.data);
+    if (http_header_count(head, HEADER_ID) > 0) {
+        return http_answer_problem(http, &HTTP_BAD_REQUEST,
+                                   "use either key-header or the headers of a producer");
+    }
+    if (http_header_count(head, text) != 1) {
+        return http_answer_problem(
+            http, &HTTP_BAD_REQUEST,
+            "nothing was stored: send the header %s exactly once, or remove key-header", text);
+    }
+    asked->producer_kind = PRODUCER_KEY;
+    asked->producer = header_value(head, text);
+    return 0;
+}
+
 // The draft that defines Idempotency-Key puts the key in quotes, and most senders do not.
 static int copy_producer(struct http_conditions *conditions)
 {
@@ -130,9 +150,14 @@ int http_conditions_read(struct http *http, struct http_request *request,
     if (once != NULL && !ignores_headers && !bytes_are(once->value, "yes")) {
         return http_answer_problem(http, &HTTP_BAD_PARAMETER, "once: it is yes or no");
     }
+    const struct http_parameter *key = http_parameter_find(&request->target, "key-header");
+    if (key != NULL && http_kept_header_check(http, key) != 0) {
+        return HTTP_ANSWERED;
+    }
     int err = read_expect(http, &request->target, &asked);
     if (err == 0 && !ignores_headers) {
-        err = read_producer(http, &request->head, &asked);
+        err = key != NULL ? read_key_header(http, &request->head, key->value, &asked)
+                          : read_producer(http, &request->head, &asked);
     }
     if (err != 0) {
         return err;

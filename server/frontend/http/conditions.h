@@ -1,5 +1,5 @@
-// The conditions of a POST (?expect, Idempotency-Key, Producer-*), and the answers to a request
-// that does not meet them.
+// The conditions of a POST (?expect, ?key-header, Idempotency-Key, Producer-*), and the answers to
+// a request that does not meet them.
 #pragma once
 
 #include "server/frontend/http/http.h"

@@ -9,6 +9,7 @@
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/parameter.h"
+#include "server/frontend/http/produce_options.h"
 #include "server/frontend/http/sender_check.h"
 #include "server/frontend/http/settings.h"
 #include "server/session/readiness.h"
@@ -243,13 +244,13 @@ static int read_head(struct http *http, struct bytes message, struct http_reques
 
 // An event that is too long is refused before it is sent. How long lines may be depends on how many
 // events they are.
-static int judge_length(struct http *http, const struct http_head *head)
+static int judge_length(struct http *http, struct http_request *request)
 {
+    const struct http_head *head = &request->head;
     struct reply node;
     service_describe(http->config.service, &node);
     uint64_t max = node.hello.data_bytes_max;
-    if (head->length <= max ||
-        http_type_is(http_header_find(head, "Content-Type"), "application/x-ndjson")) {
+    if (head->length <= max || produce_options_allow_long_body(request)) {
         return 0;
     }
     return http_answer_problem(http, &HTTP_TOO_LARGE,
@@ -274,7 +275,7 @@ static int admit_head(struct http *http, struct http_request *request, bool is_a
     if (err != 0 || is_all) {
         return err;
     }
-    err = judge_length(http, head);
+    err = judge_length(http, request);
     bool is_awaited = http_name_is(http_header_find(head, "Expect"), "100-continue");
     return err != 0 || !is_awaited
                ? err

@@ -2,7 +2,7 @@
 
 #include "server/frontend/http/target.h"
 
-bool http_type_is(struct bytes value, const char *type)
+static struct bytes type_name(struct bytes value)
 {
     struct bytes name;
     (void)http_take_until(&value, ';', &name);
@@ -12,7 +12,23 @@ bool http_type_is(struct bytes value, const char *type)
     while (name.length > 0 && strchr(" \t", name.data[name.length - 1]) != NULL) {
         name.length--;
     }
-    return http_name_is(name, type);
+    return name;
+}
+
+bool http_type_is(struct bytes value, const char *type)
+{
+    return http_name_is(type_name(value), type);
+}
+
+bool http_type_is_json(struct bytes value)
+{
+    struct bytes name = type_name(value);
+    size_t length = strlen("+json");
+    if (name.length < length) {
+        return false;
+    }
+    struct bytes end = bytes_of(name.data + name.length - length, length);
+    return http_name_is(end, "/json") || http_name_is(end, "+json");
 }
 
 bool http_accepts(const struct http_head *head, const char *type)

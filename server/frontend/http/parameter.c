@@ -1,5 +1,6 @@
 #include "server/frontend/http/parameter.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -145,6 +146,21 @@ int http_after_read(struct http *http, struct http_target *target, struct buffer
         out->cursor = buffer_bytes(encoded);
     }
     return err;
+}
+
+int http_kept_header_check(struct http *http, const struct http_parameter *parameter)
+{
+    struct bytes name = parameter->value;
+    if (http_name_is(name, "Authorization") || http_name_is(name, "Proxy-Authorization") ||
+        http_name_is(name, "Cookie")) {
+        return refuse_value(http, parameter, "allowed: credentials are never stored");
+    }
+    bool is_name = name.length > 0;
+    for (size_t i = 0; i < name.length; i++) {
+        is_name &= isalnum(name.data[i]) || name.data[i] == '-' || name.data[i] == '_' ||
+                   name.data[i] == '.';
+    }
+    return is_name ? 0 : refuse_value(http, parameter, "the name of one header");
 }
 
 int http_namespace_read(struct http *http, struct http_request *request, struct buffer *name)

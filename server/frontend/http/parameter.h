@@ -34,6 +34,9 @@ int http_moment_read(struct http *http, struct http_target *target, const char *
 int http_after_read(struct http *http, struct http_target *target, struct buffer *encoded,
                     struct request_after *out) MUST_CHECK;
 
+// Checks a parameter that names a header whose value will be stored. It refuses credentials.
+int http_kept_header_check(struct http *http, const struct http_parameter *parameter) MUST_CHECK;
+
 // Appends the one namespace that the path or the parameter `namespace` names, if any. ERR_MEMORY.
 int http_namespace_read(struct http *http, struct http_request *request,
                         struct buffer *name) MUST_CHECK;

@@ -140,6 +140,10 @@ int http_path_name(struct bytes path, struct buffer *out, struct reason *reason)
         if (err == ERR_INVALID) {
             return reason_set(reason, err, "a %% in the path has no two hex digits");
         }
+        if (err == 0 && length == 0 && !is_more) {
+            out->length = before;
+            return reason_set(reason, ERR_INVALID, "the path ends with a slash: remove it");
+        }
         if (err == 0 && (is_dots(out->data + begin, length) ||
                          memchr(out->data + begin, '/', length) != NULL)) {
             out->length = before;

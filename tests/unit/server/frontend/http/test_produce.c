@@ -113,8 +113,15 @@ START_TEST(reads_headers_of_cloud_events)
         {"\"a \\\" \\b\" \\c", "\"a \\\" b \\\\c\""},
         {"%41%e2%82%ac%25", "\"A€%\""},
         {"", "\"\""},
-        {"\"", "\"\""},
-        {"\"\\", "\"\\\\\""},
+        // These are not validly encoded, and are kept as sent.
+        {"\"", "\"\\\"\""},
+        {"\"\\", "\"\\\"\\\\\""},
+        {"5\" disk", "\"5\\\" disk\""},
+        {"say \"%41\"", "\"say \\\"%41\\\"\""},
+        {"%41 50% off", "\"%41 50% off\""},
+        {"%4", "\"%4\""},
+        {"%ff", "\"%ff\""},
+        {"%C0%A0", "\"%C0%A0\""},
     };
     char expected[64];
     begin(NULL);
@@ -125,10 +132,6 @@ START_TEST(reads_headers_of_cloud_events)
         const char *answer = ask(no_body, "200", "GET /event/%zu.1", i + 1);
         ck_assert_msg(strstr(answer, expected) != NULL, "no %s: %s", expected, answer);
     }
-    snprintf(more_headers, sizeof more_headers, "CE-Type: %%4\r\n");
-    ask(no_body, "400", "POST /events/a");
-    snprintf(more_headers, sizeof more_headers, "CE-Type: %%ff\r\n");
-    ask(no_body, "400", "POST /events/a");
     more_headers[0] = '\0';
     end();
 }

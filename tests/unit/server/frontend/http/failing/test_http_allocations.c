@@ -164,6 +164,10 @@ static const struct {
     {"POST /events?namespace=/a" HOST "Content-Type: application/x-ndjson\r\n"
      "Content-Length: 35\r\n\r\n{\"data\":\"plain\"}\n{\"data\":\"\\u0041\"}\n",
      "\"count\":2,"},
+    {"POST /events/a?split=array" HOST "Content-Length: 8\r\n\r\n[{},\"b\"]", "\"count\":2,"},
+    {"POST /events/a?split=cloudevents" HOST "Content-Type: application/cloudevents-batch+json\r\n"
+     "Content-Length: 24\r\n\r\n[{\"id\":\"1\",\"data\":1},{}]",
+     "\"count\":2,"},
     {"GET /events/a?backwards" HOST "\r\n", "{\"mark\":\"end\"}"},
     {"GET /event/201.1" HOST "\r\n", "\"namespace\":\"/a\""},
     {"GET /event/1.1?raw&wait-for=@" HOST "\r\n", "some text, and a bit more of it"},

@@ -1,0 +1,302 @@
+// The loop does nothing else while it reads a body, so the limits are checked after each event. An
+// unpacked body exists only during this call: a loop never holds more than one.
+
+#include "server/frontend/http/body.h"
+
+#include "proto/model/ttl.h"
+#include "proto/text/event_json.h"
+#include "proto/text/json_scan.h"
+#include "server/frontend/http/answer.h"
+#include "server/frontend/http/cloud_event.h"
+#include "server/frontend/http/gzip.h"
+#include "server/frontend/http/media.h"
+
+struct splitter {
+    struct http *http;
+    const struct produce_options *options;
+    struct http_body *body;
+    struct buffer attributes; // encoded, for the next event
+    struct buffer data;       // of an array's element
+    struct cloud_event cloud_event;
+};
+
+// --- Events ------------------------------------------------------------------------------------
+
+static int set_attributes(struct splitter *splitter, const struct attribute *attributes,
+                          size_t count, struct event_id parent, uint64_t ttl_ms)
+{
+    buffer_clear(&splitter->attributes);
+    if (count == 0 && event_id_is_none(parent) && ttl_ms == 0) {
+        return 0;
+    }
+    return attributes_append_ttl(&splitter->attributes, attributes, count, parent, ttl_ms);
+}
+
+static int refuse_batch(struct http *http, const char *item, size_t number)
+{
+    return http_answer_problem(http, &HTTP_TOO_LARGE,
+                               "%s %zu: this is too much for one request, nothing was stored: "
+                               "send at most %d %ss and %llu bytes at once",
+                               item, number, PRODUCE_EVENTS_MAX, item,
+                               (unsigned long long)PRODUCE_BYTES_MAX);
+}
+
+static int add_event(struct splitter *splitter, struct bytes name, struct bytes data)
+{
+    struct http_body *body = splitter->body;
+    int err = event_append(&body->events, name, data, buffer_bytes(&splitter->attributes));
+    if (err != 0) {
+        return err;
+    }
+    body->count++;
+    if (body->count > PRODUCE_EVENTS_MAX ||
+        (body->count > 1 && body->events.length > PRODUCE_BYTES_MAX)) {
+        return refuse_batch(splitter->http, "event", body->count);
+    }
+    return 0;
+}
+
+static int add_data(struct splitter *splitter, struct bytes data)
+{
+    return add_event(splitter, buffer_bytes(&splitter->options->name), data);
+}
+
+// --- Lines -------------------------------------------------------------------------------------
+
+static int split_lines(struct splitter *splitter, struct bytes text)
+{
+    int err = 0;
+    while (err == 0 && text.length > 0) {
+        struct bytes line;
+        if (*text.data == '\n') { // much faster than a search, if there are millions
+            text = bytes_of(text.data + 1, text.length - 1);
+            continue;
+        }
+        (void)http_take_until(&text, '\n', &line);
+        line.length -= line.data[line.length - 1] == '\r';
+        if (line.length > 0) {
+            err = add_data(splitter, line);
+        }
+    }
+    return err;
+}
+
+static int add_event_line(struct splitter *splitter, struct event_json *json, struct bytes line,
+                          size_t number)
+{
+    const struct produce_options *options = splitter->options;
+    struct reason reason = {0};
+    int err = event_json_read(json, line, options->parent, options->attributes,
+                              options->attributes_count, &reason);
+    if (err == ERR_INVALID || err == ERR_LIMIT) {
+        return http_answer_problem(splitter->http, &HTTP_BAD_REQUEST,
+                                   "line %zu: %s; nothing was stored. To store each line as the "
+                                   "data of an event, add ?split=lines",
+                                   number, reason.text);
+    }
+    if (err != 0) {
+        return err == EVENT_JSON_NONE ? 0 : err;
+    }
+    bool has_name = json->name.data != NULL;
+    if (!has_name && options->name.length == 0) {
+        return http_answer_problem(splitter->http, &HTTP_BAD_REQUEST,
+                                   "line %zu: missing namespace; ?namespace= sets one for lines "
+                                   "that name none; nothing was stored",
+                                   number);
+    }
+    err = set_attributes(splitter, json->attributes, json->attributes_count, json->parent,
+                         json->ttl_ms != 0 ? json->ttl_ms : options->ttl_ms);
+    if (err != 0) {
+        return err;
+    }
+    return add_event(splitter, has_name ? json->name : buffer_bytes(&options->name), json->data);
+}
+
+static int split_event_lines(struct splitter *splitter, struct bytes text)
+{
+    struct event_json json = {0};
+    int err = 0;
+    for (size_t number = 1; err == 0 && text.length > 0; number++) {
+        struct bytes line;
+        (void)http_take_until(&text, '\n', &line);
+        err = number > PRODUCE_EVENTS_MAX ? refuse_batch(splitter->http, "line", number)
+                                          : add_event_line(splitter, &json, line, number);
+    }
+    event_json_deinit(&json);
+    return err;
+}
+
+// --- JSON --------------------------------------------------------------------------------------
+
+static int refuse_element(struct splitter *splitter, const char *why)
+{
+    return http_answer_problem(splitter->http, &HTTP_BAD_REQUEST,
+                               "event %u: %s; nothing was stored", splitter->body->count + 1, why);
+}
+
+static int add_cloud_event(struct splitter *splitter, struct bytes json)
+{
+    const struct produce_options *options = splitter->options;
+    struct cloud_event *event = &splitter->cloud_event;
+    struct reason reason;
+    int err =
+        cloud_event_read(event, json, options->attributes, options->attributes_count, &reason);
+    if (err != 0) {
+        return err == ERR_INVALID ? refuse_element(splitter, reason.text) : err;
+    }
+    err = set_attributes(splitter, event->attributes, event->attributes_count, options->parent,
+                         options->ttl_ms);
+    return err != 0 ? err : add_data(splitter, event->data);
+}
+
+static int add_element(struct splitter *splitter, struct bytes json)
+{
+    if (splitter->options->format == BODY_CLOUD_EVENTS) {
+        return add_cloud_event(splitter, json);
+    }
+    buffer_clear(&splitter->data);
+    int err = json_append_content(&splitter->data, json);
+    if (err == ERR_INVALID) {
+        return refuse_element(splitter, "the string has half of a surrogate pair");
+    }
+    return err != 0 ? err : add_data(splitter, buffer_bytes(&splitter->data));
+}
+
+// A value that is not an array is one event: some senders omit the brackets around a single record.
+static int split_json(struct splitter *splitter, struct bytes text)
+{
+    struct bytes rest = text;
+    struct bytes value;
+    json_skip_blanks(&rest);
+    if (rest.length == 0) {
+        return 0;
+    }
+    if (!json_take_value(&rest, &value) || rest.length > 0) {
+        bool is_array = splitter->options->format == BODY_ARRAY;
+        return http_answer_problem(
+            splitter->http, &HTTP_BAD_REQUEST,
+            "nothing was stored: the body is not one JSON value of at most %d levels, see byte "
+            "%zu%s",
+            JSON_DEPTH_MAX, text.length - rest.length + 1,
+            is_array ? "; for a record on each line, use ?split=lines" : "");
+    }
+    if (value.data[0] != '[') {
+        return add_element(splitter, value);
+    }
+    struct json_items elements = json_items_begin(value);
+    struct bytes no_name;
+    int err = 0;
+    while (err == 0 && json_items_next(&elements, &no_name, &value)) {
+        err = add_element(splitter, value);
+    }
+    return err;
+}
+
+// --- The body ----------------------------------------------------------------------------------
+
+static enum body_format guess_format(struct bytes type, struct bytes text)
+{
+    static const char *const line_types[] = {"application/jsonl", "application/ndjson",
+                                             "application/jsonlines", "application/x-jsonlines"};
+    for (size_t i = 0; i < sizeof line_types / sizeof *line_types; i++) {
+        if (http_type_is(type, line_types[i])) {
+            return BODY_LINES;
+        }
+    }
+    if (http_type_is(type, "application/cloudevents+json") ||
+        http_type_is(type, "application/cloudevents-batch+json")) {
+        return BODY_CLOUD_EVENTS;
+    }
+    json_skip_blanks(&text);
+    if (text.length == 0 || *text.data != '[') {
+        return BODY_EVENT;
+    }
+    text = bytes_of(text.data + 1, text.length - 1);
+    json_skip_blanks(&text);
+    bool has_record = text.length > 0 && *text.data == '{';
+    return has_record || http_type_is_json(type) ? BODY_ARRAY : BODY_EVENT;
+}
+
+static int split_text(struct splitter *splitter, struct bytes text)
+{
+    const struct produce_options *options = splitter->options;
+    int err = set_attributes(splitter, options->attributes, options->attributes_count,
+                             options->parent, options->ttl_ms);
+    if (err != 0) {
+        return err;
+    }
+    switch (options->format) {
+    case BODY_EVENT_LINES:
+        return split_event_lines(splitter, text);
+    case BODY_LINES:
+        return split_lines(splitter, text);
+    case BODY_ARRAY:
+    case BODY_CLOUD_EVENTS:
+        return split_json(splitter, text);
+    case BODY_EVENT:
+        break;
+    }
+    return add_data(splitter, text);
+}
+
+static size_t unpacked_length_max(struct http *http, const struct produce_options *options)
+{
+    struct reply node;
+    service_describe(http->config.service, &node);
+    uint64_t max = node.hello.data_bytes_max;
+    return options->format == BODY_EVENT || max > PRODUCE_BYTES_MAX ? max : PRODUCE_BYTES_MAX;
+}
+
+size_t http_body_unpacked_length(struct http *http, const struct produce_options *options,
+                                 struct bytes packed)
+{
+    size_t length = gzip_announced_length(packed);
+    size_t max = unpacked_length_max(http, options);
+    return length < max ? length : max;
+}
+
+static int unpack(struct http *http, const struct produce_options *options, struct bytes packed,
+                  struct buffer *out)
+{
+    struct reason reason;
+    size_t max = unpacked_length_max(http, options);
+    // No packer adds this much. Empty blocks would cost time without ever reaching the limit.
+    bool is_padded = packed.length > max + max / 4 + 4 * KIB;
+    int err = is_padded ? ERR_LIMIT : gzip_unpack(packed, max, out, &reason);
+    if (err == ERR_LIMIT) {
+        return http_answer_problem(http, &HTTP_TOO_LARGE,
+                                   "nothing was stored: the body has more than %zu bytes, packed "
+                                   "or unpacked; send less at once",
+                                   max);
+    }
+    if (err == ERR_INVALID) {
+        return http_answer_problem(
+            http, &HTTP_BAD_REQUEST,
+            "nothing was stored: the body is not gzip, as Content-Encoding says: %s", reason.text);
+    }
+    return err;
+}
+
+int http_body_read(struct http_body *body, struct http *http, const struct produce_options *options,
+                   const struct http_request *request)
+{
+    struct splitter splitter = {.http = http, .options = options, .body = body};
+    struct buffer unpacked = {0};
+    struct bytes text = request->body;
+    int err = 0;
+    if (options->is_gzip && text.length > 0) {
+        err = unpack(http, options, text, &unpacked);
+        text = buffer_bytes(&unpacked);
+    }
+    if (err == 0) {
+        err = split_text(&splitter, text);
+    }
+    if (err == 0 && options->format == BODY_EVENT && !options->has_split) {
+        body->resembles = guess_format(http_header_find(&request->head, "content-type"), text);
+    }
+    cloud_event_deinit(&splitter.cloud_event);
+    buffer_deinit(&splitter.data);
+    buffer_deinit(&splitter.attributes);
+    buffer_deinit(&unpacked);
+    return err;
+}

@@ -1,0 +1,38 @@
+// The parameters and headers of a POST of events: the format of its body, and the namespace and
+// attributes that its events get.
+#pragma once
+
+#include "proto/model/event.h"
+#include "server/frontend/http/http.h"
+
+enum body_format {
+    BODY_EVENT,       // the body is the data of one event
+    BODY_EVENT_LINES, // application/x-ndjson: each line describes an event
+    BODY_LINES,       // ?split=lines
+    BODY_ARRAY,       // ?split=array
+    BODY_CLOUD_EVENTS // ?split=cloudevents, in structured or batch mode
+};
+
+// Zero-initialised is valid. Its views point into the request, and into its own buffers.
+struct produce_options {
+    enum body_format format;
+    bool has_split;
+    bool is_gzip;
+    struct buffer name; // empty if the request names no namespace
+    struct event_id parent;
+    struct attribute attributes[ATTRIBUTES_MAX];
+    size_t attributes_count;
+    struct buffer text; // holds the attributes that come from headers
+    uint64_t ttl_ms;    // 0 if not given
+    uint64_t replicas;  // 0 if not given
+    struct buffer cursor;
+    struct request_after after;
+};
+
+// Takes all remaining parameters, and refuses unknown ones. HTTP_ANSWERED, ERR_MEMORY.
+int produce_options_read(struct produce_options *options, struct http *http,
+                         struct http_request *request) MUST_CHECK;
+void produce_options_deinit(struct produce_options *options);
+
+// Whether the body may be longer than the data of one event, because it is split or packed.
+bool produce_options_allow_long_body(struct http_request *request);
