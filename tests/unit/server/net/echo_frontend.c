@@ -389,6 +389,11 @@ bool service_turn_or_claim(struct service *service, struct instant now)
     return service->claims;
 }
 
+bool service_has_new_requests(const struct service *service)
+{
+    return false;
+}
+
 void service_commit(struct service *service)
 {
     service->env->wake(service->env->context);
