@@ -333,21 +333,26 @@ def group_is_usable_at_every_node_at_once(folder):
 
 
 @test
-def taken_entries_are_sent_while_others_use_up_the_memory_for_replies(folder):
+def groups_lose_nothing_and_keep_to_the_budget_that_others_have_used_up(folder):
     server = Server(folder)
     with Resp(server.port) as client, Resp(server.port) as deaf:
         add(client, "/large", 300, "x" * 100_000)
-        ids = {key: add(client, key, 5, "x" * 100_000) for key in ("/a", "/b", "/c")}
+        ids = {key: add(client, key, 3, "x" * 300_000) for key in ("/a", "/b", "/c")}
         for key in ids:
             create(client, key)
         deaf.send("XRANGE", "/large", "-", "+")
         deaf.socket.recv(1)
         expect_error(client.call("ECHO", "x" * 300_000), "OOM ")
-        expect_equal(read(client, "w", "/a", "NOACK"), ids["/a"], "entries with NOACK")
-        for key in (b"/b", b"/c"):
+        for entry in ids["/a"]:
+            expect_equal(read(client, "w", "/a", "NOACK"), [entry], "entries with NOACK")
+        for key, entry in [(key, entry) for key in ("/b", "/c") for entry in ids[key]]:
             reply = client.call("XREADGROUP", "GROUP", "g", "w", "STREAMS", "/b", "/c", ">", ">")
             expect(not isinstance(reply, Error), "XREADGROUP has failed", reply)
-            expect_equal([(k, ids_of(e)) for k, e in reply], [(key, ids[key.decode()])])
+            expect_equal([(k.decode(), ids_of(e)) for k, e in reply], [(key, [entry])])
+        expect_error(client.call("XREADGROUP", "GROUP", "g", "w", "STREAMS", "/b", 0), "OOM ")
+        expect_error(client.call("XCLAIM", "/b", "g", "w", 0, *ids["/b"]), "OOM ")
+        expect_error(client.call("XAUTOCLAIM", "/b", "g", "w", 0, 0), "OOM ")
+        expect_equal([row[0] for row in pending(client, "/b")], ids["/b"], "pending entries")
 
 
 if __name__ == "__main__":

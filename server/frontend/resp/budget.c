@@ -34,3 +34,10 @@ bool budget_is_burdened_by(const struct resp *resp)
 {
     return resp->budget_bytes > 0 && is_used_up_without(resp, 0);
 }
+
+int budget_fail(struct resp_call *call)
+{
+    return resp_fail(call,
+                     "OOM other Redis clients use up the node's memory for commands and replies: "
+                     "try again, send or ask for less at a time, or raise max_memory_mb");
+}

@@ -18,3 +18,6 @@ bool budget_is_exceeded(const struct resp *resp, size_t bytes);
 
 // Whether the budget is used up, and this connection has a share in that.
 bool budget_is_burdened_by(const struct resp *resp);
+
+// Answers the call with OOM, because the budget is exceeded. Returns RESP_DONE.
+int budget_fail(struct resp_call *call);

@@ -96,13 +96,6 @@ static bool has_small_limits(const struct resp *resp)
     return session_denial(resp->session) != NULL || budget_is_taken(resp);
 }
 
-static int fail_budget(struct resp_call *call)
-{
-    return resp_fail(call,
-                     "OOM other Redis clients use up the node's memory for commands and replies: "
-                     "try again, send or ask for less at a time, or raise max_memory_mb");
-}
-
 static bool has_room_for_call(const struct resp *resp, size_t length)
 {
     size_t bytes = resp->calls_bytes + length;
@@ -147,7 +140,7 @@ static int check_call(struct resp_call *call)
     }
     // The session has a budget of its own for appends.
     if (command->pipeline != RESP_APPENDS && budget_is_exceeded(call->resp, call->charged_bytes)) {
-        return fail_budget(call);
+        return budget_fail(call);
     }
     return RESP_WAITING;
 }
@@ -185,7 +178,7 @@ static int collect_for_exec(struct resp_call *call)
                          MULTI_BYTES_MAX >> 20);
     }
     if (budget_is_exceeded(resp, resp->multi_bytes + call->charged_bytes)) {
-        return fail_budget(call);
+        return budget_fail(call);
     }
     resp->calls_bytes -= call->charged_bytes;
     resp->multi_bytes += call->charged_bytes;
@@ -316,7 +309,7 @@ static void give_item(struct resp *resp, const struct session_item *item)
     bool is_growing = outcome == RESP_WAITING || outcome == RESP_AGAIN;
     if (is_growing && !call->command->handler->keeps_budget &&
         budget_is_exceeded(resp, call->reply.buffer.length)) {
-        outcome = fail_budget(call);
+        outcome = budget_fail(call);
     }
     settle_call(call, outcome);
 }

@@ -1,6 +1,7 @@
 // XCLAIM and XAUTOCLAIM move idle pending entries to another consumer.
 
 #include "server/frontend/resp/argument.h"
+#include "server/frontend/resp/budget.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/group_request.h"
 #include "server/frontend/resp/handlers.h"
@@ -132,14 +133,20 @@ static int write_claimed(struct resp_call *call, const struct session_item *item
 
 static int take_xclaim(struct resp_call *call, uint32_t tag, const struct session_item *item)
 {
-    return item->head.kind == REPLY_ERROR ? group_fail_with(call, &item->head)
-                                          : write_claimed(call, item);
+    if (item->head.kind == REPLY_ERROR) {
+        return group_fail_with(call, &item->head);
+    }
+    return budget_is_exceeded(call->resp, item->length) ? budget_fail(call)
+                                                        : write_claimed(call, item);
 }
 
 static int take_xautoclaim(struct resp_call *call, uint32_t tag, const struct session_item *item)
 {
     if (item->head.kind == REPLY_ERROR) {
         return group_fail_with(call, &item->head);
+    }
+    if (budget_is_exceeded(call->resp, item->length)) {
+        return budget_fail(call);
     }
     resp_write_array(&call->reply, 3);
     entry_id_write(&call->reply, item->head.pending.next);

@@ -104,7 +104,7 @@ static int submit_for_key(struct resp_call *call, const struct xreadgroup *state
         request.take = (struct request_take){
             .is_named = true,
             .holder = options->consumer,
-            .events_max = count,
+            .events_max = budget_is_taken(call->resp) ? 1 : count,
             .wait_ms = state->phase == PHASE_WAIT ? wait_ms(call, options->deadline) : 0,
         };
     } else {
@@ -255,7 +255,14 @@ static int take_xreadgroup(struct resp_call *call, uint32_t key, const struct se
         reason_set(&state->error_text, 0, "%.*s", (int)reply->error.text.length,
                    (const char *)reply->error.text.data);
     }
-    if (reply->kind != REPLY_ERROR && (state->phase == PHASE_READ || state->phase == PHASE_WAIT)) {
+    // Pending entries can be asked for again, so they need not exceed the budget.
+    if (reply->kind == REPLY_PENDING && budget_is_exceeded(call->resp, item->length)) {
+        if (state->keys_written == 0) {
+            return budget_fail(call);
+        }
+        state->next_key = state->options.keys_count;
+    } else if (reply->kind != REPLY_ERROR &&
+               (state->phase == PHASE_READ || state->phase == PHASE_WAIT)) {
         write_key(call, state, key, item);
     }
     if (state->open_count > 0 && is_phase_cut(call, state)) {
