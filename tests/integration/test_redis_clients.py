@@ -11,7 +11,7 @@ import os
 import subprocess
 
 from redis_server import RedisServer
-from weir_test import SLOWNESS, Process, Server, Skip, expect, expect_equal, main, test
+from weir_test import SLOWNESS, Process, Server, expect, expect_equal, main, test
 
 CLIENTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "redis_clients")
 KEY = "/app/orders"
@@ -64,8 +64,6 @@ def run_client(server, password, *program):
 
 
 def run_node_client(server, password, name):
-    if int(run("node", "--print", "parseInt(process.versions.node)")) < 20:
-        raise Skip("the Redis clients of npm need Node.js 20")
     is_installed = os.path.isdir(os.path.join(CLIENTS, "node_modules"))
     expect(is_installed, "the Redis clients of npm are missing: run deploy/install-deps --tests")
     run_client(server, password, "node", os.path.join(CLIENTS, name))
