@@ -119,6 +119,9 @@ static const char *values_of(const struct command *command, const struct argp_op
     if (strcmp(option->name, "output") == 0) {
         return command && command->prints_events ? "human json raw data" : "human json";
     }
+    if (option->key == OPTION_DATA_FORM) {
+        return "text json";
+    }
     return strcmp(option->name, "from") == 0 ? "beginning end"
            : strcmp(option->name, "expect") == 0
                ? (command == &command_bench ? "any" : "any none exists")
@@ -211,6 +214,7 @@ static void write_bash_values(FILE *out, const struct cli *cli)
           "        *' --group-key') words='none namespace attribute:' ;;\n"
           "        get' --output'|consume' --output'|last' --output') words='human json raw data' "
           ";;\n"
+          "        get' --data'|consume' --data'|last' --data') words='text json' ;;\n"
           "        *' --output') words='human json' ;;\n"
           "        *' --lines'|*' --json'|*' --cursor-file'|*' --socket'|*' --ca'|*' "
           "--token-file'|*' --data-dir')\n"

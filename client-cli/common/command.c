@@ -16,6 +16,8 @@ struct parsing {
     const struct command *command;
     void *input;
     enum format *format;
+    bool has_output;
+    bool embeds_json;
 };
 
 static enum format format_of_option(const char *text, bool is_for_events, struct argp_state *state)
@@ -34,13 +36,35 @@ static enum format format_of_option(const char *text, bool is_for_events, struct
     return FORMAT_HUMAN;
 }
 
-// Takes --output, and passes every other key on to the command's parser.
+static void apply_data_form(const struct parsing *parsing, struct argp_state *state)
+{
+    if (!parsing->embeds_json) {
+        return;
+    }
+    if (parsing->has_output && *parsing->format != FORMAT_JSON) {
+        argp_error(state, "--data json works only with --output json");
+    }
+    *parsing->format = FORMAT_JSON_EMBEDDED;
+}
+
+// Takes --output and --data, and passes every other key on to the command's parser.
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct parsing *parsing = state->input;
     if (key == OPTION_OUTPUT) {
         *parsing->format = format_of_option(argument, parsing->command->prints_events, state);
+        parsing->has_output = true;
         return 0;
+    }
+    if (key == OPTION_DATA_FORM) {
+        parsing->embeds_json = strcmp(argument, "json") == 0;
+        if (!parsing->embeds_json && strcmp(argument, "text") != 0) {
+            argp_error(state, "'%s' is not a form of data: text or json", argument);
+        }
+        return 0;
+    }
+    if (key == ARGP_KEY_END) {
+        apply_data_form(parsing, state);
     }
     state->input = parsing->input;
     error_t error = parsing->command->argp->parser(key, argument, state);

@@ -31,6 +31,16 @@ enum {
 // command_parse reads the value. The keys of a command's own options begin at 0x200.
 enum { OPTION_OUTPUT = 0x1ff };
 
+// The row of --data in the table of a command that prints events. command_parse reads the value.
+enum { OPTION_DATA_FORM = 0x1fe };
+#define DATA_FORM_OPTION                                                                           \
+    {                                                                                              \
+        "data", OPTION_DATA_FORM, "FORM", 0,                                                       \
+            "text, or json: print data that is JSON as a value, not as a string; json "            \
+            "implies --output json (default: text)",                                               \
+            0                                                                                      \
+    }
+
 struct cli {
     struct connection_options connection;
     const volatile sig_atomic_t *signal;   // the signal that asked us to end, 0: none

@@ -158,14 +158,14 @@ static int print_raw(struct output *output, const struct weir_event *event)
     return err != 0 ? err : buffer_append(&output->buffer, bytes_of("\n", 1));
 }
 
-static int print_json(struct output *output, const struct weir_event *event)
+static int print_json(struct output *output, const struct weir_event *event, bool embeds_json)
 {
     const struct event fields = {
         .name = bytes_from(event->name),
         .data = bytes_from(event->data),
         .attributes = bytes_from(event->attributes),
     };
-    struct event_text text = {0};
+    struct event_text text = {.embeds_json = embeds_json};
     int outcome = event_text_begin(&text, id_from(event->id), event->timestamp_ms, event->attempt,
                                    &fields, &output->buffer);
     while (outcome == EVENT_TEXT_MORE) {
@@ -180,7 +180,8 @@ int print_event(struct output *output, enum format format, const struct weir_eve
     case FORMAT_HUMAN:
         return print_human(output, event);
     case FORMAT_JSON:
-        return print_json(output, event);
+    case FORMAT_JSON_EMBEDDED:
+        return print_json(output, event, format == FORMAT_JSON_EMBEDDED);
     case FORMAT_RAW:
         return print_raw(output, event);
     case FORMAT_DATA:

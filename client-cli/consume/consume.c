@@ -61,6 +61,7 @@ static const struct argp_option option_table[] = {
      "human, json (one object per line), raw (data and a newline) or data (byte for byte) "
      "(default: human)",
      0},
+    DATA_FORM_OPTION,
 
     {NULL, 0, NULL, 0, "Where to start and continue:", 1},
     {"from", OPTION_FROM, "WHERE", 0,

@@ -253,7 +253,7 @@ static enum step print_frontier(struct consumer *consumer, struct weir_id at)
 {
     char id[WEIR_ID_TEXT_SIZE];
     weir_id_format(at, id);
-    if (consumer->options->format != FORMAT_JSON) {
+    if (!format_is_json(consumer->options->format)) {
         progress_clear(&consumer->progress);
         cli_remark(consumer->cli, "frontier %s", id);
         return STEP_ON;
@@ -468,7 +468,7 @@ static void say_nothing_printed(const struct consumer *consumer)
     bool is_whole = subscribe->start == WEIR_START_LAST ||
                     (subscribe->start == WEIR_START_BEGINNING && consumer->cursor.length == 0 &&
                      subscribe->number_min == 0);
-    if (consumer->options->format == FORMAT_JSON || !isatty(STDERR_FILENO)) {
+    if (format_is_json(consumer->options->format) || !isatty(STDERR_FILENO)) {
         return;
     }
     if (subscribe->patterns_count == 1) {

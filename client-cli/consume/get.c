@@ -14,6 +14,7 @@ struct options {
 static const struct argp_option option_table[] = {
     {"output", OPTION_OUTPUT, "FORMAT", 0,
      "human, json, raw (the data and a newline) or data (byte for byte) (default: human)", 0},
+    DATA_FORM_OPTION,
     {0},
 };
 

@@ -23,6 +23,7 @@ static const struct argp_option option_table[] = {
      "human, json (one object per line), raw (data and a newline) or data (byte for byte) "
      "(default: human)",
      0},
+    DATA_FORM_OPTION,
     {0},
 };
 

@@ -4,13 +4,16 @@
 
 #include "proto/text/event_json.h"
 
+#include <assert.h>
 #include <jansson.h>
 
 #include "proto/model/numbered.h"
 #include "proto/model/ttl.h"
 #include "proto/text/event_json_plain.h"
+#include "proto/text/event_json_values.h"
 #include "proto/text/json.h"
 #include "proto/text/json_members.h"
+#include "proto/text/json_scan.h"
 
 enum { VALUES_MAX = 16384 }; // of a line; no event has nearly as many
 
@@ -45,6 +48,16 @@ static int keep_base64(struct event_json *event, json_t *string, struct bytes *o
     return err;
 }
 
+// Keeps the value that event_json_values_find has replaced with this index.
+static int keep_json(struct event_json *event, json_t *index, struct bytes *out)
+{
+    assert(json_is_integer(index) && (size_t)json_integer_value(index) < event->values->count);
+    size_t before = event->text.length;
+    int err = json_append_compact(&event->text, event->values->values[json_integer_value(index)]);
+    *out = kept_since(event, before);
+    return err;
+}
+
 static int read_name(struct event_json *event, json_t *name, struct reason *reason)
 {
     if (!json_is_string(name)) {
@@ -64,11 +77,8 @@ static int read_data(struct event_json *event, json_t *data, json_t *base64, str
         return reason_set(reason, ERR_INVALID, "both data and data_base64");
     }
     if (data) {
-        if (!json_is_string(data)) {
-            return reason_set(reason, ERR_INVALID,
-                              "data is not a string; jq -c '.data |= tostring' makes it one");
-        }
-        return keep(event, data, &event->data);
+        return json_is_string(data) ? keep(event, data, &event->data)
+                                    : keep_json(event, data, &event->data);
     }
     if (base64) {
         if (!json_is_string(base64) || keep_base64(event, base64, &event->data) != 0) {
@@ -109,21 +119,21 @@ static int read_ttl(struct event_json *event, json_t *ttl, struct reason *reason
                             "ttl_ms is not a whole number of milliseconds " TTL_RANGE_TEXT);
 }
 
-// A string, or {"base64": string}.
+// A string, {"base64": string}, or the index of another JSON value.
 static int read_value(struct event_json *event, json_t *value, struct attribute *attribute,
                       struct reason *reason)
 {
-    json_t *base64 = json_object_size(value) == 1 ? json_object_get(value, "base64") : NULL;
-    if (json_is_string(value)) {
-        attribute->value_is_text = true;
-        return keep(event, value, &attribute->value);
+    attribute->value_is_text = !json_is_object(value);
+    if (attribute->value_is_text) {
+        return json_is_string(value) ? keep(event, value, &attribute->value)
+                                     : keep_json(event, value, &attribute->value);
     }
-    if (json_is_string(base64) && keep_base64(event, base64, &attribute->value) == 0) {
-        attribute->value_is_text = false;
-        return 0;
+    if (keep_base64(event, json_object_get(value, "base64"), &attribute->value) != 0) {
+        return reason_set(
+            reason, ERR_INVALID,
+            "an attribute has the form {\"base64\": ...}, but its text is not base64");
     }
-    return reason_set(reason, ERR_INVALID,
-                      "an attribute is neither a string nor {\"base64\": ...} nor a list of these");
+    return 0;
 }
 
 // Undoes escape_keys.
@@ -377,23 +387,20 @@ static json_t *load_any_keys(struct event_json *event, struct bytes line, json_e
     return object;
 }
 
-// A spreadsheet puts quotes around a cell, and doubles those in it. NULL: not quoted.
-static json_t *load_cell(struct bytes line)
+// A spreadsheet puts quotes around a cell, and doubles those in it.
+static bool is_cell(struct bytes line)
 {
-    json_error_t error;
-    struct buffer text = {0};
-    if (line.length < 4 || memcmp(line.data, "\"{\"\"", 4) != 0 ||
-        buffer_reserve(&text, line.length) != 0) {
-        return NULL;
-    }
-    for (size_t i = 1; i + 1 < line.length; i++) {
-        text.data[text.length++] = line.data[i];
+    return line.length > 4 && memcmp(line.data, "\"{\"\"", 4) == 0;
+}
+
+static int unquote_cell(struct bytes line, struct buffer *out)
+{
+    int err = buffer_reserve(out, line.length);
+    for (size_t i = 1; err == 0 && i + 1 < line.length; i++) {
+        out->data[out->length++] = line.data[i];
         i += line.data[i] == '"' && line.data[i + 1] == '"';
     }
-    struct bytes unquoted = buffer_bytes(&text);
-    json_t *object = json_has_more_values(unquoted, VALUES_MAX) ? NULL : load(unquoted, &error);
-    buffer_deinit(&text);
-    return object;
+    return err;
 }
 
 static struct bytes trim(struct bytes line)
@@ -407,31 +414,72 @@ static struct bytes trim(struct bytes line)
     return line;
 }
 
-static int read_line(struct event_json *event, struct bytes line, struct reason *reason)
+// `is_scanned` says that the JSON values were taken out of the line. Otherwise, jansson only
+// finds the words for the line's fault.
+static int parse_line(struct event_json *event, struct bytes line, bool is_scanned,
+                      struct reason *reason)
 {
     json_error_t error;
-    int err = buffer_reserve(&event->text, line.length + 1);
-    if (err != 0) {
-        return reason_set(reason, err, "%s", err_text(err));
-    }
-    if (event_json_read_plain(event, line)) {
-        return 0;
-    }
     if (json_has_more_values(line, VALUES_MAX)) {
         return line.data[0] == '['
                    ? refuse(line, NULL, reason)
-                   : reason_set(reason, ERR_INVALID,
-                                "too many values for an event: its data is one string; "
-                                "jq -c '.data |= tostring' makes it one");
+                   : reason_set(reason, ERR_INVALID, "%s",
+                                is_scanned ? "too many values for an event: put them into data"
+                                           : "not a JSON object that ends on this line");
     }
     json_t *object = load_any_keys(event, line, &error);
-    object = object ? object : load_cell(line);
     if (!object) {
         return refuse(line, &error, reason);
     }
-    err = json_is_object(object) ? read_object(event, object, reason) : refuse(line, NULL, reason);
+    int err;
+    if (!json_is_object(object)) {
+        err = refuse(line, NULL, reason);
+    } else if (!is_scanned) {
+        err = reason_set(reason, ERR_INVALID, "the JSON has more than %d levels", JSON_DEPTH_MAX);
+    } else {
+        err = read_object(event, object, reason);
+    }
     json_decref(object);
-    return err == ERR_MEMORY ? reason_set(reason, err, "%s", err_text(err)) : err;
+    return err;
+}
+
+static int read_unusual_line(struct event_json *event, struct bytes line, struct reason *reason)
+{
+    struct bytes rest = line;
+    struct bytes object;
+    if (!json_take_value(&rest, &object) || rest.length > 0 || object.data[0] != '{' ||
+        !utf8_is_valid(object)) {
+        return parse_line(event, line, false, reason);
+    }
+    struct event_json_values values = {0};
+    int err = event_json_values_find(&values, object);
+    if (err == ERR_LIMIT) {
+        err = reason_set(reason, ERR_INVALID, "more than %d attributes", ATTRIBUTES_MAX);
+    } else if (err == 0) {
+        event->values = &values;
+        err = parse_line(event, values.count > 0 ? buffer_bytes(&values.line) : line, true, reason);
+        event->values = NULL;
+    }
+    buffer_deinit(&values.line);
+    return err;
+}
+
+static int read_line(struct event_json *event, struct bytes line, struct reason *reason)
+{
+    int err = buffer_reserve(&event->text, line.length + 1);
+    if (err != 0 || event_json_read_plain(event, line)) {
+        return err;
+    }
+    if (!is_cell(line)) {
+        return read_unusual_line(event, line, reason);
+    }
+    struct buffer unquoted = {0};
+    err = unquote_cell(line, &unquoted);
+    if (err == 0) {
+        err = read_unusual_line(event, buffer_bytes(&unquoted), reason);
+    }
+    buffer_deinit(&unquoted);
+    return err;
 }
 
 int event_json_read(struct event_json *event, struct bytes line, struct event_id parent_default,
@@ -450,6 +498,9 @@ int event_json_read(struct event_json *event, struct bytes line, struct event_id
     event->attributes = attributes_default;
     event->attributes_count = attributes_count;
     int err = read_line(event, line, reason);
+    if (err == ERR_MEMORY) {
+        return reason_set(reason, err, "%s", err_text(err));
+    }
     if (err < 0 && reason) {
         utf8_clean(reason->text); // it may quote the line
     }

@@ -3,6 +3,8 @@
 
 #include "proto/text/event_json_plain.h"
 
+#include "proto/text/json_scan.h"
+
 struct line {
     const uint8_t *at;
     const uint8_t *end;
@@ -71,6 +73,24 @@ static bool take_text(struct line *line, struct bytes *out)
     line->at = at + 1;
     line->text->length += (size_t)(to - begin);
     *out = bytes_of(begin, (size_t)(to - begin));
+    return true;
+}
+
+static bool take_data(struct line *line, struct bytes *out)
+{
+    if (line->at == line->end || *line->at == '"') {
+        return take_text(line, out);
+    }
+    struct bytes rest = bytes_of(line->at, (size_t)(line->end - line->at));
+    struct bytes value;
+    size_t before = line->text->length;
+    // After a blank that pass_blanks does not know, the value could still be a string or null.
+    if (*line->at <= ' ' || !json_take_value(&rest, &value) ||
+        json_append_compact(line->text, value) != 0) {
+        return false;
+    }
+    line->at = rest.data;
+    *out = bytes_of(line->text->data + before, line->text->length - before);
     return true;
 }
 
@@ -158,6 +178,7 @@ static bool read_object(struct event_json *event, struct bytes text)
         if (is_right && (key == NAMESPACE || !take_null(&line))) {
             is_right = key == ATTRIBUTES ? take_attributes(&line, event)
                        : key == NUMBER   ? take_number(&line, &event->number)
+                       : key == DATA     ? take_data(&line, &texts[key])
                                          : take_text(&line, &texts[key]);
         }
         if (is_right && key == NAMESPACE) {

@@ -1,4 +1,4 @@
-// The usual lines of event_json_read: an object in which everything is a text, or null.
+// The usual lines of event_json_read: an object in which everything but `data` is a text, or null.
 #pragma once
 
 #include "proto/text/event_json.h"

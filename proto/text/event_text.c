@@ -228,13 +228,18 @@ int event_text_begin(struct event_text *text, struct event_id id, uint64_t times
     set_timestamp(text, timestamp_ms);
     text->offset = 0;
     text->is_base64 = !is_text(event->data);
+    text->is_embedded = text->embeds_json && !text->is_base64 && json_can_embed(event->data);
+    text->embed = (struct json_embed){0};
     int err = append_head(out, text, attempt, event);
     if (err == 0) {
         err = event->attributes.length == 0 ? json_append(out, "null")
                                             : append_attributes(out, event);
     }
-    err =
-        err != 0 ? err : json_append(out, text->is_base64 ? ",\"data_base64\":\"" : ",\"data\":\"");
+    if (err == 0) {
+        err = text->is_embedded ? json_append(out, ",\"data\":")
+              : text->is_base64 ? json_append(out, ",\"data_base64\":\"")
+                                : json_append(out, ",\"data\":\"");
+    }
     if (err != 0) {
         out->length = before;
         return err;
@@ -264,14 +269,18 @@ int event_text_continue(struct event_text *text, struct bytes data, size_t bytes
     if (!is_last) {
         left.length = piece_length(text, left, bytes_max);
     }
-    int err = text->is_base64 ? base64_append(out, left) : json_append_text(out, left);
+    struct json_embed embed = text->embed;
+    int err = text->is_embedded ? json_embed_append(&embed, left, out)
+              : text->is_base64 ? base64_append(out, left)
+                                : json_append_text(out, left);
     if (err == 0 && is_last) {
-        err = json_append(out, "\"}\n");
+        err = text->is_embedded ? json_append(out, "}\n") : json_append(out, "\"}\n");
     }
     if (err != 0) {
         out->length = before;
         return err;
     }
+    text->embed = embed;
     text->offset += left.length;
     return is_last ? 0 : EVENT_TEXT_MORE;
 }

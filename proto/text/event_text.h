@@ -9,11 +9,15 @@
 
 #include "proto/model/event.h"
 #include "proto/text/calendar.h"
+#include "proto/text/json_embed.h"
 
 // How far an event is written. Zero-initialised is valid; keep it from event to event.
 struct event_text {
-    size_t offset; // bytes of the data that are written
+    bool embeds_json; // set by the caller: data that is JSON is written as a value, not as a string
+    size_t offset;    // bytes of the data that are written
     bool is_base64;
+    bool is_embedded;
+    struct json_embed embed;
     // Of the last event, since those of the next are much the same.
     struct event_id id;
     uint64_t timestamp_ms;

@@ -8,6 +8,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "proto/base/utf8.h"
+
 // What is written for a byte: all of it at once, and the next begins `length` bytes on.
 struct escape {
     uint8_t text[7];
@@ -47,10 +49,9 @@ enum { BLOCK = 4096 };
 
 typedef uint8_t step __attribute__((vector_size(16)));
 
-static inline bool needs_escapes(step text)
+static inline bool has_any(step found)
 {
     uint64_t halves[2];
-    step found = (step)((text < 0x20) | (text == '"') | (text == '\\') | (text == 0x7f));
     memcpy(halves, &found, sizeof halves);
     return (halves[0] | halves[1]) != 0;
 }
@@ -61,24 +62,57 @@ static inline uint8_t *put_byte(uint8_t *to, uint8_t byte)
     return to + escapes[byte].length;
 }
 
+size_t json_put_line_break(uint8_t **to, struct bytes utf8)
+{
+    enum { ESCAPE_LENGTH = 6 };
+    const uint8_t *at = utf8.data;
+    bool is_next_line = utf8.length >= 2 && at[0] == 0xc2 && at[1] == 0x85;
+    bool is_separator = utf8.length >= 3 && at[0] == 0xe2 && at[1] == 0x80 && (at[2] | 1) == 0xa9;
+    if (!is_next_line && !is_separator) {
+        return 0;
+    }
+    memcpy(*to, is_next_line ? "\\u0085" : at[2] == 0xa8 ? "\\u2028" : "\\u2029", ESCAPE_LENGTH);
+    *to += ESCAPE_LENGTH;
+    return is_next_line ? 2 : 3;
+}
+
+// Writes the first byte of the text, or a whole line break. Returns the number of bytes taken.
+static inline size_t put_next(uint8_t **to, struct bytes utf8)
+{
+    size_t taken = (*utf8.data | 0x20) == 0xe2 ? json_put_line_break(to, utf8) : 0;
+    if (taken > 0) {
+        return taken;
+    }
+    *to = put_byte(*to, *utf8.data);
+    return 1;
+}
+
 uint8_t *json_put_text(uint8_t *to, struct bytes utf8)
 {
     const uint8_t *from = utf8.data;
-    size_t left = utf8.length;
-    for (; left >= sizeof(step); left -= sizeof(step), from += sizeof(step)) {
+    size_t at = 0;
+    while (utf8.length - at >= sizeof(step)) {
         step text;
-        memcpy(&text, from, sizeof text);
-        if (!needs_escapes(text)) {
+        memcpy(&text, from + at, sizeof text);
+        step escaped = (step)((text < 0x20) | (text == '"') | (text == '\\') | (text == 0x7f));
+        step break_leads = (step)((text | 0x20) == 0xe2); // 0xc2 and 0xe2
+        if (!has_any(escaped | break_leads)) {
             memcpy(to, &text, sizeof text);
             to += sizeof text;
-            continue;
-        }
-        for (size_t i = 0; i < sizeof text; i++) {
-            to = put_byte(to, from[i]);
+            at += sizeof text;
+        } else if (!has_any(break_leads)) {
+            for (size_t i = 0; i < sizeof text; i++) {
+                to = put_byte(to, from[at + i]);
+            }
+            at += sizeof text;
+        } else {
+            for (size_t end = at + sizeof text; at < end;) {
+                at += put_next(&to, bytes_of(from + at, utf8.length - at));
+            }
         }
     }
-    for (; left > 0; left--) {
-        to = put_byte(to, *from++);
+    while (at < utf8.length) {
+        at += put_next(&to, bytes_of(from + at, utf8.length - at));
     }
     return to;
 }
@@ -88,6 +122,9 @@ int json_append_text(struct buffer *out, struct bytes utf8)
     size_t before = out->length;
     while (utf8.length > 0) {
         struct bytes block = bytes_of(utf8.data, utf8.length < BLOCK ? utf8.length : BLOCK);
+        while (block.length < utf8.length && utf8_is_continuation(utf8.data[block.length])) {
+            block.length++;
+        }
         int err = buffer_reserve(out, JSON_TEXT_ROOM(block.length));
         if (err != 0) {
             out->length = before;

@@ -9,7 +9,12 @@
 #define JSON_TEXT_ROOM(length) (6 * (length) + 8)
 uint8_t *json_put_text(uint8_t *to, struct bytes utf8);
 
-// The inside of a string: it can be appended in pieces. The text must be UTF-8.
+// Some readers, such as Python's splitlines, end a line at U+0085, U+2028 and U+2029. If the text
+// begins with such a character, this writes its escape (six bytes), advances *to and returns the
+// character's length. Otherwise it returns 0.
+size_t json_put_line_break(uint8_t **to, struct bytes utf8);
+
+// The inside of a string: it can be appended in pieces of whole characters. The text must be UTF-8.
 int json_append_text(struct buffer *out, struct bytes utf8) MUST_CHECK;
 
 // As is: punctuation, keys. Inlined, a text of the program is stored without a call.

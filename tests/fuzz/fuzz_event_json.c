@@ -39,11 +39,12 @@ static void check_same(const struct event_json *one, const struct event_json *tw
     assert(shown == two->attributes_count);
 }
 
-static void check_again(const struct event_json *read)
+// Embedded data loses its whitespace, but any data gives a line that can be read.
+static void check_again(const struct event_json *read, bool embeds_json)
 {
     struct buffer encoded = {0};
     struct buffer line = {0};
-    struct event_text text = {0};
+    struct event_text text = {.embeds_json = embeds_json};
     struct event_json again = {0};
     struct event event = encode(read, &encoded);
     int outcome = event_text_begin(&text, (struct event_id){1, 1}, 0, 0, &event, &line);
@@ -53,6 +54,7 @@ static void check_again(const struct event_json *read)
     assert(outcome == 0);
     outcome = event_json_read(&again, buffer_bytes(&line), (struct event_id){0}, NULL, 0, NULL);
     assert(outcome == 0);
+    again.data = text.is_embedded ? read->data : again.data;
     check_same(read, &again);
     event_json_deinit(&again);
     buffer_deinit(&encoded);
@@ -68,7 +70,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
     if (outcome < 0) {
         assert(reason.text[0] && utf8_is_valid(bytes_of_text(reason.text)));
     } else if (outcome == 0 && read.name.data && !memchr(read.name.data, '$', read.name.length)) {
-        check_again(&read); // the system's events have attributes that are shown in other words
+        // The system's events have attributes that are shown in other words.
+        check_again(&read, false);
+        check_again(&read, true);
     }
     event_json_deinit(&read);
     return 0;

@@ -47,6 +47,7 @@ integration_tests = {
   'import_once': 180,
   'index_damage': 180,
   'install': 120,
+  'json_data': 60,
   'kill': 180,
   'lifecycle': 180,
   'links': 240,
@@ -106,7 +107,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_workers', 'kill', 'lifecycle', 'metrics', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions', 'trimming']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_workers', 'json_data', 'kill', 'lifecycle', 'metrics', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions', 'trimming']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

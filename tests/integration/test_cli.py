@@ -85,7 +85,7 @@ def a_bad_line_ends_with_its_number_and_keeps_what_was_acknowledged(folder):
     server = Server(folder)
     good = json.dumps({"namespace": "/a", "data": "x"}) + "\n"
     for bad in ("{not json\n", '{"data": "no namespace"}\n', '["array"]\n', '{"namespace": ""}\n',
-                '{"namespace": "/a", "data": 7}\n', '{"namespace": "/a", "data_base64": "%%"}\n'):
+                '{"namespace": "/a", "data": 07}\n', '{"namespace": "/a", "data_base64": "%%"}\n'):
         before = server.status()["events"]
         result = server.weir("produce", "--json", "-", stdin=good * 2 + bad + good, status=FAILED)
         expect(re.search(r"\b3\b", result.stderr), "the line's number is missing", bad, result)

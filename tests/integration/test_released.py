@@ -30,6 +30,9 @@ REFUSED_DELETE = [
     "401 application/problem+json",
 ]
 
+# Streams of events now name their charset; without it, some clients decode them as Latin-1.
+STREAMS = ("200 application/x-ndjson", "200 text/event-stream")
+
 
 def read_lines(path):
     with open(path, encoding="utf-8") as file:
@@ -110,6 +113,10 @@ def check_session(folder, version, weir, server):
     for step in recorded:
         if step["run"] == DELETE and server == SERVER:
             step["stdout"] = REFUSED_DELETE
+        if "/events" in step["run"] and server == SERVER:
+            step["stdout"] = [
+                f"{line}; charset=utf-8" if line in STREAMS else line for line in step["stdout"]
+            ]
     session.expect_same(recorded, now, CORRECTED[version])
 
 

@@ -7,6 +7,7 @@
 #include "proto/text/event_text.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
+#include "server/frontend/http/read.h"
 #include "server/frontend/http/routes.h"
 
 enum {
@@ -33,6 +34,20 @@ void http_event_end(struct http *http)
     }
 }
 
+static int read_form(struct http *http, struct http_target *target, struct sending *sending)
+{
+    int err = http_flag_read(http, target, "raw", &sending->is_raw);
+    if (err != 0) {
+        return err;
+    }
+    if (sending->is_raw && http_parameter_find(target, "data") != NULL) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "data: it cannot be combined with raw, which sends the data "
+                                   "as it is stored");
+    }
+    return http_read_data_form(http, target, &sending->text.embeds_json);
+}
+
 int http_event(struct http *http, struct http_request *asked)
 {
     struct request request = {.kind = REQUEST_GET, .id = http->request_id};
@@ -42,8 +57,7 @@ int http_event(struct http *http, struct http_request *asked)
         return http_answer_problem(http, &HTTP_BAD_REQUEST, "%s", reason.text);
     }
     struct sending *sending = http->kept = calloc(1, sizeof *sending);
-    int err = sending == NULL ? ERR_MEMORY
-                              : http_flag_read(http, &asked->target, "raw", &sending->is_raw);
+    int err = sending == NULL ? ERR_MEMORY : read_form(http, &asked->target, sending);
     err = err != 0 ? err : http_after_read(http, &asked->target, &cursor, &request.get.after);
     err = err != 0 ? err : http_parameters_end(http, &asked->target);
     err = err != 0 ? err : session_submit(http->session, &request, asked->now);

@@ -8,6 +8,7 @@
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cursor.h"
 #include "server/frontend/http/parameter.h"
+#include "server/frontend/http/read.h"
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/subscriptions.h"
 
@@ -65,13 +66,16 @@ int http_next(struct http *http, struct http_request *asked)
     struct request request = {.kind = REQUEST_TAKE, .id = http->request_id};
     struct http_subscription_name name = {0};
     struct buffer after = {0};
-    http->kept = calloc(1, sizeof(struct leasing));
-    int err = http->kept == NULL ? ERR_MEMORY : http_subscription_name_read(http, asked, &name);
+    struct leasing *leasing = http->kept = calloc(1, sizeof *leasing);
+    int err = leasing == NULL ? ERR_MEMORY : http_subscription_name_read(http, asked, &name);
     if (err == 0) {
         err = http_body_parameters_read(http, asked, NULL, NULL);
     }
     if (err == 0) {
         err = read_take(http, &asked->target, &request.take);
+    }
+    if (err == 0) {
+        err = http_read_data_form(http, &asked->target, &leasing->text.embeds_json);
     }
     if (err == 0) {
         err = http_after_read(http, &asked->target, &after, &request.take.after);

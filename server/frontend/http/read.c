@@ -266,6 +266,17 @@ static int read_last_event_id(struct reading *reading, struct bytes id)
 
 // --- How it comes ------------------------------------------------------------------------------
 
+int http_read_data_form(struct http *http, struct http_target *target, bool *embeds_json_out)
+{
+    const struct http_parameter *data = http_parameter_find(target, "data");
+    bool is_json = data != NULL && bytes_are(data->value, "json");
+    if (data != NULL && !is_json && !bytes_are(data->value, "text")) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER, "data: it is text or json");
+    }
+    *embeds_json_out = is_json;
+    return 0;
+}
+
 static int choose_format(struct reading *reading, const struct http_head *head)
 {
     struct http_stream_options *options = &reading->options;
@@ -366,6 +377,9 @@ int http_read(struct http *http, struct http_request *asked)
     int err = read_numbers(&reading, &asked->head);
     if (err == 0) {
         err = read_on_gone(&reading);
+    }
+    if (err == 0) {
+        err = http_read_data_form(http, &asked->target, &reading.options.embeds_json);
     }
     if (err == 0) {
         err = read_request(&reading, asked);

@@ -1,4 +1,4 @@
-// The parameters of GET /events that durable subscriptions have too. The functions return
+// The parameters of GET /events that other requests have too. The functions return
 // HTTP_ANSWERED if a parameter is wrong, or ERR_MEMORY.
 #pragma once
 
@@ -7,6 +7,11 @@
 // Reads namespace, attr, order and not-before. The views point into the target.
 int http_read_selection(struct http *http, struct http_target *target,
                         struct request_subscribe *subscribe) MUST_CHECK;
+
+// Reads `data`, which every request that returns events takes. *embeds_json_out says whether data
+// that is JSON is to be written as a value.
+int http_read_data_form(struct http *http, struct http_target *target,
+                        bool *embeds_json_out) MUST_CHECK;
 
 // Reads from, since and last. A start cursor is encoded into `cursor`, which the caller frees.
 int http_read_start(struct http *http, struct http_target *target, struct buffer *cursor,

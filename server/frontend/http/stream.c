@@ -64,6 +64,7 @@ int http_stream_new(struct http *http, const struct http_stream_options *options
         return ERR_MEMORY;
     }
     stream->options = *options;
+    stream->text.embeds_json = options->embeds_json;
     stream->mark = http_cursor_mark(http);
     stream->left = options->limit;
     put_off_telling(http);
@@ -455,8 +456,8 @@ bool http_stream_make_more(struct http *http)
 static void take_start(struct http *http, struct bytes cursor)
 {
     static const char *const types[] = {
-        [HTTP_NDJSON] = "application/x-ndjson",
-        [HTTP_SSE] = "text/event-stream",
+        [HTTP_NDJSON] = "application/x-ndjson; charset=utf-8",
+        [HTTP_SSE] = "text/event-stream; charset=utf-8",
         [HTTP_JSON] = "application/json",
     };
     struct http_stream *stream = http->kept;

@@ -129,7 +129,11 @@ START_TEST(lines_that_are_no_event_are_refused)
         "7",
         "{\"namespace\":7}",
         "{\"namespace\":\"/a\\u0000b\"}",
-        "{\"namespace\":\"/a\",\"data\":7}",
+        "{\"data\":07}",
+        "{\"data\":[1,]}",
+        "{\"data\":[\"\xff\"]}",
+        "{\"data\":1,\"data\":2}",
+        "{\"data\":1,\"data_base64\":\"\"}",
         "{\"namespace\":\"/a\",\"data\":\"a\",\"data\":\"b\"}",
         "{\"namespace\":\"/a\",\"data\":\"a\",\"data_base64\":\"\"}",
         "{\"namespace\":\"/a\",\"data_base64\":\"%%%%\"}",
@@ -139,8 +143,8 @@ START_TEST(lines_that_are_no_event_are_refused)
         "{\"namespace\":\"/a\",\"parent\":\"x\"}",
         "{\"namespace\":\"/a\",\"parent\":5}",
         "{\"namespace\":\"/a\",\"attributes\":[]}",
-        "{\"namespace\":\"/a\",\"attributes\":{\"k\":7}}",
-        "{\"namespace\":\"/a\",\"attributes\":{\"k\":[7]}}",
+        "{\"attributes\":{\"k\":{\"base64\":\"%%\"}}}",
+        "{\"attributes\":{\"k\":1,\"k\":2}}",
         "{\"namespace\":\"/a\",\"attributes\":{\"p\":\"x\"}}",
         "{\"namespace\":\"/a\"} x",
     };
@@ -205,12 +209,89 @@ static int read_long(const char *head, const char *repeated, const char *tail,
 START_TEST(a_line_of_very_many_values_is_not_even_parsed)
 {
     struct reason reason = {0};
-    ck_assert_int_eq(read_long("{\"data\":[", "{},", "{}]}", &reason), ERR_INVALID);
+    ck_assert_int_eq(read_long("{\"Data\":[", "{},", "{}]}", &reason), 0);
+    ck_assert_int_eq(read_long("{\"data\":[", "{},", "{}]", &reason), ERR_INVALID);
+    ck_assert_int_eq(read_long("{\"attributes\":{\"k\":[", "1,", "1]}}", &reason), ERR_INVALID);
+    ck_assert_ptr_nonnull(strstr(reason.text, "attributes"));
+    ck_assert_int_eq(read_long("{\"id\":[", "{},", "{}]}", &reason), ERR_INVALID);
     ck_assert_ptr_nonnull(strstr(reason.text, "too many values"));
     ck_assert_int_eq(read_long("[", "{},", "{}]", &reason), ERR_INVALID);
     ck_assert_ptr_nonnull(strstr(reason.text, "JSON array"));
-    ck_assert_int_eq(read_long("\"{\"\"data\"\":[", "{},", "{}]}\"", &reason), ERR_INVALID);
+    ck_assert_int_eq(read_long("\"{\"\"id\"\":[", "{},", "{}]}\"", &reason), ERR_INVALID);
     ck_assert_int_eq(read_long("{\"data\":\"", ",[\\\",", "\"}", &reason), 0);
+}
+END_TEST
+
+static void read_good(struct event_json *read, const char *line)
+{
+    struct reason reason = {0};
+    int err = event_json_read(read, bytes_of_text(line), (struct event_id){0}, NULL, 0, &reason);
+    ck_assert_msg(err == 0, "%s: %s", line, reason.text);
+}
+
+START_TEST(json_data_is_read_compactly_with_its_digits)
+{
+    static const char *const cases[][2] = {
+        {"{ \"b\" : 1.10, \"a\": [ 1e999, -0 ], \"b\": \" \\\" \"}",
+         "{\"b\":1.10,\"a\":[1e999,-0],\"b\":\" \\\" \"}"},
+        {"123456789012345678901234567890", "123456789012345678901234567890"},
+        {"false", "false"},
+        {"[ ]", "[]"},
+        {"null", ""},
+        {"\r\"text\"", "text"},
+    };
+    static const char *const heads[] = {"{\"data\":", "{\"attributes\":{\"k\":5},\"D\\u0061ta\": "};
+    struct event_json read = {0};
+    for (size_t i = 0; i < 2 * (sizeof cases / sizeof cases[0]); i++) {
+        char line[200];
+        snprintf(line, sizeof line, "%s%s }", heads[i % 2], cases[i / 2][0]);
+        read_good(&read, line);
+        ck_assert_msg(bytes_equal(read.data, bytes_of_text(cases[i / 2][1])), "%s", line);
+    }
+    read_good(&read, "\"{\"\"data\"\":{\"\"n\"\": 1}}\""); // a cell of a spreadsheet
+    ck_assert(bytes_equal(read.data, bytes_of_text("{\"n\":1}")));
+    event_json_deinit(&read);
+}
+END_TEST
+
+START_TEST(json_values_of_attributes_are_read_compactly)
+{
+    static const char *const expected[] = {"2.50",
+                                           "null",
+                                           "1",
+                                           "a",
+                                           "[2,3]",
+                                           "a",
+                                           "{}",
+                                           "{\"base64\":5}",
+                                           "{\"base64\":\"\",\"x\":1}",
+                                           "{\"x\":\"y\"}"};
+    struct event_json read = {0};
+    read_good(&read, "{\"attributes\":{\"a\":2.50,\"b\":null,"
+                     "\"list\":[1,\"a\",[2, 3],{ \"base64\" : \"YQ==\" }],\"c\":{ },"
+                     "\"d\":{\"base64\":5},\"e\":{\"base64\":\"\",\"x\":1},\"f\":{\"x\":\"y\"}}}");
+    ck_assert_uint_eq(read.attributes_count, sizeof expected / sizeof expected[0]);
+    for (size_t i = 0; i < read.attributes_count; i++) {
+        ck_assert_msg(bytes_equal(read.attributes[i].value, bytes_of_text(expected[i])), "%zu", i);
+        ck_assert(read.attributes[i].value_is_text == (i != 5));
+    }
+    event_json_deinit(&read);
+}
+END_TEST
+
+START_TEST(a_line_that_is_nested_too_deeply_is_refused)
+{
+    enum { DEPTH = 1500 }; // jansson would still parse it
+    char line[2 * DEPTH + 16] = "{\"data\":";
+    memset(line + strlen(line), '[', DEPTH);
+    memset(line + strlen(line), ']', DEPTH);
+    line[strlen(line)] = '}';
+    struct event_json read = {0};
+    struct reason reason = {0};
+    int err = event_json_read(&read, bytes_of_text(line), (struct event_id){0}, NULL, 0, &reason);
+    ck_assert_int_eq(err, ERR_INVALID);
+    ck_assert_ptr_nonnull(strstr(reason.text, "1024 levels"));
+    event_json_deinit(&read);
 }
 END_TEST
 
@@ -270,6 +351,9 @@ int main(void)
     suite_add(suite, lines_that_are_no_event_are_refused);
     suite_add(suite, marks_between_events_are_no_events);
     suite_add(suite, a_line_of_very_many_values_is_not_even_parsed);
+    suite_add(suite, json_data_is_read_compactly_with_its_digits);
+    suite_add(suite, json_values_of_attributes_are_read_compactly);
+    suite_add(suite, a_line_that_is_nested_too_deeply_is_refused);
     suite_add(suite, reasons_are_plain_text);
     suite_add(suite, what_a_line_does_not_say_is_taken_from_the_options);
     suite_add(suite, keys_of_attributes_may_contain_nul);

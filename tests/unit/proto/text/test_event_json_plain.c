@@ -27,6 +27,8 @@ static const char *const pieces[] = {
     "\"\x01\"",
     "\"\"",
     "null",
+    "[1.0, {\"a\": null}]",
+    "\rnull",
     "1",
     ":",
     ",",

@@ -234,6 +234,76 @@ START_TEST(pieces_of_any_length_make_the_same_line)
 }
 END_TEST
 
+// Checks the end of the line, after "data", for pieces of several lengths.
+static void expect_data(bool embeds_json, const char *data, const char *expected)
+{
+    static const size_t piece_lengths[] = {4, 5, 6, 7, SIZE_MAX};
+    struct buffer encoded = {0};
+    struct buffer out = {0};
+    struct event_text text = {.embeds_json = embeds_json};
+    struct event event =
+        encode(&encoded, bytes_of_text("/a"), bytes_of_text(data), (struct bytes){0});
+    for (size_t i = 0; i < sizeof piece_lengths / sizeof piece_lengths[0]; i++) {
+        buffer_clear(&out);
+        int outcome = event_text_begin(&text, (struct event_id){1, 1}, NOW_MS, 0, &event, &out);
+        while (outcome == EVENT_TEXT_MORE) {
+            outcome = event_text_continue(&text, event.data, piece_lengths[i], &out);
+        }
+        ck_assert_int_eq(outcome, 0);
+        ck_assert(memcmp(out.data + out.length - 2, "}\n", 2) == 0);
+        out.data[out.length - 2] = '\0';
+        const char *found = strstr((const char *)out.data, "\"data\":") + strlen("\"data\":");
+        ck_assert_msg(strcmp(found, expected) == 0, "%.200s, not %.200s", found, expected);
+    }
+    buffer_deinit(&encoded);
+    buffer_deinit(&out);
+}
+
+START_TEST(json_data_is_embedded_on_request)
+{
+    expect_data(false, "[1]", "\"[1]\"");
+    expect_data(true, " {\n\"a b\\\\\" : [1.10, 1e999],\t\"\\\" ]\": \"\xe2\x80\xa8\xc2\x85\"}\r\n",
+                "{\"a b\\\\\":[1.10,1e999],\"\\\" ]\":\"\\u2028\\u0085\"}");
+    expect_data(true, "12345678901234567890123", "12345678901234567890123");
+    expect_data(true, "false", "false");
+    expect_data(true, "[\"\\uD83E\\udd5a\\ud7ff\\\\ud800\"]",
+                "[\"\\uD83E\\udd5a\\ud7ff\\\\ud800\"]");
+}
+END_TEST
+
+START_TEST(data_that_would_mislead_a_reader_stays_a_string)
+{
+    expect_data(true, "", "\"\"");
+    expect_data(true, "null", "\"null\"");
+    expect_data(true, "\"a\"", "\"\\\"a\\\"\"");
+    expect_data(true, "007", "\"007\"");
+    expect_data(true, "1,\"id\":2", "\"1,\\\"id\\\":2\"");
+    expect_data(true, "[\"\\ud83e\"]", "\"[\\\"\\\\ud83e\\\"]\"");
+    expect_data(true, "[\"\\udd5a\"]", "\"[\\\"\\\\udd5a\\\"]\"");
+    for (size_t depth = JSON_EMBED_DEPTH_MAX; depth <= JSON_EMBED_DEPTH_MAX + 1; depth++) {
+        char nested[2 * JSON_EMBED_DEPTH_MAX + 3] = "";
+        memset(nested, '[', depth);
+        memset(nested + depth, ']', depth);
+        ck_assert(json_can_embed(bytes_of_text(nested)) == (depth == JSON_EMBED_DEPTH_MAX));
+    }
+}
+END_TEST
+
+START_TEST(unicode_line_breaks_are_escaped_wherever_they_are)
+{
+    static const char breaks[] = "\xc2\x85\xe2\x80\xa8\xe2\x80\xa9\xc2\xa9\xe2\x80\xa6";
+    static const char escaped[] = "\\u0085\\u2028\\u2029\xc2\xa9\xe2\x80\xa6";
+    static char data[5000];
+    static char expected[5000];
+    for (int i = 0; i < 80; i++) {
+        int blanks = i < 40 ? i : 4030 + i; // around the end of a block of 4,096 bytes
+        snprintf(data, sizeof data, "%*s%s%*s", blanks, "", breaks, i % 20, "");
+        snprintf(expected, sizeof expected, "\"%*s%s%*s\"", blanks, "", escaped, i % 20, "");
+        expect_data(false, data, expected);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("proto/text/event_text");
@@ -243,5 +313,8 @@ int main(void)
     suite_add(suite, what_cannot_be_read_leaves_no_trace);
     suite_add(suite, ids_and_times_are_those_of_the_event);
     suite_add(suite, pieces_of_any_length_make_the_same_line);
+    suite_add(suite, json_data_is_embedded_on_request);
+    suite_add(suite, data_that_would_mislead_a_reader_stays_a_string);
+    suite_add(suite, unicode_line_breaks_are_escaped_wherever_they_are);
     return check_main(suite);
 }

@@ -34,6 +34,7 @@ START_TEST(what_must_be_escaped_is_escaped_wherever_it_is)
         buffer_clear(&expected);
         for (size_t i = 0; i < length; i++) {
             bytes[i] = (uint8_t)(random_below(&random, one_in) ? 'a' : random_below(&random, 256));
+            bytes[i] = bytes[i] == 0x85 || bytes[i] == 0x80 ? 0x81 : bytes[i]; // no line breaks
             append_escaped(&expected, bytes[i]);
         }
         ck_assert_int_eq(json_append_text(&text, bytes_of(bytes, length)), 0);
