@@ -65,8 +65,7 @@ static bool looks_at_events(const struct hosting *hosting)
     return hosting->definition.key != GROUP_KEY_NONE || hosting->definition.is_numbered;
 }
 
-// Whether chunks can go out as they stand. Where events are looked at one by one, what is decoded
-// for that goes out.
+// Whether chunks can be sent unchanged. A group that inspects each event sends decoded events.
 static bool all_take_chunks(const struct hosting *hosting)
 {
     bool all = !looks_at_events(hosting);

@@ -14,7 +14,7 @@ static void run_turn(struct hosting *hosting)
     }
 }
 
-// Those whose reader has something.
+// Marks the groups whose readers have new items.
 static void mark_readers(struct groups *groups)
 {
     struct list_node *link;
@@ -43,7 +43,7 @@ static void mark_holders(struct groups *groups)
 
 void groups_turn(struct groups *groups, bool has_all_news)
 {
-    struct list_node due; // each once: what goes on is marked again
+    struct list_node due; // each group gets one turn, and marks itself if it needs another
     struct list_node *link;
     if (groups->is_over) {
         return;

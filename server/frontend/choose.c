@@ -1,6 +1,6 @@
-// What a connection speaks. HTTP begins with a letter, and the Redis protocol with '*'. A frame is
-// a length of four bytes and a msgpack array whose first element is the kind of the message: the
-// first one of a peer is a hello of peers, and everything else is for the native protocol to judge.
+// Recognises the protocol of a connection. HTTP begins with a letter, and the Redis protocol with
+// '*'. A frame is a length of four bytes and a msgpack array whose first element is the kind of the
+// message. A peer's first frame is a hello of peers; all other input goes to the native protocol.
 
 #include <assert.h>
 #include <strings.h>

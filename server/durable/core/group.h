@@ -257,8 +257,8 @@ void group_flush(struct group *group);
 bool group_is_covered(const struct group *group);
 
 // Another coordinator's checkpoint has come: what is done there is not handed out here any more.
-// What is in flight here stays so until it ends, without coming again; pending events end at once.
-// ERR_MEMORY: a part was taken; say it again.
+// Such events that are in flight stay so until they end, and are not delivered again; pending
+// events end at once. After ERR_MEMORY only a part is merged, so call it again.
 int group_merge(struct group *group, const struct position *done, struct instant now) MUST_CHECK;
 
 // Whether it knows of attempts that have failed, or of events that are to come alone, and is small:

@@ -33,7 +33,7 @@ struct resp_connection {
     struct instant read_at; // when the network last took bytes of `out`, or got a new `out`
     bool is_saturated;      // the last feed left a whole command with the network
     bool is_writing;        // it is counted among the requests under way
-    char *last_error;       // ends the connection behind the earlier answers; NULL: none
+    char *last_error;       // ends the connection after the earlier answers; may be NULL
 };
 
 static struct resp_connection *connection_of(const struct frontend *frontend)

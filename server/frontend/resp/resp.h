@@ -52,16 +52,15 @@ struct resp_handler {
     // Called once when call->deadline is reached. May be NULL if no deadline is set.
     int (*expire)(struct resp_call *call);
 
-    // Frees what the state owns and stops open subscriptions, when the call has finished or the
+    // Frees the state's memory and stops open subscriptions, when the call has finished or the
     // client has left. Not called if `run` never was. May be NULL.
     void (*end)(struct resp_call *call);
 
     // Whether this call, which is not checked yet, must run as RESP_ALONE. May be NULL.
     bool (*runs_alone)(const struct resp_call *call);
 
-    bool is_atomic; // EXEC stores such commands together, so MULTI takes no others beside them
-    bool
-        keeps_budget; // it limits its reply itself, so the node's budget never fails a started call
+    bool is_atomic;    // EXEC stores such commands together, so MULTI takes no others beside them
+    bool keeps_budget; // the handler checks the budget itself, because OOM would lose entries
     size_t state_size; // of call->state
 };
 
@@ -116,7 +115,7 @@ struct resp {
     bool has_token;                 // AUTH was accepted
     bool is_redis_library;          // it has sent HELLO or CLIENT, so its SUBSCRIBE means pub/sub
     struct buffer name;             // of CLIENT SETNAME
-    struct resp_listener *listener; // owned; NULL: none
+    struct resp_listener *listener; // owned; may be NULL
 
     // After MULTI, calls are collected here instead of being started (transaction.c).
     bool is_in_multi;
