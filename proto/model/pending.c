@@ -10,14 +10,6 @@ enum { ROW_HEAD_LENGTH = PENDING_ID_LENGTH + 13 };
 
 static_assert(LEASE_HOLDER_NAME_BYTES_MAX <= UINT8_MAX, "a name's length fits into a byte");
 
-int pending_id_compare(struct event_number a, struct event_number b)
-{
-    if (a.time_ms != b.time_ms) {
-        return a.time_ms < b.time_ms ? -1 : 1;
-    }
-    return (a.number > b.number) - (a.number < b.number);
-}
-
 void pending_id_encode(struct event_number id, uint8_t out[PENDING_ID_LENGTH])
 {
     store_be64(out, id.time_ms);

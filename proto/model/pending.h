@@ -19,9 +19,6 @@ struct pending_row {
     struct bytes holder; // its name; empty in the answers to RESEND and CLAIM
 };
 
-// Returns a negative number if `a` comes first, 0 if they are equal, or else a positive number.
-int pending_id_compare(struct event_number a, struct event_number b);
-
 void pending_id_encode(struct event_number id, uint8_t out[PENDING_ID_LENGTH]);
 struct event_number pending_id_decode(const uint8_t encoded[PENDING_ID_LENGTH]);
 

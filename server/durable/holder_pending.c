@@ -44,7 +44,7 @@ bool pending_needs_reader(const struct lease_job *job)
          at += PENDING_ID_LENGTH) {
         const struct event_number id = pending_id_decode(request->ids.data + at);
         struct group_numbered found;
-        if (pending_id_compare(id, group_last_moved(group)) > 0 &&
+        if (event_number_compare(id, group_last_moved(group)) > 0 &&
             !group_find_numbered(group, id, &found)) {
             return true;
         }
@@ -114,7 +114,7 @@ static int select_range(struct pending_work *work)
     struct event_number from = request->first;
     struct group_numbered found;
     while (group_next_pending(work->hosting->group, from, &found) &&
-           pending_id_compare(found.run.id, request->last) <= 0) {
+           event_number_compare(found.run.id, request->last) <= 0) {
         bool is_selected = is_wanted(work, &found);
         from = found.run.id;
         group_run_shorten(&found.run, looks);

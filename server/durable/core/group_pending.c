@@ -29,7 +29,7 @@ static struct group_numbered describe_from(const struct group *group, const stru
                                            struct event_number id)
 {
     struct group_numbered found = {.run = segment_run(segment), .attempts = segment->attempts};
-    if (pending_id_compare(id, found.run.id) > 0) {
+    if (event_number_compare(id, found.run.id) > 0) {
         uint32_t skipped = (uint32_t)(id.number - found.run.id.number);
         group_run_shorten(&found.run, found.run.count - skipped);
         found.run.first += skipped;
@@ -46,7 +46,7 @@ bool group_find_numbered(struct group *group, struct event_number id,
                          struct group_numbered *found_out)
 {
     const struct segment *segment = segment_from(group, id);
-    if (!segment || pending_id_compare(segment_number(segment), id) > 0) {
+    if (!segment || event_number_compare(segment_number(segment), id) > 0) {
         return false;
     }
     *found_out = describe_from(group, segment, id);
@@ -110,7 +110,7 @@ static void move_segment(struct group *group, struct segment *segment, struct co
     } else {
         segment->attempts--;
     }
-    if (pending_id_compare(last_number(segment), group->last_moved) > 0) {
+    if (event_number_compare(last_number(segment), group->last_moved) > 0) {
         group->last_moved = last_number(segment);
     }
 }

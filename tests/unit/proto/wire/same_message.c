@@ -306,8 +306,8 @@ static void assert_same_pending(const struct request_pending *a, const struct re
     ck_assert_int_eq(a->which, b->which);
     assert_same_bytes(a->holder, b->holder);
     assert_same_bytes(a->ids, b->ids);
-    ck_assert_int_eq(pending_id_compare(a->first, b->first), 0);
-    ck_assert_int_eq(pending_id_compare(a->last, b->last), 0);
+    ck_assert_int_eq(event_number_compare(a->first, b->first), 0);
+    ck_assert_int_eq(event_number_compare(a->last, b->last), 0);
     ck_assert_uint_eq(a->events_max, b->events_max);
     ck_assert_uint_eq(a->idle_min_ms, b->idle_min_ms);
     ck_assert(a->is_rows_only == b->is_rows_only);
@@ -595,10 +595,10 @@ static void assert_same_taken(const struct reply_taken *a, const struct reply_ta
 static void assert_same_pending_reply(const struct reply_pending *a, const struct reply_pending *b)
 {
     ck_assert_uint_eq(a->count, b->count);
-    ck_assert_int_eq(pending_id_compare(a->first, b->first), 0);
-    ck_assert_int_eq(pending_id_compare(a->last, b->last), 0);
-    ck_assert_int_eq(pending_id_compare(a->delivered, b->delivered), 0);
-    ck_assert_int_eq(pending_id_compare(a->next, b->next), 0);
+    ck_assert_int_eq(event_number_compare(a->first, b->first), 0);
+    ck_assert_int_eq(event_number_compare(a->last, b->last), 0);
+    ck_assert_int_eq(event_number_compare(a->delivered, b->delivered), 0);
+    ck_assert_int_eq(event_number_compare(a->next, b->next), 0);
     assert_same_bytes(a->rows, b->rows);
     assert_same_bytes(a->slices, b->slices);
 }

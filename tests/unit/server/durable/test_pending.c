@@ -230,7 +230,7 @@ START_TEST(a_listing_obeys_range_count_holder_and_idle_time)
     const char *holders = SUMMARY();
     ck_assert_msg(!strcmp(holders, "0a#3 0b#2 ") || !strcmp(holders, "0b#2 0a#3 "), "%s", holders);
     ck_assert(got.count == 5 && got.first.number == 1 && got.last.number == 5);
-    ck_assert(got.delivered.number == 5 && pending_id_compare(got.next, id_of(6)) == 0);
+    ck_assert(got.delivered.number == 5 && event_number_compare(got.next, id_of(6)) == 0);
 }
 END_TEST
 

@@ -111,7 +111,7 @@ static void compare_event(uint64_t number, uint64_t next_pending)
 {
     struct group_numbered found;
     ck_assert(group_next_pending(fixture.group, id_of(number), &found) == (next_pending > 0));
-    ck_assert(next_pending == 0 || pending_id_compare(found.run.id, id_of(next_pending)) == 0);
+    ck_assert(next_pending == 0 || event_number_compare(found.run.id, id_of(next_pending)) == 0);
     ck_assert(group_find_numbered(fixture.group, id_of(number), &found) == !model[number].is_done);
     if (!model[number].is_done) {
         ck_assert(found.run.actor == actor_of(number) && found.run.first == number &&
