@@ -10,7 +10,7 @@ import socket
 
 from certificates import Authority
 from machines import Network
-from raw_http import request
+from raw_http import answers_in, read_to_end, request
 from weir_test import SLOWNESS, Server
 from weir_test import expect, expect_equal, main, test
 
@@ -260,6 +260,61 @@ def the_webhook_handshake_is_answered_and_grants_no_rights(folder):
     refused(ask(server, EVENTS, Origin=sender), 403, "http_origins")
 
 
+# --- Parsing -----------------------------------------------------------------------------------
+
+
+def post_chunks(server, chunks, *headers):
+    """Returns the statuses of all answers on the connection."""
+    head = request(f"POST {EVENTS}", "Connection: close", *headers)
+    return [status for status, _ in answers_in(send_raw(server, head + chunks))]
+
+
+@test
+def trailers_are_not_headers(folder):
+    server = Server(folder)
+    token = make_token(server, "shop", "--produce", "/orders")
+    chunked = "Transfer-Encoding: chunked"
+    trailers = b"Content-Type: text/html\r\nce-type: late\r\nHost: other\r\n\r\n"
+    expect_equal(post_chunks(server, b"1\r\nx\r\n0\r\n" + trailers, chunked), [201], "statuses")
+    event = json.loads(ask(server, EVENTS)[2].splitlines()[0])
+    expect(not event.get("attributes"), "trailers became attributes", event)
+    server.weir("access", "on")
+    late_token = f"1\r\nx\r\n0\r\nAuthorization: Bearer {token}\r\n\r\n".encode()
+    expect_equal(post_chunks(server, late_token, chunked), [401], "statuses")
+
+
+@test
+def blanks_after_a_header_value_are_ignored(folder):
+    server = Server(folder)
+    token = make_token(server, "shop", "--produce", "/orders")
+    server.weir("access", "on")
+    headers = (f"Authorization: Bearer {token} \t", "Transfer-Encoding: chunked  ")
+    expect_equal(post_chunks(server, b"1\r\nx\r\n0\r\n\r\n", *headers), [201], "statuses")
+
+
+@test
+def malformed_chunks_store_nothing(folder):
+    server = Server(folder)
+    for chunks in (b"1\r\nxyz0\r\n\r\n", b"1 z\r\nx\r\n0\r\n\r\n", b"1\rzx\r\n0\r\n\r\n"):
+        statuses = post_chunks(server, chunks, "Transfer-Encoding: chunked")
+        expect_equal(statuses, [400], f"statuses of {chunks}")
+    expect_equal(stored(server), [], "events")
+
+
+@test
+def a_type_with_the_weight_zero_is_not_sent(folder):
+    server = Server(folder)
+    for accept, sent in (
+        ("text/event-stream;q=0, application/json", "application/json"),
+        ("application/json; Q=0.000 , */*", "application/x-ndjson"),
+        ("application/json, application/x-ndjson;v=1;q=0.0", "application/json"),
+        ("application/json;q=0.001", "application/json"),
+        ("application/json;seq=0", "application/json"),
+    ):
+        found = ask(server, EVENTS, Accept=accept)[1].get_content_type()
+        expect_equal(found, sent, f"type for {accept}")
+
+
 # --- Browsers ----------------------------------------------------------------------------------
 
 
@@ -275,6 +330,54 @@ def pages_from_elsewhere_stay_out(folder):
     expect_equal(server.events(), [], "events")
     own = post(server, Origin=f"http://127.0.0.1:{server.port}")
     expect_equal(own[0], 201, "status of the node's own page")
+
+
+def send_raw(server, message):
+    """Returns the answer to a request that asks the node to close the connection."""
+    with server.connect() as client:
+        client.sendall(message)
+        return read_to_end(client)
+
+
+@test
+def configured_pages_can_read_probes_and_early_errors(folder):
+    server = configured(folder, http_origins=["https://shop.example"])
+    chunked = "Transfer-Encoding: chunked"
+    for status, line, headers, body in (
+        (200, "GET /readyz", (), b""),
+        (200, "GET /livez", (), b""),
+        (204, "OPTIONS /readyz", (), b""),
+        (400, "GET /events?a=%zz", (), b""),
+        (400, "GET /events", ("Authorization: a", "Authorization: b"), b""),
+        (400, "GET /events", ("Bad Name: a",), b""),
+        (400, "POST /events/a", (chunked,), b"zz\r\n"),
+        (403, "GET /events", ("Via: proxy",), b""),
+        (413, "POST /events/a", ("Content-Length: 4000000000",), b""),
+        (431, "GET /events", ("A: b",) * 101, b""),
+        (431, "GET /events", ("A: " + "b" * 100_000,), b""),
+        (501, "POST /events/a", ("Transfer-Encoding: gzip, chunked",), b"0\r\n\r\n"),
+    ):
+        for origin, count in (("https://shop.example", 1), ("https://other.example", 0)):
+            with server.connect() as client:
+                client.sendall(request(line, f"Origin: {origin}", *headers) + body)
+                answer = http.client.HTTPResponse(client)
+                answer.begin()
+            allowed = answer.headers.get_all("Access-Control-Allow-Origin", [])
+            expect_equal(allowed, [origin] * count, f"allowed origins of {line} with {status}")
+            expect(count == 0 or answer.status == status, f"{line}: not {status}", answer.status)
+
+
+@test
+def default_ports_of_origins_may_be_written_or_left_out(folder):
+    origins = ["https://a.example:443", "http://b.example:80", "https://c.example"]
+    server = configured(folder, http_origins=origins)
+    for origin in ("https://a.example", "http://b.example", "https://c.example:443"):
+        allowed = ask(server, Origin=origin)[1]["Access-Control-Allow-Origin"]
+        expect_equal(allowed, origin, "allowed origin")
+    for origin in ("http://a.example", "http://a.example:443", "https://c.example:80"):
+        refused(ask(server, Origin=origin), 403, "http_origins")
+    expect_equal(ask(server, Origin="https://db1", Host="db1:443")[0], 200, "the node's own page")
+    refused(ask(server, Origin="http://db1", Host="db1:443"), 403, "http_origins")
 
 
 @test

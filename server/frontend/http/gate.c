@@ -69,9 +69,31 @@ static struct bytes host_of(struct http_request *request)
     return host.data != NULL ? host : http_header_find(&request->head, "Host");
 }
 
+static bool has_scheme(struct bytes origin, const char *scheme)
+{
+    struct bytes found;
+    return http_take_until(&origin, ':', &found) && http_name_is(found, scheme);
+}
+
+// Removes the default port of the origin's scheme from the end of `text`. Browsers leave it out,
+// but people and proxies may write it.
+static struct bytes without_default_port(struct bytes text, struct bytes origin)
+{
+    const char *port = has_scheme(origin, "https")  ? ":443"
+                       : has_scheme(origin, "http") ? ":80"
+                                                    : "";
+    size_t length = strlen(port);
+    if (text.length > length && memcmp(text.data + text.length - length, port, length) == 0) {
+        text.length -= length;
+    }
+    return text;
+}
+
 // "http://db1:3000" and "db1:3000".
 static bool is_own_origin(struct bytes origin, struct bytes host)
 {
+    host = without_default_port(host, origin);
+    origin = without_default_port(origin, origin);
     return origin.length > host.length + 3 && host.length > 0 &&
            memcmp(origin.data + origin.length - host.length - 3, "://", 3) == 0 &&
            strncasecmp((const char *)origin.data + origin.length - host.length,
@@ -85,6 +107,32 @@ static bool is_in(struct bytes text, const char *const *list, unsigned count)
         i++;
     }
     return i < count;
+}
+
+static bool is_allowed_origin(const struct http_settings *settings, struct bytes origin)
+{
+    origin = without_default_port(origin, origin);
+    for (unsigned i = 0; i < settings->origins_count && origin.length > 0; i++) {
+        struct bytes allowed = bytes_of_text(settings->origins[i]);
+        allowed = without_default_port(allowed, allowed);
+        if (allowed.length == origin.length &&
+            strncasecmp((const char *)allowed.data, (const char *)origin.data, origin.length) ==
+                0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void http_set_cors_headers(struct http *http, const struct http_head *head)
+{
+    struct bytes origin = http_header_find(head, "Origin");
+    buffer_clear(&http->headers); // a request that was not taken comes again
+    if (is_allowed_origin(http->settings, origin)) {
+        http_add_header(http, "Access-Control-Allow-Origin", origin);
+        http_add_header(http, "Access-Control-Expose-Headers", bytes_of_text("*"));
+        http_add_header(http, "Vary", bytes_of_text("Origin"));
+    }
 }
 
 // What a page asked for without saying where it is from: an image, a script, a link.
@@ -109,13 +157,9 @@ static bool is_webhook_origin(const struct http_request *request, struct bytes o
 
 static int judge_page(struct http *http, struct http_request *request)
 {
-    const struct http_settings *settings = http->settings;
     const struct http_head *head = &request->head;
     struct bytes origin = http_header_find(head, "Origin");
-    if (origin.data != NULL && is_in(origin, settings->origins, settings->origins_count)) {
-        http_add_header(http, "Access-Control-Allow-Origin", origin);
-        http_add_header(http, "Access-Control-Expose-Headers", bytes_of_text("*"));
-        http_add_header(http, "Vary", bytes_of_text("Origin"));
+    if (is_allowed_origin(http->settings, origin)) {
         return 0;
     }
     http_add_header(http, "Cross-Origin-Resource-Policy", bytes_of_text("same-origin"));
@@ -427,7 +471,6 @@ static bool is_console_file(const struct http_request *request)
 static int check_client(struct http *http, struct http_request *request)
 {
     const struct http_head *head = &request->head;
-    buffer_clear(&http->headers); // a request that was not taken comes again
     if (http->settings->openness == HTTP_OFF) {
         return http_answer_problem(
             http, &HTTP_FORBIDDEN,
@@ -437,7 +480,9 @@ static int check_client(struct http *http, struct http_request *request)
         return http_answer_problem(http, &HTTP_BAD_REQUEST, "the header Host is missing");
     }
     if (http_is_probe(request)) {
-        return http_use_token(http, bytes_of(NULL, 0));
+        bool is_preflight = head->verb == HTTP_VERB_OPTIONS &&
+                            is_allowed_origin(http->settings, http_header_find(head, "Origin"));
+        return is_preflight ? answer_preflight(http) : http_use_token(http, bytes_of(NULL, 0));
     }
     int err = judge_machine(http, head);
     err = err != 0 ? err : judge_page(http, request);

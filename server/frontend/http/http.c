@@ -209,13 +209,17 @@ static const char *const single[] = {"Host", "Origin", "Authorization", "Last-Ev
                                      "Transfer-Encoding"};
 
 // Answers what is wrong with the head; positive then.
-static int read_head(struct http *http, struct bytes message, struct http_request *request)
+static int read_head(struct http *http, struct bytes message, bool is_new,
+                     struct http_request *request)
 {
     struct reason reason;
     struct http_head *head = &request->head;
     int err = http_message_read(message, head, &request->body, &request->joined);
     http->is_head = head->verb == HTTP_VERB_HEAD;
     http->is_1_0 = head->is_1_0;
+    if (is_new) {
+        http_set_cors_headers(http, head);
+    }
     if (err == ERR_LIMIT) {
         return http_answer_problem(http, &HTTP_HEAD_TOO_LARGE, "more than %d headers",
                                    HTTP_HEADERS_MAX);
@@ -321,7 +325,7 @@ static void take_barrier(struct http *http, struct session_item *item)
     http->route = NULL;
     struct http_request request = {.now = service_now(http->config.service),
                                    .has_passed_barrier = true};
-    int err = read_head(http, buffer_bytes(&head), &request);
+    int err = read_head(http, buffer_bytes(&head), false, &request);
     if (err == 0) {
         err = ask_route(http, &request);
     }
@@ -381,7 +385,7 @@ static int take_message(struct http *http, struct bytes message, bool is_new, bo
                         struct instant now)
 {
     struct http_request request = {.message = message, .now = now};
-    int err = read_head(http, message, &request);
+    int err = read_head(http, message, is_new, &request);
     if (err == 0 && is_new) {
         err = admit_head(http, &request, is_all);
     }
@@ -391,6 +395,19 @@ static int take_message(struct http *http, struct bytes message, bool is_new, bo
     http_target_deinit(&request.target);
     buffer_deinit(&request.joined);
     return err;
+}
+
+// Sets the CORS headers for a request that is refused before its head was read. The headers before
+// the fault may include Origin.
+static void set_early_cors_headers(struct http *http, struct bytes message)
+{
+    struct http_head head;
+    struct bytes body;
+    struct buffer joined = {0};
+    message.length = message.length < HTTP_HEAD_BYTES_MAX ? message.length : HTTP_HEAD_BYTES_MAX;
+    (void)!http_message_read(message, &head, &body, &joined);
+    http_set_cors_headers(http, &head);
+    buffer_deinit(&joined);
 }
 
 // By then the request must be here. The more of it has come, the more time it has.
@@ -441,10 +458,14 @@ static int http_feed(struct frontend *frontend, struct bytes bytes, struct insta
     http->unread = outcome < 0 || is_all       ? 0
                    : http->receiver.is_chunked ? UINT64_MAX
                                                : *wanted_out - bytes.length;
+    bool is_too_long = outcome == 0 && *wanted_out > FRAME_BYTES_MAX;
+    if (!had_head && (outcome < 0 || is_too_long)) {
+        set_early_cors_headers(http, bytes);
+    }
     if (outcome < 0) {
         http_answer_problem(http, outcome == ERR_LIMIT ? &HTTP_HEAD_TOO_LARGE : &HTTP_BAD_REQUEST,
                             "%s", reason.text);
-    } else if (!is_all && *wanted_out > FRAME_BYTES_MAX) {
+    } else if (is_too_long) {
         http_answer_problem(http, &HTTP_TOO_LARGE, "the request is longer than %llu bytes",
                             (unsigned long long)FRAME_BYTES_MAX);
     } else if (is_new || is_all) {

@@ -111,6 +111,8 @@ bool http_route_verbs(struct bytes path, char verbs_out[HTTP_VERBS_SIZE]);
 // its token, for which http->session is made if need be. 0: it may; positive: it is answered.
 enum { HTTP_ANSWERED = 2 };
 int http_gate(struct http *http, struct http_request *request) MUST_CHECK;
+// Begins the headers of the answer: a page in http_origins may read every answer, even an error.
+void http_set_cors_headers(struct http *http, const struct http_head *head);
 // Whether it asks for /livez or /readyz, and has no body.
 bool http_is_probe(const struct http_request *request);
 

@@ -6,13 +6,7 @@ static struct bytes type_name(struct bytes value)
 {
     struct bytes name;
     (void)http_take_until(&value, ';', &name);
-    while (name.length > 0 && (*name.data == ' ' || *name.data == '\t')) {
-        name = bytes_of(name.data + 1, name.length - 1);
-    }
-    while (name.length > 0 && strchr(" \t", name.data[name.length - 1]) != NULL) {
-        name.length--;
-    }
-    return name;
+    return http_trim(name);
 }
 
 bool http_type_is(struct bytes value, const char *type)
@@ -31,6 +25,23 @@ bool http_type_is_json(struct bytes value)
     return http_name_is(end, "/json") || http_name_is(end, "+json");
 }
 
+// Returns whether an entry of Accept has the weight 0, which means "not acceptable".
+static bool has_zero_weight(struct bytes entry)
+{
+    static const char zero[] = "0.000";
+    struct bytes parameter;
+    struct bytes name;
+    while (entry.length > 0) {
+        (void)http_take_until(&entry, ';', &parameter);
+        if (http_take_until(&parameter, '=', &name) && http_name_is(http_trim(name), "q")) {
+            struct bytes weight = http_trim(parameter);
+            return weight.length > 0 && weight.length <= strlen(zero) &&
+                   memcmp(weight.data, zero, weight.length) == 0;
+        }
+    }
+    return false;
+}
+
 bool http_accepts(const struct http_head *head, const char *type)
 {
     struct bytes rest = http_header_find(head, "accept");
@@ -38,7 +49,7 @@ bool http_accepts(const struct http_head *head, const char *type)
     bool is_found = false;
     while (rest.length > 0 && !is_found) {
         (void)http_take_until(&rest, ',', &one);
-        is_found = http_type_is(one, type);
+        is_found = http_type_is(one, type) && !has_zero_weight(one);
     }
     return is_found;
 }

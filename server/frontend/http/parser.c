@@ -115,7 +115,11 @@ int http_receive(struct http_receiver *receiver, struct bytes message, size_t *w
     assert(receiver->scanned <= message.length);
     struct bytes fresh =
         bytes_of(message.data + receiver->scanned, message.length - receiver->scanned);
-    receiver->scanned += parser_execute(&parser, &receiving, fresh, &why);
+    fresh.length = parser_execute(&parser, &receiving, fresh, &why);
+    receiver->scanned += fresh.length;
+    if (why == NULL) {
+        why = http_framing_check(&receiver->framing, fresh, receiver->is_chunked);
+    }
     if (why != NULL) {
         return reason_set(reason, ERR_INVALID, "not HTTP/1.1: %s", why);
     }
@@ -128,7 +132,9 @@ int http_receive(struct http_receiver *receiver, struct bytes message, size_t *w
         *receiver = (struct http_receiver){0};
         return HTTP_ALL_HERE;
     }
-    *wanted_out = receiver->scanned + (receiver->has_head ? missing_bytes(&parser) : 1);
+    // The library also takes a length from a Content-Length among the trailers.
+    bool is_in_body = receiver->has_head && receiver->framing.state != FRAMING_TRAILERS;
+    *wanted_out = receiver->scanned + (is_in_body ? missing_bytes(&parser) : 1);
     memcpy(receiver->state, &parser, sizeof parser);
     return 0;
 }
@@ -139,7 +145,8 @@ struct collected {
     struct http_head *head;
     struct bytes *body;
     struct buffer *joined;
-    bool has_value; // the last header has
+    bool has_value;     // the last header has
+    bool is_after_head; // further fields are trailers
     int err;
 };
 
@@ -160,6 +167,9 @@ static int on_name(parser_t *parser, const char *at, size_t length)
 {
     struct collected *collected = parser->data;
     struct http_head *head = collected->head;
+    if (collected->is_after_head) {
+        return GO_ON;
+    }
     if (head->headers_count == HTTP_HEADERS_MAX) {
         return stop_at(collected, ERR_LIMIT);
     }
@@ -174,10 +184,14 @@ static int on_name(parser_t *parser, const char *at, size_t length)
 static int on_value(parser_t *parser, const char *at, size_t length)
 {
     struct collected *collected = parser->data;
+    if (collected->is_after_head) {
+        return GO_ON;
+    }
     if (collected->has_value) {
         return stop_at(collected, ERR_INVALID); // it goes on in the next line
     }
-    collected->head->headers[collected->head->headers_count - 1].value = bytes_of(at, length);
+    struct http_head *head = collected->head;
+    head->headers[head->headers_count - 1].value = http_trim(bytes_of(at, length));
     collected->has_value = true;
     return GO_ON;
 }
@@ -197,6 +211,7 @@ static int on_head_end(parser_t *parser)
 {
     struct collected *collected = parser->data;
     struct http_head *head = collected->head;
+    collected->is_after_head = true;
     head->verb = verb_of(parser);
     head->is_1_0 = parser->http_major < 1 || (parser->http_major == 1 && parser->http_minor == 0);
 #ifdef HAVE_LLHTTP
@@ -246,6 +261,22 @@ int http_message_read(struct bytes message, struct http_head *head_out, struct b
     parser_begin(&parser, &settings, &collected);
     (void)parser_execute(&parser, &settings, message, &why);
     return why != NULL && collected.err == 0 ? ERR_INVALID : collected.err;
+}
+
+static bool is_blank(uint8_t byte)
+{
+    return byte == ' ' || byte == '\t';
+}
+
+struct bytes http_trim(struct bytes text)
+{
+    while (text.length > 0 && is_blank(text.data[text.length - 1])) {
+        text.length--;
+    }
+    while (text.length > 0 && is_blank(text.data[0])) {
+        text = bytes_of(text.data + 1, text.length - 1);
+    }
+    return text;
 }
 
 bool http_name_is(struct bytes name, const char *text)

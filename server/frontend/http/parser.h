@@ -4,6 +4,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
+#include "server/frontend/http/framing.h"
 
 enum {
     HTTP_HEAD_BYTES_MAX = 64 * 1024,
@@ -40,6 +41,7 @@ struct http_head {
 // How far a request has come. Zero-initialised: nothing.
 struct http_receiver {
     _Alignas(8) uint8_t state[128]; // the library's
+    struct http_framing framing;
     size_t scanned;
     bool has_head;
     bool is_chunked; // then nobody knows how long it will be
@@ -56,10 +58,13 @@ int http_receive(struct http_receiver *receiver, struct bytes message, size_t *w
 
 // Reads a request whose head is here, and as much of its body: a view into it, or, if it came in
 // several chunks, into `joined`. ERR_LIMIT: too many headers. ERR_INVALID: a header whose name has
-// a blank, or that goes on in the next line. ERR_MEMORY.
+// a blank, or that goes on in the next line. ERR_MEMORY. After an error, the head has the headers
+// before the fault. Values have no blanks around them, and trailers are dropped.
 int http_message_read(struct bytes message, struct http_head *head_out, struct bytes *body_out,
                       struct buffer *joined) MUST_CHECK;
 
+// Returns the text without the spaces and tabs around it.
+struct bytes http_trim(struct bytes text);
 // Names of headers have no case.
 bool http_name_is(struct bytes name, const char *text);
 // The value of the first header of that name; data NULL: not there.

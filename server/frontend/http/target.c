@@ -8,7 +8,7 @@ void http_target_deinit(struct http_target *target)
     buffer_deinit(&target->body_text);
 }
 
-static int hex_digit(uint8_t byte)
+int http_hex_digit(uint8_t byte)
 {
     if (byte >= '0' && byte <= '9') {
         return byte - '0';
@@ -26,8 +26,8 @@ int http_percent_decode(struct bytes text, bool plus_is_blank, struct buffer *ou
     for (size_t i = 0; i < text.length; i++) {
         uint8_t byte = text.data[i];
         if (byte == '%') {
-            int high = i + 2 < text.length ? hex_digit(text.data[i + 1]) : -1;
-            int low = high < 0 ? -1 : hex_digit(text.data[i + 2]);
+            int high = i + 2 < text.length ? http_hex_digit(text.data[i + 1]) : -1;
+            int low = high < 0 ? -1 : http_hex_digit(text.data[i + 2]);
             if (low < 0) {
                 return ERR_INVALID;
             }

@@ -36,6 +36,9 @@ int http_target_read(struct bytes text, struct http_target *target,
 // ?namespace= is there.
 int http_path_name(struct bytes path, struct buffer *out, struct reason *reason) MUST_CHECK;
 
+// Returns the value of a hexadecimal digit, or -1 for any other byte.
+int http_hex_digit(uint8_t byte);
+
 // Appends the bytes with every "%41" decoded; `plus_is_blank` as in forms. ERR_INVALID, ERR_MEMORY.
 int http_percent_decode(struct bytes text, bool plus_is_blank, struct buffer *out) MUST_CHECK;
 

@@ -17,6 +17,9 @@ static const char CHUNKED[] = "POST / HTTP/1.1\r\n"
 static const char SHORT_CHUNKS[] = "POST / HTTP/1.1\r\n"
                                    "Transfer-Encoding: chunked\r\n\r\n"
                                    "1\r\na\r\n2\r\nbc\r\n0\r\n\r\n";
+static const char ODD_CHUNKS[] = "\nPOST / HTTP/1.1\n"
+                                 "Transfer-Encoding: chunked\r\n\r\n"
+                                 "A ;x=\"y\"\r\n\r\r\n\n012345\r\n0\r\nContent-Length: 999\r\n\r\n";
 static const char BARE[] = "GET /livez HTTP/1.0\r\n\r\n";
 static const char UPGRADE[] = "GET / HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n";
 
@@ -63,7 +66,7 @@ static void receive_in_steps(const char *request, const char *behind, size_t ste
 
 START_TEST(finds_the_end_however_the_bytes_come)
 {
-    const char *requests[] = {PLAIN, CHUNKED, SHORT_CHUNKS, BARE, UPGRADE};
+    const char *requests[] = {PLAIN, CHUNKED, SHORT_CHUNKS, ODD_CHUNKS, BARE, UPGRADE};
     for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
         for (size_t step = 1; step <= strlen(requests[i]) + 20; step++) {
             receive_in_steps(requests[i], "", step);
@@ -104,6 +107,7 @@ START_TEST(reads_heads)
 
     ck_assert_int_eq(http_message_read(bytes_of_text(CHUNKED), &head, &body, &joined), 0);
     ck_assert(head.is_chunked);
+    ck_assert_uint_eq(head.headers_count, 1);
     ck_assert_uint_eq(head.length, 0);
     buffer_deinit(&joined);
 }
@@ -159,6 +163,33 @@ START_TEST(refuses_what_two_programs_could_read_differently)
 }
 END_TEST
 
+START_TEST(refuses_malformed_chunks_however_the_bytes_come)
+{
+    static const char *const wrong[] = {
+        "\r\n1\r\naXX0\r\n\r\n",        "\r\n1\r\na\n\n0\r\n\r\n",   "\r\n1\r\na\rX0\r\n\r\n",
+        "\r\n1\rXa\r\n0\r\n\r\n",       "\r\n1 2\r\na\r\n0\r\n\r\n", "\r\n1;x\ny\r\na\r\n0\r\n\r\n",
+        "\r\n1;\x01\r\na\r\n0\r\n\r\n", "\r\n1\r\na\r\n0\r\n\rX",    "\r\n1\r\na\r\n0\r\n\n",
+        "\rX1\r\na\r\n0\r\n\r\n",
+    };
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        char request[128];
+        size_t length =
+            (size_t)snprintf(request, sizeof request,
+                             "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n%s", wrong[i]);
+        for (size_t split = 1; split <= length; split++) {
+            struct http_receiver receiver = {0};
+            struct reason reason;
+            size_t wanted;
+            int outcome = http_receive(&receiver, bytes_of(request, split), &wanted, &reason);
+            if (outcome == 0) {
+                outcome = http_receive(&receiver, bytes_of(request, length), &wanted, &reason);
+            }
+            ck_assert_msg(outcome == ERR_INVALID, "sample %zu, split at %zu", i, split);
+        }
+    }
+}
+END_TEST
+
 START_TEST(limits_heads)
 {
     struct buffer text = {0};
@@ -191,6 +222,7 @@ int main(void)
     suite_add(suite, reads_heads);
     suite_add(suite, reads_bodies);
     suite_add(suite, refuses_what_two_programs_could_read_differently);
+    suite_add(suite, refuses_malformed_chunks_however_the_bytes_come);
     suite_add(suite, limits_heads);
     return check_main(suite);
 }
