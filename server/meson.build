@@ -209,6 +209,7 @@ frontend_sources = files(
   'frontend/http/cursor.c',
   'frontend/http/definition.c',
   'frontend/http/event.c',
+  'frontend/http/exchange.c',
   'frontend/http/framing.c',
   'frontend/http/gate.c',
   'frontend/http/gzip.c',

@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/base/hash.h"
 #include "proto/base/limits.h"
 #include "proto/base/list.h"
 #include "server/frontend/http/answer.h"
@@ -16,8 +15,6 @@
 #include "server/turn.h"
 
 enum {
-    RETRY_MS_MIN = 1000,
-    RETRY_MS_MORE = 4000,
     HEAD_DEADLINE_MS = 10000,
     BODY_DEADLINE_MS = 30000, // each BODY_BYTES_PER_SECOND adds a second
     BODY_BYTES_PER_SECOND = 8 * 1024,
@@ -31,46 +28,7 @@ static struct http *http_of(const struct frontend *frontend)
     return container_of(frontend, struct http, frontend);
 }
 
-// --- Sessions ----------------------------------------------------------------------------------
-
-static void close_session(struct http *http)
-{
-    if (http->session != NULL) {
-        session_close(http->session);
-        http->session = NULL;
-    }
-}
-
-int http_use_token(struct http *http, struct bytes token)
-{
-    const struct frontend_config *config = &http->config;
-    assert(token.length == 0 || token.length == TOKEN_LENGTH);
-    if (http->session != NULL &&
-        bytes_equal(token, bytes_of(http->token, http->has_token ? TOKEN_LENGTH : 0))) {
-        return 0;
-    }
-    close_session(http);
-    http->has_token = token.length > 0;
-    if (http->has_token) {
-        memcpy(http->token, token.data, TOKEN_LENGTH);
-    }
-    int err = session_open(config->service, config->owner, &http->session);
-    if (err != 0) {
-        http->session = NULL;
-        return err;
-    }
-    session_set_protocol(http->session, PROTOCOL_HTTP);
-    session_set_unpipelined(http->session);
-    session_set_features(http->session, FEATURE_NUMBERS);
-    if (config->is_local) {
-        session_set_local(http->session);
-    }
-    if (config->is_administrator) {
-        session_set_administrator(http->session);
-    }
-    session_set_client(http->session, config->peer_name ? config->peer_name : "");
-    return session_set_token(http->session, token);
-}
+// --- Connections -------------------------------------------------------------------------------
 
 static int http_open(const struct frontend_config *config, struct frontend **frontend_out)
 {
@@ -95,43 +53,15 @@ static void count_request(struct http *http, bool is_under_way)
     }
 }
 
-// What was kept for the request is not needed any more.
-static void end_route(struct http *http)
-{
-    const struct http_route *route = http->route;
-    http->route = NULL;
-    if (route != NULL && route->end != NULL) {
-        route->end(http);
-    }
-}
-
 static void http_close(struct frontend *frontend)
 {
     struct http *http = http_of(frontend);
     count_request(http, false);
-    end_route(http);
-    close_session(http);
+    http_end_route(http);
+    http_close_session(http);
     buffer_deinit(&http->headers);
     buffer_deinit(&http->out);
     free(http);
-}
-
-unsigned http_retry_ms(const struct http *http)
-{
-    const char *name = http->config.peer_name ? http->config.peer_name : "";
-    uint64_t seed = (uint64_t)service_now(http->config.service).ns;
-    return RETRY_MS_MIN + (unsigned)(hash64_keyed(bytes_of_text(name), seed) % RETRY_MS_MORE);
-}
-
-void http_finish(struct http *http)
-{
-    http->since = service_now(http->config.service);
-    http->is_receiving = false;
-    end_route(http);
-    if (http->session != NULL && !session_is_idle(http->session)) {
-        close_session(http); // what it would still say is for nobody
-    }
-    http->is_over = !http->keeps_alive || http->failure != 0;
 }
 
 // --- Out ---------------------------------------------------------------------------------------
@@ -306,11 +236,6 @@ static int ask_barrier(struct http *http, struct http_request *request)
     return session_submit(http->session, &barrier, request->now);
 }
 
-static void end_barrier(struct http *http)
-{
-    buffer_deinit(&http->deferred_head);
-}
-
 static void take_barrier(struct http *http, struct session_item *item)
 {
     const struct reply *reply = &item->head;
@@ -339,8 +264,7 @@ static void take_barrier(struct http *http, struct session_item *item)
 
 static int ask_route(struct http *http, struct http_request *request)
 {
-    static const struct http_route barrier = {
-        .ask = ask_barrier, .take = take_barrier, .end = end_barrier};
+    static const struct http_route barrier = {.ask = ask_barrier, .take = take_barrier};
     struct bytes path = request->target.raw_path;
     char verbs[HTTP_VERBS_SIZE];
     http->keeps_alive = request->head.keeps_alive && !readiness_is_stopping(http->config.service);
@@ -360,7 +284,7 @@ static int ask_route(struct http *http, struct http_request *request)
     }
     int err = http_sender_head_answer(http, request);
     if (err != 0) {
-        end_route(http);
+        http_end_route(http);
         return err;
     }
     bool is_linearizable = false;
@@ -374,7 +298,7 @@ static int ask_route(struct http *http, struct http_request *request)
     http->request_id++;
     err = http->route->ask(http, request);
     if (err != 0) {
-        end_route(http);
+        http_end_route(http);
     }
     return err;
 }

@@ -116,9 +116,14 @@ void http_set_cors_headers(struct http *http, const struct http_head *head);
 // Whether it asks for /livez or /readyz, and has no body.
 bool http_is_probe(const struct http_request *request);
 
-// http.c. The request is answered: the next one may come. What the session would still say to it is
-// dropped.
+// exchange.c. The request is answered: the next one may come. What the session would still say to
+// it is dropped.
 void http_finish(struct http *http);
+
+// Lets the route, if there is any, free the state that it kept for the request.
+void http_end_route(struct http *http);
+// Closes the session, if there is any.
+void http_close_session(struct http *http);
 
 // After how long an EventSource shall come back; spread, so that not all come at once.
 unsigned http_retry_ms(const struct http *http);

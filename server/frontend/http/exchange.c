@@ -1,0 +1,79 @@
+// The state that a connection holds for a request: the session of its token, and its route. Answers
+// release it here, so they need not call back into http.c.
+
+#include <assert.h>
+
+#include "proto/base/hash.h"
+#include "server/frontend/http/http.h"
+
+enum {
+    RETRY_MS_MIN = 1000,
+    RETRY_MS_MORE = 4000,
+};
+
+void http_close_session(struct http *http)
+{
+    if (http->session != NULL) {
+        session_close(http->session);
+        http->session = NULL;
+    }
+}
+
+int http_use_token(struct http *http, struct bytes token)
+{
+    const struct frontend_config *config = &http->config;
+    assert(token.length == 0 || token.length == TOKEN_LENGTH);
+    if (http->session != NULL &&
+        bytes_equal(token, bytes_of(http->token, http->has_token ? TOKEN_LENGTH : 0))) {
+        return 0;
+    }
+    http_close_session(http);
+    http->has_token = token.length > 0;
+    if (http->has_token) {
+        memcpy(http->token, token.data, TOKEN_LENGTH);
+    }
+    int err = session_open(config->service, config->owner, &http->session);
+    if (err != 0) {
+        http->session = NULL;
+        return err;
+    }
+    session_set_protocol(http->session, PROTOCOL_HTTP);
+    session_set_unpipelined(http->session);
+    session_set_features(http->session, FEATURE_NUMBERS);
+    if (config->is_local) {
+        session_set_local(http->session);
+    }
+    if (config->is_administrator) {
+        session_set_administrator(http->session);
+    }
+    session_set_client(http->session, config->peer_name ? config->peer_name : "");
+    return session_set_token(http->session, token);
+}
+
+void http_end_route(struct http *http)
+{
+    const struct http_route *route = http->route;
+    http->route = NULL;
+    buffer_deinit(&http->deferred_head);
+    if (route != NULL && route->end != NULL) {
+        route->end(http);
+    }
+}
+
+unsigned http_retry_ms(const struct http *http)
+{
+    const char *name = http->config.peer_name ? http->config.peer_name : "";
+    uint64_t seed = (uint64_t)service_now(http->config.service).ns;
+    return RETRY_MS_MIN + (unsigned)(hash64_keyed(bytes_of_text(name), seed) % RETRY_MS_MORE);
+}
+
+void http_finish(struct http *http)
+{
+    http->since = service_now(http->config.service);
+    http->is_receiving = false;
+    http_end_route(http);
+    if (http->session != NULL && !session_is_idle(http->session)) {
+        http_close_session(http); // what it would still say is for nobody
+    }
+    http->is_over = !http->keeps_alive || http->failure != 0;
+}
