@@ -4,6 +4,7 @@
 
 #include "proto/base/random.h"
 #include "server/session/cluster_view.h"
+#include "server/session/node.h"
 #include "server/turn.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/native_fixture.h"
@@ -137,6 +138,25 @@ START_TEST(reads_headers_of_cloud_events)
 }
 END_TEST
 
+// The body is damaged, so its 400 shows when the node unpacks it.
+START_TEST(a_gzip_body_stays_packed_while_produces_have_no_room)
+{
+    begin(NULL);
+    atomic_store(&fixture.node->append_bytes[false], NODE_APPEND_BYTES_MAX);
+    native_feed(&client, bytes_of_text("POST /events/a HTTP/1.1\r\nHost: localhost\r\n"
+                                       "Content-Encoding: gzip\r\nContent-Length: 20\r\n\r\n"));
+    native_feed(&client, bytes_of("announces 1 byte\1\0\0\0", 20));
+    native_run(&client);
+    ck_assert_uint_eq(client.received.length, 0);
+    atomic_store(&fixture.node->append_bytes[false], 0);
+    node_pass_ms(&fixture, 100);
+    native_run(&client);
+    ck_assert_uint_gt(client.received.length, 12);
+    ck_assert_mem_eq(client.received.data, "HTTP/1.1 400", 12);
+    end();
+}
+END_TEST
+
 START_TEST(is_not_ready_when_it_stops)
 {
     begin(NULL);
@@ -174,6 +194,7 @@ int main(void)
     suite_add(suite, gives_back_what_it_stores);
     suite_add(suite, keeps_little_of_large_events_in_memory);
     suite_add(suite, reads_headers_of_cloud_events);
+    suite_add(suite, a_gzip_body_stays_packed_while_produces_have_no_room);
     suite_add(suite, is_not_ready_when_it_stops);
     suite_add(suite, a_refusal_does_not_extend_to_the_next_request);
     return check_main(suite);
