@@ -17,7 +17,7 @@ struct rights_list {
 // Views; whoever keeps one copies what it needs.
 struct rights {
     bool is_admin;    // everything, whatever the lists say
-    bool is_for_url;  // the token may stand in URLs, so it may only consume
+    bool is_for_url;  // the token may stand in URLs, so it may either consume or produce
     bool may_monitor; // it may read metrics and status
     struct rights_list produce;
     struct rights_list consume;
