@@ -37,9 +37,9 @@ struct weir_access_action {
     size_t produce_count;
     const char *const *consume; // what it may read
     size_t consume_count;
-    bool is_admin;       // it may do everything
-    uint64_t expires_ms; // UTC; 0: never; CHANGE: WEIR_SAME_EXPIRY: as before
-    bool is_for_url;     // it may be sent in a URL: it either consumes or produces, and expires
+    bool is_admin;           // it may do everything
+    uint64_t expires_ms;     // UTC; 0: never; CHANGE: WEIR_SAME_EXPIRY: as before
+    bool is_for_url;         // it may be sent in a URL: it either consumes or produces, and expires
     const char *const *trim; // where the events that it produces may have a time to live
     size_t trim_count;
     bool may_monitor; // it may read metrics and status, also of the cluster
