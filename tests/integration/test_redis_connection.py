@@ -81,6 +81,8 @@ def other_commands_are_refused_with_a_sentence(folder):
     with Resp(Server(folder).port) as client:
         for command, word in (
             ("HSET h f v", "no other data type"),
+            ("XACKDEL s g IDS 1 1-1", "use XACK and XDEL"),
+            ("XDELEX s IDS 1 1-1", "use XACK and XDEL"),
             ("WATCH a", "--expect"),
             ("EXPIRE a 1", "XTRIM"),
             ("CLUSTER SLOTS", "standalone"),

@@ -355,5 +355,27 @@ def groups_lose_nothing_and_keep_to_the_budget_that_others_have_used_up(folder):
         expect_equal([row[0] for row in pending(client, "/b")], ids["/b"], "pending entries")
 
 
+@test
+def create_is_answered_by_a_thread_that_has_no_other_work(folder):
+    """CREATE sends one request after another, and no timer wakes the further threads for them."""
+    server = Server(folder, "--io-threads", "3")
+    clients = [Resp(server.port) for _ in range(6)]
+    for number, client in enumerate(clients):
+        create(client, "s", f"g{number}")
+
+
+@test
+def create_and_setid_say_that_they_need_a_majority(folder):
+    with Cluster(folder, 3) as cluster, Resp(cluster[1].port) as client:
+        cluster[1].produce("s", "x", options=("--expect", "any", "--key", "elects a leader"))
+        wait_until(lambda: len(cluster[1].cluster_status()["voters"]) == 3, "all nodes vote", 30)
+        wait_until(lambda: client.call("XGROUP", "CREATE", "s", "g", 0) == "OK", "g is created")
+        cluster[2].kill()
+        cluster[3].kill()
+        for verb, group, word in (("CREATE", "h", "created"), ("SETID", "g", "moved")):
+            reply = client.call("XGROUP", verb, "s", group, "$")
+            expect_error(reply, f"TRYAGAIN the group was not {word}")
+
+
 if __name__ == "__main__":
     main()

@@ -10,6 +10,7 @@
     }
 
 static const char NO_SETID[] = "weir assigns all ids, and a stream's numbers only go up";
+static const char NO_XDELEX[] = "weir has the stream commands of Redis 7.0; use XACK and XDEL";
 static const char NO_WATCH[] =
     "for a conditional write, use weir produce --expect, or expect= over HTTP";
 static const char NO_EXPIRY[] = "keys do not expire; use XTRIM MINID or weir retention";
@@ -103,6 +104,8 @@ static const struct resp_command COMMANDS[] = {
 
     // Refused. Other data types get the answer to unknown commands.
     REFUSED("xsetid", NO_SETID),
+    REFUSED("xackdel", NO_XDELEX),
+    REFUSED("xdelex", NO_XDELEX),
     REFUSED("watch", NO_WATCH),
     REFUSED("unwatch", NO_WATCH),
     REFUSED("expire", NO_EXPIRY),

@@ -263,6 +263,13 @@ static int take_error(struct resp_call *call, const struct xgroup *state, const 
         return state->phase == PHASE_HOLDER ? enter_phase(call, PHASE_INSPECT)
                                             : answer_missing(call, state);
     }
+    if (state->phase == PHASE_BARRIER && error->error.code == WIRE_NO_LEADER) {
+        return resp_fail(call,
+                         "TRYAGAIN the group was not %s, because weir needs a leader and a "
+                         "majority of the nodes to find its start: try again, or see `weir "
+                         "cluster status`",
+                         state->subcommand == CREATE ? "created" : "moved");
+    }
     return error->error.code == WIRE_EXISTS ? fail_busy(call) : resp_fail_with(call, error);
 }
 
