@@ -25,6 +25,9 @@ CORRECTED["6bf7308"] = {
 CORRECTED["b3eeece"] = {
     "an import takes late copies for what they are": "its node does not say who the members are",
 }
+BAD_LINE = "a bad line ends with its number and keeps what was acknowledged"
+for corrected in CORRECTED.values():
+    corrected[BAD_LINE] = "one of its lines has a number as data, which is now stored"
 
 # The scripted node in test_cluster_cli.py of 6bf7308 knows only the requests that the command sent
 # then. These lines make it answer the others as a real node of that version does.
