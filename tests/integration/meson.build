@@ -93,6 +93,7 @@ integration_tests = {
   'rolling_restart': 120,
   'session': 60,
   'slow': 240,
+  'sse_clients': 180,
   'stalled_disk': 120,
   'subscriptions': 60,
   'supervision': 60,

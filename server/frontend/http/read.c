@@ -247,6 +247,15 @@ static int read_left(struct reading *reading, struct bytes number)
     return 0;
 }
 
+// Polyfills of EventSource send the id as a parameter, to avoid a CORS preflight. The header wins,
+// because a browser updates the header, but not its URL.
+static struct bytes find_last_event_id(struct http_target *target, const struct http_head *head)
+{
+    const struct http_parameter *parameter = http_parameter_find(target, "lastEventId");
+    struct bytes header = http_header_find(head, "Last-Event-ID");
+    return header.length > 0 || parameter == NULL ? header : parameter->value;
+}
+
 // A client that was cut off goes on behind what it got, wherever it started.
 static int read_last_event_id(struct reading *reading, struct bytes id)
 {
@@ -312,8 +321,7 @@ static int read_request(struct reading *reading, struct http_request *asked)
     (void)http_parameter_find(target, "token"); // the gate has looked at it
     subscribe->end = options->is_followed ? END_NEVER : END_NOW;
     err = err != 0 ? err : read_start(reading);
-    err = err != 0 ? err
-                   : read_last_event_id(reading, http_header_find(&asked->head, "Last-Event-ID"));
+    err = err != 0 ? err : read_last_event_id(reading, find_last_event_id(target, &asked->head));
     err = err != 0 ? err : http_parameters_end(http, target);
     return err != 0 ? err : choose_format(reading, &asked->head);
 }
@@ -337,7 +345,7 @@ static int read_numbers(struct reading *reading, const struct http_head *head)
         }
     }
     if (reading->is_backwards &&
-        (http->is_event_source || http_header_find(head, "Last-Event-ID").length > 0)) {
+        (http->is_event_source || find_last_event_id(reading->target, head).length > 0)) {
         return refuse_read(reading, "backwards: server-sent events only go forwards; accept "
                                     "application/x-ndjson or application/json");
     }
