@@ -57,6 +57,7 @@ integration_tests = {
   'numbered_http': 120,
   'numbered_reading': 180,
   'numbered_cluster': 180,
+  'openapi': 120,
   'operations': 120,
   'packages': 120,
   'redis_bad_days': 120,
@@ -108,7 +109,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_workers', 'json_data', 'kill', 'lifecycle', 'metrics', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions', 'trimming']
+sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_workers', 'json_data', 'kill', 'lifecycle', 'metrics', 'openapi', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'restart', 'session', 'slow', 'stalled_disk', 'subscriptions', 'trimming']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

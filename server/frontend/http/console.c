@@ -1,5 +1,5 @@
-// Serves the files of the console. They hold no data: the page uses the same routes and tokens as
-// every other client.
+// Serves the files of the console, and the OpenAPI document. They hold no data: the page uses the
+// same routes and tokens as every other client.
 
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/console_files.h"

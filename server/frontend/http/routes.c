@@ -46,6 +46,7 @@ static const struct http_route routes[] = {
      http_metrics_end, .expire = http_metrics_begin},
     {"/", HTTP_VERB_GET, http_console},
     {"/console/", HTTP_VERB_GET, http_console},
+    {"/openapi.json", HTTP_VERB_GET, http_console},
     {"/livez", HTTP_VERB_GET, http_alive},
     {"/readyz", HTTP_VERB_GET, http_ready},
 };

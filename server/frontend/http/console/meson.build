@@ -25,9 +25,11 @@ console_files = files(
   'tail.js',
   'widgets.js',
 )
+# The Python that runs meson is the system's, even if another one comes first in PATH.
+python_with_yaml = import('python').find_installation(modules: ['yaml'])
 console_table = custom_target(
   'console-files',
-  input: console_files,
+  input: [console_files, meson.project_source_root() / 'docs/openapi.yaml'],
   output: 'console_files.c',
-  command: [find_program('../embed-console'), '@OUTPUT@', '@INPUT@'],
+  command: [python_with_yaml, files('../embed-console'), '@OUTPUT@', '@INPUT@'],
 )

@@ -1,0 +1,950 @@
+openapi: 3.1.0
+info:
+  title: weir
+  version: "1"
+  description: >-
+    The HTTP interface of a weir node. The manual is docs/http.md. Every GET also works as HEAD.
+    Unknown parameters are errors, but answers may gain keys in later versions.
+servers:
+  - url: /
+security: [{bearer: []}, {basic: []}, {}]
+
+paths:
+  /events:
+    get:
+      operationId: readEvents
+      summary: Read the events that match the patterns, or all events
+      security: &with_url_token [{bearer: []}, {basic: []}, {url: []}, {}]
+      parameters: &read_parameters
+        - $ref: "#/components/parameters/patterns"
+        - $ref: "#/components/parameters/from"
+        - $ref: "#/components/parameters/since"
+        - $ref: "#/components/parameters/from-number"
+        - $ref: "#/components/parameters/attr"
+        - $ref: "#/components/parameters/not-before"
+        - $ref: "#/components/parameters/order"
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/data"
+        - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+        - {name: follow, in: query, description: Go on with new events., schema: {type: boolean}}
+        - {name: cursors, in: query, description: Give each event a cursor., schema: {type: boolean}}
+        - name: last
+          in: query
+          description: Start this many events before the end.
+          schema: {type: integer, minimum: 1}
+        - name: parent
+          in: query
+          description: Only events with this parent.
+          schema: {$ref: "#/components/schemas/Id"}
+        - name: on-gone
+          in: query
+          description: Fail with 410 at removed events, or continue with a notice.
+          schema: {type: string, enum: [fail, continue], default: fail}
+        - name: backwards
+          in: query
+          description: Read the numbered events of one namespace, newest first.
+          schema: {type: boolean}
+        - name: Last-Event-ID
+          in: header
+          description: Resume server-sent events after this id.
+          schema: {type: string}
+      responses: &read_responses
+        "200":
+          description: The events, in the format that Accept selects.
+          content:
+            application/x-ndjson:
+              schema:
+                description: Each line is an event or a mark.
+                anyOf: [{$ref: "#/components/schemas/Event"}, {$ref: "#/components/schemas/Mark"}]
+            application/json:
+              schema:
+                type: object
+                required: [events]
+                properties:
+                  events: {type: array, items: {$ref: "#/components/schemas/Event"}}
+                  cursor: {$ref: "#/components/schemas/Cursor"}
+                  gone: {$ref: "#/components/schemas/Gone"}
+            text/event-stream:
+              schema: {type: string}
+        "204": {description: Last-Event-ID says that the read is complete.}
+        default: &problem {$ref: "#/components/responses/Problem"}
+    post:
+      operationId: produceEvents
+      summary: Store events in the namespace that the parameter or each line names
+      security: *with_url_token
+      parameters: &produce_parameters
+        - $ref: "#/components/parameters/namespace"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+        - name: attr
+          in: query
+          description: Attributes of the events, each as KEY=VALUE.
+          schema: {type: array, items: {type: string, examples: [colour=red]}}
+        - name: parent
+          in: query
+          description: The event that these events follow.
+          schema: {$ref: "#/components/schemas/Id"}
+        - name: ttl
+          in: query
+          description: Remove the events after this time. A token needs the right to trim.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: replicas
+          in: query
+          description: Wait until this many nodes have the events.
+          schema: {type: integer, minimum: 1}
+        - name: expect
+          in: query
+          description: Number the events if the namespace is at this version, or any, none or exists.
+          schema: {type: string, pattern: "^(any|none|exists|[0-9]+)$", examples: [any]}
+        - name: once
+          in: query
+          description: With "no", ignore Idempotency-Key and the Producer headers.
+          schema: {type: string, enum: ["no"]}
+        - name: split
+          in: query
+          description: Store each line, array element or CloudEvent of the body as an event.
+          schema: {type: string, enum: [lines, array, cloudevents]}
+        - name: header
+          in: query
+          description: Keep these request headers as attributes, with names in lower case.
+          schema: {type: array, items: {type: string, examples: [X-GitHub-Event]}}
+        - name: key-header
+          in: query
+          description: Use this request header as the idempotency key.
+          schema: {type: string, examples: [X-GitHub-Delivery]}
+        - {name: Content-Encoding, in: header, schema: {type: string, enum: [gzip, x-gzip]}}
+        - name: Idempotency-Key
+          in: header
+          description: Requests with the same key and namespace are stored once.
+          schema: {type: string, minLength: 1, maxLength: 255}
+        - {name: Producer-Id, in: header, description: The sender's name., schema: {type: string}}
+        - name: Producer-Epoch
+          in: header
+          description: A number that rises each time the sender starts.
+          schema: {type: integer, minimum: 0}
+        - name: Producer-Seq
+          in: header
+          description: Counts the requests of an epoch to one namespace.
+          schema: {type: integer, minimum: 0}
+      requestBody: &produce_body
+        description: >-
+          Without split, a body is the data of one event, unless it is application/x-ndjson.
+          Content-Type and the ce- headers of CloudEvents become attributes.
+        content:
+          "*/*": {}
+          application/x-ndjson:
+            schema: {$ref: "#/components/schemas/NewEvent"}
+      responses: &produce_responses
+        "200":
+          description: The split body had no events.
+          content: &produced {application/json: {schema: {$ref: "#/components/schemas/Produced"}}}
+        "201": {description: The events are on disk., content: *produced}
+        "202": {description: Fewer nodes than replicas have the events so far., content: *produced}
+        default: *problem
+    delete:
+      operationId: removeEvents
+      summary: Remove the events of the namespace that the parameter names
+      parameters: &remove_parameters
+        - $ref: "#/components/parameters/namespace"
+        - $ref: "#/components/parameters/now"
+        - $ref: "#/components/parameters/dry-run"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+        - name: before
+          in: query
+          description: Only events before this id or time.
+          schema: {type: string, examples: [10m]}
+      responses: &remove_responses
+        "200":
+          description: The events are removed.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Removed"}}}
+        default: *problem
+    head:
+      operationId: checkEvents
+      summary: Check a sender's URL and token, or get the headers of a read
+      description: Takes the parameters of POST or of GET, and stores nothing.
+      security: *with_url_token
+      responses: &check_responses
+        "200": {description: The token may produce or read here.}
+        default: {description: The status of the error.}
+    options:
+      operationId: allowWebhook
+      summary: Answer the handshake of CloudEvents webhooks, or a browser's preflight
+      security: []
+      parameters: &handshake_parameters
+        - {name: WebHook-Request-Origin, in: header, schema: {type: string}}
+      responses: &handshake_responses
+        "200":
+          description: The sender may deliver events.
+          headers:
+            WebHook-Allowed-Origin: {schema: {type: string}}
+            WebHook-Allowed-Rate: {schema: {type: string}}
+        "204": {description: The answer to a preflight.}
+        default: *problem
+
+  /events/{path}:
+    parameters:
+      - name: path
+        in: path
+        required: true
+        description: >-
+          A namespace without its first slash. Its other slashes must not be percent-encoded, so
+          generated clients should use /events with the parameter namespace.
+        schema: {type: string, examples: [food/eggs]}
+    get:
+      operationId: readNamespace
+      summary: Read the events of a namespace
+      security: *with_url_token
+      parameters: *read_parameters
+      responses: *read_responses
+    post:
+      operationId: produceToNamespace
+      summary: Store events in a namespace
+      security: *with_url_token
+      parameters: *produce_parameters
+      requestBody: *produce_body
+      responses: *produce_responses
+    delete:
+      operationId: removeNamespace
+      summary: Remove the events of a namespace
+      parameters: *remove_parameters
+      responses: *remove_responses
+    head:
+      operationId: checkNamespace
+      summary: Check a sender's URL and token, or get the headers of a read
+      description: Takes the parameters of POST or of GET, and stores nothing.
+      security: *with_url_token
+      responses: *check_responses
+    options:
+      operationId: allowWebhookToNamespace
+      summary: Answer the handshake of CloudEvents webhooks, or a browser's preflight
+      security: []
+      parameters: *handshake_parameters
+      responses: *handshake_responses
+
+  /event/{id}:
+    parameters:
+      - {name: id, in: path, required: true, schema: {$ref: "#/components/schemas/Id"}}
+    get:
+      operationId: getEvent
+      summary: Get one event
+      parameters:
+        - {name: raw, in: query, description: Send only the data., schema: {type: boolean}}
+        - $ref: "#/components/parameters/data"
+        - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200":
+          description: The event, or with raw its data, whose type is the attribute content-type.
+          headers:
+            Weir-Number: {description: "With raw, the event's number.", schema: {type: integer}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Event"}}
+            "*/*": {}
+        default: *problem
+    delete:
+      operationId: removeEvent
+      summary: Remove one event
+      parameters:
+        - $ref: "#/components/parameters/now"
+        - $ref: "#/components/parameters/dry-run"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      responses: *remove_responses
+
+  /namespaces:
+    get:
+      operationId: listNamespaces
+      summary: List the namespaces in byte order
+      parameters:
+        - name: namespace
+          in: query
+          description: Only namespaces that match this pattern.
+          schema: {type: string, examples: [/food/**]}
+        - name: after
+          in: query
+          description: Start after this name.
+          schema: {type: string, examples: [/food]}
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200":
+          description: One namespace per line, or one document.
+          content:
+            application/x-ndjson: {schema: {$ref: "#/components/schemas/Namespace"}}
+            application/json:
+              schema:
+                type: object
+                required: [namespaces]
+                properties:
+                  namespaces: {type: array, items: {$ref: "#/components/schemas/Namespace"}}
+        default: *problem
+
+  /subscriptions:
+    get:
+      operationId: listSubscriptions
+      summary: List the durable subscriptions
+      parameters: &wait_parameters
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200":
+          description: One subscription per line, or one document.
+          content:
+            application/x-ndjson: {schema: {$ref: "#/components/schemas/Subscription"}}
+            application/json:
+              schema:
+                type: object
+                required: [subscriptions]
+                properties:
+                  subscriptions: {type: array, items: {$ref: "#/components/schemas/Subscription"}}
+        default: *problem
+
+  /subscriptions/{name}:
+    parameters: &subscription_name
+      - {name: name, in: path, required: true, schema: {type: string, examples: [mail]}}
+    get:
+      operationId: showSubscription
+      summary: Show a subscription with its consumers
+      parameters: *wait_parameters
+      responses: &subscription_responses
+        "200": {$ref: "#/components/responses/Subscription"}
+        default: *problem
+    put:
+      operationId: createSubscription
+      summary: Create a subscription (201), unless it exists with the same options (200)
+      parameters:
+        - $ref: "#/components/parameters/from"
+        - $ref: "#/components/parameters/since"
+        - $ref: "#/components/parameters/from-number"
+        - $ref: "#/components/parameters/patterns"
+        - $ref: "#/components/parameters/attr"
+        - $ref: "#/components/parameters/not-before"
+        - $ref: "#/components/parameters/order"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+        - name: group-key
+          in: query
+          description: >-
+            Events with the same key go to one worker at a time. The key is none, namespace, a
+            number of components of the namespace, or attribute:NAME.
+          schema: {type: string, examples: [namespace]}
+        - name: attempts
+          in: query
+          description: Park an event after this many failed attempts.
+          schema: {type: integer, minimum: 0}
+        - name: ack-wait
+          in: query
+          description: The duration of a lease.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: concurrency
+          in: query
+          description: At most this many consumers get events at once.
+          schema: {type: integer, minimum: 1}
+        - name: queue
+          in: query
+          description: Stop reading when this many events of one key wait.
+          schema: {type: integer, minimum: 1}
+        - name: checkpoint-every
+          in: query
+          description: Save the position after this many events.
+          schema: {type: integer, minimum: 1}
+        - name: checkpoint-after
+          in: query
+          description: Save the position after this time.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: transient
+          in: query
+          description: For consumers that share live events, and do not mind starting again.
+          schema: {type: boolean}
+      requestBody: &options {$ref: "#/components/requestBodies/Options"}
+      responses:
+        "200": {$ref: "#/components/responses/Subscription"}
+        "201": {$ref: "#/components/responses/Subscription"}
+        default: *problem
+    delete:
+      operationId: deleteSubscription
+      summary: Delete a subscription
+      parameters: *wait_parameters
+      responses:
+        "204": {description: The subscription is deleted.}
+        default: *problem
+
+  /subscriptions/{name}/reset:
+    parameters: *subscription_name
+    post:
+      operationId: resetSubscription
+      summary: Move a subscription to a new start
+      parameters:
+        - $ref: "#/components/parameters/from"
+        - $ref: "#/components/parameters/since"
+        - $ref: "#/components/parameters/from-number"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      requestBody: *options
+      responses: *subscription_responses
+
+  /subscriptions/{name}/replay:
+    parameters: *subscription_name
+    post:
+      operationId: replayParkedEvents
+      summary: Put parked events back
+      parameters:
+        - $ref: "#/components/parameters/limit"
+      requestBody: *options
+      responses:
+        "200":
+          description: The events are back.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [replayed, skipped]
+                properties: {replayed: {type: integer}, skipped: {type: integer}}
+        default: *problem
+
+  /subscriptions/{name}/next:
+    parameters: *subscription_name
+    post:
+      operationId: leaseEvents
+      summary: Get the next events, each with a lease
+      parameters:
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1}}
+        - name: wait
+          in: query
+          description: Wait this long for the first event, 5 minutes at most.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: request
+          in: query
+          description: A repeat with the same text returns the same events.
+          schema: {type: string, examples: [worker-1-request-7]}
+        - $ref: "#/components/parameters/data"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      requestBody: *options
+      responses:
+        "200":
+          description: The leased events, if there are any.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [events]
+                properties:
+                  ack_wait_ms: {type: integer}
+                  events: {type: array, items: {$ref: "#/components/schemas/Event"}}
+                  gone: {$ref: "#/components/schemas/Gone"}
+        default: *problem
+
+  /subscriptions/{name}/ack:
+    parameters: *subscription_name
+    post:
+      operationId: acknowledgeEvents
+      summary: Report leased events as done
+      parameters:
+        - $ref: "#/components/parameters/lease"
+      requestBody: &leases {$ref: "#/components/requestBodies/Leases"}
+      responses: &settle_responses
+        "200":
+          description: All leases have succeeded. Otherwise the status is 409.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [failed, settled]
+                properties:
+                  failed: {$ref: "#/components/schemas/FailedLeases"}
+                  settled: {type: integer}
+        default: *problem
+
+  /subscriptions/{name}/nack:
+    parameters: *subscription_name
+    post:
+      operationId: rejectEvents
+      summary: Report leased events as failed
+      parameters:
+        - $ref: "#/components/parameters/lease"
+        - name: delay
+          in: query
+          description: Deliver the events again after this time.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: reason
+          in: query
+          description: A text that is kept if the events are parked.
+          schema: {type: string, examples: [bounced]}
+      requestBody: *leases
+      responses: *settle_responses
+
+  /subscriptions/{name}/extend:
+    parameters: *subscription_name
+    post:
+      operationId: extendLeases
+      summary: Make leases last for another ack wait
+      parameters:
+        - $ref: "#/components/parameters/lease"
+      requestBody: *leases
+      responses: *settle_responses
+
+  /retention:
+    get:
+      operationId: listPolicies
+      summary: List the retention policies
+      responses:
+        "200":
+          description: One policy per line, or one document.
+          content:
+            application/x-ndjson: {schema: {$ref: "#/components/schemas/Policy"}}
+            application/json:
+              schema:
+                type: object
+                required: [policies]
+                properties:
+                  policies: {type: array, items: {$ref: "#/components/schemas/Policy"}}
+        default: *problem
+
+  /status:
+    get:
+      operationId: getStatus
+      summary: Show the node
+      responses:
+        "200":
+          description: The node's status. A token with few rights gets no counts and alarms.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Status"}}}
+        default: *problem
+
+  /cluster:
+    get:
+      operationId: getCluster
+      summary: Show the cluster as this node sees it
+      responses:
+        "200":
+          description: The cluster's status.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Cluster"}}}
+        default: *problem
+
+  /metrics:
+    get:
+      operationId: getMetrics
+      summary: Get the node's metrics for Prometheus
+      responses:
+        "200": {description: The metrics., content: &text {text/plain: {schema: {type: string}}}}
+        default: *problem
+
+  /livez:
+    get:
+      operationId: checkAlive
+      summary: Check that the node runs
+      security: []
+      responses:
+        "200": {description: The node runs., content: *text}
+        default: *problem
+
+  /readyz:
+    get:
+      operationId: checkReady
+      summary: Check that the node accepts events
+      security: []
+      parameters:
+        - name: read
+          in: query
+          description: If present, check only that the node serves reads.
+          schema: {type: boolean, enum: [true]}
+      responses:
+        "200": {description: The node is ready., content: *text}
+        "503": {description: The reason why the node is not ready., content: *text}
+        default: *problem
+
+  /openapi.json:
+    get:
+      operationId: getOpenApi
+      summary: Get this document
+      security: []
+      responses:
+        "200": {description: This document., content: {application/json: {}}}
+        default: *problem
+
+  /:
+    get:
+      operationId: getConsole
+      summary: Open the console in a browser
+      security: []
+      responses:
+        "200": {description: The console's page., content: {text/html: {}}}
+        default: *problem
+
+  /console/{file}:
+    parameters:
+      - {name: file, in: path, required: true, schema: {type: string, examples: [style.css]}}
+    get:
+      operationId: getConsoleFile
+      summary: Get a file of the console
+      security: []
+      responses:
+        "200": {description: The file., content: {"*/*": {}}}
+        default: *problem
+
+components:
+  securitySchemes:
+    bearer: {type: http, scheme: bearer, description: A token of weir access add.}
+    basic:
+      type: http
+      scheme: basic
+      description: Any user name, with a token as the password. Ignored in requests of browsers.
+    url:
+      type: apiKey
+      in: query
+      name: token
+      description: A token that was made with --url, either to follow streams or to produce.
+
+  parameters:
+    namespace:
+      name: namespace
+      in: query
+      description: The namespace, if the path does not name it.
+      schema: {type: string, examples: [/food/eggs]}
+    patterns:
+      name: namespace
+      in: query
+      description: Only events whose namespace matches one of these patterns.
+      schema: {type: array, items: {type: string, examples: [/food/**]}}
+    from:
+      name: from
+      in: query
+      description: Start at beginning, end, an event's id or a cursor.
+      schema: {type: string, examples: [beginning]}
+    since:
+      name: since
+      in: query
+      description: Start at this time.
+      schema: {$ref: "#/components/schemas/Time"}
+    from-number:
+      name: from-number
+      in: query
+      description: Start at this number of one namespace.
+      schema: {type: integer, minimum: 1}
+    attr:
+      name: attr
+      in: query
+      description: Only events with these attributes, each as KEY=VALUE.
+      schema: {type: array, items: {type: string, examples: [colour=red]}}
+    not-before:
+      name: not-before
+      in: query
+      description: Only events that are not older.
+      schema: {$ref: "#/components/schemas/Time"}
+    order:
+      name: order
+      in: query
+      description: The stable order is the same for every reader, on every node.
+      schema: {type: string, enum: [arrival, stable], default: arrival}
+    limit:
+      name: limit
+      in: query
+      description: End after this many items.
+      schema: {type: integer, minimum: 1}
+    data:
+      name: data
+      in: query
+      description: With json, data that is JSON comes as a JSON value instead of a string.
+      schema: {type: string, enum: [text, json], default: text}
+    linearizable:
+      name: linearizable
+      in: query
+      description: First wait for every numbered event that was acknowledged before.
+      schema: {type: boolean}
+    wait-for:
+      name: wait-for
+      in: query
+      description: First wait until the node has all that this cursor covers.
+      schema: {$ref: "#/components/schemas/Cursor"}
+    timeout:
+      name: timeout
+      in: query
+      description: The longest wait for wait-for and replicas.
+      schema: {$ref: "#/components/schemas/Duration"}
+    now:
+      name: now
+      in: query
+      description: Answer when the bytes have left this node's files.
+      schema: {type: boolean}
+    dry-run:
+      name: dry-run
+      in: query
+      description: Only count the events.
+      schema: {type: boolean}
+    lease:
+      name: lease
+      in: query
+      description: Leases, besides those in the body.
+      schema: {type: array, items: {type: string}}
+
+  requestBodies:
+    Options:
+      description: The query parameters may also come as a JSON object, with _ or - in their names.
+      content: {application/json: {schema: {type: object, additionalProperties: true}}}
+    Leases:
+      description: The leases, and any query parameters.
+      content:
+        application/json:
+          schema:
+            type: object
+            properties: {leases: {type: array, items: {type: string}}}
+            additionalProperties: true
+
+  responses:
+    Problem:
+      description: An error.
+      content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
+    Subscription:
+      description: The subscription.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Subscription"}}}
+
+  schemas:
+    Id: {type: string, pattern: "^[0-9]{25}$", examples: ["0000000000000000000100001"]}
+    Cursor: {type: string, pattern: "^c", description: Works on every node of one cluster.}
+    Duration: {type: string, examples: [500ms, 20s, 1h]}
+    Time: {type: string, examples: [10m, yesterday, "2026-11-21T10:00:00Z"]}
+    Event:
+      type: object
+      required: [id, namespace, timestamp, parent, attributes]
+      properties:
+        id: &id {$ref: "#/components/schemas/Id"}
+        namespace: &name
+          description: A string, or an object if the bytes are not UTF-8.
+          anyOf:
+            - {type: string}
+            - {type: object, required: [base64], properties: {base64: {type: string}}}
+        timestamp: &timestamp {type: string, format: date-time}
+        number: &integer {type: integer}
+        ttl_ms: *integer
+        parent: &id_or_null {anyOf: [*id, {type: "null"}]}
+        attributes: {type: [object, "null"], additionalProperties: *name}
+        data: {description: "A string; with data=json, any JSON value."}
+        data_base64: {type: string, description: Replaces data if the bytes are not UTF-8.}
+        cursor: &cursor {$ref: "#/components/schemas/Cursor"}
+        attempt: {type: integer, description: Only in leased events.}
+        lease: {type: string, description: Only in leased events.}
+    NewEvent:
+      description: One line of the body. Lines that were read from weir are accepted too.
+      type: object
+      properties:
+        namespace: *name
+        parent: *id_or_null
+        attributes: {type: [object, "null"], additionalProperties: true}
+        data: {description: "A string, or another JSON value, which is stored as compact JSON."}
+        data_base64: &string {type: string}
+        ttl_ms: *integer
+    Mark:
+      description: A line between events. The keys of Gone come with the mark gone.
+      type: object
+      required: [mark]
+      properties:
+        mark: {type: string, enum: [end, caught-up, heartbeat, error, gone]}
+        cursor: *cursor
+        type: *string
+        detail: *string
+        names: *name
+        up_to: *cursor
+        partial: &boolean {type: boolean}
+        lost: *boolean
+        others: *boolean
+        first_number: *integer
+        last_number: *integer
+    Gone:
+      description: A notice of removed or lost events.
+      type: object
+      required: [names]
+      properties:
+        names: *name
+        up_to: *cursor
+        partial: *boolean
+        lost: *boolean
+        others: *boolean
+        first_number: *integer
+        last_number: *integer
+    Produced:
+      type: object
+      required: [id]
+      properties:
+        id: *id_or_null
+        cursor: *cursor
+        count: *integer
+        nodes: {type: integer, description: "With replicas, the nodes that have the events."}
+        number: *integer
+        timestamp: *timestamp
+        repeated: {type: boolean, description: An earlier request has stored the events.}
+        remark: {type: string, description: "The events are stored, but something may be wrong."}
+    Removed:
+      type: object
+      required: [events, bytes, at_least, unreached]
+      properties:
+        events: *integer
+        bytes: *integer
+        at_least: {type: boolean, description: Counting stopped early.}
+        unreached: {type: array, items: *integer, description: Members without the removal.}
+    Namespace:
+      type: object
+      required: [namespace, events, bytes, first, last]
+      properties:
+        namespace: *name
+        events: *integer
+        bytes: *integer
+        first: &edge {type: object, properties: {id: *id, timestamp: *timestamp}}
+        last: *edge
+        version: *integer
+        at_most: {type: boolean, description: The counts are upper bounds.}
+    Policy:
+      type: object
+      required: [pattern]
+      properties:
+        pattern: *name
+        age_ms: &integer_or_null {type: [integer, "null"]}
+        events: *integer_or_null
+        bytes: *integer_or_null
+        last: *integer_or_null
+    Subscription:
+      description: The object of weir subscriptions show --output json.
+      type: object
+      required: [name, generation, cursor]
+      properties:
+        name: *string
+        generation: *id
+        patterns: {type: array, items: *name}
+        names: {type: array, items: *name}
+        attributes: {type: array, items: {type: object, properties: {key: *name, value: *name}}}
+        not_before: {type: [string, "null"], format: date-time}
+        order: {type: string, enum: [arrival, stable]}
+        group_key: *string
+        concurrency: *integer
+        attempts: *integer
+        ack_wait_ms: *integer
+        checkpoint_every: *integer
+        checkpoint_after_ms: *integer
+        queue: *integer
+        transient: *boolean
+        cursor: *cursor
+        lag_events: *integer_or_null
+        lag_ms: *integer_or_null
+        void_creations: *integer
+        void_last: *id_or_null
+        coordinator: *integer_or_null
+        consumers: *integer_or_null
+        in_flight: *integer_or_null
+        waiting: *integer_or_null
+        delivered: *integer_or_null
+        redelivered: *integer_or_null
+        acknowledged: *integer_or_null
+        parked: *integer_or_null
+        attached:
+          type: array
+          items:
+            type: object
+            properties:
+              client: *string
+              number: *integer
+              actor: *integer
+              in_flight: *integer
+              attached_ms: *integer
+              delivered: *integer
+              acknowledged: *integer
+        gone: {anyOf: [{$ref: "#/components/schemas/Gone"}, {type: "null"}]}
+    FailedLeases:
+      type: array
+      items:
+        type: object
+        required: [lease, type, detail]
+        properties:
+          lease: *string
+          type: {type: string, enum: [taken_over, ended, finished, reset]}
+          detail: *string
+    Status:
+      description: The object of weir status --output json.
+      type: object
+      required: [version, uptime_seconds, cluster, node, cursor]
+      properties:
+        version: *string
+        uptime_seconds: {type: number}
+        cluster: &cluster_name {type: object, properties: {name: *string, uuid: *string}}
+        node: &node_name {type: object, properties: {uuid: *string, actor: *integer}}
+        cursor: *cursor
+        events: *integer
+        bytes: *integer
+        namespaces: *integer
+        connections: *integer
+        subscriptions: *integer
+        memory_bytes: *integer
+        disk_used_bytes: *integer
+        disk_free_bytes: *integer
+        index_behind: *integer
+        log_bytes: *integer
+        removals_pending: *integer
+        compaction_bytes: *integer
+        alarms: {type: array, items: *string}
+        access: {type: string, enum: ["on", "off"]}
+    Cluster:
+      description: The object of weir cluster status --output json.
+      type: object
+      required: [cluster, node, phase, may_produce, members, alarms]
+      properties:
+        cluster: *cluster_name
+        node: *node_name
+        phase: *string
+        may_produce: *boolean
+        why_not: *string
+        frontier: *integer
+        waits_for: *integer_or_null
+        events_applied: *integer
+        events_duplicate: *integer
+        copies_per_event: {type: number}
+        damaged_chunks: *integer
+        repaired_chunks: *integer
+        scrub: {type: object, properties: {checked: *integer, total: *integer}}
+        text: *string
+        format: *integer
+        leader: *integer_or_null
+        voters: {type: array, items: *integer}
+        members: {type: array, items: {$ref: "#/components/schemas/Member"}}
+        alarms: {type: array, items: {type: object, properties: {code: *string, text: *string}}}
+    Member:
+      type: object
+      required: [actor, node, state]
+      properties:
+        actor: *integer
+        node: *string
+        state: *string
+        is_self: *boolean
+        is_connected: *boolean
+        is_encrypted: *boolean
+        is_source_direct: *boolean
+        source: *integer_or_null
+        address: *string
+        version: *string
+        run: *integer
+        held: *integer
+        claimed: *integer
+        lag: *integer
+        lag_ms: *integer
+        promised: *integer
+        seal: *integer_or_null
+        verified: *string
+        diverged: {type: [object, "null"], properties: {actor: *integer, since: *integer}}
+    Problem:
+      type: object
+      required: [type, title, status, detail]
+      properties:
+        type: {type: string, pattern: "^urn:weir:", description: For programs. It never changes.}
+        title: *string
+        status: *integer
+        detail: {type: string, description: A sentence for people.}
+        cursor: *cursor
+        version: {type: integer, description: "With version_conflict, the namespace's version."}
+        expectation: {type: string, enum: [too_low, too_high]}
+        failed: {$ref: "#/components/schemas/FailedLeases"}
+        settled: *integer
+        replayed: *integer
+        skipped: *integer
