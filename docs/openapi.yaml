@@ -46,6 +46,10 @@ paths:
           in: query
           description: Read the numbered events of one namespace, newest first.
           schema: {type: boolean}
+        - name: lastEventId
+          in: query
+          description: The same as the header Last-Event-ID, which wins.
+          schema: {type: string}
         - name: Last-Event-ID
           in: header
           description: Resume server-sent events after this id.

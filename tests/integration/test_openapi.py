@@ -126,7 +126,7 @@ def every_route_is_described(folder):
 
 def parameters_in_sources():
     """Returns the names that the server looks up in a request's target, each with its file."""
-    lookup = re.compile(r'target,\s+"([a-z-]+)"|\{"([a-z-]+)", &')  # in a call, or in a table
+    lookup = re.compile(r'target,\s+"([\w-]+)"|\{"([a-z-]+)", &')
     return {
         in_call or in_table: os.path.basename(path)
         for path in glob.glob(os.path.join(SOURCES, "*.c"))
@@ -182,7 +182,8 @@ def every_operation_takes_exactly_the_described_parameters(folder):
         for name, file in in_sources.items()
         if name not in samples and name != "token"  # the token is a security scheme
     ]
-    samples["wait-for"] = ask(server, "POST", "/events/a", "x", status=201).json()["cursor"]
+    cursor = ask(server, "POST", "/events/a", "x", status=201).json()["cursor"]
+    samples |= {"wait-for": cursor, "lastEventId": cursor}
     ask(server, "PUT", "/subscriptions/mail", status=201)
     leased = ask(server, "POST", "/subscriptions/mail/next?wait=20s").json()
     samples["lease"] = leased["events"][0]["lease"]
