@@ -239,7 +239,7 @@ static enum wire_error check_steps(const struct produce_input *input, uint32_t *
     uint32_t deletes = 0;
     for (struct bytes rest = input->steps; rest.length > 0; count++) {
         struct step step;
-        struct reason why = {"it is malformed"};
+        struct reason why = {"a step is malformed"};
         enum wire_error error = step_next(&rest, &step)
                                     ? WIRE_INVALID_ARGUMENT
                                     : check_step_name(&step, input->rights, &why);
@@ -247,7 +247,7 @@ static enum wire_error check_steps(const struct produce_input *input, uint32_t *
             error = check_step_events(&step, &events, &why);
         }
         if (error) {
-            reason_set(reason, 0, "nothing was stored: step %u: %s", count + 1, why.text);
+            reason_set(reason, 0, "nothing was stored: %s", why.text);
             return error;
         }
         deletes += step.kind == STEP_DELETE;
