@@ -31,6 +31,7 @@
 #include "server/net/tls.h"
 #include "server/node_storage.h"
 #include "server/session/node.h"
+#include "server/session/readiness.h"
 #include "server/session/service.h"
 #include "server/supervisor.h"
 #include "server/turn.h"
@@ -414,13 +415,21 @@ static int start(struct server *server, struct reason *reason)
     return err == 0 ? start_threads(server, reason) : err;
 }
 
+static bool every_loop_serves(const struct server *server)
+{
+    bool serves = atomic_load(&server->node->view.may_produce);
+    for (unsigned i = 0; serves && i < server->loops_count; i++) {
+        serves = readiness_has_caught_up(server->services[i]);
+    }
+    return serves;
+}
+
 // A node without others is ready when it accepts events: that takes a moment after its start. One
 // that waits for others is running, and /readyz says what it serves meanwhile.
 static void wait_alone(struct server *server)
 {
     enum { WAIT_MS = 2000, STEP_MS = 2 };
-    const atomic_bool *may_produce = &server->node->view.may_produce;
-    for (int i = 0; i < WAIT_MS / STEP_MS && !atomic_load(may_produce); i++) {
+    for (int i = 0; i < WAIT_MS / STEP_MS && !every_loop_serves(server); i++) {
         if (poll(NULL, 0, STEP_MS) < 0) {
             return;
         }

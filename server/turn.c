@@ -199,7 +199,8 @@ static void run_turn(struct service *service, struct instant now)
     service->now = now;
     service_adopt_access(service);
     frontier_latch(service);
-    service->is_catching_up = atomic_load(&service->node->view.is_catching_up);
+    atomic_store_explicit(&service->is_catching_up,
+                          atomic_load(&service->node->view.is_catching_up), memory_order_release);
     if (service->cluster) {
         mailbox_latch(service->node);
     } else if (service->numbered_count > 0) {

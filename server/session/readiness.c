@@ -14,9 +14,10 @@ static const struct denial NOT_JOINED = {
     WIRE_BUSY, "this node has not joined its cluster and caught up yet: use another node, or "
                "wait. `weir cluster status` on this node says what it is waiting for"};
 
-static bool has_caught_up(const struct service *service)
+bool readiness_has_caught_up(const struct service *service)
 {
-    return !service->is_catching_up && !atomic_load(&service->node->view.is_catching_up);
+    return !atomic_load(&service->is_catching_up) &&
+           !atomic_load(&service->node->view.is_catching_up);
 }
 
 // Whether the answer would present this node's log as the cluster's. A request with `after` names
@@ -32,8 +33,8 @@ static bool needs_whole_log(const struct request *request)
 
 const struct denial *readiness_refuses(const struct session *session, const struct request *request)
 {
-    bool is_refused =
-        !has_caught_up(session->service) && !session->is_inside && needs_whole_log(request);
+    bool is_refused = !readiness_has_caught_up(session->service) && !session->is_inside &&
+                      needs_whole_log(request);
     return is_refused ? &NOT_JOINED : NULL;
 }
 
@@ -44,7 +45,7 @@ bool readiness_to_read(const struct service *service, struct reason *why_out)
         reason_set(why_out, 0, "stopping");
         return false;
     }
-    if (!has_caught_up(service)) {
+    if (!readiness_has_caught_up(service)) {
         reason_set(why_out, 0, "%s", NOT_JOINED.text);
         return false;
     }

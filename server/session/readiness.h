@@ -9,6 +9,9 @@ struct request;
 struct service;
 struct session;
 
+// Whether the node has caught up with its cluster, and this loop has noticed. For any thread.
+bool readiness_has_caught_up(const struct service *service);
+
 // Why this node cannot answer the request before it has caught up with its cluster; NULL: it can.
 const struct denial *readiness_refuses(const struct session *session,
                                        const struct request *request);

@@ -30,10 +30,10 @@ struct service {
     struct instant now; // of the last call that told it
     uint64_t ordinal;   // of the newest chunk that this turn knows
     bool is_shutting_down;
-    bool is_catching_up;     // the view's, read before the port was refreshed
-    uint64_t in_flight;      // appends and reads in the store
-    struct access *access;   // of the node, as this loop knows it; NULL: off, without tokens
-    unsigned access_version; // of the node's, when it was taken
+    atomic_bool is_catching_up; // the view's, read before the port was refreshed
+    uint64_t in_flight;         // appends and reads in the store
+    struct access *access;      // of the node, as this loop knows it; NULL: off, without tokens
+    unsigned access_version;    // of the node's, when it was taken
 
     struct buffer cursor; // the node's vector, encoded
     bool is_cursor_stale;

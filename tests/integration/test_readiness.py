@@ -221,5 +221,19 @@ def an_upload_that_stalls_is_answered_before_the_node_stops(folder):
     expect_equal(node.process.wait(), 0, "exit status")
 
 
+@test
+def every_thread_of_a_new_node_serves_once_it_says_ready(folder):
+    for run in range(3):
+        home = os.path.join(folder, str(run))
+        os.mkdir(home)
+        server = Server(home, "--io-threads", "8")
+        connections = [connect(server) for _ in range(8)]
+        for connection in connections:
+            connection.request("GET", "/namespaces")
+        statuses = [connection.getresponse().status for connection in connections]
+        expect_equal(statuses, [200] * 8, "the first answers")
+        server.kill()
+
+
 if __name__ == "__main__":
     main()
