@@ -106,6 +106,10 @@ def a_batch_that_is_stored_whole_gets_a_remark(folder):
     for body, headers, advice in (
         ("{}\n{}\n", {"Content-Type": "application/jsonl"}, "lines"),
         ("{}\n{}\n", {"Content-Type": "application/ndjson"}, "lines"),
+        ('{"a":1}\n{"a":2}\n', JSON, "lines"),
+        ('{"a":1}\r\n{"a":2}', {}, "lines"),
+        ('{"a":{}\n}\n', JSON, None),
+        ('{"a":1}\n', JSON, None),
         (" [1, 2]", JSON, "array"),
         (gzip.compress(b"[{}]"), GZIP, "array"),
         ("{}", STRUCTURED, "cloudevents"),
@@ -114,9 +118,30 @@ def a_batch_that_is_stored_whole_gets_a_remark(folder):
     ):
         remark = post(server, "/events/a", body, headers).json().get("remark")
         expect_equal(remark and remark.partition("?split=")[2], advice, f"advice for {body}")
-    expect_equal(server.status()["events"], 7, "events")
+    expect_equal(server.status()["events"], 11, "events")
     both = post(server, "/events?namespace=a", "[{}]").json()["remark"]
     expect("begin with /" in both and "split" in both, "a remark is missing", both)
+
+
+@test
+def an_array_that_is_split_into_lines_gets_a_remark(folder):
+    server = Server(folder)
+    for body, advice in (('[{"a":1},{"a":2}]', "array"), ("[{}]\n[{}]", None), ("[INFO] up", None)):
+        remark = post(server, "/events/a?split=lines", body, JSON).json().get("remark")
+        expect_equal(remark and remark.partition("?split=")[2], advice, f"advice for {body}")
+
+
+@test
+def forms_and_undeclared_gzip_are_not_split(folder):
+    server = Server(folder)
+    packed = gzip.compress(b"[1]\n")
+    form = {"Content-Type": "multipart/form-data; boundary=b"}
+    for target in ("/events/a?split=lines", "/events/a?split=array"):
+        expect_refused(server, target, packed, {}, "Content-Encoding: gzip")
+        expect_refused(server, target, "--b\r\n\r\n1\r\n--b--\r\n", form, "--data-binary", 415)
+    post(server, "/events/a", packed)
+    post(server, "/events/a?split=cloudevents", packed, form)
+    expect_equal(data_of(server, "/a"), [packed, packed], "events")
 
 
 @test

@@ -161,7 +161,7 @@ def tokens_for_urls_that_produce_only_post_events_and_expire(folder):
         ("POST", f"/subscriptions/a/next?token={token}"),
     ):
         refused(ask(server, target, method), 400, "only POST /events")
-    refused(ask(server, path, "POST", "x", Authorization=basic(ordinary)), 400, "header alone")
+    refused(ask(server, path, "POST", "x", Authorization=basic(ordinary)), 400, "two tokens")
     behind_proxy = ask(server, path, "POST", "proxied", Authorization=basic("hunter2"))
     expect_equal(behind_proxy[0], 201, "status with the password of a proxy")
     refused(ask(server, f"{EVENTS}?token={ordinary}", "POST", "x"), 403, "--produce NAMES")

@@ -194,6 +194,29 @@ static int split_json(struct splitter *splitter, struct bytes text)
 
 // --- The body ----------------------------------------------------------------------------------
 
+// Returns true if the first line looks like a JSON object, and the second begins another object.
+static bool begins_with_object_lines(struct bytes text)
+{
+    if (text.length == 0 || *text.data != '{') {
+        return false;
+    }
+    struct bytes line;
+    (void)http_take_until(&text, '\n', &line);
+    line.length -= line.data[line.length - 1] == '\r';
+    return line.data[line.length - 1] == '}' && text.length > 0 && *text.data == '{';
+}
+
+static bool begins_with_object_array(struct bytes text)
+{
+    json_skip_blanks(&text);
+    if (text.length == 0 || *text.data != '[') {
+        return false;
+    }
+    text = bytes_of(text.data + 1, text.length - 1);
+    json_skip_blanks(&text);
+    return text.length > 0 && *text.data == '{';
+}
+
 static enum body_format guess_format(struct bytes type, struct bytes text)
 {
     static const char *const line_types[] = {"application/jsonl", "application/ndjson",
@@ -208,13 +231,16 @@ static enum body_format guess_format(struct bytes type, struct bytes text)
         return BODY_CLOUD_EVENTS;
     }
     json_skip_blanks(&text);
-    if (text.length == 0 || *text.data != '[') {
-        return BODY_EVENT;
+    if (begins_with_object_lines(text)) {
+        return BODY_LINES;
     }
-    text = bytes_of(text.data + 1, text.length - 1);
-    json_skip_blanks(&text);
-    bool has_record = text.length > 0 && *text.data == '{';
-    return has_record || http_type_is_json(type) ? BODY_ARRAY : BODY_EVENT;
+    bool is_json_array = text.length > 0 && *text.data == '[' && http_type_is_json(type);
+    return is_json_array || begins_with_object_array(text) ? BODY_ARRAY : BODY_EVENT;
+}
+
+static bool begins_like_gzip(struct bytes text)
+{
+    return text.length >= 3 && memcmp(text.data, "\x1f\x8b\x08", 3) == 0;
 }
 
 static int split_text(struct splitter *splitter, struct bytes text)
@@ -272,7 +298,8 @@ static int unpack(struct http *http, const struct produce_options *options, stru
     if (err == ERR_INVALID) {
         return http_answer_problem(
             http, &HTTP_BAD_REQUEST,
-            "nothing was stored: the body is not gzip, as Content-Encoding says: %s", reason.text);
+            "nothing was stored: Content-Encoding says gzip, but the body is not gzip: %s",
+            reason.text);
     }
     return err;
 }
@@ -283,6 +310,12 @@ int http_body_read(struct http_body *body, struct http *http, const struct produ
     struct splitter splitter = {.http = http, .options = options, .body = body};
     struct buffer unpacked = {0};
     struct bytes text = request->body;
+    bool is_text = options->format == BODY_LINES || options->format == BODY_ARRAY;
+    if (is_text && !options->is_gzip && begins_like_gzip(text)) {
+        return http_answer_problem(http, &HTTP_BAD_REQUEST,
+                                   "nothing was stored: the body is compressed; send the header "
+                                   "Content-Encoding: gzip");
+    }
     int err = 0;
     if (options->is_gzip && text.length > 0) {
         err = unpack(http, options, text, &unpacked);
@@ -293,6 +326,9 @@ int http_body_read(struct http_body *body, struct http *http, const struct produ
     }
     if (err == 0 && options->format == BODY_EVENT && !options->has_split) {
         body->resembles = guess_format(http_header_find(&request->head, "content-type"), text);
+    }
+    if (options->format == BODY_LINES && body->count == 1 && begins_with_object_array(text)) {
+        body->resembles = BODY_ARRAY;
     }
     cloud_event_deinit(&splitter.cloud_event);
     buffer_deinit(&splitter.data);

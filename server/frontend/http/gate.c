@@ -285,8 +285,8 @@ static int refuse_token_in_url(struct http *http)
     return http_answer_problem(
         http, &HTTP_BAD_PARAMETER,
         "only streams (GET /events with follow, or EventSource) take a token that consumes in the "
-        "URL, and only POST /events takes a token that produces there, never together with a token "
-        "in the header Authorization: use the header alone");
+        "URL, and only POST /events takes a token that produces there. For this request, send "
+        "a token with the right for it as Authorization: Bearer TOKEN");
 }
 
 static int judge_token_in_url(struct http *http, struct http_request *request)
@@ -317,8 +317,12 @@ static int judge_given_token(struct http *http, struct http_request *request,
                              struct bytes in_header)
 {
     const struct http_parameter *in_url = http_parameter_find(&request->target, "token");
-    if (in_url != NULL &&
-        (in_header.length > 0 || !(is_stream(http, request) || is_delivery(request)))) {
+    if (in_url != NULL && in_header.length > 0) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "the request has two tokens, in the URL and in the header "
+                                   "Authorization: use the header alone");
+    }
+    if (in_url != NULL && !is_stream(http, request) && !is_delivery(request)) {
         return refuse_token_in_url(http);
     }
     int err = use_token(http, in_url != NULL ? in_url->value : in_header);

@@ -160,7 +160,7 @@ static void put_remarks(unsigned notes, struct json_writer *to)
         {NOTE_NO_SLASH, "the namespace does not begin with /: is that meant?"},
         {NOTE_ORPHAN, "not ordered after its parent, which did not arrive here in time"},
         {NOTE_LINES, "the body was stored as one event: for one per line, add ?split=lines"},
-        {NOTE_ARRAY, "the body was stored as one event: for one per element, add ?split=array"},
+        {NOTE_ARRAY, "the body was stored as one event: for one per element, use ?split=array"},
         {NOTE_CLOUD, "the body was stored as it is: to unpack CloudEvents, add ?split=cloudevents"},
     };
     bool has_remark = false;

@@ -46,7 +46,8 @@ static int read_format(struct http *http, struct produce_options *options,
     struct bytes type = http_header_find(&request->head, "content-type");
     const struct http_parameter *split = http_parameter_find(&request->target, "split");
     options->has_split = split != NULL;
-    if (split == NULL && http_type_is(type, TYPE_PARTS)) {
+    bool takes_any_type = split != NULL && bytes_are(split->value, "cloudevents");
+    if (!takes_any_type && http_type_is(type, TYPE_PARTS)) {
         return http_answer_problem(http, &HTTP_WRONG_TYPE,
                                    "a form with parts is no event: send the file itself, as with "
                                    "curl --data-binary @FILE");
@@ -61,7 +62,7 @@ static int read_format(struct http *http, struct produce_options *options,
         return read_cloud_mode(http, options, type);
     } else {
         return http_answer_problem(http, &HTTP_BAD_PARAMETER,
-                                   "split: it is lines, array or cloudevents");
+                                   "split must be lines, array or cloudevents");
     }
     return 0;
 }
