@@ -23,13 +23,17 @@ static int wake_fd = -1;
 const char *argp_program_version = "weir " WEIR_VERSION;
 
 static const struct command *const commands[] = {
-    &command_produce,    &command_consume,    &command_get,
-    &command_last,       &command_namespaces, &command_subscriptions,
-    &command_exec,       &command_rm,         &command_retention,
-    &command_status,     &command_cluster,    &command_access,
-    &command_backup,     &command_restore,    &command_export,
-    &command_import,     &command_ping,       &command_bench,
-    &command_completion, &command_help,       NULL,
+    &command_produce,    &command_consume,
+    &command_get,        &command_last,
+    &command_namespaces, &command_subscriptions,
+    &command_exec,       &command_request,
+    &command_rm,         &command_retention,
+    &command_status,     &command_cluster,
+    &command_access,     &command_backup,
+    &command_restore,    &command_export,
+    &command_import,     &command_ping,
+    &command_bench,      &command_completion,
+    &command_help,       NULL,
 };
 
 static void on_signal(int number)

@@ -89,6 +89,7 @@ extern const struct command command_last;
 extern const struct command command_namespaces;
 extern const struct command command_ping;
 extern const struct command command_produce;
+extern const struct command command_request;
 extern const struct command command_restore;
 extern const struct command command_retention;
 extern const struct command command_rm;

@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "client/weir.h"
 #include "proto/base/limits.h"
 
 // The patterns of -n.
@@ -13,6 +14,26 @@ struct patterns {
     const char *texts[PATTERNS_MAX];
     size_t count;
 };
+
+// The attributes of --attr, for new events.
+struct attribute_options {
+    struct weir_attribute list[ATTRIBUTES_MAX];
+    size_t count;
+};
+
+// Adds KEY=VALUE, which is not copied.
+void attribute_options_add(struct attribute_options *attributes, const char *text,
+                           struct argp_state *state);
+
+// Returns `text` if it is a namespace to which users may produce.
+const char *option_namespace(const char *text, const char *option, struct argp_state *state);
+
+// An event id.
+struct weir_id option_id(const char *text, const char *option, struct argp_state *state);
+
+// A duration from `min_ms` to INT32_MAX milliseconds.
+uint64_t option_duration_ms(const char *text, uint64_t min_ms, const char *option,
+                            struct argp_state *state);
 
 // A number from `min` to `max`.
 uint64_t option_number(const char *text, uint64_t min, uint64_t max, const char *option,

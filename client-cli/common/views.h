@@ -43,6 +43,15 @@ static inline struct weir_attribute attribute_to(const struct attribute *attribu
                                    .is_text = attribute->value_is_text};
 }
 
+// The attribute by which a subscription selects the children of an event. It points into `key`.
+static inline struct weir_attribute attribute_of_parent(struct weir_id parent,
+                                                        uint8_t key[EVENT_ID_KEY_LENGTH])
+{
+    event_id_encode_key(id_from(parent), key);
+    return (struct weir_attribute){.key = weir_text(ATTRIBUTE_PARENT),
+                                   .value = {.data = key, .length = EVENT_ID_KEY_LENGTH}};
+}
+
 // Which event this one was before it was parked, if the attribute says that.
 static inline bool event_was(const struct weir_event *event, const struct weir_attribute *attribute,
                              struct weir_id *was_out)

@@ -6,6 +6,7 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/common/views.h"
 #include "client-cli/consume/backwards.h"
 #include "client-cli/consume/consumer.h"
 #include "client-cli/consume/read_options.h"
@@ -37,6 +38,8 @@ struct options {
     struct consumer_options consumer;
     struct patterns patterns;
     struct weir_attribute attributes[ATTRIBUTES_MATCHED_MAX];
+    bool has_parent;
+    uint8_t parent[EVENT_ID_KEY_LENGTH]; // the value of one of the attributes
     struct read_options read;
     struct subscription_options durable;
     const char *start; // the option that said where to start
@@ -57,6 +60,7 @@ static const struct argp_option option_table[] = {
     {"li", 'l', "N", OPTION_HIDDEN, NULL, 0}, // short for it in 0.2.0
     {"attr", OPTION_ATTRIBUTE, "KEY=VALUE", 0,
      "Only events with this attribute; repeatable, then they must have all", 0},
+    {"parent", 'P', "ID", 0, "Only the children of this event, such as its replies", 0},
     {"output", OPTION_OUTPUT, "FORMAT", 0,
      "human, json (one object per line), raw (data and a newline) or data (byte for byte) "
      "(default: human)",
@@ -81,7 +85,8 @@ static const struct argp_option option_table[] = {
      "Start after this event or cursor. To continue later use a cursor or --cursor-file: events "
      "that arrive late from another node can have lower IDs",
      1},
-    {"st", 's', "ID|CURSOR", OPTION_HIDDEN, NULL, 1}, // short for it in 0.1.0
+    {"sta", 's', "ID|CURSOR", OPTION_HIDDEN, NULL, 1}, // short for it in 0.2.0
+    {"st", 's', "ID|CURSOR", OPTION_HIDDEN, NULL, 1},  // short for it in 0.1.0
     {"cursor-file", OPTION_CURSOR_FILE, "FILE", 0,
      "Remember the position in FILE, and continue from there next time. After a crash the last "
      "100 ms may be printed again",
@@ -201,6 +206,19 @@ static void add_attribute(struct options *options, const char *text, struct argp
     }
 }
 
+static void set_parent(struct options *options, const char *text, struct argp_state *state)
+{
+    size_t *count = &options->consumer.subscribe.attributes_count;
+    if (options->has_parent || *count == ATTRIBUTES_MATCHED_MAX) {
+        argp_error(state, "--parent: give it once, with at most %d --attr",
+                   ATTRIBUTES_MATCHED_MAX - 1);
+        return;
+    }
+    options->has_parent = true;
+    options->attributes[(*count)++] =
+        attribute_of_parent(option_id(text, "--parent", state), options->parent);
+}
+
 static void set_order(struct weir_subscribe_options *subscribe, const char *text,
                       struct argp_state *state)
 {
@@ -238,6 +256,9 @@ static error_t parse_delivery(int key, char *argument, struct options *options,
     case OPTION_MARKS:
         subscribe->has_marks = true;
         return 0;
+    case 'P':
+        set_parent(options, argument, state);
+        return 0;
     case OPTION_NO_RECONNECT:
         options->consumer.reconnects = false;
         return 0;
@@ -273,6 +294,7 @@ static void check_backwards(const struct options *options, struct argp_state *st
     const char *unfit = subscribe->stop == WEIR_STOP_NEVER ? "--tail"
                         : options->durable.name            ? "--subscription"
                         : options->consumer.cursor_file    ? "--cursor-file"
+                        : options->has_parent              ? "--parent"
                         : subscribe->attributes_count > 0  ? "--attr"
                         : subscribe->time_min_ms > 0       ? "--not-before"
                         : subscribe->has_marks             ? "--marks"
@@ -292,6 +314,9 @@ static void check_together(const struct options *options, struct argp_state *sta
     }
     if (!options->durable.name) {
         return;
+    }
+    if (options->has_parent) {
+        argp_error(state, "--parent cannot be combined with --subscription: use --tail");
     }
     if (options->read.is_linearizable) {
         argp_error(state, "--linearizable cannot be combined with --subscription, which waits for "
@@ -438,6 +463,7 @@ static int run_group(const struct cli *cli, struct options *options)
         .reconnects = options->consumer.reconnects,
         .says_heartbeats = options->consumer.says_heartbeats,
         .asked = definition,
+        .is_standby = durable->is_standby,
         .stops_when_empty = durable->stops_when_empty,
     };
     return group_consumer_run(cli, &group);

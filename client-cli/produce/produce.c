@@ -7,6 +7,7 @@
 
 #include "client-cli/common/after_options.h"
 #include "client-cli/common/command.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/text_decoder.h"
 #include "client-cli/common/views.h"
@@ -43,8 +44,7 @@ struct options {
     const char *name;
     const char **data; // argc of them at most
     size_t data_count;
-    struct weir_attribute attributes[ATTRIBUTES_MAX];
-    size_t attributes_count;
+    struct attribute_options attributes;
     struct weir_id parent;
     uint64_t ttl_ms; // 0: not given
     const char *file;
@@ -130,41 +130,6 @@ static const struct argp_option option_table[] = {
     {"t", OPTION_TIMEOUT, "DURATION", OPTION_HIDDEN, NULL, 4}, // short for it in 0.1.0
     {0},
 };
-
-static void set_name(struct options *options, const char *text, struct argp_state *state)
-{
-    struct weir_reason reason;
-    if (weir_name_check(text, &reason) != 0) {
-        argp_error(state, "-n: not a namespace: %s", reason.text);
-    }
-    if (strncmp(text, "/$", 2) == 0) {
-        argp_error(state, "-n: '%s' is reserved: namespaces that begin with /$ belong to weir",
-                   text);
-    }
-    options->name = text;
-}
-
-static void add_attribute(struct options *options, const char *text, struct argp_state *state)
-{
-    const char *equals = strchr(text, '=');
-    if (!equals || equals == text) {
-        argp_error(state, "--attr: '%s' is not KEY=VALUE", text);
-        return;
-    }
-    if (options->attributes_count == ATTRIBUTES_MAX) {
-        argp_error(state, "--attr: too many, at most %d", ATTRIBUTES_MAX);
-        return;
-    }
-    struct bytes key = bytes_of(text, (size_t)(equals - text));
-    if (bytes_equal(key, bytes_of_text(ATTRIBUTE_PARENT))) {
-        argp_error(state, "--attr: '%s': p is the parent, use -P", text);
-    }
-    options->attributes[options->attributes_count++] = (struct weir_attribute){
-        .key = bytes_to(key),
-        .value = weir_text(equals + 1),
-        .is_text = true,
-    };
-}
 
 static void check_conditions(const struct options *options, struct argp_state *state)
 {
@@ -323,25 +288,22 @@ static error_t parse_storing(int key, const char *argument, struct argp_state *s
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct options *options = state->input;
-    struct weir_reason reason;
     switch (key) {
     case ARGP_KEY_INIT:
         state->child_inputs[0] = options->connection;
         state->child_inputs[1] = &options->after;
         return 0;
     case 'n':
-        set_name(options, argument, state);
+        options->name = option_namespace(argument, "-n", state);
         return 0;
     case 'd':
         options->data[options->data_count++] = argument;
         return 0;
     case 'P':
-        if (weir_id_parse(argument, &options->parent, &reason) != 0) {
-            argp_error(state, "-P: '%s' is not an id: %s", argument, reason.text);
-        }
+        options->parent = option_id(argument, "-P", state);
         return 0;
     case OPTION_ATTRIBUTE:
-        add_attribute(options, argument, state);
+        attribute_options_add(&options->attributes, argument, state);
         return 0;
     case OPTION_FILE:
         set_file(&options->file, "--file", argument, state);
@@ -409,8 +371,8 @@ static void fill_drafts(const struct options *options, struct weir_draft *drafts
             .name = options->name ? options->name : "/",
             .data = weir_text(options->data_count > 0 ? options->data[i] : ""),
             .parent = options->parent,
-            .attributes = options->attributes,
-            .attributes_count = options->attributes_count,
+            .attributes = options->attributes.list,
+            .attributes_count = options->attributes.count,
             .ttl_ms = options->ttl_ms,
         };
     }
@@ -555,8 +517,8 @@ static int produce(const struct cli *cli, const struct options *options,
             .skips_bad_lines = options->skips_bad_lines,
             .name = options->name,
             .parent = options->parent,
-            .attributes = options->attributes,
-            .attributes_count = options->attributes_count,
+            .attributes = options->attributes.list,
+            .attributes_count = options->attributes.count,
             .ttl_ms = options->ttl_ms,
             .in_flight_max = options->in_flight_max,
         };

@@ -49,7 +49,8 @@ static const struct argp_option start_table[] = {
     {"from-number", OPTION_FROM_NUMBER, "N", 0,
      "Start at number N of the subscription's only namespace; at most its version + 1", 10},
     {"start-after", 's', "ID|CURSOR", 0, "Start after this event or cursor", 10},
-    {"st", 's', "ID|CURSOR", OPTION_HIDDEN, NULL, 10}, // short for it in 0.1.0
+    {"sta", 's', "ID|CURSOR", OPTION_HIDDEN, NULL, 10}, // short for it in 0.2.0
+    {"st", 's', "ID|CURSOR", OPTION_HIDDEN, NULL, 10},  // short for it in 0.1.0
     {"since", OPTION_SINCE, "TIME", 0,
      "Start at a time: 10m (ago), yesterday, 2026-11-21, '2026-11-21 10:00' (local time) or "
      "2026-11-21T10:00:00Z",

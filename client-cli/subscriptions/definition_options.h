@@ -12,6 +12,10 @@ enum {
     DEFINITION_KEY_BYTES_MAX = 255, // of an attribute's name
 };
 
+#define STANDBY_HELP                                                                               \
+    "If the subscription has all the consumers that its --concurrency allows, wait until one "     \
+    "leaves instead of failing"
+
 struct definition_options {
     struct weir_definition definition; // its views are of this struct and of the arguments
     const char *patterns[DEFINITION_PATTERNS_MAX];

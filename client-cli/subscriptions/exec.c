@@ -6,6 +6,8 @@
 // key are here one at a time, in order, and that one that failed is repeated before the next. The
 // first signal goes to the commands, which may end in peace, and starts none anew; the second kills
 // them. What did not succeed then goes to others.
+//
+// With --reply, a job keeps its slot after its command has ended, until the reply is stored.
 
 #include <errno.h>
 #include <inttypes.h>
@@ -25,6 +27,7 @@
 #include "client-cli/subscriptions/group_member.h"
 #include "client-cli/subscriptions/job.h"
 #include "client-cli/subscriptions/program.h"
+#include "proto/base/utf8.h"
 
 enum {
     RETRY_DELAY_DEFAULT_MS = 1000,
@@ -43,9 +46,11 @@ struct exec {
     const struct exec_options *options;
     struct group_member member;
     struct backlog backlog;
+    struct replier replier;
     struct command_environment inherited; // by every command
     int signal_fd;
     int signal_number; // that asked us to end; 0: none
+    bool is_killed;    // by a second signal
     struct job *running[EXEC_JOBS_MAX];
     uint64_t running_count;
     struct list_node waiting; // struct job
@@ -117,7 +122,7 @@ static void fail(struct exec *exec, const struct job *job, const char *reason)
 {
     char id[WEIR_ID_TEXT_SIZE];
     weir_id_format(job->id, id);
-    if (exec->signal_number != 0) {
+    if (exec->signal_number != 0 || job->is_abandoned) {
         cli_say("event %s, attempt %" PRIu32 ": %s; it is left to other consumers", id,
                 job->attempt, reason);
         group_member_unread(&exec->member, job->place, job->id); // for we have told it to end
@@ -146,22 +151,73 @@ static void check_limit(struct exec *exec)
     }
 }
 
-static void on_ended(struct exec *exec, struct job **place)
+static void release(struct exec *exec, struct job **place)
 {
-    struct job *job = *place;
-    int wait_status = job_take_status(job, &exec->member.wakes);
-    if (wait_status == 0) {
-        struct acknowledgement what = {.kind = ACK_ONE, .place = job->place, .id = job->id};
-        acknowledge(exec, &what);
-    } else {
-        char reason[JOB_REASON_LENGTH + 1];
-        job_reason(job, wait_status, exec->options->timeout_ms, reason);
-        fail(exec, job, reason);
-    }
-    job_free(job);
+    job_free(*place);
     *place = NULL;
     exec->running_count--;
     check_limit(exec);
+}
+
+// Acknowledges the event or, unless `failure` is NULL, refuses it. Frees the job's slot.
+static void settle(struct exec *exec, struct job **place, const char *failure)
+{
+    struct job *job = *place;
+    struct acknowledgement what = {.kind = ACK_ONE, .place = job->place, .id = job->id};
+    if (failure) {
+        fail(exec, job, failure);
+    } else {
+        acknowledge(exec, &what);
+    }
+    release(exec, place);
+}
+
+// A missing right or a full disk would fail every event, so exec ends instead of parking them.
+static void on_replied(struct exec *exec, struct job **place, int err, const char *text)
+{
+    char reason[JOB_REASON_LENGTH + 1] = "";
+    if (err != 0) {
+        snprintf(reason, sizeof reason, "cannot store the reply: %s", text);
+        utf8_clean(reason);
+    }
+    if (err != 0 && err != WEIR_ERR_INVALID && err != WEIR_ERR_LIMIT) {
+        (*place)->is_abandoned = true;
+        finish(exec, STATUS_FAILURE);
+    }
+    settle(exec, place, err != 0 ? reason : NULL);
+}
+
+// The command has ended; `failure` is NULL if it succeeded.
+static void conclude(struct exec *exec, struct job **place, const char *failure)
+{
+    const struct reply_options *reply = &exec->options->reply;
+    if (!reply->is_on || (failure && (!reply->has_errors || exec->signal_number != 0))) {
+        settle(exec, place, failure);
+        return;
+    }
+    int err = replier_send(&exec->replier, exec->member.weir, *place, failure, place);
+    if (err != 0) {
+        on_replied(exec, place, err, weir_reason_text(exec->member.weir));
+    }
+}
+
+static void on_ended(struct exec *exec, struct job **place)
+{
+    char reason[JOB_REASON_LENGTH + 1];
+    int wait_status = job_take_status(*place, &exec->member.wakes);
+    job_reason(*place, wait_status, exec->options->timeout_ms, reason);
+    conclude(exec, place, job_has_succeeded(*place, wait_status) ? NULL : reason);
+}
+
+// Stops waiting for replies to be stored.
+static void abandon_replies(struct exec *exec)
+{
+    for (uint64_t i = 0; i < exec->options->jobs; i++) {
+        if (exec->running[i] && exec->running[i]->pid == 0) {
+            exec->running[i]->is_abandoned = true;
+            settle(exec, &exec->running[i], "the reply may not be stored");
+        }
+    }
 }
 
 // --- Starting ----------------------------------------------------------------------------------
@@ -230,10 +286,16 @@ static void on_event(struct exec *exec, uint64_t place, const struct weir_event 
         job ? command_environment_make(&environment, exec->inherited.variables,
                                        exec->options->subscription, event, say_left_out, &left_out)
             : WEIR_ERR_MEMORY;
+    const char *text = weir_err_text(err);
+    if (err == 0 && exec->options->reply.is_on) {
+        err = replier_prepare(&exec->replier, event, job);
+        text = exec->replier.reason.text;
+    }
     if (err != 0) {
         command_environment_deinit(&environment);
         job_free(job);
-        cli_say("%s", weir_err_text(err));
+        cli_say("%s", text);
+        group_member_unread(&exec->member, place, event->id);
         finish(exec, cli_status(err));
         return;
     }
@@ -246,7 +308,7 @@ static void on_event(struct exec *exec, uint64_t place, const struct weir_event 
 }
 
 // What waits here goes to others, and what comes: nobody has worked on it.
-static void take_no_more(struct exec *exec)
+static void drop_waiting(struct exec *exec)
 {
     struct list_node *link;
     while ((link = list_first(&exec->waiting)) != NULL) {
@@ -255,6 +317,11 @@ static void take_no_more(struct exec *exec)
         group_member_unread(&exec->member, job->place, job->id);
         job_free(job);
     }
+}
+
+static void take_no_more(struct exec *exec)
+{
+    drop_waiting(exec);
     group_member_finish(&exec->member);
 }
 
@@ -286,6 +353,7 @@ static void start_later(struct exec *exec, struct job *job, int error)
 static void start(struct exec *exec, uint64_t index, struct job *job)
 {
     job->tag = JOB_TAGS * (index + 1);
+    job->output_max = weir_data_bytes_max(exec->member.weir);
     int error =
         job_start(job, &exec->member.wakes, exec->options->command, exec->options->timeout_ms);
     if (is_passing(error)) {
@@ -297,25 +365,25 @@ static void start(struct exec *exec, uint64_t index, struct job *job)
     if (is_limit_reached(exec)) {
         take_no_more(exec);
     }
+    exec->running[index] = job;
+    exec->running_count++;
     if (error == 0) {
-        exec->running[index] = job;
-        exec->running_count++;
         return;
     }
     char reason[JOB_REASON_LENGTH + 1];
     snprintf(reason, sizeof reason, "cannot run %.100s: %s%s", exec->options->command[0],
              strerror(error),
              error == ENOEXEC ? " (a script begins with a line such as #!/bin/sh)" : "");
-    if (is_of_command(error)) {
-        struct weir_reason better;
-        cli_say("%s", program_check(exec->options->command[0], &better) ? reason : better.text);
-        group_member_unread(&exec->member, job->place, job->id);
-        finish(exec, STATUS_FAILURE);
-    } else {
-        fail(exec, job, reason);
-        check_limit(exec);
+    if (!is_of_command(error)) {
+        utf8_clean(reason);
+        conclude(exec, &exec->running[index], reason);
+        return;
     }
-    job_free(job);
+    struct weir_reason better;
+    cli_say("%s", program_check(exec->options->command[0], &better) ? reason : better.text);
+    group_member_unread(&exec->member, job->place, job->id);
+    finish(exec, STATUS_FAILURE);
+    release(exec, &exec->running[index]);
 }
 
 static void start_waiting(struct exec *exec)
@@ -348,6 +416,7 @@ static void on_definition(void *context, const struct weir_definition *definitio
     exec->ack_wait_ms = definition->ack_wait_ms;
     exec->attempts = definition->attempts;
     exec->is_key_assumed = false;
+    replier_check(&exec->replier, definition);
 }
 
 // The key of the subscription, or the one that it will have. 0 or the exit status.
@@ -355,8 +424,16 @@ static int ask_key(struct exec *exec)
 {
     exec->key = exec->options->definition.definition.key;
     exec->is_key_assumed = true;
-    return definition_find(exec->cli, exec->member.weir, exec->options->subscription, on_definition,
-                           exec);
+    if (!exec->options->is_existing) {
+        replier_check(&exec->replier, &exec->options->definition.definition);
+    }
+    int status = definition_find(exec->cli, exec->member.weir, exec->options->subscription,
+                                 on_definition, exec);
+    if (status == 0 && exec->replier.err != 0) {
+        cli_say("%s", exec->replier.reason.text);
+        return exec->replier.err == WEIR_ERR_INVALID ? STATUS_USAGE : STATUS_FAILURE;
+    }
+    return status;
 }
 
 static int take_places(struct exec *exec, bool is_created)
@@ -444,6 +521,7 @@ static void on_signal(struct exec *exec)
                        exec->running_count > 1 ? "them" : "it");
         }
     }
+    exec->is_killed = is_second;
     signal_all(exec, is_second ? SIGKILL : exec->signal_number);
 }
 
@@ -457,7 +535,7 @@ static void on_woken(struct exec *exec)
             continue;
         }
         struct job **place = &exec->running[tags[i] / JOB_TAGS - 1];
-        if (!*place) {
+        if (!*place || (*place)->pid == 0) {
             continue; // it has ended in this very round
         }
         if (tags[i] % JOB_TAGS == JOB_TAG_SAID) {
@@ -559,6 +637,11 @@ static void turn(struct exec *exec)
     }
     if (notice->kind == WEIR_NOTICE_EVENT) {
         on_event(exec, notice->subscription, notice->event);
+    } else if (notice->kind == WEIR_NOTICE_PRODUCED) {
+        const struct weir_produced *produced = notice->produced;
+        if (!exec->is_killed) { // otherwise its job was abandoned
+            on_replied(exec, produced->context, produced->err, produced->text);
+        }
     } else {
         if (notice->kind == WEIR_NOTICE_MARK && notice->mark->kind == WEIR_MARK_MOVED) {
             exec->extend_at = clock_now(); // the next coordinator does not know what runs
@@ -570,6 +653,9 @@ static void turn(struct exec *exec)
             finish(exec, status);
         } else if (is_attached) {
             on_attached(exec, is_created);
+        } else if (exec->member.is_standing_by) {
+            drop_waiting(exec); // another consumer has these events by now
+            exec->has_attached = false;
         }
     }
 }
@@ -583,6 +669,9 @@ static int follow(struct exec *exec)
         }
         if (!exec->is_over || exec->running_count > 0) {
             turn(exec);
+        }
+        if (exec->is_killed || exec->member.has_ended) {
+            abandon_replies(exec);
         }
     }
     take_no_more(exec);
@@ -644,6 +733,7 @@ static int attach_and_follow(struct exec *exec)
         exec->attach.in_flight = exec->key == WEIR_KEY_NONE ? events_max(options) : 1;
         status = group_member_attach(&exec->member, &exec->attach);
     }
+    exec->member.is_standby = options->is_standby;
     exec->member.asked = &options->definition.definition;
     if (status == 0 && open_signals(exec->signal_fd) < 0) {
         cli_say("cannot set up signals: %s", strerror(errno));
@@ -682,6 +772,7 @@ static int run(struct cli *cli, int argc, char **argv)
     }
     exec->cli = cli;
     exec->options = &options;
+    exec->replier.options = &options.reply;
     list_init(&exec->waiting);
     backlog_init(&exec->backlog, options.stops_when_empty ? options.subscription : NULL);
     exec->signal_fd = open_signals(-1);
@@ -694,6 +785,7 @@ static int run(struct cli *cli, int argc, char **argv)
     }
     command_environment_deinit(&exec->inherited);
     backlog_deinit(&exec->backlog);
+    replier_deinit(&exec->replier);
     free(exec);
     return status;
 }

@@ -4,7 +4,7 @@
 
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
-#include "proto/text/parse.h"
+#include "proto/base/utf8.h"
 
 enum {
     OPTION_SUBSCRIPTION = 0x200,
@@ -13,6 +13,11 @@ enum {
     OPTION_RETRY_DELAY,
     OPTION_TIMEOUT,
     OPTION_STOP_WHEN_EMPTY,
+    OPTION_STANDBY,
+    OPTION_REPLY,
+    OPTION_REPLY_ERRORS,
+    OPTION_REPLY_TYPE,
+    TYPE_LENGTH_MAX = 255,
     IN_FLIGHT_MAX = 16384,
 };
 
@@ -20,6 +25,7 @@ static const struct argp_option option_table[] = {
     {"subscription", OPTION_SUBSCRIPTION, "NAME", 0,
      "The durable subscription to take events from; created if it does not exist", 0},
     {"no-create", OPTION_NO_CREATE, NULL, 0, "Fail if the subscription does not exist", 0},
+    {"standby", OPTION_STANDBY, NULL, 0, STANDBY_HELP, 0},
     {"jobs", 'j', "N", 0, "Run up to N commands at a time (default: 1)", 1},
     {"limit", 'l', "N", 0, "Stop after N commands", 1},
     {"stop-when-empty", OPTION_STOP_WHEN_EMPTY, NULL, 0,
@@ -30,25 +36,27 @@ static const struct argp_option option_table[] = {
      "Wait this long before trying a failed event again, twice as long each time, up to 5m "
      "(default: 1s)",
      1},
+    {"r", OPTION_RETRY_DELAY, "DURATION", OPTION_HIDDEN, NULL, 1}, // short for it in 0.2.0
+    {"re", OPTION_RETRY_DELAY, "DURATION", OPTION_HIDDEN, NULL, 1},
     {"in-flight", OPTION_IN_FLIGHT, "N", 0,
      "Take up to N events, running or waiting here (default: as --jobs)", 1},
     {"i", OPTION_IN_FLIGHT, "N", OPTION_HIDDEN, NULL, 1}, // short for it in 0.1.0
     {"in", OPTION_IN_FLIGHT, "N", OPTION_HIDDEN, NULL, 1},
 
+    {NULL, 0, NULL, 0, "Replies, for `weir request':", 2},
+    {"reply", OPTION_REPLY, "NS", OPTION_ARG_OPTIONAL,
+     "Store the output of a successful command as a child of the event, before the event is done "
+     "(default: in the event's namespace followed by /reply)",
+     2},
+    {"reply-errors", OPTION_REPLY_ERRORS, NULL, 0,
+     "Answer a failure with a reply that has the attribute `error', instead of trying again", 2},
+    {"reply-type", OPTION_REPLY_TYPE, "TYPE", 0,
+     "Give replies this attribute content-type, such as application/json", 2},
+
     {NULL, 0, NULL, 0, "When it creates the subscription:", 10},
     {NULL, 0, NULL, 0, "Connection:", 90},
     {0},
 };
-
-static uint64_t duration(const char *text, uint64_t min_ms, const char *option,
-                         struct argp_state *state)
-{
-    uint64_t ms = min_ms;
-    if (!parse_duration_ms(text, &ms) || ms < min_ms || ms > INT32_MAX) {
-        argp_error(state, "%s: '%s' is not a duration (500ms, 10s, 1m)", option, text);
-    }
-    return ms;
-}
 
 static void check_together(const struct exec_options *options, struct argp_state *state)
 {
@@ -63,6 +71,37 @@ static void check_together(const struct exec_options *options, struct argp_state
     }
     if (options->in_flight > 0 && options->in_flight < options->jobs) {
         argp_error(state, "--in-flight must be at least --jobs");
+    }
+    if (!options->reply.is_on && (options->reply.has_errors || options->reply.type)) {
+        argp_error(state, "%s needs --reply",
+                   options->reply.type ? "--reply-type" : "--reply-errors");
+    }
+}
+
+static error_t parse_reply(int key, const char *argument, struct reply_options *reply,
+                           struct argp_state *state)
+{
+    switch (key) {
+    case OPTION_REPLY:
+        reply->is_on = true;
+        reply->name = argument ? option_namespace(argument, "--reply", state) : NULL;
+        if (!argument && state->next + 1 < state->argc && state->argv[state->next][0] == '/' &&
+            strcmp(state->argv[state->next + 1], "--") == 0) {
+            argp_error(state, "--reply: write --reply=%s", state->argv[state->next]);
+        }
+        return 0;
+    case OPTION_REPLY_ERRORS:
+        reply->has_errors = true;
+        return 0;
+    case OPTION_REPLY_TYPE:
+        if (!strchr(argument, '/') || strlen(argument) > TYPE_LENGTH_MAX ||
+            !ascii_is_printable((const uint8_t *)argument, strlen(argument))) {
+            argp_error(state, "--reply-type: '%s' is not a media type (text/html)", argument);
+        }
+        reply->type = argument;
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
     }
 }
 
@@ -83,6 +122,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_NO_CREATE:
         options->is_existing = true;
         return 0;
+    case OPTION_STANDBY:
+        options->is_standby = true;
+        return 0;
     case 'j':
         options->jobs = option_number(argument, 1, EXEC_JOBS_MAX, "--jobs", state);
         return 0;
@@ -93,13 +135,13 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         options->in_flight = option_number(argument, 1, IN_FLIGHT_MAX, "--in-flight", state);
         return 0;
     case OPTION_RETRY_DELAY:
-        options->retry_delay_ms = duration(argument, 0, "--retry-delay", state);
+        options->retry_delay_ms = option_duration_ms(argument, 0, "--retry-delay", state);
         return 0;
     case OPTION_STOP_WHEN_EMPTY:
         options->stops_when_empty = true;
         return 0;
     case OPTION_TIMEOUT:
-        options->timeout_ms = duration(argument, 1, "--timeout", state);
+        options->timeout_ms = option_duration_ms(argument, 1, "--timeout", state);
         return 0;
     case ARGP_KEY_ARG: // the command, and all behind it is its
         options->command = &state->argv[state->next - 1];
@@ -109,7 +151,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         check_together(options, state);
         return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return parse_reply(key, argument, &options->reply, state);
     }
 }
 
@@ -138,6 +180,7 @@ const struct argp exec_argp = {
            "Examples:\n"
            "  weir exec --subscription mail -n '/orders/**' -- ./send-mail\n"
            "  weir exec --subscription thumbs -j 8 --timeout 1m -- ./thumbnail\n"
+           "  weir exec --subscription upper -n /upper --reply -- tr a-z A-Z\n"
            "  weir exec --subscription mail --stop-when-empty -- ./send-mail   # from cron",
     .children = children,
 };

@@ -3,6 +3,7 @@
 
 #include "client-cli/common/connection_options.h"
 #include "client-cli/subscriptions/definition_options.h"
+#include "client-cli/subscriptions/replier.h"
 
 enum { EXEC_JOBS_MAX = 1024 };
 
@@ -17,6 +18,8 @@ struct exec_options {
     uint64_t retry_delay_ms;
     uint64_t timeout_ms; // 0: none
     bool stops_when_empty;
+    bool is_standby;
+    struct reply_options reply;
     char **command; // NULL at the end; NULL: not given
 };
 

@@ -404,6 +404,7 @@ int group_consumer_run(const struct cli *cli, const struct group_consumer_option
         group_member_open(&consumer.member, cli, cli->wake_fd, options->reconnects, &attach);
     status = status != 0 ? status : group_member_attach(&consumer.member, &attach);
     consumer.member.asked = options->asked;
+    consumer.member.is_standby = options->is_standby;
     if (status == 0 && wakes_add_reader(&consumer.member.wakes, TAG_READER) != 0) {
         cli_say("cannot watch standard output: %s", strerror(errno));
         status = STATUS_FAILURE;

@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <string.h>
 
 #include "client-cli/common/gone_notices.h"
@@ -15,6 +16,7 @@ enum {
     LEAVE_TIMEOUT_MS = 10000,
     BUSY_TIMEOUT_MS = 10000,
     BUSY_STEP_MS = 10,
+    STANDBY_PAUSE_MS = 250,
     SILENCE_MS_MIN = 2000,
     SILENCE_MS_MAX = 20000
 };
@@ -31,7 +33,8 @@ static uint32_t silence_ms(uint32_t heartbeat_ms)
 int group_member_open(struct group_member *member, const struct cli *cli, int signal_fd,
                       bool reconnects, const struct weir_attach_options *options)
 {
-    *member = (struct group_member){.cli = cli, .name = options->name, .wakes = {.fd = -1}};
+    *member = (struct group_member){
+        .cli = cli, .name = options->name, .wakes = {.fd = -1}, .signal_fd = signal_fd};
     if (wakes_open(&member->wakes) != 0 ||
         wakes_add(&member->wakes, signal_fd, false, GROUP_MEMBER_SIGNAL) != 0) {
         cli_say("cannot set up: %s", strerror(errno));
@@ -39,14 +42,22 @@ int group_member_open(struct group_member *member, const struct cli *cli, int si
     }
     struct cli woken = *cli;
     woken.wake_fd = member->wakes.fd;
-    int status = cli_open(&woken, reconnects ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
-                          silence_ms(options->heartbeat_ms), &member->weir);
-    return status;
+    struct weir_options client = {
+        .reconnect = reconnects ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
+        .silence_ms = silence_ms(options->heartbeat_ms),
+        // These are for the replies of exec, which bounds them itself: one for each job.
+        .repeats = true,
+        .pending_bytes_max = UINT64_MAX,
+    };
+    return cli_open_with(&woken, &client, &member->weir);
 }
 
 int group_member_attach(struct group_member *member, const struct weir_attach_options *options)
 {
     assert(member->places_count < GROUP_MEMBER_PLACES_MAX);
+    if (member->places_count == 0) {
+        member->attach = *options;
+    }
     int err = weir_attach(member->weir, options, &member->places[member->places_count]);
     member->places_count += err == 0;
     return err != 0 ? cli_failed(member->weir, err) : 0;
@@ -96,6 +107,10 @@ static void on_attached(struct group_member *member, const struct weir_attached 
     } else if (member->is_lost) {
         cli_remark(cli, "connected again, continuing with subscription \"%s\"", member->name);
     }
+    if (member->is_standing_by) {
+        cli_remark(cli, "taking over in subscription \"%s\"", member->name);
+        member->is_standing_by = false;
+    }
     if (is_first || member->is_lost) {
         cli_say_verbose(cli, "coordinated by node %s", attached->coordinator);
     }
@@ -144,6 +159,24 @@ static int end_status(const struct group_member *member, const struct weir_end *
     return STATUS_OK;
 }
 
+// Asks for a place again after a pause, which a signal ends. The subscription exists: if it is
+// deleted meanwhile, a standby must not create it again. Returns 0 or the exit status.
+static int stand_by(struct group_member *member)
+{
+    struct pollfd signals = {.fd = member->signal_fd, .events = POLLIN};
+    struct weir_attach_options attach = member->attach;
+    if (!member->is_standing_by) {
+        cli_remark(member->cli, "subscription \"%s\" has no room for another consumer; standing by",
+                   member->name);
+    }
+    member->is_standing_by = true;
+    (void)poll(&signals, 1, STANDBY_PAUSE_MS);
+    attach.definition = NULL;
+    int status = group_member_attach(member, &attach);
+    member->has_ended = status != 0;
+    return status;
+}
+
 // False: it goes on with the places that it has.
 static bool on_end(struct group_member *member, uint64_t place, const struct weir_end *end,
                    int *status_out)
@@ -157,6 +190,10 @@ static bool on_end(struct group_member *member, uint64_t place, const struct wei
         }
         member->is_full = true;
         return false;
+    }
+    if (is_full && member->is_standby) {
+        *status_out = stand_by(member);
+        return *status_out != 0;
     }
     *status_out = end_status(member, end);
     member->has_said_end = true;
@@ -306,9 +343,10 @@ static bool has_pending(const struct group_member *member)
 void group_member_leave(struct group_member *member)
 {
     struct weir *weir = member->weir;
-    if (!weir || !member->is_attached || member->has_ended) {
+    if (!weir || !member->is_attached || member->has_ended || member->is_standing_by) {
         return;
     }
+    member->is_standby = false;
     wakes_clear(&member->wakes);
     group_member_finish(member);
     int64_t until_ns = weir_clock() + LEAVE_TIMEOUT_MS * INT64_C(1000000);

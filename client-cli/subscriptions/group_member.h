@@ -24,8 +24,12 @@ struct group_member {
     bool is_lost;                        // the connection, and that was said
     struct losses losses;                // since then
     bool is_attached;
-    bool has_created; // the subscription
-    bool is_full;     // fewer places than it asked for, and that was said
+    int signal_fd;
+    struct weir_attach_options attach; // of the first place
+    bool is_standby;     // set by the caller: if the group has no room, ask again until it has
+    bool is_standing_by; // it has no place for that reason
+    bool has_created;    // the subscription
+    bool is_full;        // fewer places than it asked for, and that was said
     bool has_said_end;
     bool has_ended;     // no place is left
     uint64_t refused;   // acknowledgements that were not counted

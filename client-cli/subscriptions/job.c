@@ -34,6 +34,7 @@ struct job *job_new(const struct weir_event *event, uint64_t tag)
     job->attempt = event->attempt > 0 ? event->attempt : 1;
     job->pid_fd = -1;
     job->said_fd = -1;
+    job->output_fd = -1;
     job->deadline = INSTANT_NEVER;
     if (buffer_append(&job->data, bytes_of(event->data.data, event->data.length)) != 0) {
         free(job);
@@ -51,6 +52,9 @@ void job_free(struct job *job)
         free(job->environment[i]);
     }
     free(job->environment);
+    free(job->reply_name);
+    buffer_deinit(&job->correlation);
+    buffer_deinit(&job->output);
     buffer_deinit(&job->data);
     free(job);
 }
@@ -67,7 +71,8 @@ static void close_watched(struct wakes *wakes, int *fd)
 // What the command has of us.
 struct ends {
     int input;
-    int said[2]; // it writes to the second
+    int said[2];   // it writes to the second
+    int output[2]; // the same; both are -1 without a reply
 };
 
 static void close_end(int *fd)
@@ -83,6 +88,14 @@ static void close_ends(struct ends *ends)
     close_end(&ends->input);
     close_end(&ends->said[0]);
     close_end(&ends->said[1]);
+    close_end(&ends->output[0]);
+    close_end(&ends->output[1]);
+}
+
+// Only our end does not block. False: see errno.
+static bool open_pipe(int ends_out[2])
+{
+    return pipe2(ends_out, O_CLOEXEC) == 0 && fcntl(ends_out[0], F_SETFL, O_NONBLOCK) == 0;
 }
 
 static int write_all(int fd, struct bytes data)
@@ -119,10 +132,10 @@ static int open_input(struct bytes data)
 
 static int open_ends(const struct job *job, struct ends *ends)
 {
-    *ends = (struct ends){.input = -1, .said = {-1, -1}};
+    *ends = (struct ends){.input = -1, .said = {-1, -1}, .output = {-1, -1}};
     ends->input = open_input(buffer_bytes(&job->data));
-    if (ends->input < 0 || pipe2(ends->said, O_CLOEXEC) < 0 ||
-        fcntl(ends->said[0], F_SETFL, O_NONBLOCK) < 0) {
+    if (ends->input < 0 || !open_pipe(ends->said) ||
+        (job->reply_name && !open_pipe(ends->output))) {
         int error = errno;
         close_ends(ends);
         return error;
@@ -153,6 +166,9 @@ static int spawn(struct job *job, const struct ends *ends, char *const *argv)
     error = posix_spawn_file_actions_adddup2(&actions, ends->input, STDIN_FILENO);
     error =
         error ? error : posix_spawn_file_actions_adddup2(&actions, ends->said[1], STDERR_FILENO);
+    if (error == 0 && job->reply_name) {
+        error = posix_spawn_file_actions_adddup2(&actions, ends->output[1], STDOUT_FILENO);
+    }
     (void)posix_spawnattr_setsigmask(&attributes, &none);
     (void)posix_spawnattr_setsigdefault(&attributes, &defaults);
     (void)posix_spawnattr_setpgroup(&attributes, 0);
@@ -173,6 +189,7 @@ static int give_up(struct job *job, struct wakes *wakes, int error)
     job->pid = 0;
     close_watched(wakes, &job->pid_fd);
     close_watched(wakes, &job->said_fd);
+    close_watched(wakes, &job->output_fd);
     return error ? error : EIO;
 }
 
@@ -191,10 +208,14 @@ int job_start(struct job *job, struct wakes *wakes, char *const *argv, uint64_t 
     }
     close(ends.input);
     close(ends.said[1]);
+    close_end(&ends.output[1]);
     job->said_fd = ends.said[0];
+    job->output_fd = ends.output[0];
     job->pid_fd = pidfd_open(job->pid, 0);
     if (job->pid_fd < 0 || wakes_add(wakes, job->pid_fd, false, job->tag + JOB_TAG_PROCESS) != 0 ||
-        wakes_add(wakes, job->said_fd, false, job->tag + JOB_TAG_SAID) != 0) {
+        wakes_add(wakes, job->said_fd, false, job->tag + JOB_TAG_SAID) != 0 ||
+        (job->reply_name &&
+         wakes_add(wakes, job->output_fd, false, job->tag + JOB_TAG_SAID) != 0)) {
         return give_up(job, wakes, errno);
     }
     buffer_deinit(&job->data);
@@ -222,9 +243,32 @@ static void note(struct job *job, const char *bytes, size_t length)
     }
 }
 
+// Output that cannot be kept closes the pipe, so that a command that never stops writing ends.
+static void read_output(struct job *job, struct wakes *wakes)
+{
+    char bytes[READ_BYTES];
+    while (job->output_fd >= 0) {
+        ssize_t count = read(job->output_fd, bytes, sizeof bytes);
+        if (count < 0 && (errno == EAGAIN || errno == EINTR)) {
+            return; // the pipe does not block, so it is empty
+        }
+        if (count < 0) {
+            job->output_error = errno;
+        } else if (job->output.length + (size_t)count > job->output_max) {
+            job->output_error = EFBIG;
+        } else if (buffer_append(&job->output, bytes_of(bytes, (size_t)count)) != 0) {
+            job->output_error = ENOMEM;
+        }
+        if (count == 0 || job->output_error != 0) {
+            close_watched(wakes, &job->output_fd);
+        }
+    }
+}
+
 void job_listen(struct job *job, struct wakes *wakes)
 {
     char bytes[READ_BYTES];
+    read_output(job, wakes);
     while (job->said_fd >= 0) {
         ssize_t count = read(job->said_fd, bytes, sizeof bytes);
         if (count > 0) {
@@ -263,13 +307,26 @@ int job_take_status(struct job *job, struct wakes *wakes)
     job->deadline = INSTANT_NEVER;
     close_watched(wakes, &job->pid_fd);
     close_watched(wakes, &job->said_fd);
+    close_watched(wakes, &job->output_fd);
     return status;
+}
+
+bool job_has_succeeded(const struct job *job, int wait_status)
+{
+    return wait_status == 0 && job->output_error == 0 && !(job->reply_name && job->is_timed_out);
 }
 
 void job_reason(const struct job *job, int wait_status, uint64_t timeout_ms,
                 char out[JOB_REASON_LENGTH + 1])
 {
-    if (job->is_timed_out) {
+    if (job->output_error == EFBIG) {
+        snprintf(out, JOB_REASON_LENGTH + 1,
+                 "the output has more than %llu bytes, the maximum for one event",
+                 (unsigned long long)job->output_max);
+    } else if (job->output_error != 0) {
+        snprintf(out, JOB_REASON_LENGTH + 1, "cannot read the output: %s",
+                 strerror(job->output_error));
+    } else if (job->is_timed_out) {
         snprintf(out, JOB_REASON_LENGTH + 1, "took longer than %llu ms",
                  (unsigned long long)timeout_ms);
     } else if (WIFSIGNALED(wait_status)) {

@@ -13,17 +13,26 @@ enum { JOB_REASON_LENGTH = 200, JOB_LINE_LENGTH = 120 };
 
 struct job {
     struct list_node node; // the caller's
-    uint64_t tag;          // of its process in the wakes; + 1 of what it says
+    uint64_t tag;          // of its process in the wakes; + 1 of its pipes
     uint64_t place;        // the caller's: who was handed the event
     struct weir_id id;
     uint32_t attempt;
     struct buffer data; // for its standard input; empty once it is started
     char **environment; // NULL at the end; of command_environment_make
 
+    char *reply_name; // NULL: it has no reply, and the command inherits standard output
+    struct buffer correlation;
+    bool is_correlation_text;
+    struct buffer output; // for the reply
+    uint64_t output_max;  // set by the caller before the start
+    int output_error;     // EFBIG if the output is longer than that, ENOMEM, or 0
+    int output_fd;        // -1: closed
+
     pid_t pid; // of the process and its group; 0: none
     int pid_fd;
     int said_fd; // -1: closed
     bool is_timed_out;
+    bool is_abandoned;       // the caller's: its failure is not the event's fault
     struct instant deadline; // when it is told to end, and then ended
 
     char line[JOB_LINE_LENGTH]; // of its standard error: the last that is not empty, cut
@@ -45,7 +54,7 @@ void job_free(struct job *job);
 // errno: ENOENT, EACCES, E2BIG, EAGAIN and others.
 int job_start(struct job *job, struct wakes *wakes, char *const *argv, uint64_t timeout_ms);
 
-// The process says something.
+// Reads the standard error of the process, and its output if that is for a reply.
 void job_listen(struct job *job, struct wakes *wakes);
 
 // The deadline has come: tells the group to end, and ends it when told before.
@@ -56,6 +65,9 @@ void job_signal(const struct job *job, int number);
 
 // The process has ended: takes its status, as of waitpid, and closes what is open.
 int job_take_status(struct job *job, struct wakes *wakes);
+
+// Whether the command exited with 0 and, if it has a reply, in time and with all of its output.
+bool job_has_succeeded(const struct job *job, int wait_status);
 
 // Why it failed, for people: "exit status 1: no stock"; UTF-8.
 void job_reason(const struct job *job, int wait_status, uint64_t timeout_ms,

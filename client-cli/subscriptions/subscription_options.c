@@ -12,6 +12,7 @@ enum {
     OPTION_ACK,
     OPTION_IN_FLIGHT,
     OPTION_STOP_WHEN_EMPTY,
+    OPTION_STANDBY,
     IN_FLIGHT_MAX = 16384,
 };
 
@@ -23,6 +24,7 @@ static const struct argp_option option_table[] = {
     {"stop-when-empty", OPTION_STOP_WHEN_EMPTY, NULL, 0,
      "Stop once all events that existed at the start are done, by any consumer, or parked", 5},
     {"no-create", OPTION_NO_CREATE, NULL, 0, "Fail if the subscription does not exist", 5},
+    {"standby", OPTION_STANDBY, NULL, 0, STANDBY_HELP, 5},
     {"ack", OPTION_ACK, "HOW", 0,
      "auto: an event is acknowledged once it is printed. manual: standard input says what is done, "
      "one per line: ID, up-to ID, nack ID [DELAY] [REASON], or working ID (default: auto)",
@@ -56,6 +58,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_NO_CREATE:
         options->is_existing = true;
         options->used = "--no-create";
+        return 0;
+    case OPTION_STANDBY:
+        options->is_standby = true;
+        options->used = "--standby";
         return 0;
     case OPTION_ACK:
         options->used = "--ack";

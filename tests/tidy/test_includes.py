@@ -79,7 +79,8 @@ TABLE = {
     "client-cli/admin": COMMAND,
     "client-cli/bench": COMMAND,
     "client-cli/produce": COPYING_COMMAND,
-    "client-cli/subscriptions": COPYING_COMMAND,
+    "client-cli/subscriptions": COPYING_COMMAND
+    + ["proto/model/glob.h"],  # exec must not receive its own replies
     "client-cli/consume": COMMAND
     + ["client-cli/subscriptions/"]
     + ["proto/model/glob.h"]  # numbers need a pattern that is one name
