@@ -6,7 +6,7 @@
 // Common parsers, jq among them, give up on the whole input at somewhat greater depths.
 enum { JSON_EMBED_DEPTH_MAX = 100 };
 
-// Whether UTF-8 text is one object, array, number, true or false, with a depth of at most
+// Returns whether UTF-8 text is one object, array, number, true or false, with a depth of at most
 // JSON_EMBED_DEPTH_MAX and no escaped half of a surrogate pair. Strings and null are excluded,
 // because a reader could not tell them from plain text and from missing data.
 bool json_can_embed(struct bytes utf8);

@@ -5,6 +5,7 @@ import base64
 import gzip
 import json
 import re
+import zlib
 from concurrent.futures import ThreadPoolExecutor
 
 from http_requests import LINES, post, refused
@@ -145,6 +146,26 @@ def forms_and_undeclared_gzip_are_not_split(folder):
 
 
 @test
+def a_body_is_neither_split_nor_unpacked_without_the_right_to_produce(folder):
+    server = Server(folder)
+    reader, writer = (
+        {"Authorization": "Bearer " + server.weir("access", "add", *words).stdout.strip()}
+        for words in (("reader", "--consume", "/**"), ("writer", "--produce", "/a"))
+    )
+    server.weir("access", "on")
+    for target, body, headers in (
+        ("/events/a?split=lines", "", reader),
+        ("/events/b?split=array", "not JSON", writer),
+        ("/events/b", "not gzip", {**writer, **GZIP}),
+        ("/events", "not gzip", {**reader, **GZIP, **LINES}),
+    ):
+        expect_refused(server, target, body, headers, "no right to produce", 403)
+    line = gzip.compress(b'{"namespace":"/a"}')
+    post(server, "/events/b", line, {**writer, **GZIP, **LINES})
+    post(server, "/events/a?split=lines", "", writer, status=200)
+
+
+@test
 def a_slash_at_the_end_is_named(folder):
     expect_refused(Server(folder), "/events/a/?split=lines", "x", {}, "ends with a slash")
 
@@ -169,6 +190,21 @@ def gzip_is_unpacked(folder):
     expect_refused(server, "/events/a", gzip.compress(full + b"x"), GZIP, "unpacked", 413)
     expect_refused(server, "/events/a", gzip.compress(b"") * 100000, GZIP, "unpacked", 413)
     expect(data_of(server, "/a") == [full, b"1", *[b"2"] * 3000, b"34"], "other events are stored")
+
+
+@test
+def gzip_may_have_blocks_for_each_record_but_not_without_limit(folder):
+    server = Server(folder)
+    target = "/events/a?split=lines"
+    packer = zlib.compressobj(wbits=31)
+    flushed = [packer.compress(b"x\n") + packer.flush(zlib.Z_SYNC_FLUSH) for _ in range(65536)]
+    for body in (b"".join(flushed) + packer.flush(), gzip.compress(b"x\n") * 65536):
+        expect_equal(post(server, target, body, GZIP).json()["count"], 65536, "count")
+    empty = gzip.compress(b"")
+    four_empty_blocks = b"\x02\x08\x20\x80\x00"
+    body = empty[:10] + four_empty_blocks * 100000 + empty[10:]
+    expect_equal(gzip.decompress(body), b"", "content")
+    expect_refused(server, target, body, GZIP, "blocks", 413)
 
 
 def peak_bytes(server):
@@ -222,6 +258,21 @@ def named_headers_become_attributes_but_credentials_never(folder):
 
 
 @test
+def named_headers_are_kept_in_every_format(folder):
+    server = Server(folder)
+    target = "/events/a?header=X-Kind&header=ce-trace"
+    headers = {"X-Kind": "push", "ce-trace": "7"}
+    kept = {"x-kind": "push", "ce-trace": "7"}
+    lines = '{"data":"1","attributes":{"own":"o"}}\n{"data":"2"}'
+    post(server, target + "&attr=k=v", lines, {**headers, **LINES})
+    post(server, target + "&split=cloudevents", '{"id":"3"}', {**headers, **STRUCTURED})
+    full = json.dumps({"attributes": {f"a{i}": "" for i in range(63)}})
+    expect_refused(server, target, full, {**headers, **LINES}, "64 attributes")
+    expected = [(b"1", {"own": "o", **kept}), (b"2", {"k": "v", **kept})]
+    expect_equal(stored(server, "/a"), [*expected, (b"", {"ce-id": "3", **kept})], "events")
+
+
+@test
 def a_named_header_is_the_idempotency_key(folder):
     server = Server(folder)
     target = "/events/a?key-header=X-GitHub-Delivery"
@@ -229,7 +280,8 @@ def a_named_header_is_the_idempotency_key(folder):
         headers = {"x-github-delivery": delivery, "Idempotency-Key": key}
         expect_equal(post(server, target, delivery, headers).json()["repeated"], repeated, "repeat")
     expect_refused(server, target, "x", {"Idempotency-Key": "c"}, "X-GitHub-Delivery")
-    expect_refused(server, target, "x", {**headers, "Producer-Id": "p"}, "either")
+    for name in ("Producer-Id", "Producer-Epoch", "Producer-Seq"):
+        expect_refused(server, target, "x", {**headers, name: "1"}, "either")
     post(server, target + "&once=no", "again", headers)
     expect_equal(data_of(server, "/a"), [b"1", b"2", b"again"], "events")
 

@@ -302,6 +302,19 @@ def malformed_chunks_store_nothing(folder):
 
 
 @test
+def a_header_whose_value_begins_on_the_next_line_is_refused(folder):
+    server = Server(folder)
+    for header in (
+        "Transfer-Encoding:\r\n chunked",
+        "Content-Length: \r\n\t11",
+        "X-Empty:\r\n Content-Length: 11",
+    ):
+        statuses = post_chunks(server, b"1\r\nx\r\n0\r\n\r\n", header)
+        expect_equal(statuses, [400], f"statuses of {header!r}")
+    expect_equal(stored(server), [], "events")
+
+
+@test
 def a_type_with_the_weight_zero_is_not_sent(folder):
     server = Server(folder)
     for accept, sent in (

@@ -1,5 +1,5 @@
 // The loop does nothing else while it reads a body, so the limits are checked after each event. An
-// unpacked body exists only during this call: a loop never holds more than one.
+// unpacked body exists only during http_body_read, so a loop holds at most one such body.
 
 #include "server/frontend/http/body.h"
 
@@ -81,6 +81,30 @@ static int split_lines(struct splitter *splitter, struct bytes text)
     return err;
 }
 
+// A line's own attributes replace those of the request, except for the headers that the URL names.
+static int set_line_attributes(struct splitter *splitter, const struct event_json *json,
+                               size_t number)
+{
+    const struct produce_options *options = splitter->options;
+    uint64_t ttl_ms = json->ttl_ms != 0 ? json->ttl_ms : options->ttl_ms;
+    size_t count = json->attributes_count;
+    if (json->attributes == options->attributes || options->named_headers_count == 0) {
+        return set_attributes(splitter, json->attributes, count, json->parent, ttl_ms);
+    }
+    if (count + options->named_headers_count > ATTRIBUTES_MAX) {
+        return http_answer_problem(splitter->http, &HTTP_BAD_REQUEST,
+                                   "line %zu: more than %d attributes, together with the headers "
+                                   "that the URL names; nothing was stored",
+                                   number, ATTRIBUTES_MAX);
+    }
+    struct attribute all[ATTRIBUTES_MAX];
+    memcpy(all, json->attributes, count * sizeof *all);
+    for (size_t i = 0; i < options->named_headers_count; i++) {
+        all[count++] = options->attributes[options->named_headers[i]];
+    }
+    return set_attributes(splitter, all, count, json->parent, ttl_ms);
+}
+
 static int add_event_line(struct splitter *splitter, struct event_json *json, struct bytes line,
                           size_t number)
 {
@@ -104,8 +128,7 @@ static int add_event_line(struct splitter *splitter, struct event_json *json, st
                                    "that name none; nothing was stored",
                                    number);
     }
-    err = set_attributes(splitter, json->attributes, json->attributes_count, json->parent,
-                         json->ttl_ms != 0 ? json->ttl_ms : options->ttl_ms);
+    err = set_line_attributes(splitter, json, number);
     if (err != 0) {
         return err;
     }
@@ -286,14 +309,14 @@ static int unpack(struct http *http, const struct produce_options *options, stru
 {
     struct reason reason;
     size_t max = unpacked_length_max(http, options);
-    // No packer adds this much. Empty blocks would cost time without ever reaching the limit.
-    bool is_padded = packed.length > max + max / 4 + 4 * KIB;
-    int err = is_padded ? ERR_LIMIT : gzip_unpack(packed, max, out, &reason);
+    bool is_padded = packed.length > max + max / 4 + 4 * KIB; // no packer adds this much
+    int err = is_padded
+                  ? reason_set(&reason, ERR_LIMIT, "more than %zu bytes, packed or unpacked", max)
+                  : gzip_unpack(packed, max, out, &reason);
     if (err == ERR_LIMIT) {
         return http_answer_problem(http, &HTTP_TOO_LARGE,
-                                   "nothing was stored: the body has more than %zu bytes, packed "
-                                   "or unpacked; send less at once",
-                                   max);
+                                   "nothing was stored: the body has %s; send less at once",
+                                   reason.text);
     }
     if (err == ERR_INVALID) {
         return http_answer_problem(

@@ -109,7 +109,8 @@ static int read_key_header(struct http *http, const struct http_head *head, stru
 {
     char text[NAME_SHOWN_MAX + 1];
     message_format(text, sizeof text, "%.*s", (int)name.length, (const char *)name.data);
-    if (http_header_count(head, HEADER_ID) > 0) {
+    if (http_header_count(head, HEADER_ID) > 0 || http_header_count(head, HEADER_EPOCH) > 0 ||
+        http_header_count(head, HEADER_SEQUENCE) > 0) {
         return http_answer_problem(http, &HTTP_BAD_REQUEST,
                                    "use either key-header or the headers of a producer");
     }

@@ -71,9 +71,10 @@ void http_finish(struct http *http)
 {
     http->since = service_now(http->config.service);
     http->is_receiving = false;
+    http->waiting_events_length = 0;
     http_end_route(http);
     if (http->session != NULL && !session_is_idle(http->session)) {
-        http_close_session(http); // what it would still say is for nobody
+        http_close_session(http); // its remaining replies have no receiver
     }
     http->is_over = !http->keeps_alive || http->failure != 0;
 }

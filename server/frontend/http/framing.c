@@ -59,6 +59,9 @@ static const char *take_line_byte(struct http_framing *framing, uint8_t byte)
     switch (framing->state) {
     case FRAMING_START:
     case FRAMING_HEAD_LINE_START:
+        if (byte == ' ' || byte == '\t') {
+            return "a header goes on in the next line";
+        }
         framing->state = FRAMING_HEAD_LINE;
         break;
     case FRAMING_SIZE_START:

@@ -1,5 +1,5 @@
-// This is the only file that uses zlib. Unpacking stops at the limit, so the limit bounds both the
-// memory and the time that a small body can cost.
+// This is the only file that uses zlib. Unpacking stops at the limit of bytes, which bounds the
+// memory, and at a limit of blocks, because even an empty block takes microseconds to decode.
 
 #include "server/frontend/http/gzip.h"
 
@@ -8,10 +8,15 @@
 #define ZLIB_CONST
 #include <zlib.h>
 
+#include "proto/base/limits.h"
+
 enum {
     WINDOW_BITS_GZIP = 16 + MAX_WBITS,
     MEMBER_BYTES_MIN = 20,
     RATIO_MAX = 1032, // deflate cannot compress better
+    // A sender that flushes after each record makes up to four blocks for it. The header and the
+    // trailer of a member count as blocks.
+    BLOCKS_MAX = 4 * PRODUCE_EVENTS_MAX + 1024,
 };
 
 size_t gzip_announced_length(struct bytes packed)
@@ -26,17 +31,18 @@ size_t gzip_announced_length(struct bytes packed)
 static int inflate_members(z_stream *stream, size_t length_max, struct buffer *out,
                            struct reason *reason)
 {
-    for (;;) {
+    for (unsigned blocks = 0; blocks < BLOCKS_MAX; blocks++) {
         if (buffer_reserve(out, 1) != 0) {
             return ERR_MEMORY;
         }
         size_t end = out->capacity <= length_max ? out->capacity : length_max + 1;
         stream->next_out = out->data + out->length;
         stream->avail_out = (uInt)(end - out->length);
-        int status = inflate(stream, Z_NO_FLUSH);
+        int status = inflate(stream, Z_BLOCK);
         out->length = end - stream->avail_out;
         if (out->length > length_max) {
-            return ERR_LIMIT;
+            return reason_set(reason, ERR_LIMIT, "more than %zu bytes when it is unpacked",
+                              length_max);
         }
         if (status == Z_STREAM_END && stream->avail_in == 0) {
             return 0;
@@ -47,11 +53,13 @@ static int inflate_members(z_stream *stream, size_t length_max, struct buffer *o
         if (status == Z_MEM_ERROR) {
             return ERR_MEMORY;
         }
-        if (status != Z_OK) {
+        // Z_BUF_ERROR says that no byte was consumed, but a block may end within the same byte.
+        if (status != Z_OK && (status != Z_BUF_ERROR || stream->avail_in == 0)) {
             return reason_set(reason, ERR_INVALID, "%s",
                               stream->msg != NULL ? stream->msg : "it is cut off");
         }
     }
+    return reason_set(reason, ERR_LIMIT, "more than %d blocks of gzip", BLOCKS_MAX);
 }
 
 int gzip_unpack(struct bytes packed, size_t length_max, struct buffer *out, struct reason *reason)

@@ -75,6 +75,8 @@ struct http {
     bool is_waiting; // for the session, which did not take the request
     bool is_counted; // as a request under way, for which a node that stops waits
 
+    size_t waiting_events_length; // of the POST that waits for memory; 0 if it is not known
+
     // The request that is being answered.
     const struct http_route *route; // NULL: none
     uint64_t request_id;
@@ -116,8 +118,8 @@ void http_set_cors_headers(struct http *http, const struct http_head *head);
 // Whether it asks for /livez or /readyz, and has no body.
 bool http_is_probe(const struct http_request *request);
 
-// exchange.c. The request is answered: the next one may come. What the session would still say to
-// it is dropped.
+// exchange.c. Ends an answered request, so that the next request may come. Further replies of the
+// session to the ended request are dropped.
 void http_finish(struct http *http);
 
 // Lets the route, if there is any, free the state that it kept for the request.

@@ -6,7 +6,7 @@
 // Whether a Content-Type is that one, whatever parameters it has.
 bool http_type_is(struct bytes value, const char *type);
 
-// Whether a Content-Type has the subtype json, or a subtype that ends with +json.
+// Returns whether a Content-Type has the subtype json, or a subtype that ends with +json.
 bool http_type_is_json(struct bytes value);
 
 // Whether the client names the type in Accept. "*/*" names none: everybody sends that.

@@ -9,6 +9,7 @@
 #include "server/frontend/http/conditions.h"
 #include "server/frontend/http/cursor.h"
 #include "server/frontend/http/routes.h"
+#include "server/frontend/http/sender_check.h"
 #include "server/session/produce_room.h"
 
 enum note {
@@ -87,6 +88,36 @@ static int submit_body(struct http *http, const struct produce_options *options,
     return session_submit(http->session, &request, now);
 }
 
+// The service checks the rights for each event. This check comes earlier, because unpacking takes
+// time, and because an empty batch never reaches the service.
+static int check_right(struct http *http, const struct produce_options *options)
+{
+    bool lines_have_names = options->format == BODY_EVENT_LINES;
+    struct bytes name = lines_have_names ? bytes_of(NULL, 0) : buffer_bytes(&options->name);
+    if ((!options->has_split && !options->is_gzip) || http_may_produce(http, name)) {
+        return 0;
+    }
+    http_answer_error(http, WIRE_DENIED,
+                      bytes_of_text("this token has no right to produce to this namespace; nothing "
+                                    "was stored. Ask an administrator for it"));
+    return HTTP_ANSWERED;
+}
+
+// A request that must wait for memory comes again whenever some memory is free. Unpacking and
+// splitting all waiting bodies each time would take quadratic time.
+static int check_room(struct http *http, const struct produce_options *options, struct bytes body)
+{
+    size_t length = http->waiting_events_length;
+    if (length == 0 && options->is_gzip) {
+        length = http_body_unpacked_length(http, options, body);
+    }
+    if (length == 0) {
+        return 0;
+    }
+    const struct request request = request_of(http, options, &(struct http_body){0});
+    return produce_room_check(http->session, &request, length);
+}
+
 static int produce_body(struct http *http, const struct produce_options *options,
                         const struct http_request *asked)
 {
@@ -97,17 +128,19 @@ static int produce_body(struct http *http, const struct produce_options *options
                           "stores a request with an expected version, a key or a producer"));
         return HTTP_ANSWERED;
     }
-    struct http_body body = {0};
-    if (options->is_gzip) { // a body that must wait for memory stays packed
-        const struct request request = request_of(http, options, &body);
-        size_t length = http_body_unpacked_length(http, options, asked->body);
-        if (produce_room_check(http->session, &request, length) == SESSION_SATURATED) {
-            return SESSION_SATURATED;
-        }
+    if (check_right(http, options) != 0) {
+        return HTTP_ANSWERED;
     }
+    if (check_room(http, options, asked->body) == SESSION_SATURATED) {
+        return SESSION_SATURATED;
+    }
+    struct http_body body = {0};
     int err = http_body_read(&body, http, options, asked);
     if (err == 0) {
         err = submit_body(http, options, &body, asked->now);
+    }
+    if (err == SESSION_SATURATED) {
+        http->waiting_events_length = body.events.length;
     }
     buffer_deinit(&body.events);
     return err;

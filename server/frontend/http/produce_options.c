@@ -152,10 +152,15 @@ static bool is_asked_for(struct http_target *target, struct bytes name)
     return false;
 }
 
-// The type of a batch does not describe its events.
-static bool describes_data(const struct produce_options *options, struct bytes type)
+static bool is_always_kept(const struct produce_options *options, const struct http_header *header)
 {
-    return options->format == BODY_EVENT && (options->has_split || !http_type_is(type, TYPE_FORM));
+    if (begins_with(header->name, CLOUD_EVENT_PREFIX)) {
+        // In structured mode, such headers only repeat members of the body.
+        return options->format != BODY_CLOUD_EVENTS;
+    }
+    // The type of a batch does not describe its events.
+    return http_name_is(header->name, "content-type") && options->format == BODY_EVENT &&
+           (options->has_split || !http_type_is(header->value, TYPE_FORM));
 }
 
 static int read_header(struct http *http, struct produce_options *options,
@@ -171,13 +176,18 @@ static int read_header(struct http *http, struct produce_options *options,
     if (http_name_is(name, "content-encoding") && read_encoding(http, options, header) != 0) {
         return HTTP_ANSWERED;
     }
-    if (begins_with(name, CLOUD_EVENT_PREFIX)) {
-        // In structured mode, such headers only repeat members of the body.
-        return options->format == BODY_CLOUD_EVENTS ? 0 : add_cloud_header(http, options, header);
+    bool is_named = is_asked_for(target, name);
+    if (!is_named && !is_always_kept(options, header)) {
+        return 0;
     }
-    bool is_kept = is_asked_for(target, name) ||
-                   (http_name_is(name, "content-type") && describes_data(options, header->value));
-    return is_kept ? add_attribute(http, options, keep_key(options, name), header->value) : 0;
+    int err = begins_with(name, CLOUD_EVENT_PREFIX)
+                  ? add_cloud_header(http, options, header)
+                  : add_attribute(http, options, keep_key(options, name), header->value);
+    if (err == 0 && is_named) {
+        options->named_headers[options->named_headers_count++] =
+            (uint8_t)(options->attributes_count - 1);
+    }
+    return err;
 }
 
 static int read_headers(struct http *http, struct produce_options *options,

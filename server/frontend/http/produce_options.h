@@ -22,6 +22,8 @@ struct produce_options {
     struct event_id parent;
     struct attribute attributes[ATTRIBUTES_MAX];
     size_t attributes_count;
+    uint8_t named_headers[ATTRIBUTES_MAX]; // the indexes of the attributes that ?header= asks for
+    size_t named_headers_count;
     struct buffer text; // holds the attributes that come from headers
     uint64_t ttl_ms;    // 0 if not given
     uint64_t replicas;  // 0 if not given
@@ -34,5 +36,5 @@ int produce_options_read(struct produce_options *options, struct http *http,
                          struct http_request *request) MUST_CHECK;
 void produce_options_deinit(struct produce_options *options);
 
-// Whether the body may be longer than the data of one event, because it is split or packed.
+// Returns whether the body may exceed the data of one event, because it is split or packed.
 bool produce_options_allow_long_body(struct http_request *request);

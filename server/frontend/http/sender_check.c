@@ -53,10 +53,16 @@ static bool has_right(const struct rights_list *list, struct bytes name)
     return name.length > 0 ? rights_cover_name(list, name) : list->count > 0;
 }
 
+bool http_may_produce(const struct http *http, struct bytes name)
+{
+    const struct rights *rights = session_rights(http->session);
+    return rights == NULL || has_right(&rights->produce, name);
+}
+
 static int answer_head(struct http *http, struct http_target *target, struct bytes name)
 {
     const struct rights *rights = session_rights(http->session);
-    bool may_produce = rights == NULL || has_right(&rights->produce, name);
+    bool may_produce = http_may_produce(http, name);
     bool may_read = rights == NULL || has_right(&rights->consume, name);
     if (!has_produce_parameter(target) && (may_read || !may_produce)) {
         return 0;

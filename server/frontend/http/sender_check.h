@@ -6,6 +6,10 @@
 // Returns whether a POST to the request's path stores events.
 bool http_path_takes_events(const struct http_request *request);
 
+// Returns whether the rights of the request's token cover producing to the namespace, or to any
+// namespace if `name` is empty.
+bool http_may_produce(const struct http *http, struct bytes name);
+
 // Answers the webhook handshake of CloudEvents, and returns HTTP_ANSWERED. Returns 0 for any other
 // request.
 int http_handshake_answer(struct http *http, const struct http_request *request) MUST_CHECK;

@@ -157,6 +157,28 @@ START_TEST(a_gzip_body_stays_packed_while_produces_have_no_room)
 }
 END_TEST
 
+// The test damages the waiting body, so its 400 shows when the node reads the body again.
+START_TEST(a_waiting_body_is_not_split_again_until_its_events_have_room)
+{
+    begin(NULL);
+    atomic_store(&fixture.node->append_bytes[false], NODE_APPEND_BYTES_MAX - 10);
+    native_feed(&client, bytes_of_text("POST /events/a?split=array HTTP/1.1\r\nHost: localhost\r\n"
+                                       "Content-Length: 9\r\n\r\n[1,2,3,4]"));
+    native_run(&client);
+    ck_assert_uint_gt(client.unfed.length, 0);
+    client.unfed.data[client.unfed.length - 1] = '}';
+    native_run(&client); // feeds the request again
+    native_run(&client); // would fetch an answer
+    ck_assert_uint_eq(client.received.length, 0);
+    atomic_store(&fixture.node->append_bytes[false], 0);
+    node_pass_ms(&fixture, 100);
+    native_run(&client);
+    ck_assert_uint_gt(client.received.length, 12);
+    ck_assert_mem_eq(client.received.data, "HTTP/1.1 400", 12);
+    end();
+}
+END_TEST
+
 START_TEST(is_not_ready_when_it_stops)
 {
     begin(NULL);
@@ -195,6 +217,7 @@ int main(void)
     suite_add(suite, keeps_little_of_large_events_in_memory);
     suite_add(suite, reads_headers_of_cloud_events);
     suite_add(suite, a_gzip_body_stays_packed_while_produces_have_no_room);
+    suite_add(suite, a_waiting_body_is_not_split_again_until_its_events_have_room);
     suite_add(suite, is_not_ready_when_it_stops);
     suite_add(suite, a_refusal_does_not_extend_to_the_next_request);
     return check_main(suite);
