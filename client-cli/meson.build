@@ -49,6 +49,7 @@ cli_library = static_library(
     'consume/cursor_file.c',
     'consume/get.c',
     'consume/last.c',
+  'consume/mark_line.c',
     'consume/namespaces.c',
     'consume/read_options.c',
     'produce/copies.c',

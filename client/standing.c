@@ -178,6 +178,9 @@ static int fill(struct standing *standing, const struct weir_subscribe_options *
     request->start_time_ms = options->start_time_ms;
     request->start_last = options->start_last;
     request->number_min = options->number_min;
+    request->before_id =
+        (struct event_id){.counter = options->before_id.counter, .actor = options->before_id.actor};
+    request->is_latest = options->is_latest;
     request->end = (enum end_kind)options->stop;
     request->credit_bytes = options->credit_bytes;
     request->heartbeat_ms = options->heartbeat_ms;

@@ -34,6 +34,22 @@ paths:
           in: query
           description: Start this many events before the end.
           schema: {type: integer, minimum: 1}
+        - name: until
+          in: query
+          description: End with this event. The id need not exist.
+          schema: {$ref: "#/components/schemas/Id"}
+        - name: before
+          in: query
+          description: End before this event. Together with last, it pages backward.
+          schema: {$ref: "#/components/schemas/Id"}
+        - name: latest
+          in: query
+          description: Only the event with the highest id of each namespace.
+          schema: {type: boolean}
+        - name: heartbeat
+          in: query
+          description: The time between heartbeats, from 100ms to 15s.
+          schema: {type: string, default: 15s, examples: [1s]}
         - name: parent
           in: query
           description: Only events with this parent.

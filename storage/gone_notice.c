@@ -287,7 +287,8 @@ static int report_all_the_rest(struct gone_report *report, struct gone *gone)
 
 int gone_notice_find(struct store *store, struct read *read)
 {
-    assert(read->tells_gone && (read->kind == READ_CANONICAL || read->kind == READ_ARRIVAL));
+    assert(read->tells_gone && (read->kind == READ_CANONICAL || read->kind == READ_ARRIVAL ||
+                                read->kind == READ_LATEST));
     bool is_some_put_off = read->gone_checked > read->gone_serial;
     struct search search = {
         .filter = read->filter,

@@ -532,7 +532,11 @@ static int backward_find(struct store *store, struct read *read, struct event_id
 
 int read_step_last(struct store *store, struct read *read)
 {
-    struct event_id end = {.counter = UINT64_MAX, .actor = UINT16_MAX};
+    struct event_id end = {.counter = 1};
+    for (uint32_t i = 0; i < read->upper.count; i++) {
+        uint64_t after = read->upper.entries[i].counter + 1;
+        end.counter = after > end.counter ? after : end.counter;
+    }
     assert(read->events_max > 0 && read->events_max <= LAST_EVENTS_MAX);
     return backward_find(store, read, end, read->events_max);
 }

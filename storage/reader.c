@@ -53,6 +53,8 @@ static int read_step(struct store *store, struct read *read)
         return read_step_event(store, read);
     case READ_LAST:
         return read_step_last(store, read);
+    case READ_LATEST:
+        return read_step_latest(store, read);
     case READ_NEIGHBOR:
         return read_step_neighbor(store, read);
     case READ_START:

@@ -17,6 +17,7 @@
 
 struct data_dir;
 struct disk;
+struct latest;
 struct row_lookup;
 struct store;
 struct store_port;
@@ -37,6 +38,7 @@ struct store_config {
     uint64_t counters_dropped; // that may have been issued above the lease: see --drop-torn-log
     uint64_t recent_bytes_max; // the cache of recent blocks
     uint64_t index_bytes_max;  // memory of the indexer
+    uint64_t latest_bytes_max; // of all `struct latest` together; 0: 16 MiB
     uint64_t index_stale_min;  // fewer swept events cause no rebuild of the index; 0: the default
     uint64_t reserve_bytes;    // free disk space below which produce is refused; read-only: twice
                                // what the index leaves free where it is
@@ -289,6 +291,8 @@ enum read_kind {
     READ_EXPIRED, // `expired` (expired.h) gets the removals for events inside `upper` that are due
                   // at `time_ms`; only one such read may run at a time
     READ_ROWS,    // answers `lookups` (row_lookup.h); see below
+    READ_LATEST,  // CANONICAL, but only the events with the highest id of their namespace inside
+                  // `upper`; needs `latest` and `filter`, brings slices, ignores `events_max`
 };
 
 // The matching events of one chunk. Tallies come in the order of their chunks' first ids, and are
@@ -363,6 +367,7 @@ struct read {
     bool tells_versions;        // NAMESPACES: fill `versions`
     struct row_lookup *lookups; // ROWS: the submitter's array, which also takes the answers
     struct expired *expired;    // EXPIRED: the submitter's, which takes the results
+    struct latest *latest;      // LATEST: the submitter's; new or reset before the first step
     uint32_t lookups_count;     // ROWS: may be 0
     bool tells_gone;            // CANONICAL, ARRIVAL: report events above `lower` that may be gone
     bool is_gone_check;         // with tells_gone: the step ends after the report, and is done
@@ -419,6 +424,29 @@ bool store_read_is_stale(const struct store_port *port, const struct read *read,
 
 // Gives back iterators between steps of a read that waits (no credit). The next step reopens.
 void read_park(struct read *read);
+
+// --- The latest event of each namespace --------------------------------------------------------
+// A table of the highest id of each namespace. READ_LATEST fills it, and its owner must not use it
+// while a step is in the store. Free it before the store is closed.
+
+#define TEXT_LATEST_FULL                                                                           \
+    "this node has no memory left to track the latest event of so many namespaces: use a "         \
+    "narrower "                                                                                    \
+    "pattern, run fewer such reads at once, or raise max_memory_mb"
+
+struct latest *latest_new(struct store *store); // returns NULL if there is no memory
+void latest_free(struct latest *latest);
+
+// Empties the table for another read.
+void latest_reset(struct latest *latest);
+
+// Frees the memory that only the read needs. No further step may follow.
+void latest_end_reading(struct latest *latest);
+
+// Records the id. LATEST_SUPERSEDED: the namespace has this id or a higher id already. ERR_LIMIT:
+// the store's tables have reached latest_bytes_max. ERR_MEMORY.
+enum { LATEST_SUPERSEDED = 1 };
+int latest_raise(struct latest *latest, struct bytes name, struct event_id id) MUST_CHECK;
 
 // --- Forgetting --------------------------------------------------------------------------------
 // Any thread may call these functions.

@@ -151,6 +151,7 @@ struct store {
     struct ttl_list ttl;
     struct gone gone;
     struct sweep *sweep;
+    _Atomic uint64_t latest_bytes; // of all `struct latest`
 
     // Steps that read old chunks share it. The sweep holds it alone while it changes them.
     pthread_rwlock_t chunks_lock;
@@ -453,6 +454,7 @@ int read_step_canonical(struct store *store, struct read *read) MUST_CHECK;
 int read_step_arrival(struct store *store, struct read *read) MUST_CHECK;
 int read_step_event(struct store *store, struct read *read) MUST_CHECK;
 int read_step_last(struct store *store, struct read *read) MUST_CHECK;
+int read_step_latest(struct store *store, struct read *read) MUST_CHECK;
 int read_step_neighbor(struct store *store, struct read *read) MUST_CHECK;
 int read_step_start(struct store *store, struct read *read) MUST_CHECK;
 int read_step_namespaces(struct store *store, struct read *read) MUST_CHECK;

@@ -13,6 +13,7 @@
 #include "client-cli/subscriptions/group_consumer.h"
 #include "client-cli/subscriptions/subscription_options.h"
 #include "proto/base/limits.h"
+#include "proto/model/event_id.h"
 #include "proto/model/glob.h"
 
 enum {
@@ -29,9 +30,14 @@ enum {
     OPTION_TO,
     OPTION_FROM_NUMBER,
     OPTION_BACKWARDS,
+    OPTION_LATEST,
+    OPTION_UNTIL,
+    OPTION_ALL_MARKS,
+    OPTION_SHORT_USAGE,
 };
 
-enum { ATTRIBUTES_MATCHED_MAX = 16 }; // what libweir takes
+enum { ATTRIBUTES_MATCHED_MAX = 16 };    // what libweir takes
+enum { ALL_MARKS_HEARTBEAT_MS = 15000 }; // as over HTTP
 
 struct options {
     struct connection_options *connection;
@@ -44,6 +50,7 @@ struct options {
     struct subscription_options durable;
     const char *start; // the option that said where to start
     bool is_backwards;
+    bool has_until;
     char name[NAMESPACE_BYTES_MAX + 1]; // with --from-number or --backwards
 };
 
@@ -51,6 +58,11 @@ static const struct argp_option option_table[] = {
     {"namespace", 'n', "PATTERN", 0, "Only events whose namespace matches; repeatable", 0},
     {"tail", 't', NULL, 0, "Keep waiting for new events instead of stopping at the end", 0},
     {"last", OPTION_LAST, "N", 0, "Start with the last N matching events (at most 65536)", 0},
+    {"la", OPTION_LAST, "N", OPTION_HIDDEN, NULL, 0}, // short for it in 0.2.0
+    {"latest", OPTION_LATEST, NULL, 0,
+     "Only the event with the highest ID of each namespace; with --tail, then each event with a "
+     "higher ID",
+     0},
     {"since", OPTION_SINCE, "TIME", 0,
      "Start at a time: 10m or 1h30m (ago), yesterday, 2026-11-21, '2026-11-21 10:00' (local time) "
      "or 2026-11-21T10:00:00Z",
@@ -58,6 +70,8 @@ static const struct argp_option option_table[] = {
     {"to", OPTION_TO, "WHERE", OPTION_HIDDEN, NULL, 0}, // refused, or it would mean --token-file
     {"limit", 'l', "N", 0, "Stop after N events", 0},
     {"li", 'l', "N", OPTION_HIDDEN, NULL, 0}, // short for it in 0.2.0
+    {"until", OPTION_UNTIL, "ID", 0, "Stop after this event; the ID need not exist", 0},
+    {"u", OPTION_SHORT_USAGE, NULL, OPTION_HIDDEN, NULL, 0}, // short for --usage in 0.2.0
     {"attr", OPTION_ATTRIBUTE, "KEY=VALUE", 0,
      "Only events with this attribute; repeatable, then they must have all", 0},
     {"parent", 'P', "ID", 0, "Only the children of this event, such as its replies", 0},
@@ -102,6 +116,10 @@ static const struct argp_option option_table[] = {
     {"marks", OPTION_MARKS, NULL, 0,
      "With --order arrival: report up to which ID the sequence is final, on standard error, or in "
      "JSON between the events: {\"mark\":\"frontier\",\"at\":ID}",
+     2},
+    {"all-marks", OPTION_ALL_MARKS, NULL, 0,
+     "With --output json: print the marks caught-up, heartbeat and gone between the events, each "
+     "with the cursor",
      2},
     {"batch", 'b', "N", 0, "Receive up to N KiB ahead of what is printed (default: 4096)", 2},
     {"b", 'b', "N", OPTION_HIDDEN, NULL, 2}, // short for it in 0.2.0
@@ -229,6 +247,16 @@ static void set_order(struct weir_subscribe_options *subscribe, const char *text
     }
 }
 
+static void set_until(struct options *options, const char *text, struct argp_state *state)
+{
+    struct weir_id until = read_options_end_id(text, "--until", state);
+    struct event_id before =
+        event_id_successor((struct event_id){.counter = until.counter, .actor = until.actor});
+    options->consumer.subscribe.before_id =
+        (struct weir_id){.counter = before.counter, .actor = before.actor};
+    options->has_until = true;
+}
+
 // Options that say how events come, not which.
 static error_t parse_delivery(int key, char *argument, struct options *options,
                               struct argp_state *state)
@@ -258,6 +286,18 @@ static error_t parse_delivery(int key, char *argument, struct options *options,
         return 0;
     case 'P':
         set_parent(options, argument, state);
+        return 0;
+    case OPTION_ALL_MARKS:
+        options->consumer.prints_all_marks = true;
+        return 0;
+    case OPTION_LATEST:
+        subscribe->is_latest = true;
+        return 0;
+    case OPTION_UNTIL:
+        set_until(options, argument, state);
+        return 0;
+    case OPTION_SHORT_USAGE:
+        argp_state_help(state, state->out_stream, ARGP_HELP_USAGE | ARGP_HELP_EXIT_OK);
         return 0;
     case OPTION_NO_RECONNECT:
         options->consumer.reconnects = false;
@@ -302,6 +342,27 @@ static void check_backwards(const struct options *options, struct argp_state *st
                                                            : NULL;
     if (unfit) {
         argp_error(state, "%s cannot be combined with --backwards", unfit);
+    }
+}
+
+// Checks --latest, --until and --all-marks, which only an ordinary subscription has.
+static void check_range(const struct options *options, struct argp_state *state)
+{
+    const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
+    const char *used = subscribe->is_latest                 ? "--latest"
+                       : options->has_until                 ? "--until"
+                       : options->consumer.prints_all_marks ? "--all-marks"
+                                                            : NULL;
+    if (used && (options->is_backwards || options->durable.name)) {
+        argp_error(state, "%s cannot be combined with %s", used,
+                   options->is_backwards ? "--backwards" : "--subscription");
+    }
+    if (options->has_until && subscribe->stop == WEIR_STOP_NEVER) {
+        argp_error(state, "--until cannot be combined with --tail, which never stops");
+    }
+    if (subscribe->is_latest &&
+        (subscribe->start == WEIR_START_LAST || subscribe->order == WEIR_ORDER_STABLE)) {
+        argp_error(state, "--latest cannot be combined with --last or --order stable");
     }
 }
 
@@ -378,8 +439,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         subscribe->number_min = definition_options_start_number(argument, state);
         return 0;
     case OPTION_TO:
-        argp_error(state, "there is no option --to: use --limit N to stop early, or --token-file "
-                          "to give a token");
+        argp_error(
+            state,
+            "there is no option --to: use --limit N or --until ID to stop early, or --token-file "
+            "to give a token");
         return 0;
     case ARGP_KEY_ARG:
         argp_error(state, "unexpected argument '%s'; to choose namespaces use -n '%s'", argument,
@@ -392,6 +455,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         if (options->is_backwards || subscribe->number_min > 0) {
             find_name(options, state);
         }
+        check_range(options, state);
         check_together(options, state);
         return 0;
     default:
@@ -418,6 +482,8 @@ static const struct argp consume_argp = {
            "  weir consume -n '/food/**' --since yesterday\n"
            "  weir consume --tail --from end --output json | jq .data\n"
            "  weir consume --tail --cursor-file ~/food.cursor -n '/food/*/bacon'\n"
+           "  weir consume --latest --tail -n '/config/**'\n"
+           "  weir consume --from 1000.1 --until 1042.1\n"
            "  weir consume -n /accounts/7 --from-number 2 --linearizable\n"
            "  weir consume -n /accounts/7 --backwards --limit 10\n"
            "  weir consume --subscription mail -n '/orders/**'\n"
@@ -491,6 +557,13 @@ static int run(struct cli *cli, int argc, char **argv)
     definition_options_init(&options.durable.definition);
     command_parse(&command_consume, argc, argv, &options, &options.consumer.format);
     struct weir_subscribe_options *subscribe = &options.consumer.subscribe;
+    if (options.consumer.prints_all_marks && !format_is_json(options.consumer.format)) {
+        cli_say("--all-marks needs --output json");
+        return STATUS_USAGE;
+    }
+    if (options.consumer.prints_all_marks && subscribe->heartbeat_ms == 0) {
+        subscribe->heartbeat_ms = ALL_MARKS_HEARTBEAT_MS;
+    }
     subscribe->patterns = options.patterns.texts;
     subscribe->patterns_count = options.patterns.count;
     subscribe->attributes = options.attributes;

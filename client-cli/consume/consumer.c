@@ -21,6 +21,7 @@
 #include "client-cli/common/progress.h"
 #include "client-cli/common/wakes.h"
 #include "client-cli/consume/cursor_file.h"
+#include "client-cli/consume/mark_line.h"
 
 enum {
     TAG_SIGNAL,
@@ -298,7 +299,15 @@ static enum step on_nothing_there(struct consumer *consumer)
 
 static enum step on_mark(struct consumer *consumer, const struct weir_mark *mark)
 {
-    if (mark->kind == WEIR_MARK_HEARTBEAT && consumer->options->says_heartbeats) {
+    // With a stop, "caught up" only comes from a node that lacks some of the events.
+    bool is_printed =
+        consumer->options->prints_all_marks &&
+        (mark->kind != WEIR_MARK_CAUGHT_UP || consumer->options->subscribe.stop == WEIR_STOP_NEVER);
+    if (is_printed && mark_line_append(&consumer->output.buffer, consumer->weir,
+                                       consumer->subscription, mark) != 0) {
+        return out_of_memory(consumer);
+    }
+    if (mark->kind == WEIR_MARK_HEARTBEAT && consumer->options->says_heartbeats && !is_printed) {
         say_cursor(consumer, "heartbeat, cursor");
     } else if (mark->kind == WEIR_MARK_CAUGHT_UP &&
                consumer->options->subscribe.stop == WEIR_STOP_NOW) {
@@ -471,7 +480,10 @@ static void say_nothing_printed(const struct consumer *consumer)
     if (format_is_json(consumer->options->format) || !isatty(STDERR_FILENO)) {
         return;
     }
-    if (subscribe->patterns_count == 1) {
+    if (subscribe->before_id.counter > 0) {
+        cli_remark(consumer->cli, "no events in this range%s",
+                   subscribe->patterns_count > 0 ? " match" : "");
+    } else if (subscribe->patterns_count == 1) {
         cli_remark(consumer->cli, "no events%s in namespaces that match '%s'%s",
                    is_whole ? "" : " from there on", subscribe->patterns[0],
                    strchr("/*", subscribe->patterns[0][0]) ? "" : ": most names begin with '/'");

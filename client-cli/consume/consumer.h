@@ -12,6 +12,7 @@ struct consumer_options {
     enum format format;
     bool reconnects;
     bool says_heartbeats;
+    bool prints_all_marks; // as JSON lines between the events
     bool is_export;        // cursors stand between the events, see export_marks.h
     const char *cluster;   // uuid of the only one that will do; NULL: any, or that of the file
     uint64_t expected;     // events, for the progress; 0: not known

@@ -7,7 +7,7 @@
 #include "proto/base/limits.h"
 #include "proto/text/parse.h"
 
-enum { LAST_DEFAULT = 10 };
+enum { LAST_DEFAULT = 10, OPTION_BEFORE = 0x200 };
 
 struct options {
     struct connection_options *connection;
@@ -19,6 +19,8 @@ struct options {
 static const struct argp_option option_table[] = {
     {"namespace", 'n', "PATTERN", 0,
      "Only events whose namespace matches; repeatable. See `weir help consume'", 0},
+    {"before", OPTION_BEFORE, "ID", 0,
+     "Only events before this one. To page backward, give the first ID of the previous page", 0},
     {"output", OPTION_OUTPUT, "FORMAT", 0,
      "human, json (one object per line), raw (data and a newline) or data (byte for byte) "
      "(default: human)",
@@ -37,6 +39,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case 'n':
         patterns_add(&options->patterns, argument, state);
+        return 0;
+    case OPTION_BEFORE:
+        options->consumer.subscribe.before_id = read_options_end_id(argument, "--before", state);
         return 0;
     case ARGP_KEY_ARG:
         if (state->arg_num > 0) {
@@ -60,6 +65,7 @@ static const struct argp last_argp = {
            "Examples:\n"
            "  weir last\n"
            "  weir last 1 -n '/food/**' --output json\n"
+           "  weir last 20 --before 1042.1\n"
            "  weir last 100 --output raw",
     .children = read_children,
 };

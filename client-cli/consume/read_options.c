@@ -114,3 +114,13 @@ struct weir_request_options read_options_request(const struct read_options *opti
         .after_timeout_ms = options->after.timeout_ms,
     };
 }
+
+struct weir_id read_options_end_id(const char *text, const char *option, struct argp_state *state)
+{
+    struct weir_id id = {0};
+    struct weir_reason reason;
+    if (weir_id_parse(text, &id, &reason) != 0) {
+        argp_error(state, "%s: '%s' is not an event ID: %s", option, text, reason.text);
+    }
+    return id;
+}

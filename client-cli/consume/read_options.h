@@ -26,5 +26,8 @@ int read_options_await(struct read_options *options, const struct cli *cli, stru
 // that waits for that cursor sees them on any node. Returns as read_options_await.
 int read_options_raise(struct read_options *options, const struct weir_result *result);
 
+// Parses the id of --before or --until, or ends the program with a usage error.
+struct weir_id read_options_end_id(const char *text, const char *option, struct argp_state *state);
+
 // The options of a request that waits for after.cursor.
 struct weir_request_options read_options_request(const struct read_options *options);

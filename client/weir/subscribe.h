@@ -71,6 +71,13 @@ struct weir_subscribe_options {
     // one name, or one pattern without wildcards. The number need not exist yet. Begins there at
     // once if `start` is BEGINNING; set it again when you resume from a cursor. 0: all events.
     uint64_t number_min;
+    // Only events with a lower id; zeros: no bound. Needs a `stop`. With WEIR_START_LAST, the last
+    // events are those before this id.
+    struct weir_id before_id;
+    // Only the matching event with the highest id of each namespace, in canonical order, and then
+    // each new event whose id is higher still. Set it again when you resume from a cursor; the node
+    // then waits until it has that cursor. Not with WEIR_START_LAST or WEIR_ORDER_STABLE.
+    bool is_latest;
 };
 
 // Events of these names, up to this cursor, were removed or lost. The notice may be needless: the

@@ -111,3 +111,12 @@ struct event_id event_id_decode_key(const uint8_t key[EVENT_ID_KEY_LENGTH])
 {
     return (struct event_id){.counter = load_be64(key), .actor = load_be16(key + 8)};
 }
+
+struct event_id event_id_successor(struct event_id id)
+{
+    if (id.actor < ACTORS_MAX) {
+        return (struct event_id){.counter = id.counter, .actor = (uint16_t)(id.actor + 1)};
+    }
+    return id.counter < COUNTER_MAX ? (struct event_id){.counter = id.counter + 1, .actor = 1}
+                                    : (struct event_id){0};
+}

@@ -28,6 +28,9 @@ static inline bool event_id_is_none(struct event_id id)
     return id.counter == 0 && id.actor == 0;
 }
 
+// Returns the next possible id, or the none id if `id` is the highest possible id.
+struct event_id event_id_successor(struct event_id id);
+
 // Canonical text: 20 digits of counter, 5 of actor; NUL-terminated.
 void event_id_format(struct event_id id, char out[EVENT_ID_TEXT_LENGTH + 1]);
 

@@ -151,6 +151,8 @@ struct request_subscribe {
     uint64_t timestamp_min_ms; // events before it do not match; 0: no bound
     uint64_t
         number_min; // only numbered events from this number on, of one namespace; 0: all events
+    bool is_latest; // skips events whose namespace has a matching event with a higher id
+    struct event_id before_id; // only events with a lower id; needs an end; none: no bound
 };
 
 struct request_credit {

@@ -34,6 +34,8 @@ enum subscribe_option {
     OPTION_TRANSIENT = 20,
     OPTION_NUMBER_MIN = 21,
     OPTION_NUMBERED = 22,
+    OPTION_LATEST = 23,
+    OPTION_BEFORE = 24,
 };
 
 enum entry_kind {

@@ -181,6 +181,15 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
     case OPTION_NUMBER_MIN:
         subscribe->number_min = unpack_uint(unpack, UINT64_MAX, "lowest number");
         return;
+    case OPTION_LATEST:
+        subscribe->is_latest = unpack_bool(unpack, "latest");
+        return;
+    case OPTION_BEFORE:
+        subscribe->before_id = envelope_unpack_event_id(unpack, "the id to stop before");
+        if (event_id_is_none(subscribe->before_id)) { // would mean no bound
+            unpack_fail(unpack, ERR_INVALID, "the id to stop before", "is zero");
+        }
+        return;
     case OPTION_IN_FLIGHT:
     case OPTION_CREATE:
     case OPTION_KEY:
@@ -201,7 +210,7 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
 static bool unpack_option_key(struct unpack *unpack, uint32_t *seen, enum subscribe_option *out)
 {
     uint64_t option = unpack_uint(unpack, UINT64_MAX, "an option's key");
-    if (option < OPTION_FILTER || option > OPTION_NUMBERED) {
+    if (option < OPTION_FILTER || option > OPTION_BEFORE) {
         unknown_option(unpack); // unless it failed before
     } else if (*seen & 1u << option) {
         unpack_fail(unpack, ERR_INVALID, "an option", "is given twice");
@@ -233,6 +242,8 @@ static void unpack_subscribe(struct unpack *unpack, struct request_subscribe *su
     subscribe->attributes_count = 0;
     subscribe->timestamp_min_ms = 0;
     subscribe->number_min = 0;
+    subscribe->is_latest = false;
+    subscribe->before_id = (struct event_id){0};
     uint32_t seen = 0;
     enum subscribe_option option;
     for (uint32_t left = unpack_map(unpack, "options"); left > 0 && !unpack->err; left--) {
@@ -421,6 +432,8 @@ static bool unpack_definition_option(struct unpack *unpack, enum subscribe_optio
     case OPTION_HEARTBEAT_MS:
     case OPTION_MARKS:
     case OPTION_NUMBER_MIN:
+    case OPTION_LATEST:
+    case OPTION_BEFORE:
     case OPTION_IN_FLIGHT:
     case OPTION_CREATE:
         break;

@@ -120,7 +120,8 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
                      (subscribe->credit_bytes > 0) + (subscribe->heartbeat_ms > 0) +
                      subscribe->is_stable_order + subscribe->wants_marks +
                      (subscribe->attributes_count > 0) + (subscribe->timestamp_min_ms > 0) +
-                     (subscribe->number_min > 0);
+                     (subscribe->number_min > 0) + subscribe->is_latest +
+                     !event_id_is_none(subscribe->before_id);
     pack_map(pack, count);
     if (subscribe->entries_count > 0) {
         pack_uint(pack, OPTION_FILTER);
@@ -148,6 +149,14 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
     }
     pack_number_option(pack, OPTION_TIME_MIN, subscribe->timestamp_min_ms);
     pack_number_option(pack, OPTION_NUMBER_MIN, subscribe->number_min);
+    if (subscribe->is_latest) {
+        pack_uint(pack, OPTION_LATEST);
+        pack_bool(pack, true);
+    }
+    if (!event_id_is_none(subscribe->before_id)) {
+        pack_uint(pack, OPTION_BEFORE);
+        envelope_pack_event_id(pack, subscribe->before_id);
+    }
 }
 
 // Elements behind the events of a produce.

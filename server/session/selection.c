@@ -8,6 +8,7 @@
 #include "proto/model/chunk.h"
 #include "proto/model/slice.h"
 #include "server/session/filter_table.h"
+#include "storage/store.h"
 
 void selection_scratch_deinit(struct selection_scratch *scratch)
 {
@@ -62,6 +63,27 @@ static uint64_t positions_limited(uint64_t positions, uint64_t count_max)
     return positions;
 }
 
+// Clears the positions of events whose namespace already has a higher id.
+static int drop_superseded(struct latest *latest, const struct chunk_header *header,
+                           struct bytes body, uint64_t *positions)
+{
+    for (unsigned i = 0; i < header->count && *positions >> i != 0; i++) {
+        const struct event_id id = {.counter = header->first + i, .actor = header->actor};
+        struct event event;
+        if (event_next(&body, &event) != 0) {
+            return ERR_CORRUPT;
+        }
+        int result = *positions >> i & 1 ? latest_raise(latest, event.name, id) : 0;
+        if (result < 0) {
+            return result;
+        }
+        if (result == LATEST_SUPERSEDED) {
+            *positions &= ~((uint64_t)1 << i);
+        }
+    }
+    return 0;
+}
+
 // Appends what is selected of one chunk or slice; its body is plain.
 static int select_body(const struct selection *selection, const struct chunk_header *header,
                        struct bytes body, uint64_t positions, struct buffer *slices,
@@ -69,6 +91,10 @@ static int select_body(const struct selection *selection, const struct chunk_hea
 {
     if (selection->filter) {
         positions &= shared_filter_positions(selection->filter, body, header->count);
+    }
+    int err = selection->latest ? drop_superseded(selection->latest, header, body, &positions) : 0;
+    if (err) {
+        return err;
     }
     if (selection->events_max > 0) {
         positions = positions_limited(positions, selection->events_max - *events);

@@ -23,6 +23,7 @@ enum {
     PROGRESS_EVENTS = 65536, // a mark after so many events without a match
     PROGRESS_MS = 1000,      // or after so long, while there is something to read
     HEARTBEAT_MS_MIN = 10,
+    LATEST_CURSOR_WAIT_MS = 20000,
 };
 
 // --- Life --------------------------------------------------------------------------------------
@@ -37,6 +38,7 @@ void subscription_free(struct subscription *subscription)
     block_unref(subscription->step.block);
     version_vector_deinit(&subscription->step.passed);
     read_deinit(&subscription->read);
+    latest_free(subscription->latest);
     kept_notice_deinit(&subscription->notice);
     shared_filter_put(subscription->filter);
     free(subscription);
@@ -208,7 +210,7 @@ bool subscription_must_cut(const struct subscription *subscription, uint32_t eve
     bool is_bounded = subscription->end == END_CURSOR || subscription->ahead.count > 0;
     bool is_limited =
         subscription->limit > 0 && events > subscription->limit - subscription->delivered;
-    return is_limited || (is_live && is_bounded);
+    return is_limited || (is_live && (is_bounded || subscription->latest));
 }
 
 bool subscription_cut(struct subscription *subscription, const struct block *block, size_t offset,
@@ -221,6 +223,7 @@ bool subscription_cut(struct subscription *subscription, const struct block *blo
         .filter = filter,
         .above = is_ahead ? &subscription->ahead : NULL,
         .inside = has_end ? &subscription->end_cursor : NULL,
+        .latest = is_live ? subscription->latest : NULL,
         .events_max = subscription->limit > 0 ? subscription->limit - subscription->delivered +
                                                     IS_PLANTED(PLANTED_LIMIT_MISCOUNTED)
                                               : 0,
@@ -228,7 +231,8 @@ bool subscription_cut(struct subscription *subscription, const struct block *blo
     struct service *service = subscription->session->service;
     int err = selection_apply(&selection, block, offset, &service->selection, block_out);
     if (err) {
-        subscription_fail(subscription, wire_error_of(err), err_text(err));
+        subscription_fail(subscription, wire_error_of(err),
+                          err == ERR_LIMIT ? TEXT_LATEST_FULL : err_text(err));
     }
     return err == 0;
 }
@@ -454,7 +458,15 @@ static void subscription_resolved(struct waiter *waiter, int result)
     if (result == ERR_CLOSED) {
         subscription_fail(subscription, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
     } else if (result == ERR_TIMEOUT) {
-        subscription_fail(subscription, WIRE_TIMEOUT, TEXT_AFTER_LATE);
+        bool lacks_start =
+            subscription->latest &&
+            !version_vector_includes(store_port_vector(subscription->session->service->port),
+                                     &subscription->cursor);
+        subscription_fail(subscription, WIRE_TIMEOUT,
+                          lacks_start
+                              ? "this node lacks events of the cursor, so its latest events may be "
+                                "outdated: use another node, or start without the cursor"
+                              : TEXT_AFTER_LATE);
     } else {
         subscription_begin(subscription);
     }
@@ -481,6 +493,18 @@ static const char *arguments_are_wrong(const struct session *session,
     if (subscribe->start == START_LAST && subscribe->start_last > LAST_EVENTS_MAX) {
         *code_out = WIRE_INVALID_ARGUMENT;
         return "a subscription can start with at most the last 65536 events";
+    }
+    bool has_before = !event_id_is_none(subscribe->before_id);
+    if (has_before && start_is_wrong(START_AT_ID, subscribe->before_id)) {
+        *code_out = WIRE_INVALID_ID;
+        return "the id to stop before is not a valid event id";
+    }
+    *code_out = WIRE_INVALID_ARGUMENT;
+    if (has_before && subscribe->end == END_NEVER) {
+        return "a subscription that stops before an id needs an end";
+    }
+    if (subscribe->is_latest && (subscribe->start == START_LAST || subscribe->is_stable_order)) {
+        return "the latest events cannot be combined with the last N events or with stable order";
     }
     return NULL;
 }
@@ -538,6 +562,7 @@ static struct subscription *subscription_new(struct session *session, uint64_t i
     subscription->start_last = subscribe->start_last;
     subscription->number_min = subscribe->number_min;
     subscription->end = subscribe->end;
+    subscription->before_id = subscribe->before_id;
     subscription->limit = subscribe->limit;
     subscription->names_nothing = subscribe->entries_count == 0;
     subscription->is_stable = subscribe->is_stable_order;
@@ -553,6 +578,22 @@ static struct subscription *subscription_new(struct session *session, uint64_t i
     list_init(&subscription->frontier_link);
     waiter_init(&subscription->waiter, session, subscription_resolved);
     return subscription;
+}
+
+// A node that lacks events of the start cursor would deliver older events of their namespaces, and
+// would never correct them. So it waits for that cursor first. ERR_MEMORY.
+static int prepare_latest(struct subscription *subscription, const struct request_after *after)
+{
+    const struct service *service = subscription->session->service;
+    subscription->latest = latest_new(service->node->store);
+    if (!subscription->latest) {
+        return ERR_MEMORY;
+    }
+    if (after->timeout_ms == 0 && after->cursor.length == 0) {
+        subscription->waiter.deadline =
+            instant_add(service->now, duration_ms(LATEST_CURSOR_WAIT_MS));
+    }
+    return version_vector_merge(&subscription->waiter.need, &subscription->cursor);
 }
 
 // Takes filter, cursors and `after`, and lists it with the session.
@@ -580,6 +621,9 @@ static int subscription_fill(struct subscription *subscription,
     err = waiter_take_after(&subscription->waiter, &subscribe->after);
     if (err) {
         return reason_set(reason, err, TEXT_AFTER_INVALID);
+    }
+    if (subscribe->is_latest && prepare_latest(subscription, &subscribe->after)) {
+        return ERR_MEMORY;
     }
     if (subscribe->heartbeat_ms > 0) {
         err = timer_set(&service->timers, &subscription->heartbeat,

@@ -55,7 +55,9 @@ struct subscription {
     struct number_lookup start_rows;
     enum end_kind end;
     struct version_vector end_cursor;
-    uint64_t limit; // 0: none
+    struct event_id before_id; // none: no bound
+    struct latest *latest;     // NULL unless it skips superseded events
+    uint64_t limit;            // 0: none
     bool is_stable;
     bool wants_marks; // of the frontier
 
@@ -159,7 +161,8 @@ void subscription_fail(struct subscription *subscription, enum wire_error code, 
 // Raises the cursor, up to its end. Failing ends the subscription.
 void subscription_pass(struct subscription *subscription, const struct version_vector *passed);
 
-// Whether events must be cut out one by one: a start ahead of the node, an end, a limit.
+// Whether events must be cut out one by one: a start ahead of the node, an end, a limit, or
+// superseded events.
 bool subscription_must_cut(const struct subscription *subscription, uint32_t events);
 
 // The events of `block`, from byte `offset` on, that go to it, when it must cut or the block holds

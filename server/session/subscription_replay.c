@@ -342,9 +342,13 @@ int subscription_prepare_replay(struct subscription *subscription)
     }
     int err = subscription_bound_upper(subscription);
     read_deinit(read);
-    read_init(read, READ_CANONICAL);
+    read_init(read, subscription->latest ? READ_LATEST : READ_CANONICAL);
     read->slices_only = subscription->slices_only;
-    if (!subscription->is_everything) {
+    if (subscription->latest) {
+        latest_reset(subscription->latest);
+        read->latest = subscription->latest;
+        read->filter = filter_ref(subscription->filter->filter);
+    } else if (!subscription->is_everything) {
         // The store counts what matches. Of everything it would count the system's events too.
         read->filter = filter_ref(subscription->filter->filter);
         read->events_max =
@@ -377,7 +381,9 @@ void subscription_begin_replay(struct subscription *subscription)
         return;
     }
     subscription->state = SUBSCRIPTION_REPLAY;
+    // The read also fills the table of latest ids, which new events are compared with.
     subscription->is_read_done =
+        !subscription->latest &&
         version_vector_includes(&subscription->cursor, &subscription->upper);
     subscription_advance(subscription);
 }
@@ -391,6 +397,9 @@ void subscription_replay(struct subscription *subscription)
     }
     if (subscription->step.block) {
         return;
+    }
+    if (subscription->latest) {
+        latest_end_reading(subscription->latest);
     }
     read_park(&subscription->read);
     subscription_pass(subscription, &subscription->upper);

@@ -94,13 +94,41 @@ static bool is_fresh(const struct subscription *subscription)
            (start == START_BEGINNING && subscription->number_min == 0);
 }
 
+// Lowers the vector to the events before the id. ERR_MEMORY.
+static int cut_before(struct version_vector *vector, struct event_id id)
+{
+    int err = 0;
+    for (uint32_t i = vector->count; err == 0 && i > 0; i--) {
+        struct version_entry entry = vector->entries[i - 1];
+        uint64_t counter = id.counter - (entry.actor >= id.actor);
+        err = counter < entry.counter ? version_vector_set(vector, entry.actor, counter) : 0;
+    }
+    return err;
+}
+
+// Turns `before_id` into an end cursor. ERR_MEMORY.
+static int end_before_id(struct subscription *subscription)
+{
+    if (event_id_is_none(subscription->before_id)) {
+        return 0;
+    }
+    if (subscription->end == END_NOW &&
+        version_vector_copy(&subscription->end_cursor, &subscription->upper)) {
+        return ERR_MEMORY;
+    }
+    subscription->end = END_CURSOR;
+    int err = cut_before(&subscription->end_cursor, subscription->before_id);
+    return err ? err : subscription_bound_upper(subscription);
+}
+
 void subscription_begin(struct subscription *subscription)
 {
     const struct service *service = subscription->session->service;
     subscription->state = SUBSCRIPTION_STARTING;
     subscription->ordinal_next = service->ordinal + 1;
     subscription->gone_serial = is_fresh(subscription) ? store_port_gone_serial(service->port) : 0;
-    if (version_vector_copy(&subscription->upper, store_port_vector(service->port))) {
+    if (version_vector_copy(&subscription->upper, store_port_vector(service->port)) ||
+        end_before_id(subscription)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return;
     }

@@ -125,6 +125,12 @@ int index_cursor_seek_backward(struct index_cursor *cursor,
 int index_cursor_next(struct index_cursor *cursor, struct index_hit *hit_out) MUST_CHECK;
 int index_cursor_previous(struct index_cursor *cursor, struct index_hit *hit_out) MUST_CHECK;
 
+// Copies the watermark, as a set of events and as an ordinal. ERR_MEMORY.
+int index_watermark(struct index *index, struct version_vector *vector_out,
+                    uint64_t *ordinal_out) MUST_CHECK;
+
+enum { INDEX_PAGE_ROWS_MAX = 16384 };
+
 // Appends up to `rows_max` rows of matching namespaces behind `after_name` in byte order, as of
 // the watermark. *more_out: there are further ones. The work of a call is bounded: a page may end
 // early with more true; *next_name_out is then the name to go on behind.

@@ -287,12 +287,23 @@ static int page_of_view(struct index *index, const struct index_view *view,
     return result;
 }
 
+int index_watermark(struct index *index, struct version_vector *vector_out, uint64_t *ordinal_out)
+{
+    (void)index_read_begin_new(index);
+    struct index_view *view = index_view_take(index);
+    *ordinal_out = view->state.ordinal;
+    int err = version_vector_copy(vector_out, &view->state.vector);
+    index_view_release(index, view);
+    index_read_end(index);
+    return err;
+}
+
 int index_names_page(struct index *index, const struct filter *filter, struct bytes after_name,
                      uint32_t rows_max, struct buffer *rows_out, bool *more_out,
                      struct buffer *next_name_out)
 {
     int result = INDEX_OUTDATED;
-    rows_max = rows_max < 1 ? 1 : rows_max > NAMESPACES_PAGE_MAX ? NAMESPACES_PAGE_MAX : rows_max;
+    rows_max = rows_max < 1 ? 1 : rows_max > INDEX_PAGE_ROWS_MAX ? INDEX_PAGE_ROWS_MAX : rows_max;
     (void)index_read_begin_new(index);
     while (result == INDEX_OUTDATED) {
         struct index_view *view = index_view_take(index);

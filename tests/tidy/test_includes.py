@@ -84,6 +84,7 @@ TABLE = {
     "client-cli/consume": COMMAND
     + ["client-cli/subscriptions/"]
     + ["proto/model/glob.h"]  # numbers need a pattern that is one name
+    + ["proto/model/event_id.h"]  # --until stops before the next id
     + ["proto/model/numbered.h", "proto/model/version_vector.h"],  # the cursor of a barrier
     "client-cli/transfer": COPYING_COMMAND
     + ["client-cli/produce/", "client-cli/consume/", "client-cli/admin/cluster_print.h"]

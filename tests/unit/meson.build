@@ -176,6 +176,7 @@ unit_tests += {
       'log_failing_reads',
       'log_holes',
       'log_read',
+      'log_read_latest',
       'log_read_removed',
       'log_recovery',
       'mend',

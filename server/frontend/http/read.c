@@ -10,6 +10,8 @@
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/stream.h"
 
+enum { HEARTBEAT_MS_MIN = 100 };
+
 // What a request says; the subscription's views point into it.
 struct reading {
     struct http *http;
@@ -117,18 +119,25 @@ int http_read_selection(struct http *http, struct http_target *target,
         &(struct reading){.http = http, .target = target, .subscribe = subscribe});
 }
 
+// Leaves *id_out as it is if the parameter is absent.
+static int read_id(struct reading *reading, const char *name, struct event_id *id_out)
+{
+    const struct http_parameter *parameter = http_parameter_find(reading->target, name);
+    struct reason reason;
+    if (parameter != NULL && event_id_parse(parameter->value, id_out, &reason) != 0) {
+        return http_answer_problem(reading->http, &HTTP_BAD_PARAMETER, "%s: %s", name, reason.text);
+    }
+    return 0;
+}
+
 // The parent is an attribute, whose value is the id's key.
 static int read_parent(struct reading *reading)
 {
-    const struct http_parameter *parent = http_parameter_find(reading->target, "parent");
     struct request_subscribe *subscribe = reading->subscribe;
-    struct event_id id;
-    struct reason reason;
-    if (parent == NULL) {
-        return 0;
-    }
-    if (event_id_parse(parent->value, &id, &reason) != 0) {
-        return http_answer_problem(reading->http, &HTTP_BAD_PARAMETER, "parent: %s", reason.text);
+    struct event_id id = {0};
+    int err = read_id(reading, "parent", &id);
+    if (err != 0 || event_id_is_none(id)) {
+        return err;
     }
     if (subscribe->attributes_count == ATTRIBUTE_MATCHES_MAX) {
         return refuse_read(reading, "attr: at most 15 of them together with parent");
@@ -223,6 +232,44 @@ int http_read_start(struct http *http, struct http_target *target, struct buffer
     int err = read_start(&reading);
     *cursor = reading.start;
     return err;
+}
+
+// Reads `before` and `until`. The service only knows the exclusive bound.
+static int read_end_id(struct reading *reading)
+{
+    struct event_id *before = &reading->subscribe->before_id;
+    struct event_id until = {0};
+    int err = read_id(reading, "before", before);
+    if (err != 0) {
+        return err;
+    }
+    err = read_id(reading, "until", &until);
+    if (err != 0 || (event_id_is_none(*before) && event_id_is_none(until))) {
+        return err;
+    }
+    if (reading->options.is_followed) {
+        return refuse_read(reading, "follow: it cannot be combined with before or until");
+    }
+    if (event_id_is_none(until)) {
+        return 0;
+    }
+    if (!event_id_is_none(*before)) {
+        return refuse_read(reading, "before and until both say where to end: use one of them");
+    }
+    *before = event_id_successor(until);
+    return 0;
+}
+
+static int read_latest(struct reading *reading)
+{
+    struct request_subscribe *subscribe = reading->subscribe;
+    int err = http_flag_read(reading->http, reading->target, "latest", &subscribe->is_latest);
+    if (err != 0 || !subscribe->is_latest) {
+        return err;
+    }
+    return subscribe->start == START_LAST || subscribe->is_stable_order
+               ? refuse_read(reading, "latest: it cannot be combined with last or order=stable")
+               : 0;
 }
 
 static int end_at_cursor(struct reading *reading, struct bytes text)
@@ -321,6 +368,8 @@ static int read_request(struct reading *reading, struct http_request *asked)
     (void)http_parameter_find(target, "token"); // the gate has looked at it
     subscribe->end = options->is_followed ? END_NEVER : END_NOW;
     err = err != 0 ? err : read_start(reading);
+    err = err != 0 ? err : read_end_id(reading);
+    err = err != 0 ? err : read_latest(reading);
     err = err != 0 ? err : read_last_event_id(reading, find_last_event_id(target, &asked->head));
     err = err != 0 ? err : http_parameters_end(http, target);
     return err != 0 ? err : choose_format(reading, &asked->head);
@@ -329,8 +378,9 @@ static int read_request(struct reading *reading, struct http_request *asked)
 // Reads from-number and backwards. Reading backwards has no cursors and no filters.
 static int read_numbers(struct reading *reading, const struct http_head *head)
 {
-    static const char *const forwards_only[] = {"follow", "cursors",    "from",  "since", "last",
-                                                "attr",   "not-before", "order", "parent"};
+    static const char *const forwards_only[] = {"follow", "cursors", "from",       "since",
+                                                "last",   "attr",    "not-before", "order",
+                                                "parent", "latest",  "before",     "until"};
     struct http *http = reading->http;
     int err = http_flag_read(http, reading->target, "backwards", &reading->is_backwards);
     if (err != 0) {
@@ -380,6 +430,7 @@ int http_read(struct http *http, struct http_request *asked)
     struct reading reading = {
         .http = http,
         .target = &asked->target,
+        .options.heartbeat_ms = HTTP_HEARTBEAT_MS,
         .subscribe = &request.subscribe,
     };
     int err = read_numbers(&reading, &asked->head);
@@ -390,13 +441,17 @@ int http_read(struct http *http, struct http_request *asked)
         err = http_read_data_form(http, &asked->target, &reading.options.embeds_json);
     }
     if (err == 0) {
+        err = http_duration_read(http, &asked->target, "heartbeat", HEARTBEAT_MS_MIN,
+                                 HTTP_HEARTBEAT_MS, &reading.options.heartbeat_ms);
+    }
+    if (err == 0) {
         err = read_request(&reading, asked);
     }
     if (err == 0 && reading.is_over) {
         http_answer(http, 204, NULL, (struct bytes){0});
     } else if (err == 0) {
         request.subscribe.limit = reading.options.limit;
-        request.subscribe.heartbeat_ms = HTTP_HEARTBEAT_MS;
+        request.subscribe.heartbeat_ms = (uint32_t)reading.options.heartbeat_ms;
         err = http_stream_new(http, &reading.options);
         if (err == 0) {
             err = reading.is_backwards ? ask_backwards(&reading, asked->now)

@@ -54,7 +54,7 @@ static void put_off_telling(struct http *http)
 {
     struct http_stream *stream = http->kept;
     stream->tell_at =
-        instant_add(service_now(http->config.service), duration_ms(HTTP_HEARTBEAT_MS));
+        instant_add(service_now(http->config.service), duration_ms(stream->options.heartbeat_ms));
 }
 
 int http_stream_new(struct http *http, const struct http_stream_options *options)

@@ -7,6 +7,7 @@ static const char BEFORE_THE_COMMAND[] =
     "c|a he|lp ho|st i|nsecure po|rt q|uiet s|ocket tl|s to|ken-file u|sage verb|ose vers|ion";
 
 // Left out on purpose: consume --to, which was taken for --token-file.
+// consume --u is an option of its own that prints the usage: test_latest.py runs it.
 static const struct {
     const struct command *command;
     const char *recorded;
@@ -20,7 +21,7 @@ static const struct {
      "checkpoint-e|very co|ncurrency cu|rsor-file f|rom g|roup-key hea|rtbeat hel|p ho|st "
      "i|n-flight ins|ecure la|st li|mit m|arks na|mespace no-c|reate no-r|econnect not|-before "
      "or|der ou|tput po|rt q|ueue qui|et si|nce s|ocket st|art-after sto|p-when-empty "
-     "su|bscription ta|il tl|s tok|en-file t|ransient u|sage verb|ose vers|ion"},
+     "su|bscription ta|il tl|s tok|en-file t|ransient us|age verb|ose vers|ion"},
     {&command_get,
      "after| after-|timeout c|a he|lp ho|st i|nsecure o|utput po|rt q|uiet s|ocket tl|s "
      "to|ken-file u|sage verb|ose vers|ion"},

@@ -96,6 +96,8 @@ static void assert_same_subscribe(const struct request_subscribe *a,
     }
     ck_assert_uint_eq(a->timestamp_min_ms, b->timestamp_min_ms);
     ck_assert_uint_eq(a->number_min, b->number_min);
+    ck_assert_int_eq(a->is_latest, b->is_latest);
+    ck_assert_int_eq(event_id_compare(a->before_id, b->before_id), 0);
 }
 
 static void assert_same_neighbor(const struct request_neighbor *a, const struct request_neighbor *b)

@@ -113,6 +113,10 @@ static void sample_subscribe(struct sample *sample, struct request_subscribe *su
     }
     subscribe->timestamp_min_ms = number(sample, 64);
     subscribe->number_min = number(sample, 64);
+    subscribe->is_latest = toss(sample);
+    subscribe->before_id = toss(sample)
+                               ? (struct event_id){.counter = number(sample, 62) + 1, .actor = 7}
+                               : (struct event_id){0};
 }
 
 static struct request_start start(struct sample *sample)

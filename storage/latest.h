@@ -1,0 +1,33 @@
+// The highest id of each namespace, for one subscription. store.h declares the public functions.
+#pragma once
+
+#include "storage/store.h"
+
+enum latest_phase {
+    LATEST_NEW,
+    LATEST_NAMES,  // takes the last ids from the index
+    LATEST_VERIFY, // checks that none of these events is removed
+    LATEST_SCAN,   // reads the matching events that the index has not answered for
+    LATEST_FOUND,
+};
+
+struct latest_slot;
+
+struct latest {
+    struct store *store;
+    struct latest_slot *slots;
+    size_t slots_count; // 0 or a power of two
+    size_t names_count;
+    struct event_id *ids; // the table's ids in canonical order, after latest_sort
+    size_t ids_count;
+
+    // The progress of the search (read_latest.c).
+    enum latest_phase phase;
+    uint64_t index_ordinal;        // NAMES: the index's watermark when the search began
+    struct buffer after_name;      // NAMES
+    size_t verified;               // VERIFY: entries of `ids`
+    struct version_vector scanned; // the table accounts for every event in it
+};
+
+// Replaces `ids`. ERR_MEMORY, ERR_LIMIT as latest_raise.
+int latest_sort(struct latest *latest) MUST_CHECK;
