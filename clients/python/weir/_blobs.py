@@ -1,0 +1,161 @@
+"""Blobs: content of any size in numbered parts, named by its hash. See docs/programs.md."""
+
+import hashlib
+import os
+import re
+from dataclasses import dataclass
+from typing import BinaryIO
+
+from ._cluster import Cluster
+from ._errors import BadBlob, BadRequest, NotFound, VersionConflict
+from ._events import Event
+from ._http import Request
+from ._producing import store
+from ._reading import AsyncEvents
+
+PART_BYTES = 1024 * 1024
+
+
+@dataclass
+class _Copy:
+    """The last copy of a blob: the parts `start` to `version`. Without any, `start` is 0."""
+
+    version: int = 0
+    start: int = 0
+    size: int = 0
+    stored: int = 0
+
+
+async def _last_copy(cluster: Cluster, name: str) -> _Copy:
+    query = {"backwards": True, "limit": 1, "on-gone": "continue", "linearizable": True}
+    line = await cluster.call(Request("GET", f"/events/blobs/{name}", query))
+    if "mark" in line:
+        return _Copy(line.get("last_number", 0))
+    part = Event(line)
+    version = part.number or 0
+    start, size, offset = (_number(part, key) for key in ("start", "size", "offset"))
+    if not 0 < start <= version or size < 0 or offset < 0:
+        return _Copy(version)
+    return _Copy(version, start, size, offset + len(part.data))
+
+
+def _number(part: Event, key: str) -> int:
+    """Returns the attribute, or -1 if it is not a number."""
+    value = part.attributes.get(key)
+    return int(value) if isinstance(value, str) and re.fullmatch("[0-9]{1,20}", value) else -1
+
+
+def _parts(cluster: Cluster, name: str, first: int, last: int) -> AsyncEvents:
+    query = {"namespace": f"/blobs/{name}", "from-number": first, "linearizable": True}
+    return AsyncEvents(cluster, query, last - first + 1, on_gone=lambda _: None)
+
+
+class Download:
+    def __init__(self, cluster: Cluster, name: str) -> None:
+        if not re.fullmatch("sha256-[0-9a-f]{64}", name):
+            raise ValueError(f"{name!r} is not a blob's name: 'sha256-' and 64 hexadecimal digits")
+        self._cluster = cluster
+        self._name = name
+        self._parts: AsyncEvents | None = None
+        self._digest = hashlib.sha256()
+
+    async def next(self) -> bytes | None:
+        """Returns the next piece, or None after the last piece if the hash is right."""
+        name = self._name
+        if not self._parts:
+            copy = await _last_copy(self._cluster, name)
+            if not copy.start:
+                raise NotFound(f"there is no blob {name}")
+            if copy.stored < copy.size:
+                detail = f"it has {copy.stored} of {copy.size} bytes; put it again"
+                raise BadBlob(f"the blob {name} is incomplete: {detail}")
+            self._parts = _parts(self._cluster, name, copy.start, copy.version)
+        async for part in self._parts:
+            piece = part.data
+            self._digest.update(piece)
+            return piece
+        if "sha256-" + self._digest.hexdigest() != name:
+            raise BadBlob(f"the blob {name} is damaged or partly removed; put it again")
+        return None
+
+    async def close(self) -> None:
+        if self._parts:
+            await self._parts.aclose()
+
+
+class Upload:
+    """Compares the stored parts with the file, and appends the missing parts or a fresh copy."""
+
+    def __init__(self, cluster: Cluster, file: BinaryIO) -> None:
+        if not file.seekable():
+            raise ValueError("a blob is read twice, so its file must be seekable, not a pipe")
+        self._cluster = cluster
+        self._file = file
+        self._origin = file.tell()
+        self._size = file.seek(0, os.SEEK_END) - self._origin
+        self._name = ""
+        self._part_bytes = PART_BYTES
+        self._begin(0)
+
+    def _begin(self, start: int) -> None:
+        """The parts `_start` to `_version` are known to hold the first `_offset` bytes."""
+        self._start, self._version, self._offset = start, start - 1, 0
+        self._digest = hashlib.sha256()
+
+    def _advance(self, piece: bytes) -> None:
+        self._version += 1
+        self._offset += len(piece)
+        self._digest.update(piece)
+
+    async def _read(self, count: int) -> bytes:
+        self._file.seek(self._origin + self._offset)
+        count = min(count, self._size - self._offset)
+        piece = await self._cluster.runtime.offload(lambda: self._file.read(count))
+        if count and not piece:
+            raise BadBlob("the file has shrunk during the upload; put it again")
+        return piece
+
+    async def run(self) -> str:
+        while self._offset < self._size:
+            self._advance(await self._read(PART_BYTES))
+        self._name = "sha256-" + self._digest.hexdigest()
+        self._begin(0)
+        while True:
+            copy = await _last_copy(self._cluster, self._name)
+            if not await self._matches(copy):
+                self._begin(copy.version + 1)
+            try:
+                while self._offset < self._size or self._version < self._start:
+                    await self._append()
+            except VersionConflict:
+                continue  # another client puts the same blob
+            if "sha256-" + self._digest.hexdigest() != self._name:
+                raise BadBlob("the file has changed during the upload; put it again")
+            return self._name
+
+    async def _matches(self, copy: _Copy) -> bool:
+        if not copy.start or copy.size != self._size:
+            return False
+        if copy.start != self._start:
+            self._begin(copy.start)
+        if self._version < copy.version:
+            async with _parts(self._cluster, self._name, self._version + 1, copy.version) as parts:
+                async for part in parts:
+                    piece = part.data
+                    if part.number != self._version + 1 or piece != await self._read(len(piece)):
+                        return False
+                    self._advance(piece)
+        return self._version == copy.version and self._offset == copy.stored
+
+    async def _append(self) -> None:
+        piece = await self._read(self._part_bytes)
+        attributes = {"size": self._size, "offset": self._offset, "start": self._start}
+        namespace, version = f"/blobs/{self._name}", self._version
+        try:
+            await store(self._cluster, namespace, piece, attributes=attributes, expect=version)
+        except BadRequest as error:
+            if error.status != 413 or len(piece) < 2:
+                raise
+            self._part_bytes = len(piece) // 2
+            return
+        self._advance(piece)

@@ -1,0 +1,154 @@
+"""The blocking client: the methods of the asyncio client, run to their end on blocking sockets."""
+
+import functools
+import ssl
+from collections.abc import Callable, Coroutine, Generator
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+
+from ._blobs import Download
+from ._client import AsyncWeir, Source
+from ._events import Duration, Event, seconds_of
+from ._reading import AsyncEvents, OnGone
+from ._runtime import BlockingRuntime, run
+from ._working import AsyncJob, LeasedEvent, Worker
+
+P = ParamSpec("P")
+T = TypeVar("T")
+Inner = TypeVar("Inner")
+
+
+def _blocking(
+    method: Callable[Concatenate[Inner, P], Coroutine[Any, Any, T]]
+) -> Callable[Concatenate[Any, P], T]:
+    """Returns a method with the same arguments, which runs `method` on `self._inner`."""
+
+    @functools.wraps(method)
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return run(method(self._inner, *args, **kwargs))
+
+    return call
+
+
+def _generate(source: Source[T], convert: Callable[[T], Inner]) -> Generator[Inner, None, None]:
+    try:
+        while (item := run(source.next())) is not None:
+            yield convert(item)
+    finally:
+        run(source.close())
+
+
+class Events:
+    """An iterator over events."""
+
+    def __init__(self, inner: AsyncEvents) -> None:
+        self._inner = inner
+
+    @property
+    def cursor(self) -> str | None:
+        """The position after the yielded events, or None before the node has sent a position."""
+        return self._inner.cursor
+
+    @property
+    def caught_up(self) -> bool:
+        """Whether all events that existed at the start have been yielded."""
+        return self._inner.caught_up
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Event:
+        while (event := self._inner._take()) is None:
+            if not run(self._inner._fill()):
+                raise StopIteration
+        return event
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    close = _blocking(AsyncEvents.aclose)
+
+
+def _iterating(
+    method: Callable[Concatenate[AsyncWeir, P], AsyncEvents]
+) -> Callable[Concatenate[Any, P], Events]:
+    @functools.wraps(method)
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Events:
+        return Events(method(self._inner, *args, **kwargs))
+
+    return call
+
+
+class Job(LeasedEvent):
+    """An event that this worker holds until it calls `ack` or `nack`."""
+
+    __slots__ = ("_inner",)
+
+    def __init__(self, inner: AsyncJob) -> None:
+        super().__init__(inner._fields)
+        self._inner = inner
+
+    ack = _blocking(AsyncJob.ack)
+    nack = _blocking(AsyncJob.nack)
+    reply = _blocking(AsyncJob.reply)
+
+
+class _OnBlockingSockets(AsyncWeir):
+    _runtime = BlockingRuntime()
+
+
+class Weir:
+    """A client for the nodes at `urls`, which belong to one cluster. Threads may share it.
+
+    A call tries the nodes for about `timeout` seconds. `tls` is for https URLs, and defaults to
+    the system's certificates.
+    """
+
+    def __init__(
+        self,
+        *urls: str,
+        token: str | None = None,
+        timeout: Duration = 30,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        self._inner = _OnBlockingSockets(*urls, token=token, timeout=timeout, tls=tls)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    close = _blocking(AsyncWeir.aclose)
+    produce = _blocking(AsyncWeir.produce)
+    produce_batch = _blocking(AsyncWeir.produce_batch)
+    consume = _iterating(AsyncWeir.consume)
+    get = _blocking(AsyncWeir.get)
+    last = _blocking(AsyncWeir.last)
+    update = _blocking(AsyncWeir.update)
+    request = _blocking(AsyncWeir.request)
+    subscribe = _blocking(AsyncWeir.subscribe)
+    unsubscribe = _blocking(AsyncWeir.unsubscribe)
+    put_blob = _blocking(AsyncWeir.put_blob)
+
+    def work(
+        self,
+        name: str,
+        *,
+        batch: int = 1,
+        idle: Duration | None = None,
+        on_gone: OnGone | None = None,
+    ) -> Generator[Job, None, None]:
+        """Iterates over the jobs of a subscription, for ever or until none has come for `idle`.
+
+        It fetches up to `batch` jobs at once, and a thread extends their leases. A job counts as
+        failed if the loop moves on or ends without its `ack`.
+        """
+        seconds = None if idle is None else seconds_of(idle)
+        return _generate(Worker(self._inner._cluster, name, batch, seconds, on_gone), Job)
+
+    def get_blob(self, name: str) -> Generator[bytes, None, None]:
+        """Iterates over the pieces of a blob. A wrong hash raises BadBlob after the last piece."""
+        return _generate(Download(self._inner._cluster, name), lambda piece: piece)

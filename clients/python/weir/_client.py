@@ -1,0 +1,332 @@
+"""The client for asyncio. The blocking client runs the same coroutines."""
+
+import io
+import os
+import random
+import ssl
+import time
+from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from datetime import datetime, timedelta, timezone
+from typing import Any, BinaryIO, Literal, Protocol, Self, TypeVar
+from urllib.parse import quote
+
+from ._blobs import Download, Upload
+from ._cluster import Cluster
+from ._errors import ErrorReply, NoReply, Unavailable, VersionConflict
+from ._events import (
+    Attributes,
+    Duration,
+    Event,
+    Expect,
+    Produced,
+    attribute_parameters,
+    duration_text,
+    encode_batch,
+    encode_data,
+    pattern_of,
+    seconds_of,
+    to_json,
+)
+from ._http import Node, Request
+from ._producing import store
+from ._reading import AsyncEvents, OnGone
+from ._runtime import AsyncioRuntime, Runtime
+from ._working import AsyncJob, Worker, subscription_path
+
+T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
+
+
+class Source(Protocol[T_co]):
+    async def next(self) -> T_co | None:
+        ...
+
+    async def close(self) -> None:
+        ...
+
+
+async def _generate(source: Source[T]) -> AsyncGenerator[T, None]:
+    try:
+        while (item := await source.next()) is not None:
+            yield item
+    finally:
+        await source.close()
+
+
+def _time_text(when: datetime | str | None) -> str | None:
+    if isinstance(when, datetime):
+        return f"{when.astimezone(timezone.utc):%Y-%m-%dT%H:%M:%S.%f}"[:-3] + "Z"
+    return when
+
+
+class AsyncWeir:
+    """A client for the nodes at `urls`, which belong to one cluster. Tasks may share it.
+
+    A call tries the nodes for about `timeout` seconds. `tls` is for https URLs, and defaults to
+    the system's certificates.
+    """
+
+    _runtime: Runtime = AsyncioRuntime()
+
+    def __init__(
+        self,
+        *urls: str,
+        token: str | None = None,
+        timeout: Duration = 30,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        if not urls:
+            raise ValueError("pass the URL of at least one node, such as 'http://localhost:3000'")
+        if not seconds_of(timeout) > 0:
+            raise ValueError("the timeout must be above 0")
+        nodes = [Node(self._runtime, url, token, tls) for url in urls]
+        self._cluster = Cluster(self._runtime, nodes, seconds_of(timeout))
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def aclose(self) -> None:
+        """Closes the idle connections. The others are closed when their calls end."""
+        for node in self._cluster.nodes:
+            node.close()
+
+    async def produce(
+        self,
+        namespace: str,
+        data: object = None,
+        *,
+        attributes: Attributes | None = None,
+        parent: str | None = None,
+        expect: Expect | None = None,
+        key: str | None = None,
+        ttl: Duration | None = None,
+        replicas: int | None = None,
+    ) -> Produced:
+        """Stores an event. Bytes and text are stored as they are, and other values as JSON.
+
+        With `key` or `expect`, it is sent again until a node answers, and is stored once.
+        Otherwise a lost answer raises UnknownOutcome.
+        """
+        return await store(
+            self._cluster,
+            namespace,
+            encode_data(data),
+            attributes=attributes,
+            parent=parent,
+            expect=expect,
+            key=key,
+            ttl=ttl,
+            replicas=replicas,
+        )
+
+    async def produce_batch(
+        self,
+        namespace: str,
+        events: Iterable[object],
+        *,
+        attributes: Attributes | None = None,
+        parent: str | None = None,
+        expect: Expect | None = None,
+        key: str | None = None,
+        ttl: Duration | None = None,
+        replicas: int | None = None,
+    ) -> Produced:
+        """Stores all events or none. Each is data, as for `produce`, or a NewEvent."""
+        return await store(
+            self._cluster,
+            namespace,
+            encode_batch(events),
+            is_batch=True,
+            attributes=attributes,
+            parent=parent,
+            expect=expect,
+            key=key,
+            ttl=ttl,
+            replicas=replicas,
+        )
+
+    def consume(
+        self,
+        *patterns: str,
+        follow: bool = False,
+        start: str | None = None,
+        since: datetime | str | None = None,
+        last: int | None = None,
+        from_number: int | None = None,
+        latest: bool = False,
+        limit: int | None = None,
+        attributes: Attributes | None = None,
+        parent: str | None = None,
+        order: Literal["stable"] | None = None,
+        wait_for: str | None = None,
+        linearizable: bool = False,
+        on_gone: OnGone | None = None,
+    ) -> AsyncEvents:
+        """Iterates over the events that match a pattern, or over all events.
+
+        `start` is a cursor, an event's id, "beginning" or "end". With `follow`, it waits for new
+        events, and never gives up on the nodes. With `latest`, it yields the last event of each
+        namespace. Removed events raise Gone, unless `on_gone` takes the notice.
+        """
+        if last and not follow:  # a resumed read must not go on to newer events
+            limit = last if limit is None else min(limit, last)
+        query = {
+            "namespace": list(patterns),
+            "follow": follow,
+            "from": start,
+            "since": _time_text(since),
+            "last": last,
+            "from-number": from_number,
+            "latest": latest,
+            "attr": attribute_parameters(attributes),
+            "parent": parent,
+            "order": order,
+            "wait-for": wait_for,
+            "linearizable": linearizable,
+        }
+        return AsyncEvents(self._cluster, query, limit, on_gone)
+
+    async def get(self, id: str, *, wait_for: str | None = None) -> Event:
+        """Returns the event with this id, or raises NotFound."""
+        request = Request("GET", "/event/" + quote(id, safe=""), {"wait-for": wait_for})
+        return Event(await self._cluster.call(request))
+
+    async def last(self, namespace: str, *, wait_for: str | None = None) -> Event | None:
+        """Returns the last event of the namespace, or None if it has no events."""
+        read = self.consume(pattern_of(namespace), last=1, wait_for=wait_for)
+        events = [event async for event in read]
+        return events[0] if events else None
+
+    async def update(
+        self,
+        namespace: str,
+        decide: Callable[[Sequence[Event]], Iterable[object]],
+        *,
+        from_number: int = 1,
+        key: str | None = None,
+    ) -> Produced | None:
+        """Appends the events that `decide` returns for the namespace's numbered events.
+
+        If another client appends first, `decide` is called again, with those events too.
+        Returns None if `decide` returns no events.
+        """
+        history: list[Event] = []
+        version = from_number - 1
+        deadline = time.monotonic() + self._cluster.timeout
+        pause = 0.002
+        while True:
+            read = self.consume(pattern_of(namespace), from_number=version + 1, linearizable=True)
+            async for event in read:
+                history.append(event)
+                version = event.number or version
+            if not (body := encode_batch(decide(tuple(history)))):
+                return None
+            try:
+                return await store(
+                    self._cluster, namespace, body, is_batch=True, expect=version, key=key
+                )
+            except VersionConflict as conflict:
+                if conflict.version < version or time.monotonic() >= deadline:
+                    raise
+            await self._runtime.sleep(random.uniform(0, pause))
+            pause = min(2 * pause, 0.1)
+
+    async def request(
+        self,
+        namespace: str,
+        data: object = None,
+        *,
+        attributes: Attributes | None = None,
+        key: str | None = None,
+        reply_in: str | None = None,
+        timeout: Duration = 5,
+    ) -> Event:
+        """Produces an event, and returns its first child in `reply_in`, or in NAMESPACE/reply.
+
+        Raises ErrorReply if the worker reports a failure, and NoReply after `timeout`.
+        """
+        produced = await self.produce(namespace, data, attributes=attributes, key=key)
+        reply_in = reply_in or namespace + "/reply"
+        seconds = seconds_of(timeout)
+        query = {
+            "namespace": pattern_of(reply_in),
+            "from": produced.id,
+            "parent": produced.id,
+            "follow": True,
+        }
+        read = AsyncEvents(self._cluster, query, 1, lambda _: None, time.monotonic() + seconds)
+        try:
+            async with read:
+                (reply,) = [event async for event in read]
+        except Unavailable as error:
+            missing = NoReply(f"no reply in {reply_in} within {seconds:g} s: is a worker running?")
+            missing.produced = produced
+            raise missing from error
+        if "error" in reply.attributes:
+            failure = ErrorReply(f"the worker has failed: {reply.attributes['error']!s}")
+            failure.reply, failure.data = reply, reply.data
+            raise failure
+        return reply
+
+    async def subscribe(
+        self,
+        name: str,
+        /,
+        *patterns: str,
+        start: str | None = None,
+        since: datetime | str | None = None,
+        ack_wait: Duration | None = None,
+        **options: object,
+    ) -> dict[str, Any]:
+        """Creates a durable subscription unless it exists, and returns its description.
+
+        Further options are those of `weir subscriptions create`, such as `attempts` and
+        `group_key`. Raises Conflict if the subscription exists with other options.
+        """
+        options |= {"namespace": list(patterns) or None, "from": start, "since": _time_text(since)}
+        options["ack_wait"] = duration_text(ack_wait)
+        body = {
+            option: duration_text(value) if isinstance(value, timedelta) else value
+            for option, value in options.items()
+            if value is not None
+        }
+        request = Request("PUT", subscription_path(name), body=to_json(body).encode())
+        return dict(await self._cluster.call(request))
+
+    async def unsubscribe(self, name: str) -> None:
+        """Deletes a durable subscription, or raises NotFound."""
+        await self._cluster.call(Request("DELETE", subscription_path(name)))
+
+    def work(
+        self,
+        name: str,
+        *,
+        batch: int = 1,
+        idle: Duration | None = None,
+        on_gone: OnGone | None = None,
+    ) -> AsyncGenerator[AsyncJob, None]:
+        """Iterates over the jobs of a subscription, for ever or until none has come for `idle`.
+
+        It fetches up to `batch` jobs at once, and extends their leases. A job counts as failed if
+        the loop moves on or ends without its `ack`.
+        """
+        seconds = None if idle is None else seconds_of(idle)
+        return _generate(Worker(self._cluster, name, batch, seconds, on_gone))
+
+    async def put_blob(self, content: bytes | BinaryIO | os.PathLike[str]) -> str:
+        """Stores bytes, the rest of an open file, or a Path. Returns the name, "sha256-..."."""
+        if isinstance(content, str):
+            raise TypeError("pass a pathlib.Path for a file, or bytes for the content itself")
+        if isinstance(content, os.PathLike):
+            with open(content, "rb") as file:
+                return await Upload(self._cluster, file).run()
+        if isinstance(content, (bytes, bytearray, memoryview)):
+            content = io.BytesIO(content)
+        return await Upload(self._cluster, content).run()
+
+    def get_blob(self, name: str) -> AsyncGenerator[bytes, None]:
+        """Iterates over the pieces of a blob. A wrong hash raises BadBlob after the last piece."""
+        return _generate(Download(self._cluster, name))

@@ -1,0 +1,158 @@
+"""Chooses the node for a request, and decides whether a failed request may be sent again."""
+
+import json
+import logging
+import random
+import ssl
+import time
+from collections.abc import Sequence
+from typing import Any
+
+from ._errors import Unavailable, UnknownOutcome, VersionConflict, WeirError, error_of_answer
+from ._http import Exchange, Node, Request
+from ._runtime import Runtime
+
+log = logging.getLogger("weir")
+
+SILENCE_SECONDS_MAX = 10.0
+PAUSE_SECONDS_MAX = 1.0
+
+# After these errors nothing is stored, and another node or a later attempt may succeed.
+_REFUSALS = ("no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow")
+
+
+class Cluster:
+    """The nodes of a client. All requests go to the current node until it fails."""
+
+    def __init__(self, runtime: Runtime, nodes: Sequence[Node], timeout: float) -> None:
+        self.runtime = runtime
+        self.nodes = nodes
+        self.current = nodes[0]
+        self.timeout = timeout
+
+    def leave(self, node: Node) -> None:
+        if self.current is node:
+            self.current = self.nodes[(self.nodes.index(node) + 1) % len(self.nodes)]
+
+    async def call(self, request: Request, timeout: float | None = None) -> Any:
+        """Sends a request that is safe to repeat, and returns the first line of JSON."""
+        return await Attempts(self, timeout or self.timeout).call(request)
+
+
+class Attempts:
+    """The attempts at one request. They end `timeout` after the start or the last `reset`."""
+
+    def __init__(self, cluster: Cluster, timeout: float, wait: float = 0.0) -> None:
+        """The node may hold its answer back for `wait` seconds on purpose."""
+        self._cluster = cluster
+        self._timeout = timeout
+        self._wait = wait
+        self.silence = wait + min(SILENCE_SECONDS_MAX, cluster.timeout / 2, timeout / 2)
+        self.reset()
+
+    def reset(self) -> None:
+        self._deadline = time.monotonic() + self._wait + self._timeout
+        self._failures: dict[str, str] = {}
+        self._count = 0
+
+    async def failed(self, node: Node, error: Exception) -> None:
+        """Moves on to the next node, after a pause if all have failed; or raises Unavailable."""
+        cluster = self._cluster
+        cause = str(error) or "timed out"
+        if node.url not in self._failures:
+            log.warning("%s has failed: %s", node.url, cause)
+        self._failures[node.url] = cause
+        self._count += 1
+        cluster.leave(node)
+        rounds, rest = divmod(self._count, len(cluster.nodes))
+        left = self._deadline - time.monotonic()
+        # Waiting does not repair a certificate.
+        if left <= 0 or (rest == 0 and isinstance(error, ssl.SSLCertVerificationError)):
+            causes = "; ".join(f"{url}: {cause}" for url, cause in self._failures.items())
+            raise Unavailable(f"no node has served the request ({causes})") from error
+        if rest == 0:
+            pause = min(PAUSE_SECONDS_MAX, 0.025 * 2 ** min(rounds, 10)) * random.uniform(0.5, 1)
+            await cluster.runtime.sleep(min(pause, left))
+
+    async def open(self, request: Request) -> Exchange:
+        """Returns a successful answer, whose body the caller reads."""
+        return (await self._send(request, streams=True))[0]
+
+    async def call(self, request: Request) -> Any:
+        return (await self._send(request))[1]
+
+    async def produce(self, request: Request, key: str | None) -> tuple[int, Any]:
+        """Returns status and JSON. Without a key, the events are never sent twice."""
+        doubts: list[Exception] = []
+        if key is None:
+            self.silence = self._wait + self._timeout  # giving up early would gain nothing
+        try:
+            exchange, answer = await self._send(request, doubts, once=key is None)
+            return exchange.status, answer
+        except WeirError as error:
+            # Only a passed version proves that an earlier attempt cannot arrive any more.
+            is_passed = isinstance(error, VersionConflict) and error.expectation == "too_low"
+            if not doubts or is_passed:
+                raise
+            remedy = f"produce again with key={key!r}" if key else "a key makes a retry safe"
+            unknown = UnknownOutcome(
+                f"the events may have been stored: {error}; {remedy}", error.status, error.type
+            )
+            unknown.key = key
+            raise unknown from error
+
+    async def _send(
+        self,
+        request: Request,
+        doubts: list[Exception] | None = None,
+        once: bool = False,
+        streams: bool = False,
+    ) -> tuple[Exchange, Any]:
+        """Adds to `doubts` each failure after which the request may have had its effect."""
+        while True:
+            node = self._cluster.current
+            try:
+                connection = await node.connect(self.silence)
+            except OSError as error:
+                await self.failed(node, error)
+                continue
+            exchange = Exchange(node, connection, self.silence)
+            failure: Exception
+            try:
+                return exchange, await _perform(exchange, request, streams)
+            except OSError as error:
+                failure = error
+            except WeirError as error:
+                if error.type in _REFUSALS:
+                    await self.failed(node, error)
+                    continue
+                if not error.status or error.status < 500 or error.status == 501:
+                    raise
+                failure = error
+            if doubts is not None:
+                doubts.append(failure)
+            if once:
+                self._cluster.leave(node)
+                raise WeirError(f"{node.url}: {str(failure) or 'timed out'}") from failure
+            await self.failed(node, failure)
+
+
+async def _perform(exchange: Exchange, request: Request, streams: bool) -> Any:
+    try:
+        await exchange.start(request)
+        if streams and exchange.status == 200:
+            return None
+        body = await exchange.read_all()
+    except BaseException:
+        exchange.close()
+        raise
+    if not 200 <= exchange.status < 300:
+        raise error_of_answer(exchange.status, body)
+    return None if exchange.status == 204 else parse_json(body.partition(b"\n")[0])
+
+
+def parse_json(text: bytes) -> Any:
+    try:
+        return json.loads(text)
+    except ValueError:
+        raise ConnectionError(f"the answer is not JSON: {text[:40]!r}") from None

@@ -1,0 +1,108 @@
+"""The exceptions of the package, and their mapping from HTTP answers."""
+
+import json
+from typing import Any
+
+from ._events import Event, Produced
+
+
+class WeirError(Exception):
+    """The base class. `status` and `type` are those of the node's answer, if there was one."""
+
+    def __init__(self, detail: str, status: int | None = None, type: str | None = None) -> None:
+        super().__init__(detail)
+        self.detail = detail
+        self.status = status
+        self.type = type
+
+
+class BadRequest(WeirError):
+    """The request is invalid or too large. Nothing was stored."""
+
+
+class Denied(WeirError):
+    """The token is missing, invalid, or lacks a right."""
+
+
+class NotFound(WeirError):
+    """The event, subscription or blob does not exist."""
+
+
+class Gone(WeirError):
+    """Events were removed before they were read. Pass `on_gone` to read on without them."""
+
+
+class Conflict(WeirError):
+    """The request contradicts the state of a namespace or subscription."""
+
+
+class VersionConflict(Conflict):
+    """The namespace is at `version`, not at the expected version. Nothing was stored."""
+
+    version: int
+    expectation: str
+
+
+class LeaseLost(Conflict):
+    """The lease has ended, so the job is delivered again or another worker has it."""
+
+
+class Unavailable(WeirError):
+    """No node has served the request in time. A produce has stored nothing."""
+
+
+class UnknownOutcome(WeirError):
+    """The events may have been stored. If `key` is set, it is safe to produce again with it."""
+
+    key: str | None = None
+
+
+class NotReplicated(WeirError):
+    """The events are stored as `produced` says, but on fewer nodes than requested so far."""
+
+    produced: Produced
+
+
+class NoReply(WeirError):
+    """The request is stored as `produced` says, but no reply has arrived in time."""
+
+    produced: Produced
+
+
+class ErrorReply(WeirError):
+    """The worker has answered with a failure: the event `reply`, whose data is `data`."""
+
+    reply: Event
+    data: bytes
+
+
+class BadBlob(WeirError):
+    """The blob is incomplete or damaged, or its file has changed during the upload."""
+
+
+_CLASSES: dict[int, type[WeirError]] = {
+    400: BadRequest,
+    401: Denied,
+    403: Denied,
+    404: NotFound,
+    409: Conflict,
+    410: Gone,
+    413: BadRequest,
+    431: BadRequest,
+}
+
+
+def error_of_answer(status: int, body: bytes) -> WeirError:
+    """Converts an error answer, which may also be the page of a proxy."""
+    try:
+        problem: dict[str, Any] = json.loads(body)
+        detail, kind = problem["detail"], problem["type"].removeprefix("urn:weir:")
+    except (ValueError, KeyError, TypeError, AttributeError):
+        return WeirError(f"HTTP status {status}, and not from weir: {body[:200]!r}", status)
+    if kind == "version_conflict":
+        conflict = VersionConflict(detail, status, kind)
+        conflict.version, conflict.expectation = problem["version"], problem["expectation"]
+        return conflict
+    if kind == "lease_lost":
+        return LeaseLost(problem["failed"][0]["detail"], status, kind)
+    return _CLASSES.get(status, WeirError)(detail, status, kind)

@@ -1,0 +1,197 @@
+"""Events and results, and their encoding for HTTP."""
+
+import base64
+import json
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any, Literal
+
+Attributes = Mapping[str, object]
+Duration = float | timedelta
+Expect = int | Literal["any", "none", "exists"]
+
+to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+
+
+class Event:
+    """A stored event. Its fields are decoded on access, which keeps long reads fast."""
+
+    __slots__ = ("_fields",)
+
+    def __init__(self, fields: dict[str, Any]) -> None:
+        self._fields = fields
+
+    @property
+    def id(self) -> str:
+        return str(self._fields["id"])
+
+    @property
+    def namespace(self) -> str:
+        return name_of(self._fields["namespace"])
+
+    @property
+    def timestamp(self) -> datetime:
+        return datetime.fromisoformat(self._fields["timestamp"])
+
+    @property
+    def parent(self) -> str | None:
+        return self._fields.get("parent")
+
+    @property
+    def number(self) -> int | None:
+        """The number in its namespace, if the event was produced with `expect`."""
+        return self._fields.get("number")
+
+    @property
+    def cursor(self) -> str | None:
+        """The `start` that continues right after this event, if it came from `consume`."""
+        return self._fields.get("cursor")
+
+    @property
+    def attributes(self) -> dict[str, str | bytes | list[str | bytes]]:
+        """A value is bytes if it is not UTF-8, and a list if its key is repeated."""
+        return {
+            key: [_decode(each) for each in value] if isinstance(value, list) else _decode(value)
+            for key, value in (self._fields["attributes"] or {}).items()
+        }
+
+    @property
+    def data(self) -> bytes:
+        if "data_base64" in self._fields:
+            return base64.b64decode(self._fields["data_base64"])
+        return self.text.encode()
+
+    @property
+    def text(self) -> str:
+        """The data as text. Raises UnicodeDecodeError if it is not UTF-8."""
+        if "data_base64" in self._fields:
+            return self.data.decode()
+        return self._fields.get("data") or ""
+
+    def json(self) -> Any:
+        """Parses the data as JSON."""
+        return json.loads(self.text)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Event) and self.id == other.id
+
+    def __hash__(self) -> int:
+        return hash(self.id)
+
+    def __repr__(self) -> str:
+        data = self.data
+        shown = f"{data[:60]!r}..." if len(data) > 60 else repr(data)
+        return f"<{type(self).__name__} {self.id} {self.namespace} {shown}>"
+
+
+@dataclass(frozen=True, slots=True)
+class NewEvent:
+    """An element of a batch that has more than data."""
+
+    data: object = None
+    namespace: str | None = None
+    attributes: Attributes | None = None
+    parent: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Produced:
+    """The result of a produce. `id` and `number` are those of its first event."""
+
+    id: str
+    cursor: str
+    count: int
+    number: int | None
+    repeated: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Removal:
+    """A notice that events of `names`, a namespace or pattern, were removed or `lost`."""
+
+    names: str
+    lost: bool
+
+
+def removal_of(notice: dict[str, Any]) -> Removal:
+    return Removal(name_of(notice["names"]), notice.get("lost", False))
+
+
+def _decode(value: str | dict[str, str]) -> str | bytes:
+    return value if isinstance(value, str) else base64.b64decode(value["base64"])
+
+
+def name_of(value: str | dict[str, str]) -> str:
+    name = _decode(value)
+    return name if isinstance(name, str) else name.decode(errors="surrogateescape")
+
+
+def pattern_of(namespace: str) -> str:
+    """Returns the pattern that matches only this namespace."""
+    return re.sub(r"[*?\[\\]", r"\\\g<0>", namespace)
+
+
+def seconds_of(duration: Duration) -> float:
+    return duration.total_seconds() if isinstance(duration, timedelta) else duration
+
+
+def duration_text(duration: Duration | None) -> str | None:
+    return None if duration is None else f"{round(seconds_of(duration) * 1000)}ms"
+
+
+def encode_data(data: object) -> bytes:
+    """Bytes and text stay as they are, None is no data, and other values become JSON."""
+    if isinstance(data, (bytes, bytearray, memoryview)):
+        return bytes(data)
+    if data is None:
+        return b""
+    return (data if isinstance(data, str) else to_json(data)).encode()
+
+
+def _values(value: object) -> list[bytes]:
+    return [encode_data(each) for each in (value if isinstance(value, list) else [value])]
+
+
+def attribute_parameters(attributes: Attributes | None) -> list[bytes]:
+    """Returns the values of the parameter `attr`."""
+    found = []
+    for key, value in (attributes or {}).items():
+        if "=" in key:
+            raise ValueError(f"the attribute key {key!r} must not contain '='")
+        found += [key.encode() + b"=" + each for each in _values(value)]
+    return found
+
+
+def _data_member(data: object) -> str:
+    if isinstance(data, str):
+        return '"data":' + to_json(data)
+    raw = encode_data(data)
+    try:
+        return '"data":' + to_json(raw.decode())
+    except UnicodeDecodeError:
+        return f'"data_base64":"{base64.b64encode(raw).decode()}"'
+
+
+def _members(event: NewEvent) -> str:
+    members = [_data_member(event.data)]
+    if event.namespace is not None:
+        members.append('"namespace":' + to_json(event.namespace))
+    if event.parent is not None:
+        members.append('"parent":' + to_json(event.parent))
+    if event.attributes:
+        encoded = {
+            key: [{"base64": base64.b64encode(each).decode()} for each in _values(value)]
+            for key, value in event.attributes.items()
+        }
+        members.append('"attributes":' + to_json(encoded))
+    return ",".join(members)
+
+
+def encode_batch(events: Iterable[object]) -> bytes:
+    """Returns one line of JSON for each event."""
+    if isinstance(events, (str, bytes, bytearray, memoryview, Mapping)):
+        raise TypeError(f"a batch is a list of events, not a {type(events).__name__}")
+    lines = [_members(new) if isinstance(new, NewEvent) else _data_member(new) for new in events]
+    return ("{" + "}\n{".join(lines) + "}\n").encode() if lines else b""

@@ -1,0 +1,208 @@
+"""HTTP/1.1 with one node. A malformed or cut-off answer raises ConnectionError."""
+
+import contextlib
+import os
+import re
+import ssl
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from urllib.parse import quote, urlsplit
+
+from ._runtime import Connection, Runtime
+
+CONNECT_SECONDS_MAX = 3.0
+IDLE_SECONDS_MAX = 30.0  # well below the time after which a node closes an idle connection
+IDLE_CONNECTIONS_MAX = 16
+HEAD_BYTES_MAX = 64 * 1024
+
+_STATUS_LINE = re.compile(rb"HTTP/1\.[01] (\d{3})")
+_CHUNK_LINE = re.compile(rb"(?:\r\n)?([0-9a-fA-F]+)[^\r]*\r\n")
+
+
+@dataclass
+class Request:
+    """In `query`, a list repeats a parameter, True is a flag, and None and False are left out."""
+
+    method: str
+    path: str
+    query: Mapping[str, object] = field(default_factory=dict)
+    body: bytes = b""
+    headers: Mapping[str, str] = field(default_factory=dict)
+
+    def target(self) -> str:
+        parameters = []
+        for name, values in self.query.items():
+            for value in values if isinstance(values, list) else [values]:
+                if value is True:
+                    parameters.append(name)
+                elif isinstance(value, bytes):
+                    parameters.append(f"{name}={quote(value)}")
+                elif value is not None and value is not False:
+                    parameters.append(f"{name}={quote(str(value), errors='surrogateescape')}")
+        return f"{self.path}?{'&'.join(parameters)}" if parameters else self.path
+
+
+def header_value(what: str, text: str) -> str:
+    if re.search(r"[\x00-\x1f\x7f]", text):
+        raise ValueError(f"the {what} must not contain control characters, such as a newline")
+    return text
+
+
+class Node:
+    """The address of a node, and the idle connections to it. Threads may share it."""
+
+    def __init__(
+        self, runtime: Runtime, url: str, token: str | None, tls: ssl.SSLContext | None
+    ) -> None:
+        parts = urlsplit(url)
+        if parts.username is not None or parts.query:
+            raise ValueError("a URL must not have a user or a query: pass a token as token=")
+        if parts.scheme not in ("http", "https") or not parts.hostname:
+            raise ValueError(f"{url!r} is not the URL of a node, such as 'http://localhost:3000'")
+        self.url = url
+        self._runtime = runtime
+        self._tls = (tls or ssl.create_default_context()) if parts.scheme == "https" else None
+        self._address = parts.hostname, parts.port or (443 if self._tls else 80)
+        self._prefix = parts.path.rstrip("/")
+        self._headers = f"Host: {parts.netloc}\r\n"
+        if token:
+            self._headers += f"Authorization: Bearer {header_value('token', token.strip())}\r\n"
+        self._idle: list[tuple[Connection, float, int]] = []
+        self._is_closed = False
+
+    def encode(self, request: Request) -> bytes:
+        head = f"{request.method} {self._prefix}{request.target()} HTTP/1.1\r\n{self._headers}"
+        head += "".join(f"{name}: {value}\r\n" for name, value in request.headers.items())
+        return f"{head}Content-Length: {len(request.body)}\r\n\r\n".encode() + request.body
+
+    async def connect(self, seconds: float) -> Connection:
+        with contextlib.suppress(IndexError):
+            while True:
+                connection, since, process = self._idle.pop()
+                # After a fork, the parent still uses the connection.
+                is_fresh = process == os.getpid() and time.monotonic() - since < IDLE_SECONDS_MAX
+                if is_fresh and connection.is_reusable():
+                    return connection
+                connection.close()
+        seconds = min(seconds, CONNECT_SECONDS_MAX)
+        return await self._runtime.connect(*self._address, self._tls, seconds)
+
+    def release(self, connection: Connection) -> None:
+        if self._is_closed or len(self._idle) >= IDLE_CONNECTIONS_MAX:
+            connection.close()
+        else:
+            self._idle.append((connection, time.monotonic(), os.getpid()))
+
+    def close(self) -> None:
+        self._is_closed = True
+        idle, self._idle = self._idle, []
+        for connection, _, _ in idle:
+            connection.close()
+
+
+class Exchange:
+    """A request and its answer. The connection returns to the node after the last byte."""
+
+    def __init__(self, node: Node, connection: Connection, seconds: float) -> None:
+        self.node = node
+        self.status = 0
+        self.seconds = seconds  # the longest silence that is tolerated
+        self._connection: Connection | None = connection
+        self._buffer = b""
+        self._is_chunked = False
+        self._keeps_alive = False
+        self._left = 0  # bytes of the body or the current chunk; -1 means until the close
+
+    async def start(self, request: Request) -> None:
+        """Sends the request, and reads the head of the answer."""
+        assert self._connection
+        # A node that refuses a large body may answer and close before it has all of it.
+        with contextlib.suppress(ConnectionError):
+            await self._connection.send(self.node.encode(request), self.seconds)
+        while b"\r\n\r\n" not in self._buffer and len(self._buffer) < HEAD_BYTES_MAX:
+            await self._receive()
+        head, ending, self._buffer = self._buffer.partition(b"\r\n\r\n")
+        status = _STATUS_LINE.match(head)
+        if not status or not ending:
+            raise ConnectionError(f"the answer is not HTTP: {head[:40]!r}")
+        self.status = int(status[1])
+        lines = (line.partition(b":") for line in head.lower().split(b"\r\n")[1:])
+        headers = {name: value.strip() for name, _, value in lines}
+        self._is_chunked = headers.get(b"transfer-encoding") == b"chunked"
+        self._keeps_alive = head.startswith(b"HTTP/1.1") and headers.get(b"connection") != b"close"
+        if not self._is_chunked and self.status != 204:
+            length = headers.get(b"content-length", b"")
+            self._left = int(length) if length.isdigit() else -1
+
+    async def read(self) -> bytes:
+        """Returns the next bytes of the body, or b"" at its end."""
+        while self._connection:
+            if piece := self._take_chunks() if self._is_chunked else self._take_plain():
+                return piece
+            if self._connection:
+                await self._receive()
+        return b""
+
+    async def read_all(self) -> bytes:
+        pieces = []
+        while piece := await self.read():
+            pieces.append(piece)
+        return b"".join(pieces)
+
+    def close(self) -> None:
+        if self._connection:
+            self._connection.close()
+            self._connection = None
+
+    async def _receive(self) -> None:
+        assert self._connection
+        received = await self._connection.receive(self.seconds)
+        if received:
+            self._buffer += received
+        elif self._left < 0:
+            self.close()
+        else:
+            raise ConnectionError("the connection ended before the answer was complete")
+
+    def _finish(self) -> None:
+        assert self._connection
+        if self._keeps_alive and not self._buffer:
+            self.node.release(self._connection)
+            self._connection = None
+        self.close()
+
+    def _take_plain(self) -> bytes:
+        if self._left < 0:
+            piece, self._buffer = self._buffer, b""
+            return piece
+        piece, self._buffer = self._buffer[: self._left], self._buffer[self._left :]
+        self._left -= len(piece)
+        if self._left == 0:
+            self._finish()
+        return piece
+
+    def _take_chunks(self) -> bytes:
+        buffer, offset, pieces = self._buffer, 0, []
+        while offset < len(buffer):
+            if self._left:
+                pieces.append(buffer[offset : offset + self._left])
+                offset += len(pieces[-1])
+                self._left -= len(pieces[-1])
+                continue
+            line = _CHUNK_LINE.match(buffer, offset)
+            if not line:
+                if buffer.find(b"\n", offset + 2) >= 0 or len(buffer) - offset > HEAD_BYTES_MAX:
+                    raise ConnectionError("the answer has a malformed chunk")
+                break
+            self._left = int(line[1], 16)
+            if self._left == 0:
+                end = buffer.find(b"\r\n\r\n", line.end() - 2)
+                if end < 0:
+                    break
+                self._buffer = buffer[end + 4 :]
+                self._finish()
+                return b"".join(pieces)
+            offset = line.end()
+        self._buffer = buffer[offset:]
+        return b"".join(pieces)

@@ -1,0 +1,152 @@
+"""A read that continues from its cursor when an answer is cut off."""
+
+import math
+import time
+from collections import deque
+from collections.abc import Callable
+from typing import Any, Self
+
+from ._cluster import Attempts, Cluster, parse_json
+from ._errors import Gone, Unavailable, WeirError
+from ._events import Event, Removal, removal_of
+from ._http import Exchange, Request
+
+HEARTBEAT_SECONDS = 15.0
+
+OnGone = Callable[[Removal], object]
+
+
+class AsyncEvents:
+    """An iterator over events.
+
+    `cursor` is the position after the events that it has yielded, or None before the node has
+    sent a position. `caught_up` says that it has yielded all events that existed at its start.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        query: dict[str, object],
+        limit: int | None = None,
+        on_gone: OnGone | None = None,
+        deadline: float = math.inf,
+    ) -> None:
+        self.cursor: str | None = None
+        self.caught_up = False
+        self._query = query | {"cursors": True, "on-gone": "continue" if on_gone else None}
+        self._left = limit
+        self._on_gone = on_gone
+        self._deadline = deadline
+        follows = bool(query.get("follow"))
+        timeout = deadline - time.monotonic() if follows else cluster.timeout
+        self._attempts = Attempts(cluster, max(timeout, 0.001))
+        self._silence = self._attempts.silence + (HEARTBEAT_SECONDS if follows else 0)
+        self._exchange: Exchange | None = None
+        self._partial: list[bytes] = []
+        self._lines: deque[dict[str, Any]] = deque()
+        self._has_advanced = True
+        self._is_done = False
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Event:
+        while (event := self._take()) is None:
+            if not await self._fill():
+                raise StopAsyncIteration
+        return event
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def aclose(self) -> None:
+        """Ends the read, and closes its connection."""
+        self._is_done = True
+        self._lines.clear()
+        self._disconnect()
+
+    def _disconnect(self) -> None:
+        if self._exchange:
+            self._exchange.close()
+        self._exchange = None
+        self._partial = []
+
+    def _take(self) -> Event | None:
+        """Returns the next event that has arrived, or None if `_fill` must get more."""
+        while self._lines:
+            line = self._lines[0]
+            if "mark" in line:
+                if line["mark"] == "error":
+                    return None
+                self._note(self._lines.popleft())
+                continue
+            if self._left is not None:
+                self._left -= 1
+            self.cursor = line.get("cursor", self.cursor)
+            self._has_advanced = True
+            return Event(self._lines.popleft())
+        return None
+
+    def _note(self, mark: dict[str, Any]) -> None:
+        if mark["mark"] == "gone" and self._on_gone:
+            self._on_gone(removal_of(mark))
+        cursor = mark.get("cursor", self.cursor)
+        self._has_advanced |= cursor != self.cursor
+        self.cursor = cursor
+        self._is_done |= mark["mark"] == "end"
+        if mark["mark"] == "caught-up" or (mark["mark"] == "end" and self._left != 0):
+            self.caught_up = True
+
+    def _request(self) -> Request:
+        query = self._query | {"limit": self._left}
+        if self.cursor:
+            query |= {"from": self.cursor, "since": None, "last": None}
+        return Request("GET", "/events", query)
+
+    async def _fill(self) -> bool:
+        """Waits for more lines. Returns False at the end of the read."""
+        if self._is_done or (self._left == 0 and not self._exchange):
+            await self.aclose()
+            return False
+        if self._has_advanced and self._deadline == math.inf:
+            self._attempts.reset()
+        self._has_advanced = False
+        left = self._deadline - time.monotonic()
+        if left <= 0 and self._left != 0:
+            raise Unavailable("the time for the read has passed")
+        if not self._exchange:
+            self._exchange = await self._attempts.open(self._request())
+            return True
+        exchange = self._exchange
+        exchange.seconds = max(min(self._silence, left), 0.001)
+        try:
+            await self._receive(exchange)
+        except (OSError, WeirError) as error:
+            self._disconnect()
+            if isinstance(error, Gone):
+                raise
+            if self._left != 0 and not self._is_done and time.monotonic() < self._deadline:
+                await self._attempts.failed(exchange.node, error)
+        return True
+
+    async def _receive(self, exchange: Exchange) -> None:
+        if self._lines:  # `_take` has left an error mark
+            mark = self._lines.popleft()
+            self._lines.clear()
+            kind = mark["type"].removeprefix("urn:weir:")
+            if kind == "gone":
+                raise Gone(mark["detail"], 410, kind)
+            raise WeirError(mark["detail"], None, kind)
+        piece = await exchange.read()
+        if not piece:
+            raise ConnectionError("the answer ended without its last line")
+        whole, newline, rest = piece.rpartition(b"\n")
+        if newline:
+            text = b"".join([*self._partial, whole])
+            self._partial = []
+            # One call for all lines is several times faster than a call for each.
+            self._lines.extend(parse_json(b"[" + text.replace(b"\n", b",") + b"]"))
+        self._partial.append(rest)

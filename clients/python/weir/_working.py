@@ -1,0 +1,175 @@
+"""Jobs from a durable subscription, whose leases are extended in the background."""
+
+import contextlib
+import math
+import time
+import uuid
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Any
+from urllib.parse import quote
+
+from ._cluster import Attempts, Cluster, log
+from ._errors import LeaseLost, WeirError
+from ._events import (
+    Attributes,
+    Duration,
+    Event,
+    Produced,
+    duration_text,
+    encode_data,
+    removal_of,
+    to_json,
+)
+from ._http import Request
+from ._producing import store
+from ._reading import OnGone
+
+WAIT_SECONDS = 20.0
+CLOSE_SECONDS = 2.0
+
+
+def subscription_path(name: str) -> str:
+    return "/subscriptions/" + quote(name, safe="")
+
+
+class LeasedEvent(Event):
+    __slots__ = ()
+
+    @property
+    def attempt(self) -> int:
+        """The number of this attempt at the job, from 1."""
+        return int(self._fields["attempt"])
+
+
+class AsyncJob(LeasedEvent):
+    """An event that this worker holds until it calls `ack` or `nack`."""
+
+    __slots__ = ("_worker",)
+
+    def __init__(self, fields: dict[str, Any], worker: "Worker") -> None:
+        super().__init__(fields)
+        self._worker = worker
+
+    async def ack(self) -> None:
+        """Marks the job as done. Raises LeaseLost if it is, or will be, delivered again."""
+        await self._worker.settle("ack", [self._fields["lease"]])
+
+    async def nack(self, reason: str | None = None, delay: Duration | None = None) -> None:
+        """Marks the job as failed. It comes again after `delay`, or is parked with `reason`."""
+        lease = self._fields["lease"]
+        await self._worker.settle("nack", [lease], reason=reason, delay=duration_text(delay))
+
+    async def reply(
+        self,
+        data: object = None,
+        *,
+        error: str | None = None,
+        attributes: Attributes | None = None,
+        namespace: str | None = None,
+    ) -> Produced:
+        """Stores the reply, by default in NAMESPACE/reply. It does not acknowledge the job.
+
+        Only the first reply to a job is stored, even if the job is delivered again.
+        """
+        own = self.attributes
+        is_reply = self.namespace.endswith("/reply") and self.parent and "correlation" in own
+        if namespace == self.namespace or (namespace is None and is_reply):
+            raise ValueError(
+                f"the subscription {self._worker.name} gets the replies in {self.namespace}, so "
+                "it would answer itself for ever: narrow its patterns, or reply elsewhere"
+            )
+        added: dict[str, object] = {"correlation": own.get("correlation", self.id)}
+        added.update(attributes or {})
+        return await store(
+            self._worker.cluster,
+            namespace or self.namespace + "/reply",
+            encode_data(data),
+            attributes=added if error is None else {**added, "error": error},
+            parent=self.id,
+            key=f"reply-{self._worker.name}-{self.id}",
+        )
+
+
+class Worker:
+    """The state of one loop over `work`."""
+
+    def __init__(
+        self, cluster: Cluster, name: str, batch: int, idle: float | None, on_gone: OnGone | None
+    ) -> None:
+        self.cluster = cluster
+        self.name = name
+        self._batch = batch
+        self._idle = idle
+        self._on_gone = on_gone
+        self._fetched: deque[dict[str, Any]] = deque()
+        self._current: str | None = None
+        self._held: set[str] = set()
+        self._ack_wait = 0.0
+        self._stop_extending: Callable[[], object] = lambda: None
+
+    async def next(self) -> AsyncJob | None:
+        """Returns the next job, or None if none has come for the idle time."""
+        if self._current in self._held:
+            log.warning("a job of %s comes again: the loop did not call ack or nack", self.name)
+            with contextlib.suppress(WeirError):  # then the lease ends by itself
+                await self.settle("nack", [self._current], reason="the job was not acknowledged")
+        deadline = time.monotonic() + (math.inf if self._idle is None else self._idle)
+        while not self._fetched:
+            await self._fetch(min(WAIT_SECONDS, max(0, deadline - time.monotonic())))
+            if not self._fetched and time.monotonic() >= deadline:
+                return None
+        fields = self._fetched.popleft()
+        self._current = fields["lease"]
+        return AsyncJob(fields, self)
+
+    async def close(self) -> None:
+        """Returns the unfinished jobs. If that fails, their leases end by themselves."""
+        self._stop_extending()
+        if leases := list(self._held):
+            request = self._request("nack", leases=leases, reason="the worker has left its loop")
+            with contextlib.suppress(WeirError):
+                await self.cluster.call(request, CLOSE_SECONDS)
+
+    async def settle(self, verb: str, leases: Sequence[str | None], **options: object) -> None:
+        try:
+            await self.cluster.call(self._request(verb, leases=leases, **options))
+        except LeaseLost:
+            if verb == "ack":  # a nack has reached its aim: this worker is rid of the job
+                raise
+        finally:
+            self._held.difference_update(leases)
+
+    def _request(self, verb: str, **options: object) -> Request:
+        body = to_json({name: value for name, value in options.items() if value is not None})
+        return Request("POST", f"{subscription_path(self.name)}/{verb}", body=body.encode())
+
+    async def _fetch(self, wait: float) -> None:
+        # A repeat with the same `request` returns the same jobs, if the answer was lost.
+        request = self._request(
+            "next", limit=self._batch, wait=duration_text(wait), request=uuid.uuid4().hex
+        )
+        timeout = math.inf if self._idle is None else self.cluster.timeout
+        answer = await Attempts(self.cluster, timeout, wait).call(request)
+        self._fetched.extend(answer["events"])
+        self._held.update(fields["lease"] for fields in answer["events"])
+        if self._fetched and answer["ack_wait_ms"] / 1000 != self._ack_wait:
+            self._ack_wait = answer["ack_wait_ms"] / 1000
+            self._stop_extending()
+            self._stop_extending = self.cluster.runtime.repeat(self._ack_wait / 4, self._extend)
+        if notice := answer.get("gone"):
+            removal = removal_of(notice)
+            if self._on_gone:
+                self._on_gone(removal)
+            else:
+                log.warning("%s has missed removed events of %s", self.name, removal.names)
+
+    async def _extend(self) -> None:
+        if not (leases := list(self._held)):
+            return
+        try:
+            await self.cluster.call(self._request("extend", leases=leases), self._ack_wait / 2)
+        except LeaseLost:
+            pass  # the other leases are extended, and `ack` reports the lost ones
+        except WeirError as error:
+            log.warning("could not extend the leases of %s: %s", self.name, error)
