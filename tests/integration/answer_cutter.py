@@ -1,0 +1,53 @@
+"""A TCP proxy in front of a node, which cuts off or withholds answers."""
+
+import contextlib
+import socket
+import threading
+
+
+class AnswerCutter:
+    """Each connection passes on `budget` bytes of answers, and is then closed.
+
+    A budget of None passes on everything. With `stalls`, the connection stays open and silent.
+    """
+
+    def __init__(self, node, budget=None, stalls=False):
+        self.node, self.budget, self.stalls = node, budget, stalls
+        self.cuts = 0
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.port = self.listener.getsockname()[1]
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+    def _accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                client = self.listener.accept()[0]
+                threading.Thread(target=self._serve, args=(client,), daemon=True).start()
+
+    def _serve(self, client):
+        with contextlib.suppress(OSError), client, self.node.connect(timeout=60) as server:
+            forward = threading.Thread(target=self._forward, args=(client, server), daemon=True)
+            forward.start()
+            left = self.budget
+            while piece := server.recv(65536):
+                client.sendall(piece[:left])
+                if left is not None and (left := left - len(piece)) < 0:
+                    self.cuts += 1
+                    if self.stalls:
+                        forward.join()
+                    break
+            client.shutdown(socket.SHUT_RDWR)
+
+    @staticmethod
+    def _forward(client, server):
+        with contextlib.suppress(OSError):
+            while piece := client.recv(65536):
+                server.sendall(piece)
+            server.shutdown(socket.SHUT_RDWR)

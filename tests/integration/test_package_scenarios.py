@@ -1,0 +1,327 @@
+#!/usr/bin/env python3
+"""The same scenarios for the packages in clients/, while nodes die and answers are cut off.
+
+Each package has a program in package_adapters/, which gets the URLs of the nodes as arguments. It
+reads one JSON command per line, {"do": NAME, ...}, and answers with any number of {"item": ...},
+followed by {"ok": ...} or {"error": CLASS, "detail": ...}.
+"""
+
+import functools
+import hashlib
+import json
+import os
+import pathlib
+import random
+import subprocess
+import sys
+
+from answer_cutter import AnswerCutter
+from cluster import Cluster
+from weir_test import (
+    SLOWNESS,
+    Process,
+    Server,
+    expect,
+    expect_equal,
+    main,
+    test,
+    test_seed,
+    wait_until,
+)
+
+ADAPTERS = pathlib.Path(__file__).resolve().parent / "package_adapters"
+PACKAGES = {
+    "python": [sys.executable, "-B", str(ADAPTERS / "adapter.py"), "blocking"],
+    "asyncio": [sys.executable, "-B", str(ADAPTERS / "adapter.py"), "asyncio"],
+}
+if (ADAPTERS / "adapter.mjs").exists():
+    PACKAGES["javascript"] = ["node", str(ADAPTERS / "adapter.mjs")]
+MEBIBYTE = 1024 * 1024
+
+
+class Client:
+    """A running adapter."""
+
+    def __init__(self, package, *nodes, timeout=30 * SLOWNESS, token=None):
+        self.package = package
+        urls = [f"http://127.0.0.1:{node.port}" for node in nodes]
+        env = {"ADAPTER_TIMEOUT": str(timeout), **({"WEIR_TOKEN": token} if token else {})}
+        self.process = Process([*PACKAGES[package], *urls], env=env, stdin=subprocess.PIPE)
+        self.taken = 0
+
+    def send(self, do, **arguments):
+        self.process.popen.stdin.write(json.dumps({"do": do, **arguments}).encode() + b"\n")
+        return self
+
+    def line(self):
+        self.process.stdout.wait_count(self.taken + 1, seconds=45)
+        self.taken += 1
+        return json.loads(self.process.stdout.lines()[self.taken - 1])
+
+    def take(self, kind):
+        line = self.line()
+        expect(kind in line, f"{self.package} did not answer with {kind}", line)
+        return line[kind]
+
+    def ask(self, do, **arguments):
+        return self.send(do, **arguments).take("ok")
+
+    def fails(self, error, do, **arguments):
+        expect_equal(self.send(do, **arguments).take("error"), error, f"the error of {do}")
+
+    def items(self):
+        """Returns the items up to the successful end of the command."""
+        found = []
+        while "item" in (line := self.line()):
+            found.append(line["item"])
+        expect("ok" in line, f"{self.package} has failed", line)
+        return found
+
+
+def scenario(function):
+    """Makes a test for each package."""
+    for package in PACKAGES:
+        each = functools.partial(function, package=package)
+        each.__name__ = f"{package}_{function.__name__}"
+        test(each)
+
+
+def texts(node, namespace):
+    return [event["data"] for event in node.events("-n", namespace)]
+
+
+def numbers(count):
+    return [str(number) for number in range(1, count + 1)]
+
+
+def subscribe(node, name, *options):
+    node.weir("subscriptions", "create", name, "-n", f"/{name}", *options)
+
+
+def remove(node, id):
+    node.weir("rm", "--yes", id, "--socket", os.path.join(node.data, "socket"))
+
+
+def blob_file(folder, size):
+    seed = test_seed(33)
+    print(f"# seed {seed}")
+    content = random.Random(seed).randbytes(size)
+    path = pathlib.Path(folder, f"blob-{size}")
+    path.write_bytes(content)
+    return str(path), content, "sha256-" + hashlib.sha256(content).hexdigest()
+
+
+def expect_blob(client, folder, name, content):
+    path = os.path.join(folder, "fetched")
+    client.ask("get_blob", hash=name, path=path)
+    expect(pathlib.Path(path).read_bytes() == content, "the blob has other bytes")
+
+
+@test
+def nothing_is_lost_or_doubled_while_each_node_is_killed(folder):
+    """All packages run at once, so that they share the elections."""
+    count = 90
+    with Cluster(folder, 3) as cluster:
+        nodes = list(cluster.nodes.values())
+        runs = {}
+        for package in PACKAGES:
+            subscribe(nodes[0], package, "--ack-wait", "2s", "--attempts", "0")
+            producer, follower, worker, *counters = (Client(package, *nodes) for _ in range(5))
+            follower.send("consume", patterns=[f"/{package}"], follow=True)
+            runs[package] = producer, follower, worker, counters
+        cluster.wait_equal()
+        for package, (_, _, worker, _) in runs.items():
+            worker.send("work", subscription=package, batch=5, reply=True)
+
+        share = count // len(nodes)
+        for round, victim in enumerate(nodes):
+            for package, (producer, _, _, counters) in runs.items():
+                for text in numbers(count)[round * share :][:share]:
+                    producer.send("produce", namespace=f"/{package}", data=text, key=text)
+                for counter in counters * 5:
+                    counter.send("increment", namespace=f"/counters/{package}")
+            producer.take("ok")
+            victim.kill()
+            for each, _, _, counters in runs.values():
+                for client in [each] * (share - (each is producer)) + counters * 5:
+                    client.take("ok")
+            victim.start()
+            cluster.wait_ready()
+
+        for package in runs:
+            replies = functools.partial(texts, nodes[0], f"/{package}/reply")
+            wait_until(lambda: len(set(replies())) == count, f"all replies of {package}", 45)
+            expect_equal(sorted(replies(), key=int), numbers(count), f"replies of {package}")
+        cluster.wait_equal()
+        for package, (producer, follower, _, _) in runs.items():
+            expect_equal(texts(nodes[0], f"/{package}"), numbers(count), f"events of {package}")
+            expect_equal(texts(nodes[0], f"/counters/{package}"), numbers(30), f"{package} counts")
+            producer.ask("produce", namespace=f"/{package}", data="end", key="end")
+            followed = [follower.take("item")["text"] for _ in range(count + 1)]
+            expect_equal(followed, [*numbers(count), "end"], f"events that {package} followed")
+
+
+@scenario
+def repeats_a_produce_with_a_lost_answer_only_if_that_is_safe(folder, package):
+    node = Server(folder)
+    with AnswerCutter(node, 0) as cutter:
+        keyed = Client(package, cutter, node).ask("produce", namespace="/a", data="key", key="k")
+        expect(keyed["repeated"], "the first attempt was not stored", keyed)
+        numbered = Client(package, cutter, node).ask("produce", namespace="/b", data="v", expect=0)
+        expect_equal(numbered["number"], 1, "number")
+        client = Client(package, cutter, node)
+        client.fails("UnknownOutcome", "produce_batch", namespace="/a", data=["plain", {"b": 1}])
+        client = Client(package, cutter, timeout=1)
+        client.fails("UnknownOutcome", "produce", namespace="/a", data="never answered", key="n")
+    expect_equal(sorted(texts(node, "/*")), ["key", "never answered", "plain", "v", '{"b":1}'])
+
+
+@scenario
+def sends_a_plain_produce_to_another_node_if_the_first_is_down(folder, package):
+    with Cluster(folder, 2) as cluster:
+        client = Client(package, cluster[1], cluster[2])
+        client.ask("produce", namespace="/a", data="first")
+        cluster[1].kill()
+        wait_until(cluster[2].may_produce, "the second node")
+        client.ask("produce", namespace="/b", data="second")
+        expect_equal(texts(cluster[2], "/b"), ["second"])
+        cluster[2].kill()
+        client = Client(package, cluster[1], cluster[2], timeout=0.3)
+        client.fails("Unavailable", "produce", namespace="/a", data="third")
+        client.fails("Unavailable", "consume", patterns=["/a"])
+
+
+@scenario
+def resumes_reads_that_are_cut_off_or_stall(folder, package):
+    node = Server(folder)
+    node.produce_lines("/a", numbers(200))
+    with AnswerCutter(node, 9000) as cutter, AnswerCutter(node, 9000, stalls=True) as staller:
+        client = Client(package, cutter)
+        for options, expected in (
+            ({}, numbers(200)),
+            ({"last": 120}, numbers(200)[80:]),
+            ({"limit": 150, "follow": True}, numbers(150)),
+        ):
+            events = client.send("consume", patterns=["/a"], **options).items()
+            expect_equal([event["text"] for event in events], expected, f"events with {options}")
+        rest = client.send("consume", patterns=["/a"], start=events[-1]["cursor"]).items()
+        expect_equal([event["text"] for event in rest], numbers(200)[150:])
+        expect(cutter.cuts >= 6, "too few answers were cut off", cutter.cuts)
+
+        client = Client(package, staller, node, timeout=3 * SLOWNESS)
+        events = client.send("consume", patterns=["/a"]).items()
+        expect_equal(([event["text"] for event in events], staller.cuts), (numbers(200), 1))
+
+
+@scenario
+def reports_removed_events(folder, package):
+    node = Server(folder)
+    ids = node.produce("/a", "1", "2", "3")
+    client = Client(package, node)
+    cursor = client.send("consume", patterns=["/a"], limit=1).items()[0]["cursor"]
+    remove(node, ids[1])
+    client.fails("Gone", "consume", patterns=["/a"], start=cursor)
+    items = client.send("consume", patterns=["/a"], start=cursor, gone=True).items()
+    expect_equal([item.get("text", "gone") for item in items], ["gone", "3"])
+
+
+@scenario
+def keeps_a_job_for_longer_than_its_lease(folder, package):
+    node = Server(folder)
+    subscribe(node, "slow", "--ack-wait", f"{SLOWNESS}s")
+    node.produce("/slow", "job")
+    holder = Client(package, node).send("work", subscription="slow", hold=True, idle=0.1)
+    expect_equal(holder.take("item")["attempt"], 1, "attempt")
+    rival = Client(package, node).send("work", subscription="slow", idle=2 * SLOWNESS)
+    expect_equal(rival.items(), [], "jobs of the second worker")
+    expect_equal(holder.send("go on").items(), [], "further jobs")
+    shown = json.loads(node.weir("subscriptions", "show", "slow", "--output", "json").stdout)
+    expect_equal((shown["acknowledged"], shown["redelivered"]), (1, 0), "acknowledged, repeated")
+
+
+@scenario
+def gets_the_jobs_of_a_lost_answer_again(folder, package):
+    node = Server(folder)
+    subscribe(node, "mail", "--ack-wait", "5m")
+    node.produce("/mail", "1", "2")
+    with AnswerCutter(node, 400) as cutter:
+        jobs = Client(package, cutter, node).send("work", subscription="mail", idle=0.5).items()
+    expect_equal([(job["text"], job["attempt"]) for job in jobs], [("1", 1), ("2", 1)])
+
+
+@scenario
+def gets_a_reply_although_the_node_restarts(folder, package):
+    node = Server(folder)
+    subscribe(node, "upper")
+    caller = Client(package, node)
+    caller.fails("NoReply", "request", namespace="/nobody", data="hello", timeout=0.2)
+    caller.send("request", namespace="/upper", data="hello", timeout=40)
+    wait_until(lambda: texts(node, "/upper"), "the request")
+    node.kill()
+    node.start()
+    Client(package, node).send("work", subscription="upper", reply=True)
+    expect_equal(caller.take("ok"), "HELLO", "reply")
+    caller.fails("ErrorReply", "request", namespace="/upper", data="fail", timeout=40)
+    for request, reply in zip(node.events("-n", "/upper"), node.events("-n", "/upper/reply")):
+        expect_equal((reply["parent"], reply["attributes"]["correlation"]), (request["id"],) * 2)
+
+
+@scenario
+def stores_a_blob_once_and_repairs_it(folder, package):
+    node = Server(folder)
+    path, content, name = blob_file(folder, 3 * MEBIBYTE + 5)
+    client, rival = Client(package, node), Client(package, node)
+    fetched = os.path.join(folder, "fetched")
+    client.fails("NotFound", "get_blob", hash=name, path=fetched)
+    for each in (client, rival):
+        each.send("put_blob", path=path)
+    expect_equal((client.take("ok"), rival.take("ok")), (name, name), "names")
+    parts = node.events("-n", f"/blobs/{name}")
+    expect_equal(len(parts), 4, "parts")
+    with AnswerCutter(node, 3 * MEBIBYTE // 2) as cutter:
+        expect_blob(Client(package, cutter, node), folder, name, content)
+
+    remove(node, parts[1]["id"])
+    client.fails("BadBlob", "get_blob", hash=name, path=fetched)
+    client.ask("put_blob", path=path)
+    expect_blob(client, folder, name, content)
+
+    path, content, name = blob_file(folder, 0)
+    expect_equal(client.ask("put_blob", path=path), name, "name of the empty blob")
+    expect_blob(client, folder, name, content)
+
+
+@scenario
+def continues_an_upload_only_if_its_parts_are_right(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    for text, expected in (("abcdef", ["abc", "def"]), ("uvwxyz", ["abc", "uvwxyz"])):
+        path = pathlib.Path(folder, text)
+        path.write_text(text)
+        name = "sha256-" + hashlib.sha256(text.encode()).hexdigest()
+        layout = {"size": "6", "offset": "0", "start": "1"}
+        client.ask("produce", namespace=f"/blobs/{name}", data="abc", expect=0, attributes=layout)
+        client.fails("BadBlob", "get_blob", hash=name, path=os.path.join(folder, "fetched"))
+        client.ask("put_blob", path=str(path))
+        expect_equal(texts(node, f"/blobs/{name}"), expected, "parts")
+        expect_blob(client, folder, name, text.encode())
+
+
+@scenario
+def has_typed_errors(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    client.ask("produce", namespace="/a", data="1", expect=0)
+    client.fails("VersionConflict", "produce", namespace="/a", data="1", expect=0)
+    client.fails("BadRequest", "consume", patterns=["/a/**b"])
+    client.fails("NotFound", "work", subscription="missing")
+    token = node.weir("access", "add", "shop", "--produce", "/a").lines[0]
+    node.weir("access", "add", "boss", "--admin")
+    node.weir("access", "on")
+    client.fails("Denied", "produce", namespace="/a", data="2")
+    client = Client(package, node, token=token)
+    expect_equal(client.ask("produce", namespace="/a", data="2", expect=1)["number"], 2, "number")
+    client.fails("Denied", "consume", patterns=["/a"], follow=True)
+
+
+main()

@@ -1,0 +1,286 @@
+#!/usr/bin/env python3
+"""The Python package: it installs, its README runs, and it handles what is special to Python.
+
+test_package_scenarios.py has the failures of nodes.
+"""
+
+import asyncio
+import concurrent.futures
+import contextlib
+import io
+import os
+import pathlib
+import re
+import shutil
+import ssl
+import subprocess
+import sys
+from datetime import datetime, timedelta, timezone
+
+from certificates import Authority
+from weir_test import (
+    ENVIRONMENT,
+    ROOT,
+    SLOWNESS,
+    Failure,
+    Server,
+    expect,
+    expect_equal,
+    main,
+    run_weir,
+    test,
+)
+
+PACKAGE = pathlib.Path(ROOT, "clients", "python")
+sys.path.insert(0, str(PACKAGE))
+
+import weir
+from weir._http import Exchange, Node, Request
+from weir._runtime import BlockingRuntime, run
+
+PYTHON = "/usr/bin/python3"  # Debian's, which sees Debian's pip, setuptools and wheel
+OFFLINE = ("--quiet", "--no-index", "--no-build-isolation", "--no-cache-dir")
+
+
+def call(folder, *command):
+    env = {key: value for key, value in ENVIRONMENT.items() if not key.startswith("GIT_")}
+    ended = subprocess.run(
+        command, cwd=folder, env=env, capture_output=True, text=True, timeout=100 * SLOWNESS
+    )
+    expect(ended.returncode == 0, f"{command} has failed:\n{ended.stdout}{ended.stderr}")
+    return ended
+
+
+def copy_package(folder):
+    """Returns a copy of the checkout with only the package, since a build writes into it."""
+    checkout = pathlib.Path(folder, "checkout")
+    ignored = shutil.ignore_patterns("build", "*.egg-info", "__pycache__")
+    shutil.copytree(PACKAGE, checkout / "clients" / "python", ignore=ignored)
+    return checkout
+
+
+def install_and_run_readme(folder, source):
+    """Returns the Python that has the package."""
+    call(folder, PYTHON, "-m", "venv", "--without-pip", "--system-site-packages", "venv")
+    python = os.path.join(folder, "venv", "bin", "python")
+    call(folder, python, "-m", "pip", "install", *OFFLINE, source)
+    shutil.rmtree(os.path.join(folder, "checkout"))
+
+    blocks = re.findall(r"(?ms)^```python\n(.*?)^```$", (PACKAGE / "README.md").read_text())
+    program = "\n".join(blocks).replace("localhost:3000", f"127.0.0.1:{Server(folder).port}")
+    expect(":3000" not in program, "the README names a node that this test has not started")
+    pathlib.Path(folder, "readme.py").write_text(program)
+    ended = call(folder, python, "-X", "dev", "readme.py")
+    expect_equal(ended.stdout.splitlines(), re.findall(r"# prints: (.*)", program), "output")
+    expect_equal(ended.stderr, "", "warnings")
+    return python
+
+
+def url_of(node):
+    return f"http://127.0.0.1:{node.port}"
+
+
+def raises(kind, function, *arguments, **options):
+    try:
+        function(*arguments, **options)
+    except kind as error:
+        return error
+    raise Failure(f"{function.__name__}{arguments!r:.200} did not raise {kind.__name__}")
+
+
+@test
+def installs_from_a_wheel_with_its_types(folder):
+    source = copy_package(folder) / "clients" / "python"
+    call(folder, PYTHON, "-m", "pip", "wheel", *OFFLINE, str(source))
+    version = run_weir("--version").stdout.split()[1]
+    python = install_and_run_readme(folder, f"weir_client-{version}-py3-none-any.whl")
+    # In strict mode, mypy reports an `ignore` that hides no error.
+    with open(os.path.join(folder, "readme.py"), "a", encoding="utf-8") as file:
+        file.write('weir.produce("/a", expect=[])  # type: ignore[arg-type]\n')
+        file.write('weir.consume("/a", folow=True)  # type: ignore[call-arg]\n')
+    call(folder, "mypy", "--strict", "--python-executable", python, "readme.py")
+
+
+@test
+def installs_from_a_git_url(folder):
+    checkout = copy_package(folder)
+    git = ("git", "-c", "user.name=test", "-c", "user.email=test@example.org")
+    for arguments in (("init",), ("add", "."), ("commit", "--no-gpg-sign", "-m", "package")):
+        call(checkout, *git, *arguments)
+    install_and_run_readme(folder, f"git+file://{checkout}#subdirectory=clients/python")
+
+
+@test
+def data_names_and_attributes_come_back_unchanged(folder):
+    client = weir.Weir(url_of(Server(folder)))
+    values = ["é\u2028\x00\"\n", b"\xff\x00", None, {"a": [1.5, "é"]}, 10**30, "null"]
+    stored = [values[0].encode(), values[1], b"", '{"a":[1.5,"é"]}'.encode(), b"%d" % 10**30]
+    attributes = {"a b&": "c=+%", "list": ["1", b"\xff"]}
+    name = "/a b/../[*]?&é+\\"
+    client.produce("/a b/../*x&é+\\", "matches the name, if that is taken for a pattern")
+    for value in values:
+        client.produce(name, value, attributes=attributes)
+    client.produce_batch(name, values, attributes=attributes)
+    client.produce_batch("/other", [weir.NewEvent(value, name, attributes) for value in values])
+    events = list(client.consume())[1:]
+    expect_equal([event.data for event in events], [*stored, b"null"] * 3, "data")
+    for event in events:
+        expect_equal((event.namespace, event.attributes), (name, attributes))
+    expect_equal(client.last(name), events[-1], "last event")
+    expect_equal(client.update("/[*]", lambda _: ["first"]).number, 1, "number")
+    expect_equal(client.update("/[*]", lambda history: [len(history)]).number, 2, "number")
+
+    keys = ['"k"', "k", " k", "k\\", "é"]
+    repeated = [client.produce("/keys", key=key).repeated for key in keys * 2]
+    expect_equal(repeated, [False] * 5 + [True] * 5, "repeated")
+    hour = timedelta(hours=1)
+    now = datetime.now(timezone(-5 * hour))
+    counts = [len(list(client.consume("/keys", since=now + step))) for step in (-hour, hour)]
+    expect_equal(counts, [5, 0], "events since a time")
+    expect(abs(events[0].timestamp - now) < hour, "wrong timestamp", events[0].timestamp)
+
+
+@test
+def mistakes_are_refused(folder):
+    url = url_of(Server(folder))
+    client = weir.Weir(url, timeout=timedelta(minutes=1))
+    raises(ValueError, weir.Weir)
+    raises(ValueError, weir.Weir, url.removeprefix("http://"))
+    raises(ValueError, weir.Weir, url, token="a\r\nb: c")
+    raises(ValueError, client.produce, "/a", key="a\r\nb: c")
+    raises(ValueError, client.produce, "/a", float("nan"))
+    raises(ValueError, client.get_blob, "sha256-1")
+    raises(TypeError, client.produce_batch, "/a", "text")
+    raises(TypeError, client.update, "/a", lambda _: {"a": 1})
+    raises(TypeError, client.put_blob, "video.mp4")
+    raises(weir.NotFound, client.get, "9.1")
+    large = bytes(20 << 20)
+    expect_equal(raises(weir.BadRequest, client.produce, "/a", large).status, 413, "status")
+    error = raises(weir.BadRequest, asyncio.run, weir.AsyncWeir(url).produce("/a", large))
+    expect_equal(error.status, 413, "status")
+    expect_equal(list(client.consume()), [], "events")
+
+    client.subscribe("loop", "/loop/**")
+    raises(weir.Conflict, client.subscribe, "loop", "/other")
+    client.produce("/loop/1")
+    jobs = client.work("loop")
+    first = next(jobs)
+    first.reply()
+    first.ack()
+    raises(ValueError, next(jobs).reply)
+    jobs.close()
+    client.unsubscribe("loop")
+    raises(weir.NotFound, client.unsubscribe, "loop")
+
+
+@test
+def a_job_without_an_ack_comes_again_at_once(folder):
+    url = url_of(Server(folder))
+    client = weir.Weir(url)
+    client.subscribe("mail", "/mail", ack_wait=timedelta(minutes=5))
+    client.produce("/mail", "job")
+    attempts = []
+    for job in client.work("mail", idle=10):
+        attempts.append(job.attempt)
+        if job.attempt == 2:
+            break
+
+    async def fail():
+        async with contextlib.aclosing(weir.AsyncWeir(url).work("mail", idle=10)) as jobs:
+            async for job in jobs:
+                attempts.append(job.attempt)
+                raise ZeroDivisionError
+
+    raises(ZeroDivisionError, asyncio.run, fail())
+    for job in client.work("mail", idle=10):
+        attempts.append(job.attempt)
+        job.ack()
+        break
+    expect_equal(attempts, [1, 2, 3, 4], "attempts")
+
+
+@test
+def threads_and_tasks_share_a_client(folder):
+    url = url_of(Server(folder))
+    client, other = weir.Weir(url), weir.AsyncWeir(url)
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        produced = list(pool.map(lambda number: client.produce("/a", number), range(80)))
+
+    async def get_all():
+        return await asyncio.gather(*(other.get(each.id) for each in produced))
+
+    for _ in range(2):  # the second loop cannot use the connections of the first
+        expect_equal([event.json() for event in asyncio.run(get_all())], list(range(80)))
+
+
+@test
+def a_read_goes_on_after_a_cancelled_wait(folder):
+    async def check(client):
+        async with client, client.consume("/a", follow=True) as events:
+            while not events.caught_up:
+                waiting = asyncio.ensure_future(anext(events))
+                await asyncio.wait([waiting], timeout=0.05)
+                waiting.cancel()
+            await client.produce("/a", "new")
+            expect_equal((await anext(events)).text, "new")
+
+    client = weir.AsyncWeir(url_of(Server(folder)))
+    asyncio.run(asyncio.wait_for(check(client), 20 * SLOWNESS))
+
+
+@test
+def a_file_that_changes_is_not_reported_as_stored(folder):
+    class Changing(io.BytesIO):
+        def read(self, count):
+            piece = super().read(count)
+            self.getbuffer()[0] += 1
+            return piece
+
+    raises(weir.BadBlob, weir.Weir(url_of(Server(folder))).put_blob, Changing(b"content"))
+
+
+@test
+def https_checks_the_certificate(folder):
+    authority = Authority(os.path.join(folder, "authority"))
+    certificate, key = authority.sign("node", "IP:127.0.0.1")
+    node = Server(folder, "--tls-certificate", certificate, "--tls-key", key)
+    url = f"https://127.0.0.1:{node.port}"
+    tls = ssl.create_default_context(cafile=authority.file)
+    produced = weir.Weir(url, tls=tls).produce("/a", "secret")
+    expect_equal(asyncio.run(weir.AsyncWeir(url, tls=tls).get(produced.id)).text, "secret")
+    error = raises(weir.Unavailable, list, weir.Weir(url).consume(follow=True))
+    expect("certificate" in str(error), "the error does not name its cause", error)
+
+
+@test
+def an_answer_may_be_split_or_cut_off_at_any_byte(folder):
+    class Pieces:
+        def __init__(self, *pieces):
+            self.pieces = [piece for piece in pieces if piece]
+
+        async def send(self, data, seconds):
+            pass
+
+        async def receive(self, seconds):
+            return self.pieces.pop(0) if self.pieces else b""
+
+        def close(self):
+            pass
+
+    def body(*pieces):
+        node = Node(BlockingRuntime(), "http://unused.invalid", None, None)
+        exchange = Exchange(node, Pieces(*pieces), 1)
+        run(exchange.start(Request("GET", "/")))
+        return run(exchange.read_all())
+
+    for rest in (
+        b"Content-Length: 12\r\n\r\nab\r\n0\r\n\r\ncde",
+        b"Transfer-Encoding: chunked\r\n\r\n2\r\nab\r\nA;x=y\r\n\r\n0\r\n\r\ncde\r\n0\r\n\r\n",
+    ):
+        answer = b"HTTP/1.1 200 OK\r\n" + rest
+        for at in range(len(answer)):
+            expect_equal(body(answer[:at], answer[at:]), b"ab\r\n0\r\n\r\ncde", f"split at {at}")
+            raises(ConnectionError, body, answer[:at])
+
+
+main()
