@@ -9,6 +9,7 @@ class AnswerCutter:
     """Each connection passes on `budget` bytes of answers, and is then closed.
 
     A budget of None passes on everything. With `stalls`, the connection stays open and silent.
+    Answers to /livez always pass, or a client that asks first would avoid the proxy.
     """
 
     def __init__(self, node, budget=None, stalls=False):
@@ -33,10 +34,15 @@ class AnswerCutter:
 
     def _serve(self, client):
         with contextlib.suppress(OSError), client, self.node.connect(timeout=60) as server:
-            forward = threading.Thread(target=self._forward, args=(client, server), daemon=True)
+            probing = threading.Event()
+            arguments = (client, server, probing)
+            forward = threading.Thread(target=self._forward, args=arguments, daemon=True)
             forward.start()
             left = self.budget
             while piece := server.recv(65536):
+                if probing.is_set():
+                    client.sendall(piece)
+                    continue
                 client.sendall(piece[:left])
                 if left is not None and (left := left - len(piece)) < 0:
                     self.cuts += 1
@@ -46,8 +52,12 @@ class AnswerCutter:
             client.shutdown(socket.SHUT_RDWR)
 
     @staticmethod
-    def _forward(client, server):
+    def _forward(client, server, probing):
         with contextlib.suppress(OSError):
             while piece := client.recv(65536):
+                if piece.startswith(b"GET /livez "):
+                    probing.set()
+                else:
+                    probing.clear()
                 server.sendall(piece)
             server.shutdown(socket.SHUT_RDWR)

@@ -47,6 +47,7 @@ integration_tests = {
   'import_once': 180,
   'index_damage': 180,
   'install': 120,
+  'js_package': 180,
   'json_data': 60,
   'kill': 180,
   'latest': 120,

@@ -33,9 +33,8 @@ ADAPTERS = pathlib.Path(__file__).resolve().parent / "package_adapters"
 PACKAGES = {
     "python": [sys.executable, "-B", str(ADAPTERS / "adapter.py"), "blocking"],
     "asyncio": [sys.executable, "-B", str(ADAPTERS / "adapter.py"), "asyncio"],
+    "javascript": ["node", str(ADAPTERS / "adapter.mjs")],
 }
-if (ADAPTERS / "adapter.mjs").exists():
-    PACKAGES["javascript"] = ["node", str(ADAPTERS / "adapter.mjs")]
 MEBIBYTE = 1024 * 1024
 
 

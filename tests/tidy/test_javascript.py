@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""ESLint and the type checker find nothing in the console, and the server embeds all of it."""
+"""ESLint and the type checker pass the console and the package; the server embeds the console."""
 
 import os
 import shutil
@@ -9,6 +9,7 @@ import sys
 import tidy
 
 CONSOLE = "server/frontend/http/console"
+PACKAGE = "clients/js"
 NOT_SERVED = {".eslintrc.json", "meson.build", "tsconfig.json", "types.js"}
 BYTES_MAX = 200_000
 # Debian's ESLint finds its modules here, also under a Node.js that is not from Debian.
@@ -29,7 +30,12 @@ def run_tool(folder, *command):
     return (result.stdout + result.stderr).splitlines() if result.returncode else []
 
 
-def check(root):
+def lint(folder):
+    found = run_tool(folder, "eslint", "--format", "unix", ".")
+    return found or run_tool(folder, "tsc", "--project", ".")
+
+
+def check_console(root):
     folder = os.path.join(root, CONSOLE)
     served = sorted(set(os.listdir(folder)) - NOT_SERVED)
     listed = tidy.read(folder, "meson.build")
@@ -37,11 +43,17 @@ def check(root):
     size = sum(os.path.getsize(os.path.join(folder, name)) for name in served)
     if size > BYTES_MAX:
         found.append(f"the console has {size} bytes, at most {BYTES_MAX}")
-    return (
-        found
-        or run_tool(folder, "eslint", "--format", "unix", ".")
-        or run_tool(folder, "tsc", "--project", ".")
-    )
+    return found or lint(folder)
+
+
+def check(root):
+    """A sample has either the console or the package."""
+    found = []
+    if root == tidy.ROOT or os.path.exists(os.path.join(root, CONSOLE, "meson.build")):
+        found += check_console(root)
+    if root == tidy.ROOT or os.path.exists(os.path.join(root, PACKAGE)):
+        found += lint(os.path.join(root, PACKAGE))
+    return found
 
 
 def console_with(source, listed="a.js"):
@@ -51,11 +63,20 @@ def console_with(source, listed="a.js"):
     return {f"{CONSOLE}/{name}": text for name, text in files.items()}
 
 
+def package_with(name, addition):
+    paths = [f"{PACKAGE}/{path}" for path in tidy.files(os.path.join(tidy.ROOT, PACKAGE))]
+    files = {path: tidy.read(tidy.ROOT, path) for path in [*paths, f"{CONSOLE}/.eslintrc.json"]}
+    files[f"{PACKAGE}/{name}"] += addition
+    return files
+
+
 BAD = [
     ("a file that is not embedded", console_with("", listed="b.js")),
     ("a console that is too large", console_with("\n" * (BYTES_MAX + 1))),
     ("text that becomes markup", console_with("document.body.innerHTML = location.hash;\n")),
     ("a wrong type", console_with('/** @type {number} */\nexport const a = "a";\n')),
+    ("a package that logs", package_with("src/index.js", "console.log();\n")),
+    ("a declaration without code", package_with("index.d.ts", "export const a: number;\n")),
 ]
 
 if __name__ == "__main__":

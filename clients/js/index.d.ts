@@ -1,0 +1,291 @@
+// The public interface of weir-client. All durations are milliseconds.
+
+/** Text and bytes are stored as they are, and any other value as JSON. */
+export type Data = string | ArrayBuffer | ArrayBufferView | number | boolean | object | null;
+export type Attributes = Record<string, string | number | boolean>;
+/** A version, or: no check, version 0, a version above 0. */
+export type Expect = number | "any" | "none" | "exists";
+/** A function must return the same bytes each time, as `() => createReadStream(path)` does. */
+export type BlobContent = string | Uint8Array | Blob | (() => AsyncIterable<Uint8Array>);
+
+export interface Abortable {
+  signal?: AbortSignal;
+}
+
+export interface WeirOptions {
+  token?: string;
+  /** The time for which a call tries the nodes. Default: 30,000. */
+  timeout?: number;
+  /** Called before each new attempt, with the failure and the node's URL. */
+  onRetry?: (error: WeirError, url: string) => void;
+}
+
+export interface EventOptions {
+  attributes?: Attributes;
+  /** The id of the event that caused this event. */
+  parent?: string;
+  /** The event is removed after this time. */
+  ttl?: number;
+}
+
+export interface ProduceOptions extends EventOptions, Abortable {
+  /** Gives the events numbers, and stores them only if the namespace is at this version. */
+  expect?: Expect;
+  /** Produces with the same key and namespace are stored once. `true` makes a random key. */
+  key?: string | true;
+  /** Waits until this many nodes have the events. Not with `expect` or `key`. */
+  replicas?: number;
+}
+
+export interface Produced {
+  /** The id of the first event. */
+  id: string;
+  /** A read with this cursor as `waitFor` sees the events, on any node. */
+  cursor: string;
+  count: number;
+  /** With `expect`, the number of the first event. */
+  number?: number;
+  /** An earlier attempt, or an earlier call with this key, has stored the events. */
+  repeated: boolean;
+  /** The events are stored, but something may be wrong. */
+  remark?: string;
+}
+
+/** A notice of removed or lost events, with the keys of the HTTP interface. */
+export interface GoneNotice {
+  names: string;
+  up_to?: string;
+  partial?: boolean;
+  lost?: boolean;
+  others?: boolean;
+}
+
+export interface ReadOptions extends Abortable {
+  /** First waits until the node has all events that this cursor covers. */
+  waitFor?: string;
+  /** First waits until the node has all acknowledged numbered events. Needs a majority. */
+  linearizable?: boolean;
+}
+
+export interface ConsumeOptions extends ReadOptions {
+  /** A cursor, "beginning" (default), "end" or an event's id. */
+  start?: string;
+  /** Starts at this time, such as a Date or "10m". */
+  since?: Date | string;
+  /** Starts this many events before the end. */
+  last?: number;
+  /** Reads only the numbered events of one namespace, from this number on. */
+  fromNumber?: number;
+  /** Starts with the last event of each namespace. */
+  latest?: boolean;
+  limit?: number;
+  /** Ends with the event that has this id. */
+  until?: string;
+  /** Ends before the event that has this id. With `last`, this pages backward. */
+  before?: string;
+  /** Goes on with new events, and tries the nodes for ever. */
+  follow?: boolean;
+  /** Reads only events with these attributes. */
+  attributes?: Attributes;
+  /** Reads only the children of this event. */
+  parent?: string;
+  /** "stable" is the same order for every reader on every node. */
+  order?: "arrival" | "stable";
+  /** Lets the read go on after removed events. Without it, they throw Gone. */
+  onGone?: (notice: GoneNotice) => void;
+  /** With `follow`, called once, after the events that were already there. */
+  onCaughtUp?: () => void;
+}
+
+export interface RequestOptions extends Abortable {
+  attributes?: Attributes;
+  key?: string | true;
+  /** The namespace of the reply. Default: NAMESPACE/reply. */
+  replyIn?: string;
+  /** The time to wait for the reply, once the request is stored. Default: 5,000. */
+  timeout?: number;
+}
+
+export interface SubscribeOptions extends Abortable {
+  start?: string;
+  since?: Date | string;
+  attributes?: Attributes;
+  order?: "arrival" | "stable";
+  /** Events with the same key go to one worker at a time, such as "namespace". */
+  groupKey?: string;
+  /** An event is parked after this many failures. */
+  attempts?: number;
+  /** The length of a lease. The jobs of a dead worker come again after this time. */
+  ackWait?: number;
+  /** The most workers that may hold events at once. */
+  concurrency?: number;
+}
+
+export interface WorkOptions {
+  /** The most jobs to fetch at once. Default: 1. */
+  batch?: number;
+  /** Ends the loop if no job comes for this time. */
+  idle?: number;
+  /** Ends the loop after the current job, without an error. */
+  signal?: AbortSignal;
+  /** Called if events were removed before any worker got them. */
+  onGone?: (notice: GoneNotice) => void;
+}
+
+export interface HandleOptions extends WorkOptions {
+  /** The most jobs that run at once. Default: 1. */
+  concurrency?: number;
+  /** A job whose handler has thrown comes again after this time. Default: 1,000. */
+  retryDelay?: number;
+  /** Called if a job fails or cannot be acknowledged. Default: console.error. */
+  onError?: (error: unknown, job: Job) => void;
+}
+
+export interface ReplyOptions extends Abortable {
+  /** Makes the reply a failure, with this reason. */
+  error?: string;
+  /** Default: the job's namespace, followed by /reply. */
+  namespace?: string;
+  attributes?: Attributes;
+}
+
+export interface BlobOptions extends Abortable {
+  onProgress?: (bytes: number, size: number) => void;
+}
+
+export interface WeirEvent {
+  readonly id: string;
+  readonly namespace: string;
+  readonly timestamp: Date;
+  readonly parent: string | undefined;
+  readonly attributes: Record<string, string>;
+  readonly number: number | undefined;
+  /** In `consume`, the `start` that continues after this event. */
+  readonly cursor: string | undefined;
+  readonly data: Uint8Array;
+  /** The data as UTF-8. Invalid bytes become U+FFFD. */
+  readonly text: string;
+  json<T = any>(): T;
+}
+
+export interface Job extends WeirEvent {
+  /** 1 for the first delivery. */
+  readonly attempt: number;
+  /** Aborts with LeaseLost if the lease could not be kept. */
+  readonly signal: AbortSignal;
+  /** Reports the job as done. Throws LeaseLost if it will be delivered again. */
+  ack(): Promise<void>;
+  /** Reports the job as failed. It comes again after `delay`. */
+  nack(options?: { reason?: string; delay?: number }): Promise<void>;
+  /** Stores one reply, even if the job is delivered twice. It does not acknowledge the job. */
+  reply(data?: Data, options?: ReplyOptions): Promise<Produced>;
+}
+
+/** A read that continues on any node. It begins with the loop, and can be iterated once. */
+export interface Reader extends AsyncIterable<WeirEvent> {
+  /** The `start` that continues after everything that the reader has handed out. */
+  readonly cursor: string | undefined;
+  /** Yields the events in arrays, as they arrive. */
+  batches(): AsyncGenerator<WeirEvent[], void>;
+  toArray(): Promise<WeirEvent[]>;
+}
+
+/** An event of a batch that has its own namespace or options. */
+export class NewEvent {
+  constructor(data?: Data, options?: EventOptions & { namespace?: string });
+  readonly data: Data | undefined;
+  readonly options: EventOptions & { namespace?: string };
+}
+
+export class Weir {
+  /** Takes the URLs of the nodes of one cluster. It connects when it is first used. */
+  constructor(urls: string | readonly string[], options?: WeirOptions);
+
+  /** Resolves when the event is on disk. */
+  produce(namespace: string, data?: Data, options?: ProduceOptions): Promise<Produced>;
+  /** Stores all events or none: at least 1, and at most 65,536 or 16 MiB. */
+  produceBatch(
+    namespace: string,
+    events: Iterable<Data | NewEvent>,
+    options?: ProduceOptions,
+  ): Promise<Produced>;
+  /**
+   * Appends the events that `decide` returns for the namespace's numbered events. If another
+   * writer was faster, it calls `decide` again. Resolves to undefined if there is nothing to store.
+   */
+  update(
+    namespace: string,
+    decide: (events: WeirEvent[]) => (Data | NewEvent)[] | Promise<(Data | NewEvent)[]>,
+    options?: Abortable & { key?: string; fromNumber?: number },
+  ): Promise<Produced | undefined>;
+
+  /** Reads the events of the namespaces that match the glob patterns. */
+  consume(patterns: string | readonly string[], options?: ConsumeOptions): Reader;
+  /** Throws NotFound if the node does not have the event. */
+  get(id: string, options?: ReadOptions): Promise<WeirEvent>;
+  /** Resolves to the namespace's last event, or to undefined if it has no events. */
+  last(namespace: string, options?: ReadOptions): Promise<WeirEvent | undefined>;
+  /** Produces an event and resolves to its reply. Throws ErrorReply or NoReply. */
+  request(namespace: string, data?: Data, options?: RequestOptions): Promise<WeirEvent>;
+
+  /** Creates a durable subscription. Throws Conflict if it exists with other options. */
+  subscribe(
+    name: string,
+    patterns: string | readonly string[],
+    options?: SubscribeOptions,
+  ): Promise<void>;
+  /** Deletes a durable subscription, if it exists. */
+  unsubscribe(name: string, options?: Abortable): Promise<void>;
+  /**
+   * Yields the jobs of a subscription, and extends their leases. A job that is unsettled when the
+   * loop moves on has failed.
+   */
+  work(name: string, options?: WorkOptions): AsyncGenerator<Job, void>;
+  /** Runs `handler` for each job: if it returns, the job is done; if it throws, it has failed. */
+  handle(name: string, handler: (job: Job) => unknown, options?: HandleOptions): Promise<void>;
+
+  /** Stores the content unless it is there, and resolves to its name, "sha256-...". */
+  putBlob(content: BlobContent, options?: BlobOptions & { type?: string }): Promise<string>;
+  /** Yields the content in pieces. Throws BadBlob instead of the last piece if it is wrong. */
+  getBlob(name: string, options?: BlobOptions): AsyncGenerator<Uint8Array, void>;
+}
+
+export class WeirError extends Error {
+  constructor(message: string, details?: object);
+  /** The HTTP status, if a node has sent one. */
+  readonly status: number | undefined;
+  /** The node's name for the error, such as "invalid_glob". */
+  readonly type: string | undefined;
+}
+export class BadRequest extends WeirError {}
+export class Denied extends WeirError {}
+export class NotFound extends WeirError {}
+/** Events were removed before they were read. */
+export class Gone extends WeirError {}
+export class Conflict extends WeirError {}
+export class VersionConflict extends Conflict {
+  /** The namespace's actual version. */
+  readonly version: number;
+  readonly expectation: "too_low" | "too_high";
+}
+export class LeaseLost extends Conflict {}
+/** No node could serve the call in time. A produce has stored nothing. */
+export class Unavailable extends WeirError {}
+/** The events may have been stored. */
+export class UnknownOutcome extends WeirError {
+  /** If the produce had a key, it is safe to repeat it with this key. */
+  readonly key: string | undefined;
+}
+/** The events are stored, but on fewer nodes than `replicas`. */
+export class NotReplicated extends WeirError {
+  readonly produced: Produced;
+}
+export class NoReply extends WeirError {
+  /** The id of the request, which a worker may still answer. */
+  readonly id: string;
+}
+export class ErrorReply extends WeirError {
+  readonly reply: WeirEvent;
+}
+/** A blob is incomplete or damaged, or its content changed during `putBlob`. */
+export class BadBlob extends WeirError {}

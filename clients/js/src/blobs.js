@@ -1,0 +1,252 @@
+// Blobs: content of any size, stored by its hash as the numbered events of /blobs/NAME. Each part
+// has the attributes `size` (of the blob), `offset` (of the part) and `start` (the number of the
+// first part of its copy). Only the last copy counts.
+
+import { areEqual, bytesOfText } from "./bytes.js";
+import { newHash, randomKey } from "./crypto.js";
+import { BadBlob, NotFound, UnknownOutcome, VersionConflict, WeirError } from "./errors.js";
+import { WeirEvent } from "./event.js";
+import { attributeList, checkOptions, withParameters } from "./options.js";
+import { Reader } from "./reader.js";
+
+/** @typedef {import("./nodes.js").Nodes} Nodes */
+/** @typedef {import("../index.js").BlobContent} Content */
+/** @typedef {import("../index.js").BlobOptions & {type?: string}} Options */
+
+const PART_BYTES = 1 << 20;
+
+/** @param {Content} content @returns {AsyncGenerator<Uint8Array>} */
+async function* piecesOf(content) {
+  if (typeof content === "string") {
+    yield bytesOfText(content);
+  } else if (content instanceof Uint8Array) {
+    yield content;
+  } else if (typeof content === "function") {
+    yield* content();
+  } else if (content instanceof Blob) {
+    for (let at = 0; at < content.size; at += PART_BYTES) {
+      yield new Uint8Array(await content.slice(at, at + PART_BYTES).arrayBuffer());
+    }
+  } else {
+    throw new TypeError("a blob is a string, a Uint8Array, a Blob, or a function that opens it");
+  }
+}
+
+/** One pass over the caller's content, which hashes the bytes that it has passed. */
+class Pass {
+  offset = 0;
+  buffer = new Uint8Array();
+
+  /** @param {Content} content @param {import("./crypto.js").Hash} hash */
+  constructor(content, hash) {
+    this.pieces = piecesOf(content);
+    this.hash = hash;
+  }
+
+  /**
+   * Returns the next bytes; they are fewer only at the end.
+   * @param {number} count
+   */
+  async peek(count) {
+    const pieces = this.buffer.length > 0 ? [this.buffer] : [];
+    let length = this.buffer.length;
+    for (let next; length < count && !(next = await this.pieces.next()).done;) {
+      if (!(next.value instanceof Uint8Array)) {
+        throw new TypeError("the stream of a blob must yield bytes; open it without an encoding");
+      }
+      pieces.push(next.value);
+      length += next.value.length;
+    }
+    this.buffer = pieces.length === 1 ? pieces[0] : new Uint8Array(length);
+    for (let i = 0, at = 0; pieces.length > 1 && i < pieces.length; at += pieces[i++].length) {
+      this.buffer.set(pieces[i], at);
+    }
+    return this.buffer.subarray(0, count);
+  }
+
+  /**
+   * Passes bytes that `peek` has returned.
+   * @param {number} count
+   */
+  skip(count) {
+    this.hash.update(this.buffer.subarray(0, count));
+    this.buffer = this.buffer.subarray(count);
+    this.offset += count;
+  }
+
+  /**
+   * Passes the rest, and returns the name of the content.
+   * @param {AbortSignal} [signal]
+   */
+  async finish(signal) {
+    for (let piece; (piece = await this.peek(PART_BYTES)).length > 0;) {
+      signal?.throwIfAborted();
+      this.skip(piece.length);
+    }
+    return `sha256-${this.hash.digest("hex")}`;
+  }
+
+  async close() {
+    await this.pieces.return(undefined);
+  }
+}
+
+/**
+ * Returns the namespace's version, and its last copy if the last part is usable.
+ * @param {Nodes} nodes @param {string} name @param {AbortSignal} [signal]
+ */
+async function readHead(nodes, name, signal) {
+  const target = `/events/blobs/${name}?backwards&limit=1&on-gone=continue&linearizable`;
+  const { json } = await nodes.call(target, { accept: "application/json", signal });
+  const part = json.events[0] && new WeirEvent(json.events[0]);
+  /** @type {number} */
+  const version = Math.max(part?.number ?? 0, json.gone?.last_number ?? 0);
+  if (part?.number !== version) {
+    return { version };
+  }
+  const [size, offset, start] = ["size", "offset", "start"].map((key) => +part.attributes[key]);
+  const isValid = [size, offset, start].every(Number.isInteger) && start >= 1 && start <= version;
+  return { version, copy: isValid ? { size, start, end: offset + part.data.length } : undefined };
+}
+
+/**
+ * Reads parts by number. Callers notice removed parts by the missing bytes.
+ * @param {Nodes} nodes @param {string} name @param {number} first @param {number} last
+ * @param {AbortSignal} [signal]
+ */
+function readParts(nodes, name, first, last, signal) {
+  const options = { fromNumber: first, limit: last - first + 1, linearizable: true, signal };
+  return new Reader(nodes, `/events/blobs/${name}`, { ...options, onGone() {} });
+}
+
+/** An upload. The parts from `start` to `version` equal the bytes that it has passed. */
+class Upload {
+  start = 0;
+  version = 0;
+  partBytes = PART_BYTES;
+
+  /**
+   * @param {Nodes} nodes @param {Content} content @param {Pass} pass
+   * @param {string} name @param {Options} options
+   */
+  constructor(nodes, content, pass, name, options) {
+    this.nodes = nodes;
+    this.content = content;
+    this.pass = pass;
+    this.size = pass.offset;
+    this.name = name;
+    this.options = options;
+  }
+
+  /** @param {number} start */
+  async rewind(start) {
+    await this.pass.close();
+    this.pass = new Pass(this.content, await newHash());
+    this.start = start;
+    this.version = start - 1;
+  }
+
+  /** @param {number} count */
+  advance(count) {
+    this.pass.skip(count);
+    this.version++;
+    this.options.onProgress?.(this.pass.offset, this.size);
+  }
+
+  /** Moves to the end of the stored copy if that is right so far, or else begins a fresh copy. */
+  async catchUp() {
+    const { nodes, name, options: { signal } } = this;
+    const { version, copy } = await readHead(nodes, name, signal);
+    if (copy?.size !== this.size) {
+      return this.rewind(version + 1);
+    }
+    if (copy.start !== this.start) {
+      await this.rewind(copy.start);
+    }
+    for await (const { data } of readParts(nodes, name, this.version + 1, version, signal)) {
+      if (!areEqual(data, await this.pass.peek(data.length))) {
+        break;
+      }
+      this.advance(data.length);
+    }
+    if (this.version !== version || this.pass.offset !== copy.end) {
+      await this.rewind(version + 1);
+    }
+  }
+
+  async sendPart() {
+    const { size, start, pass: { offset }, options: { type, signal } } = this;
+    const body = await this.pass.peek(Math.min(this.partBytes, size - offset));
+    if (body.length === 0 && size > 0) {
+      throw new BadBlob("the content was shorter when it was read again; put it again");
+    }
+    const typed = type && offset === 0 ? { "content-type": type } : undefined;
+    const attr = attributeList({ size, offset, start, ...typed });
+    const parameters = { expect: this.version, attr };
+    const call = { method: "POST", body, stores: true, key: await randomKey(), signal };
+    try {
+      await this.nodes.call(withParameters(`/events/blobs/${this.name}`, parameters), call);
+    } catch (error) {
+      if (error instanceof VersionConflict || error instanceof UnknownOutcome) {
+        return this.catchUp();
+      }
+      if (error instanceof WeirError && error.status === 413 && body.length > 1) {
+        this.partBytes = body.length >> 1;
+        return;
+      }
+      throw error;
+    }
+    this.advance(body.length);
+  }
+}
+
+/** @param {Nodes} nodes @param {Content} content @param {Options} options */
+export async function putBlob(nodes, content, options) {
+  checkOptions(options, "type onProgress signal");
+  const first = new Pass(content, await newHash());
+  const name = await first.finish(options.signal).finally(() => first.close());
+  const upload = new Upload(nodes, content, first, name, options);
+  try {
+    await upload.catchUp();
+    while (upload.pass.offset < upload.size || upload.version < upload.start) {
+      await upload.sendPart();
+    }
+    if ((await upload.pass.finish(options.signal)) !== name) {
+      throw new BadBlob("the content changed while it was stored; put it again");
+    }
+    return name;
+  } finally {
+    await upload.pass.close();
+  }
+}
+
+/** @param {Nodes} nodes @param {string} name @param {Options} options */
+export async function* getBlob(nodes, name, options) {
+  checkOptions(options, "onProgress signal");
+  if (!/^sha256-[0-9a-f]{64}$/.test(name)) {
+    throw new TypeError("a blob's name is sha256- and 64 lower-case hexadecimal digits");
+  }
+  const { version, copy } = await readHead(nodes, name, options.signal);
+  if (!copy) {
+    throw new NotFound(`there is no blob ${name}`);
+  }
+  if (copy.end !== copy.size) {
+    throw new BadBlob(`${name} is incomplete (${copy.end} of ${copy.size} bytes); put it again`);
+  }
+  const hash = await newHash();
+  let length = 0;
+  for await (const { data } of readParts(nodes, name, copy.start, version, options.signal)) {
+    hash.update(data);
+    length += data.length;
+    const isLast = length >= copy.size;
+    if (isLast && `sha256-${hash.digest("hex")}` !== name) {
+      break;
+    }
+    options.onProgress?.(length, copy.size);
+    yield data;
+    if (isLast) {
+      return;
+    }
+  }
+  throw new BadBlob(`${name} is damaged or partly removed; put it again`);
+}

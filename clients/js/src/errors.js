@@ -1,0 +1,150 @@
+// The error classes, which index.d.ts describes, and their relation to the answers of a node.
+// Names are spelled out, because minifiers rename classes.
+
+export class WeirError extends Error {
+  name = "WeirError";
+
+  /** @param {string} message @param {any} [details] */
+  constructor(message, details = {}) {
+    super(message, details.cause ? { cause: details.cause } : undefined);
+    /** @type {number | undefined} */
+    this.status = details.status;
+    /** @type {string | undefined} */
+    this.type = details.type;
+  }
+}
+
+export class BadRequest extends WeirError {
+  name = "BadRequest";
+}
+
+export class Denied extends WeirError {
+  name = "Denied";
+}
+
+export class NotFound extends WeirError {
+  name = "NotFound";
+}
+
+export class Gone extends WeirError {
+  name = "Gone";
+}
+
+export class Conflict extends WeirError {
+  name = "Conflict";
+}
+
+export class LeaseLost extends Conflict {
+  name = "LeaseLost";
+
+  /** @param {string} message @param {any} [details] */
+  constructor(message, details = {}) {
+    super(message, details);
+    /** @type {{lease: string, type: string, detail: string}[]} */
+    this.failed = details.failed ?? [];
+  }
+}
+
+export class Unavailable extends WeirError {
+  name = "Unavailable";
+}
+
+export class BadBlob extends WeirError {
+  name = "BadBlob";
+}
+
+export class VersionConflict extends Conflict {
+  name = "VersionConflict";
+
+  /** @param {string} message @param {any} [details] */
+  constructor(message, details = {}) {
+    super(message, details);
+    /** @type {number} */
+    this.version = details.version;
+    /** @type {"too_low" | "too_high"} */
+    this.expectation = details.expectation;
+  }
+}
+
+export class UnknownOutcome extends WeirError {
+  name = "UnknownOutcome";
+
+  /** @param {string} message @param {any} [details] */
+  constructor(message, details = {}) {
+    super(message, details);
+    /** @type {string | undefined} */
+    this.key = details.key;
+  }
+}
+
+export class NotReplicated extends WeirError {
+  name = "NotReplicated";
+
+  /** @param {string} message @param {any} [details] */
+  constructor(message, details = {}) {
+    super(message, details);
+    /** @type {import("../index.js").Produced} */
+    this.produced = details.produced;
+  }
+}
+
+export class NoReply extends WeirError {
+  name = "NoReply";
+
+  /** @param {string} message @param {any} [details] */
+  constructor(message, details = {}) {
+    super(message, details);
+    /** @type {string} */
+    this.id = details.id;
+  }
+}
+
+export class ErrorReply extends WeirError {
+  name = "ErrorReply";
+
+  /** @param {string} message @param {any} [details] */
+  constructor(message, details = {}) {
+    super(message, details);
+    /** @type {import("../index.js").WeirEvent} */
+    this.reply = details.reply;
+  }
+}
+
+const CLASS_OF_STATUS = new Map([
+  [400, BadRequest], [401, Denied], [403, Denied], [404, NotFound], [405, BadRequest],
+  [408, Unavailable], [409, Conflict], [410, Gone], [412, VersionConflict], [413, BadRequest],
+  [415, BadRequest], [429, Unavailable], [431, BadRequest], [501, WeirError],
+]);
+
+// An error in the middle of a stream has no status. Other nodes would repeat these errors.
+const CLASS_OF_TYPE = new Map([
+  ["gone", Gone], ["no_token", Denied], ["denied", Denied], ["forbidden", Denied],
+  ["lease_lost", LeaseLost],
+]);
+
+/**
+ * Returns the error for a problem document, or for the error mark of a stream.
+ * @param {any} problem @param {number} [status]
+ */
+export function errorOfProblem(problem, status) {
+  const type = problem.type?.replace("urn:weir:", "");
+  const fallback = status === undefined || status >= 500 ? Unavailable : WeirError;
+  const Class = CLASS_OF_TYPE.get(type) ?? CLASS_OF_STATUS.get(status ?? 0) ?? fallback;
+  return new Class(problem.detail, { ...problem, status, type });
+}
+
+/**
+ * Returns the error for an answer, which may come from a proxy instead of a node.
+ * @param {string} url @param {number} status @param {string} body
+ */
+export function errorOfAnswer(url, status, body) {
+  try {
+    const problem = JSON.parse(body);
+    if (problem.type.startsWith("urn:weir:")) {
+      return errorOfProblem(problem, status);
+    }
+  } catch (error) {
+    // The body is not a problem document, so it is quoted below.
+  }
+  return errorOfProblem({ detail: `${url} answered ${status}: ${body.slice(0, 200)}` }, status);
+}

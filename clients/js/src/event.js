@@ -1,0 +1,63 @@
+// An event that was read. Its data is converted only when the caller asks for it.
+
+import { bytesOfBase64, bytesOfText, textOfBytes } from "./bytes.js";
+
+/**
+ * A node sends names that are not UTF-8 as base64.
+ * @param {string | {base64: string}} name
+ */
+const textOfName = (name) =>
+  typeof name === "string" ? name : textOfBytes(bytesOfBase64(name.base64));
+
+export class WeirEvent {
+  #line;
+  /** @type {Uint8Array | undefined} */
+  #bytes;
+
+  /** @param {any} line The event as the HTTP interface has it. */
+  constructor(line) {
+    this.#line = line;
+    /** @type {string} */
+    this.id = line.id;
+    this.namespace = textOfName(line.namespace);
+    /** @type {string | undefined} */
+    this.parent = line.parent ?? undefined;
+    /** @type {number | undefined} */
+    this.number = line.number;
+    /** @type {string | undefined} */
+    this.cursor = line.cursor;
+    /** @type {Record<string, string>} */
+    this.attributes = line.attributes ?? {};
+    for (const key in line.attributes) {
+      this.attributes[key] = textOfName(line.attributes[key]);
+    }
+  }
+
+  get timestamp() {
+    return new Date(this.#line.timestamp);
+  }
+
+  get data() {
+    const { data, data_base64: base64 } = this.#line;
+    this.#bytes ??= base64 === undefined ? bytesOfText(data ?? "") : bytesOfBase64(base64);
+    return this.#bytes;
+  }
+
+  /** @returns {string} */
+  get text() {
+    return this.#line.data ?? textOfBytes(this.data);
+  }
+
+  json() {
+    return JSON.parse(this.text);
+  }
+
+  /** JSON.stringify and Node's console.log would otherwise leave the data out. */
+  toJSON() {
+    return this.#line;
+  }
+
+  [Symbol.for("nodejs.util.inspect.custom")]() {
+    return this.#line;
+  }
+}

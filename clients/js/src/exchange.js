@@ -1,0 +1,86 @@
+// One HTTP request and its answer. Each wait has a time limit, so a frozen node cannot hold the
+// caller. Failures of the network become Unavailable.
+
+import { Unavailable, errorOfAnswer } from "./errors.js";
+
+export class Exchange {
+  controller = new AbortController();
+  decoder = new TextDecoder();
+  /** @type {ReadableStreamDefaultReader<Uint8Array> | undefined} */
+  body = undefined;
+  isComplete = false;
+  abort = () => this.controller.abort();
+
+  /** @param {string} url @param {number} patience @param {AbortSignal} [signal] */
+  constructor(url, patience, signal) {
+    signal?.throwIfAborted();
+    signal?.addEventListener("abort", this.abort);
+    this.url = url;
+    this.patience = patience;
+    this.signal = signal;
+  }
+
+  /** @template T @param {Promise<T>} step */
+  async wait(step) {
+    const timer = setTimeout(this.abort, this.patience);
+    try {
+      return await step;
+    } catch (/** @type {any} */ error) {
+      this.signal?.throwIfAborted();
+      const cause = error.cause?.errors?.[0] ?? error.cause ?? error;
+      const reason = this.controller.signal.aborted
+        ? `no answer for ${Math.round(this.patience)} ms`
+        : cause.message;
+      throw new Unavailable(`${this.url}: ${reason}`, { cause });
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /**
+   * Sends the request and returns the status. Throws unless the status is 2xx.
+   * @param {string} target @param {RequestInit} init
+   */
+  async start(target, init) {
+    const { signal } = this.controller;
+    // A redirect would turn a POST into a GET, which succeeds without storing anything.
+    const response = await this.wait(
+      fetch(this.url + target, { ...init, signal, redirect: "manual" }));
+    this.body = response.body?.getReader();
+    if (!response.ok) {
+      throw errorOfAnswer(this.url, response.status, await this.readAll());
+    }
+    return response.status;
+  }
+
+  /** Returns the next piece of the answer, or undefined at its end. */
+  async read() {
+    const piece = this.body && (await this.wait(this.body.read())).value;
+    this.isComplete = !piece;
+    return piece && this.decoder.decode(piece, { stream: true });
+  }
+
+  async readAll() {
+    let text = "";
+    for (let piece; (piece = await this.read()) !== undefined;) {
+      text += piece;
+    }
+    return text;
+  }
+
+  /** @param {string} text */
+  parse(text) {
+    try {
+      return JSON.parse(text);
+    } catch (error) {
+      throw new Unavailable(`${this.url} did not answer with JSON: ${text.slice(0, 80)}`);
+    }
+  }
+
+  close() {
+    this.signal?.removeEventListener("abort", this.abort);
+    if (!this.isComplete) {
+      this.abort();
+    }
+  }
+}

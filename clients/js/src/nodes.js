@@ -1,0 +1,215 @@
+// The nodes of a cluster. Requests go to one node until it fails, and then to the next.
+
+import { binaryString, bytesOfText } from "./bytes.js";
+import { Unavailable, UnknownOutcome, VersionConflict } from "./errors.js";
+import { Exchange } from "./exchange.js";
+import { checkOptions, checkText, checkTimeout, textList } from "./options.js";
+
+const PATIENCE_MIN = 1000;
+const PAUSE_MAX = 1000;
+const UPLOAD_BYTES_PER_MS = 200; // An upload gets the time that it needs at this speed.
+const REFUSALS = ["no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow"];
+
+/**
+ * @typedef {object} Call
+ * @property {string} [method]
+ * @property {Uint8Array | string} [body]
+ * @property {string} [type] The content type of the body.
+ * @property {string} [accept]
+ * @property {boolean} [stores] The request stores events, so only a key makes a retry safe.
+ * @property {string} [key]
+ * @property {number} [timeout] Replaces the client's timeout.
+ * @property {number} [patience] Replaces the time for which one node may be silent.
+ * @property {AbortSignal} [signal]
+ */
+
+/**
+ * Waits for the time, or until the signal aborts.
+ * @param {number} ms @param {AbortSignal} [signal]
+ */
+export function pause(ms, signal) {
+  return new Promise((resolve) => {
+    const end = () => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", end);
+      resolve(undefined);
+    };
+    const timer = setTimeout(end, signal?.aborted ? 0 : ms);
+    signal?.addEventListener("abort", end);
+  });
+}
+
+/**
+ * Returns true if the failed request has certainly stored nothing.
+ * @param {any} error
+ */
+function isRefusal(error) {
+  return REFUSALS.includes(error.type) || error.cause?.code === "UND_ERR_CONNECT_TIMEOUT" ||
+    ["connect", "getaddrinfo"].includes(error.cause?.syscall);
+}
+
+/** @param {string} text */
+function baseUrl(text) {
+  const url = /^https?:\/\//i.test(text) ? new URL(text) : undefined;
+  if (!url || url.username || url.password || url.search || url.hash) {
+    throw new TypeError("a node's URL looks like http://db1:3000; pass a token as an option");
+  }
+  return url.href.replace(/\/+$/, "");
+}
+
+/** The attempts of one call. */
+export class Retries {
+  count = 0;
+
+  /** @param {Nodes} nodes @param {number} timeout @param {AbortSignal} [signal] */
+  constructor(nodes, timeout, signal) {
+    this.nodes = nodes;
+    this.deadline = performance.now() + timeout;
+    this.signal = signal;
+  }
+
+  /**
+   * Prepares the next attempt, or throws the error if there will be none.
+   * @param {unknown} error @param {string} url
+   */
+  async after(error, url) {
+    if (!(error instanceof Unavailable)) {
+      throw error;
+    }
+    this.nodes.leave(url);
+    const left = this.deadline - performance.now();
+    if (left <= 0) {
+      throw error;
+    }
+    this.nodes.onRetry?.(error, url);
+    const rounds = ++this.count / this.nodes.urls.length;
+    if (Number.isInteger(rounds)) {
+      const longest = Math.min(25 * 2 ** rounds, PAUSE_MAX, left);
+      await pause(longest * (0.5 + Math.random() / 2), this.signal);
+    }
+  }
+}
+
+export class Nodes {
+  current = 0;
+  hasAnswered = false;
+  #token;
+
+  /** @param {string | readonly string[]} urls @param {import("../index.js").WeirOptions} options */
+  constructor(urls, options) {
+    checkOptions(options, "token timeout onRetry");
+    this.urls = textList(urls, "a node's URL").map(baseUrl);
+    this.timeout = options.timeout ?? 30000;
+    checkTimeout(this.timeout, "timeout");
+    this.patience = Math.max(this.timeout / 3, PATIENCE_MIN);
+    this.onRetry = options.onRetry;
+    this.#token = options.token?.trim();
+  }
+
+  get url() {
+    return this.urls[this.current];
+  }
+
+  /**
+   * Changes to the next node, unless another call has done so.
+   * @param {string} url
+   */
+  leave(url) {
+    if (url === this.url) {
+      this.current = (this.current + 1) % this.urls.length;
+      this.hasAnswered = false;
+    }
+  }
+
+  /** @param {Call} call */
+  headers({ type, accept, key } = {}) {
+    const headers = new Headers(type ? { "Content-Type": type } : {});
+    if (accept) {
+      headers.set("Accept", accept);
+    }
+    if (this.#token) {
+      headers.set("Authorization", `Bearer ${this.#token}`);
+    }
+    if (key !== undefined) {
+      checkText(key, "the key");
+      headers.set("Idempotency-Key", binaryString(bytesOfText(key)));
+    }
+    return headers;
+  }
+
+  /**
+   * Sends a request to one node after the other, and returns the first answer.
+   * @param {string} target @param {Call} call
+   * @returns {Promise<{status: number, json: any}>}
+   */
+  async call(target, call) {
+    const { method, body, signal, key, timeout = this.timeout } = call;
+    const init = { method, body, headers: this.headers(call) };
+    const isRepeatable = !call.stores || key !== undefined;
+    const shortPatience = call.patience ?? Math.min(this.patience, timeout);
+    const upload = (body?.length ?? 0) / UPLOAD_BYTES_PER_MS;
+    const patience = (isRepeatable ? shortPatience : timeout) + upload;
+    const retries = new Retries(this, timeout, signal);
+    let mayBeStored = false;
+    try {
+      while (true) {
+        const url = this.url;
+        let isSent = false;
+        try {
+          // A browser does not say whether a failed request was sent, and a frozen node accepts
+          // connections. So a request that cannot be repeated goes only to a node that answers.
+          if (!isRepeatable && !this.hasAnswered) {
+            await this.probe(new Exchange(url, shortPatience, signal));
+          }
+          isSent = true;
+          return await this.send(new Exchange(url, patience, signal), target, init);
+        } catch (error) {
+          if (call.stores && isSent && error instanceof Unavailable && !isRefusal(error)) {
+            mayBeStored = true;
+            if (!isRepeatable) {
+              this.leave(url);
+              throw error;
+            }
+          }
+          await retries.after(error, url);
+        }
+      }
+    } catch (/** @type {any} */ error) {
+      const isSettled = error instanceof VersionConflict && error.expectation === "too_low";
+      if (!mayBeStored || isSettled || signal?.aborted) {
+        throw error;
+      }
+      const remedy = isRepeatable ? "repeat it with this error's key" : "a key makes a retry safe";
+      const message = `the produce may have been stored (${error.message}); ${remedy}`;
+      throw new UnknownOutcome(message, { ...error, cause: error, key });
+    }
+  }
+
+  /** @param {Exchange} exchange */
+  async probe(exchange) {
+    try {
+      await exchange.start("/livez", {});
+      await exchange.readAll();
+    } catch (error) {
+      // Any other status is an answer, too: a proxy need not pass this path on.
+      if (error instanceof Unavailable) {
+        throw error;
+      }
+    } finally {
+      exchange.close();
+    }
+  }
+
+  /** @param {Exchange} exchange @param {string} target @param {RequestInit} init */
+  async send(exchange, target, init) {
+    try {
+      const status = await exchange.start(target, init);
+      const text = await exchange.readAll();
+      const json = status === 204 ? undefined : exchange.parse(text);
+      this.hasAnswered ||= exchange.url === this.url;
+      return { status, json };
+    } finally {
+      exchange.close();
+    }
+  }
+}

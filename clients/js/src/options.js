@@ -1,0 +1,83 @@
+// Checks the options of callers, and turns them into the targets of requests.
+
+/**
+ * Refuses unknown options: a misspelled `expect` or `key` must not pass in silence.
+ * @param {object} options @param {string} known The names, separated by spaces.
+ */
+export function checkOptions(options, known) {
+  if (typeof options !== "object" || options === null) {
+    throw new TypeError(`the options must be an object, with any of these keys: ${known}`);
+  }
+  const unknown = Object.keys(options).find((key) => !known.split(" ").includes(key));
+  if (unknown !== undefined) {
+    throw new TypeError(`there is no option "${unknown}"; the options are: ${known}`);
+  }
+}
+
+/** @param {unknown} value @param {string} subject */
+export function checkText(value, subject) {
+  if (typeof value !== "string" || value === "") {
+    throw new TypeError(`${subject} must be a string that is not empty`);
+  }
+}
+
+/**
+ * Checks a duration that goes to setTimeout.
+ * @param {number} ms @param {string} subject
+ */
+export function checkTimeout(ms, subject) {
+  if (typeof ms !== "number" || !(ms > 0 && ms <= 2e9)) {
+    throw new RangeError(`${subject} must be a number of milliseconds, above 0 and up to 2e9`);
+  }
+}
+
+/** @param {string | readonly string[]} value @param {string} subject @returns {string[]} */
+export function textList(value, subject) {
+  const list = Array.isArray(value) && value.length > 0 ? value : [value];
+  list.forEach((text) => checkText(text, subject));
+  return list;
+}
+
+/** @param {number | undefined} ms */
+export const duration = (ms) => (ms === undefined ? undefined : `${Math.ceil(ms)}ms`);
+
+/** @param {import("../index.js").Attributes} [attributes] */
+export const attributeList = (attributes = {}) =>
+  Object.entries(attributes).map(([key, value]) => `${key}=${value}`);
+
+/**
+ * Appends parameters to a target. A list repeats its parameter, and `true` is a flag.
+ * @param {string} target @param {Record<string, unknown>} parameters
+ */
+export function withParameters(target, parameters) {
+  for (const [key, values] of Object.entries(parameters)) {
+    for (const value of [values].flat()) {
+      if (value !== undefined && value !== null && value !== false) {
+        const text = value instanceof Date ? value.toISOString() : String(value);
+        target += (target.includes("?") ? "&" : "?") + key;
+        target += value === true ? "" : `=${encodeURIComponent(text)}`;
+      }
+    }
+  }
+  return target;
+}
+
+/**
+ * Returns the target that reads exactly this namespace.
+ * @param {string} namespace
+ */
+export function namespaceTarget(namespace) {
+  checkText(namespace, "the namespace");
+  const [root, ...parts] = namespace.split("/");
+  const escaped = namespace.replace(/[*?[\]{}\\]/g, "\\$&");
+  if (root === "" && escaped === namespace && !parts.some((part) => /^\.{0,2}$/.test(part))) {
+    return `/events/${parts.map(encodeURIComponent).join("/")}`;
+  }
+  return withParameters("/events", { namespace: escaped });
+}
+
+/** @param {string} name */
+export function subscriptionTarget(name) {
+  checkText(name, "the subscription's name");
+  return `/subscriptions/${encodeURIComponent(name)}`;
+}

@@ -1,0 +1,99 @@
+// Produces events, as lines of JSON.
+
+import { base64OfBytes, bytesOfText } from "./bytes.js";
+import { randomKey } from "./crypto.js";
+import { NotReplicated } from "./errors.js";
+import { checkOptions, checkText, withParameters } from "./options.js";
+
+/** @typedef {import("../index.js").Data} Data */
+/** @typedef {import("../index.js").EventOptions & {namespace?: string}} EventOptions */
+
+export class NewEvent {
+  /** @param {Data} [data] @param {EventOptions} [options] */
+  constructor(data, options = {}) {
+    checkOptions(options, "namespace attributes parent ttl");
+    this.data = data;
+    this.options = options;
+  }
+}
+
+/**
+ * Returns the member of a line that holds the data.
+ * @param {Data | undefined} data
+ */
+function dataMember(data) {
+  if (typeof data === "string" || data === undefined) {
+    return `"data":${JSON.stringify(data ?? "")}`;
+  }
+  if (data instanceof ArrayBuffer) {
+    return `"data_base64":"${base64OfBytes(new Uint8Array(data))}"`;
+  }
+  if (ArrayBuffer.isView(data)) {
+    const bytes = new Uint8Array(data.buffer, data.byteOffset, data.byteLength);
+    return `"data_base64":"${base64OfBytes(bytes)}"`;
+  }
+  const json = JSON.stringify(data);
+  // JSON.stringify turns a Blob, a Map or a Promise into an empty object.
+  const kind = json === "{}" ? Object.prototype.toString.call(data).slice(8, -1) : typeof data;
+  if (json === undefined || (json === "{}" && kind !== "Object")) {
+    throw new TypeError(`a ${kind} cannot be stored; pass text, bytes or a JSON value`);
+  }
+  return `"data":${JSON.stringify(json)}`;
+}
+
+/**
+ * Returns the start of a line, up to the member for the data.
+ * @param {EventOptions} options
+ */
+function lineStart({ namespace, attributes, parent, ttl }) {
+  const json = JSON.stringify({ namespace, attributes, parent, ttl_ms: ttl });
+  return json === "{}" ? "{" : `${json.slice(0, -1)},`;
+}
+
+/** @param {Iterable<Data | undefined>} events @param {EventOptions} shared */
+function encodeBatch(events, shared) {
+  if (typeof events === "string" || ArrayBuffer.isView(events)) {
+    throw new TypeError("a batch is a list of events; use produce() for a single event");
+  }
+  const sharedStart = lineStart(shared);
+  let text = "";
+  for (const item of events) {
+    if (item instanceof NewEvent) {
+      const attributes = { ...shared.attributes, ...item.options.attributes };
+      text += `${lineStart({ ...shared, ...item.options, attributes })}${dataMember(item.data)}}\n`;
+    } else {
+      text += `${sharedStart}${dataMember(item)}}\n`;
+    }
+  }
+  if (text === "") {
+    throw new RangeError("a batch needs at least one event");
+  }
+  return bytesOfText(text);
+}
+
+/**
+ * @param {import("./nodes.js").Nodes} nodes @param {string} namespace
+ * @param {Iterable<Data | undefined>} events
+ * @param {import("../index.js").ProduceOptions} options
+ * @returns {Promise<import("../index.js").Produced>}
+ */
+export async function produce(nodes, namespace, events, options) {
+  checkOptions(options, "attributes parent ttl expect key replicas signal");
+  checkText(namespace, "the namespace");
+  const { expect, replicas, signal } = options;
+  const body = encodeBatch(events, options);
+  const given = options.key ?? (expect === undefined ? undefined : true);
+  const key = given === true ? await randomKey() : given;
+  // String() lets the node refuse an `expect` of null or false, which would otherwise be left out.
+  const version = expect === undefined ? undefined : String(expect);
+  const target = withParameters("/events", { namespace, expect: version, replicas });
+  const { status, json } = await nodes.call(target, {
+    method: "POST", type: "application/x-ndjson", body, stores: true, key, signal,
+  });
+  const produced = { count: 1, repeated: false, ...json };
+  if (status === 202) {
+    const message = `the events are stored, but only on ${json.nodes} of ${replicas} nodes so far`;
+    throw new NotReplicated(message, { status, produced });
+  }
+  return produced;
+}

@@ -1,0 +1,181 @@
+// A read that survives its connection. Each event comes with a cursor, and the next request starts
+// at the latest cursor. An answer is complete only if it ends with the mark "end".
+
+import { Unavailable, errorOfProblem } from "./errors.js";
+import { WeirEvent } from "./event.js";
+import { Exchange } from "./exchange.js";
+import { Retries } from "./nodes.js";
+import { attributeList, checkOptions, duration, withParameters } from "./options.js";
+
+const HEARTBEAT_MAX = 5000;
+const OPTIONS = "start since last fromNumber latest limit follow attributes parent order " +
+  "until before onGone onCaughtUp waitFor linearizable signal";
+
+/**
+ * Yields the whole lines of an answer, as many at once as have arrived.
+ * @param {Exchange} exchange
+ */
+async function* linesOf(exchange) {
+  let rest = "";
+  for (let piece; (piece = await exchange.read()) !== undefined;) {
+    rest += piece;
+    if (piece.includes("\n")) {
+      const lines = rest.split("\n");
+      rest = lines.pop() ?? "";
+      yield lines;
+    }
+  }
+}
+
+export class Reader {
+  /** @type {string | undefined} */
+  cursor = undefined;
+  #nodes;
+  #target;
+  #options;
+  #left;
+  #isStarted = false;
+  #isCaughtUp = false;
+  /** @type {Retries | undefined} The attempts since the read last made progress. */
+  #retries;
+
+  /**
+   * @param {import("./nodes.js").Nodes} nodes @param {string} target
+   * @param {import("../index.js").ConsumeOptions} options
+   */
+  constructor(nodes, target, options) {
+    checkOptions(options, OPTIONS);
+    this.#nodes = nodes;
+    this.#target = target;
+    this.#options = options;
+    this.#left = options.limit ?? Infinity;
+    this.cursor = options.start?.startsWith("c") ? options.start : undefined;
+  }
+
+  async *[Symbol.asyncIterator]() {
+    const { signal } = this.#options;
+    for await (const events of this.#read()) {
+      for (const item of events) {
+        signal?.throwIfAborted();
+        this.cursor = item.cursor ?? this.cursor;
+        yield item;
+      }
+    }
+  }
+
+  async *batches() {
+    for await (const events of this.#read()) {
+      this.#options.signal?.throwIfAborted();
+      this.cursor = events[events.length - 1].cursor ?? this.cursor;
+      yield events;
+    }
+  }
+
+  async toArray() {
+    const all = [];
+    for await (const events of this.batches()) {
+      all.push(events);
+    }
+    return all.flat();
+  }
+
+  /** Returns the target of the next request. */
+  #nextTarget() {
+    const { start, since, last, latest, follow, ...options } = this.#options;
+    const isAtStart = this.cursor === undefined || this.cursor === start;
+    return withParameters(this.#target, {
+      ...(isAtStart ? { from: start, since, last } : { from: this.cursor }),
+      "from-number": options.fromNumber,
+      limit: this.#left === Infinity ? undefined : this.#left,
+      until: options.until,
+      before: options.before,
+      latest,
+      follow,
+      heartbeat: follow && duration(Math.min(this.#nodes.patience / 3, HEARTBEAT_MAX)),
+      cursors: true,
+      attr: attributeList(options.attributes),
+      parent: options.parent,
+      order: options.order,
+      "on-gone": options.onGone && "continue",
+      "wait-for": options.waitFor,
+      linearizable: options.linearizable,
+    });
+  }
+
+  async *#read() {
+    if (this.#isStarted) {
+      throw new TypeError("a reader can be iterated once; continue with { start: reader.cursor }");
+    }
+    this.#isStarted = true;
+    const nodes = this.#nodes;
+    const { follow, signal } = this.#options;
+    const headers = nodes.headers();
+    const newRetries = () => new Retries(nodes, follow ? Infinity : nodes.timeout, signal);
+    this.#retries = newRetries();
+    while (this.#left !== 0) {
+      const exchange = new Exchange(nodes.url, nodes.patience, signal);
+      try {
+        await exchange.start(this.#nextTarget(), { headers });
+        return yield* this.#readAnswer(exchange);
+      } catch (error) {
+        exchange.close();
+        this.#retries ??= newRetries();
+        await this.#retries.after(error, exchange.url);
+      } finally {
+        exchange.close();
+      }
+    }
+  }
+
+  /**
+   * Yields the events of one answer, and throws if it is cut off.
+   * @param {Exchange} exchange
+   */
+  async *#readAnswer(exchange) {
+    let hasEnded = false;
+    for await (const lines of linesOf(exchange)) {
+      let events = [];
+      for (const text of lines) {
+        const line = exchange.parse(text);
+        if (line.mark === undefined) {
+          this.#left--;
+          this.#retries = undefined;
+          events.push(new WeirEvent(line));
+          continue;
+        }
+        if (events.length > 0) {
+          yield events;
+          events = [];
+        }
+        this.#takeMark(line);
+        hasEnded = line.mark === "end";
+      }
+      if (events.length > 0) {
+        yield events;
+      }
+    }
+    if (!hasEnded) {
+      throw new Unavailable(`${exchange.url}: the answer was cut off`);
+    }
+  }
+
+  /** @param {any} line */
+  #takeMark(line) {
+    if (line.mark === "error") {
+      throw errorOfProblem(line);
+    }
+    if (line.mark === "gone") {
+      this.#options.onGone?.(line);
+    }
+    if (line.cursor !== undefined) {
+      if (line.cursor !== this.cursor || line.mark === "heartbeat") {
+        this.#retries = undefined;
+      }
+      this.cursor = line.cursor;
+    }
+    if (line.mark === "caught-up" && !this.#isCaughtUp) {
+      this.#isCaughtUp = true;
+      this.#options.onCaughtUp?.();
+    }
+  }
+}

@@ -1,0 +1,183 @@
+// The client. index.d.ts describes its methods.
+
+import { getBlob, putBlob } from "./blobs.js";
+import { ErrorReply, NoReply, NotFound, VersionConflict } from "./errors.js";
+import { WeirEvent } from "./event.js";
+import { Nodes, pause } from "./nodes.js";
+import {
+  attributeList, checkOptions, checkText, checkTimeout, duration, namespaceTarget,
+  subscriptionTarget, textList, withParameters,
+} from "./options.js";
+import { produce } from "./produce.js";
+import { Reader } from "./reader.js";
+import { handle, work } from "./worker.js";
+
+/** @typedef {import("../index.js").Weir} Declared */
+
+const CONFLICT_PAUSE_MAX = 200;
+
+export class Weir {
+  #nodes;
+  /** The target of the last replies that the client was allowed to read. */
+  #readableReplies = "";
+
+  /** @param {string | readonly string[]} urls @param {import("../index.js").WeirOptions} options */
+  constructor(urls, options = {}) {
+    this.#nodes = new Nodes(urls, options);
+  }
+
+  /** @type {Declared["produce"]} */
+  produce(namespace, data, options = {}) {
+    return produce(this.#nodes, namespace, [data], options);
+  }
+
+  /** @type {Declared["produceBatch"]} */
+  produceBatch(namespace, events, options = {}) {
+    return produce(this.#nodes, namespace, events, options);
+  }
+
+  /** @type {Declared["update"]} */
+  async update(namespace, decide, options = {}) {
+    checkOptions(options, "key fromNumber signal");
+    const { key, signal } = options;
+    const target = namespaceTarget(namespace);
+    /** @type {WeirEvent[]} */
+    const events = [];
+    let version = (options.fromNumber ?? 1) - 1;
+    let reported = 0;
+    for (let conflicts = 1; ; conflicts++) {
+      const read = { fromNumber: version + 1, linearizable: true, signal };
+      for await (const item of new Reader(this.#nodes, target, read)) {
+        events.push(item);
+        version = item.number ?? version;
+      }
+      // The version is above the last event's number if the newest events were removed.
+      version = Math.max(version, reported);
+      const decided = await decide([...events]);
+      if (!Array.isArray(decided)) {
+        throw new TypeError("decide must return an array of new events, which may be empty");
+      }
+      if (decided.length === 0) {
+        return undefined;
+      }
+      try {
+        return await produce(this.#nodes, namespace, decided, { expect: version, key, signal });
+      } catch (error) {
+        if (!(error instanceof VersionConflict) || error.expectation !== "too_low") {
+          throw error;
+        }
+        reported = error.version;
+      }
+      await pause(Math.random() * Math.min(2 ** conflicts, CONFLICT_PAUSE_MAX), signal);
+    }
+  }
+
+  /** @type {Declared["consume"]} */
+  consume(patterns, options = {}) {
+    const target = withParameters("/events", { namespace: textList(patterns, "a pattern") });
+    return new Reader(this.#nodes, target, options);
+  }
+
+  /** @type {Declared["get"]} */
+  async get(id, options = {}) {
+    checkOptions(options, "waitFor linearizable signal");
+    checkText(id, "the id");
+    const parameters = { "wait-for": options.waitFor, linearizable: options.linearizable };
+    const target = withParameters(`/event/${encodeURIComponent(id)}`, parameters);
+    return new WeirEvent((await this.#nodes.call(target, { signal: options.signal })).json);
+  }
+
+  /** @type {Declared["last"]} */
+  async last(namespace, options = {}) {
+    checkOptions(options, "waitFor linearizable signal");
+    const reader = new Reader(this.#nodes, namespaceTarget(namespace), { ...options, last: 1 });
+    return (await reader.toArray()).pop();
+  }
+
+  /**
+   * Producing and waiting are separate requests, so the wait can move to another node.
+   * @type {Declared["request"]}
+   */
+  async request(namespace, data, options = {}) {
+    checkOptions(options, "attributes key replyIn timeout signal");
+    const { attributes, key, signal, replyIn = `${namespace}/reply`, timeout = 5000 } = options;
+    checkTimeout(timeout, "timeout");
+    const target = namespaceTarget(replyIn);
+    if (target !== this.#readableReplies) {
+      // A caller that may not read the reply is refused before the request is stored.
+      await new Reader(this.#nodes, target, { start: "end", signal }).toArray();
+      this.#readableReplies = target;
+    }
+    const { id } = await produce(this.#nodes, namespace, [data], { attributes, key, signal });
+    const waiting = new AbortController();
+    pause(timeout, waiting.signal).then(() => waiting.abort());
+    const stop = () => waiting.abort();
+    signal?.addEventListener("abort", stop);
+    let reply;
+    try {
+      signal?.throwIfAborted();
+      [reply] = await new Reader(this.#nodes, target, {
+        start: id, parent: id, follow: true, limit: 1, onGone() {}, signal: waiting.signal,
+      }).toArray();
+    } catch (error) {
+      signal?.throwIfAborted();
+      const message = `no reply came in ${replyIn} within ${timeout} ms; is a worker running?`;
+      throw waiting.signal.aborted ? new NoReply(message, { id }) : error;
+    } finally {
+      signal?.removeEventListener("abort", stop);
+      stop();
+    }
+    if (reply.attributes.error !== undefined) {
+      throw new ErrorReply(`the request has failed: ${reply.attributes.error}`, { reply });
+    }
+    return reply;
+  }
+
+  /** @type {Declared["subscribe"]} */
+  async subscribe(name, patterns, options = {}) {
+    checkOptions(options,
+      "start since attributes order groupKey attempts ackWait concurrency signal");
+    const { since, order, attempts, concurrency, signal } = options;
+    const target = withParameters(subscriptionTarget(name), {
+      namespace: textList(patterns, "a pattern"),
+      from: options.start,
+      attr: attributeList(options.attributes),
+      "group-key": options.groupKey,
+      "ack-wait": duration(options.ackWait),
+      since, order, attempts, concurrency,
+    });
+    await this.#nodes.call(target, { method: "PUT", signal });
+  }
+
+  /** @type {Declared["unsubscribe"]} */
+  async unsubscribe(name, options = {}) {
+    checkOptions(options, "signal");
+    try {
+      await this.#nodes.call(subscriptionTarget(name), { method: "DELETE", ...options });
+    } catch (error) {
+      if (!(error instanceof NotFound)) {
+        throw error;
+      }
+    }
+  }
+
+  /** @type {Declared["work"]} */
+  work(name, options = {}) {
+    return work(this.#nodes, name, options);
+  }
+
+  /** @type {Declared["handle"]} */
+  handle(name, handler, options = {}) {
+    return handle(this.#nodes, name, handler, options);
+  }
+
+  /** @type {Declared["putBlob"]} */
+  putBlob(content, options = {}) {
+    return putBlob(this.#nodes, content, options);
+  }
+
+  /** @type {Declared["getBlob"]} */
+  getBlob(name, options = {}) {
+    return getBlob(this.#nodes, name, options);
+  }
+}

@@ -1,0 +1,246 @@
+// Workers of durable subscriptions. A worker fetches a batch of jobs, and extends the leases of the
+// unsettled jobs until it leaves the batch.
+
+import { shorten } from "./bytes.js";
+import { randomKey } from "./crypto.js";
+import { LeaseLost, WeirError } from "./errors.js";
+import { WeirEvent } from "./event.js";
+import { pause } from "./nodes.js";
+import { checkOptions, duration, subscriptionTarget } from "./options.js";
+import { produce } from "./produce.js";
+
+/** @typedef {import("./nodes.js").Nodes} Nodes */
+
+const POLL_MS = 10000;
+const REASON_BYTES_MAX = 200;
+
+/** The leases of one batch. */
+class Leases {
+  /** @type {Map<string, AbortController>} The unsettled leases. */
+  held = new Map();
+  ending = new AbortController();
+
+  /** @param {Nodes} nodes @param {string} subscription */
+  constructor(nodes, subscription) {
+    this.nodes = nodes;
+    this.subscription = subscription;
+  }
+
+  /** @param {string} action @param {object} options @param {import("./nodes.js").Call} [call] */
+  send(action, options, call) {
+    const target = `${subscriptionTarget(this.subscription)}/${action}`;
+    return this.nodes.call(target, { method: "POST", body: JSON.stringify(options), ...call });
+  }
+
+  /** @param {string} action @param {string} lease @param {object} [options] */
+  async settle(action, lease, options) {
+    this.held.delete(lease);
+    await this.send(action, { leases: [lease], ...options });
+  }
+
+  /**
+   * Extends the leases until the batch ends.
+   * @param {number} ackWait
+   */
+  async keep(ackWait) {
+    const { signal } = this.ending;
+    const interval = Math.min(ackWait / 3, 60000);
+    while (true) {
+      await pause(interval, signal);
+      const leases = [...this.held.keys()];
+      if (signal.aborted || leases.length === 0) {
+        return;
+      }
+      try {
+        const call = { signal, timeout: 2 * interval, patience: interval };
+        await this.send("extend", { leases }, call);
+      } catch (/** @type {any} */ error) {
+        const failed = error instanceof LeaseLost
+          ? error.failed
+          : leases.map((lease) => ({ lease, detail: `the lease has ended: ${error.message}` }));
+        for (const { lease, detail } of signal.aborted ? [] : failed) {
+          this.held.get(lease)?.abort(new LeaseLost(detail, { cause: error }));
+        }
+      }
+    }
+  }
+
+  /**
+   * Gives back those of the leases that are unsettled.
+   * @param {string[]} candidates
+   */
+  async release(candidates) {
+    const leases = candidates.filter((lease) => this.held.delete(lease));
+    if (leases.length === 0) {
+      return;
+    }
+    try {
+      await this.send("nack", { leases, reason: "the worker did not acknowledge the job" });
+    } catch (error) {
+      // The leases end by themselves, with the same effect.
+      if (!(error instanceof WeirError)) {
+        throw error;
+      }
+    }
+  }
+}
+
+class Job extends WeirEvent {
+  #leases;
+  #lease;
+  #isSettled = false;
+
+  /** @param {any} line @param {Leases} leases */
+  constructor(line, leases) {
+    super(line);
+    const controller = new AbortController();
+    leases.held.set(line.lease, controller);
+    this.#leases = leases;
+    this.#lease = line.lease;
+    /** @type {number} */
+    this.attempt = line.attempt;
+    this.signal = controller.signal;
+  }
+
+  get isSettled() {
+    return this.#isSettled;
+  }
+
+  async ack() {
+    this.#isSettled = true;
+    await this.#leases.settle("ack", this.#lease);
+  }
+
+  /** @type {import("../index.js").Job["nack"]} */
+  async nack(options = {}) {
+    checkOptions(options, "reason delay");
+    this.#isSettled = true;
+    const reason = options.reason && shorten(options.reason, REASON_BYTES_MAX);
+    await this.#leases.settle("nack", this.#lease, { reason, delay: duration(options.delay) });
+  }
+
+  /** @type {import("../index.js").Job["reply"]} */
+  async reply(data, options = {}) {
+    checkOptions(options, "error namespace attributes signal");
+    const { namespace = `${this.namespace}/reply`, error, signal } = options;
+    const { nodes, subscription } = this.#leases;
+    if (this.parent && namespace.endsWith("/reply/reply") && !options.namespace) {
+      throw new TypeError(`${subscription} receives its own replies from ${this.namespace}; ` +
+        "narrow its patterns, or reply in another namespace");
+    }
+    const correlation = this.attributes.correlation ?? this.id;
+    const failure = error === undefined ? undefined : { error: String(error) };
+    const attributes = { correlation, ...options.attributes, ...failure };
+    const key = `reply-${subscription}-${this.id}`;
+    return produce(nodes, namespace, [data], { parent: this.id, attributes, key, signal });
+  }
+}
+
+/**
+ * Returns the next batch, or undefined if the worker is idle or told to stop.
+ * @param {Leases} leases @param {import("../index.js").WorkOptions} options
+ */
+async function fetchBatch(leases, { batch = 1, idle = Infinity, signal, onGone }) {
+  const deadline = performance.now() + idle;
+  const timeout = idle === Infinity ? Infinity : idle + leases.nodes.timeout;
+  try {
+    do {
+      const wait = Math.max(0, Math.min(POLL_MS, deadline - performance.now()));
+      // A retry with the same `request` gets the jobs of a lost answer, and counts no attempt.
+      const options = { limit: batch, wait: duration(wait), request: await randomKey() };
+      const call = { signal, timeout, patience: wait + leases.nodes.patience };
+      const { json } = await leases.send("next", options, call);
+      if (json.gone) {
+        onGone?.(json.gone);
+      }
+      if (json.events.length > 0) {
+        return json;
+      }
+    } while (performance.now() < deadline);
+  } catch (error) {
+    if (!signal?.aborted) {
+      throw error;
+    }
+  }
+  return undefined;
+}
+
+/** @param {Nodes} nodes @param {string} name @param {import("../index.js").WorkOptions} options */
+export async function* work(nodes, name, options) {
+  checkOptions(options, "batch idle signal onGone");
+  while (true) {
+    const leases = new Leases(nodes, name);
+    const batch = await fetchBatch(leases, options);
+    if (!batch) {
+      return;
+    }
+    /** @type {[Job, string][]} */
+    const jobs = batch.events.map((/** @type {any} */ line) => [new Job(line, leases), line.lease]);
+    leases.keep(batch.ack_wait_ms);
+    try {
+      for (const [job, lease] of jobs) {
+        if (options.signal?.aborted) {
+          return;
+        }
+        if (!job.signal.aborted) {
+          yield job;
+        }
+        await leases.release([lease]);
+      }
+    } finally {
+      leases.ending.abort();
+      await leases.release([...leases.held.keys()]);
+    }
+  }
+}
+
+/** @param {unknown} error @param {import("../index.js").Job} job */
+function logFailure(error, job) {
+  console.error(`weir: job ${job.id} has failed:`, error); // eslint-disable-line no-console
+}
+
+/**
+ * @param {Job} job @param {(job: Job) => unknown} handler
+ * @param {import("../index.js").HandleOptions} options
+ */
+async function runJob(job, handler, { retryDelay = 1000, onError = logFailure }) {
+  let settle = () => job.ack();
+  try {
+    await handler(job);
+  } catch (error) {
+    onError(error, job);
+    settle = () => job.nack({ reason: String(error), delay: retryDelay });
+  }
+  if (!job.isSettled) {
+    await settle().catch((error) => onError(error, job));
+  }
+}
+
+/**
+ * @param {Nodes} nodes @param {string} name @param {(job: Job) => unknown} handler
+ * @param {import("../index.js").HandleOptions} options
+ */
+export async function handle(nodes, name, handler, options) {
+  checkOptions(options, "batch idle signal onGone concurrency retryDelay onError");
+  const { batch, idle, signal, onGone, concurrency = 1 } = options;
+  if (typeof handler !== "function" || !Number.isInteger(concurrency) || concurrency < 1) {
+    throw new TypeError("handle() needs a function, and a concurrency of at least 1");
+  }
+  // Each loop has its own signal, because Node warns of a signal with many listeners.
+  const length = signal?.aborted ? 0 : concurrency;
+  const loops = Array.from({ length }, () => new AbortController());
+  const stop = () => loops.forEach((loop) => loop.abort());
+  signal?.addEventListener("abort", stop);
+  const runs = loops.map(async (loop) => {
+    for await (const job of work(nodes, name, { batch, idle, onGone, signal: loop.signal })) {
+      await runJob(job, handler, options);
+    }
+  });
+  try {
+    await Promise.all(runs);
+  } finally {
+    stop();
+    signal?.removeEventListener("abort", stop);
+    await Promise.allSettled(runs);
+  }
+}

@@ -1,0 +1,228 @@
+// Checks of the JavaScript package that the shared scenarios do not make. test_js_package.py runs
+// each against a node of its own: node js_package_checks.mjs NAME URL
+
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import net from "node:net";
+import * as client from "../../clients/js/src/index.js";
+
+const { NewEvent, Weir } = client;
+const [check, url] = process.argv.slice(2);
+const weir = new Weir(url);
+const texts = async (reader) => (await reader.toArray()).map((item) => item.text);
+const numbers = (count) => Array.from({ length: count }, (_, i) => String(i));
+const pattern = (length) => new Uint8Array(length).map((_, i) => i * 7 + (i >> 9));
+const nameOf = (bytes) => "sha256-" + createHash("sha256").update(bytes).digest("hex");
+
+// Returns the URL of a proxy to the node. `passes(request, piece, sent)` returns the number of
+// bytes of a piece of the answer that get through; if they are fewer, the connection ends there.
+async function proxy(passes) {
+  return listen((near) => {
+    const far = net.connect(new URL(url).port, "127.0.0.1");
+    let request = "", sent = 0;
+    near.on("data", (bytes) => {
+      request = /^(GET|POST|PUT) .*/.exec(bytes.toString("latin1"))?.[0] ?? request;
+      sent = 0;
+      far.write(bytes);
+    });
+    far.on("data", (piece) => {
+      const count = passes(request, piece, sent);
+      sent += piece.length;
+      near.write(piece.subarray(0, count));
+      if (count < piece.length) {
+        far.destroy();
+      }
+    });
+    far.on("error", () => {}).on("close", () => near.end()).unref();
+    near.on("close", () => far.destroy());
+  });
+}
+
+async function listen(onConnection) {
+  const server = net.createServer((socket) => onConnection(socket.on("error", () => {}).unref()));
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+// Returns a client that loses the first answer to a request that contains the text.
+async function losingOneAnswer(text) {
+  let losses = 0;
+  return new Weir(await proxy((line) => (line.includes(text) && !losses++ ? 0 : Infinity)));
+}
+
+async function blobBytes(name) {
+  const pieces = [];
+  for await (const piece of weir.getBlob(name)) {
+    pieces.push(piece);
+  }
+  return new Uint8Array(Buffer.concat(pieces));
+}
+
+const checks = {
+  async data_and_names_come_back_unchanged() {
+    const bytes = pattern(300);
+    const data = ["\ufeffé\n\u2028", bytes.subarray(100), { a: [1] }, null, 0, "", undefined];
+    for (const namespace of ["/a b+c/é?&#%", "/star*[x]", "/dots/../x", "/two//parts"]) {
+      const { id, count } = await weir.produceBatch(namespace, data, { key: "ключ" });
+      assert.equal(count, data.length);
+      assert.equal((await weir.get(id)).namespace, namespace);
+      assert.equal((await weir.last(namespace)).namespace, namespace);
+    }
+    const events = await weir.consume("/a b+c/*").toArray();
+    assert.deepEqual(events.splice(1, 1)[0].data, bytes.slice(100));
+    assert.deepEqual(events.map((e) => e.text), [data[0], '{"a":[1]}', "null", "0", "", ""]);
+    assert.ok(events[0].timestamp.getTime() > 0);
+    const own = new NewEvent("x", { namespace: "/own", attributes: { b: "=&" } });
+    await weir.produceBatch("/shared", [own], { attributes: { a: 1 }, parent: events[0].id });
+    const [found] = await weir.consume("/own", { attributes: { b: "=&" } }).toArray();
+    assert.deepEqual([found.attributes, found.parent], [{ a: "1", b: "=&" }, events[0].id]);
+    assert.equal(await weir.last("/nothing"), undefined);
+  },
+
+  async mistakes_are_refused_with_typed_errors() {
+    assert.throws(() => new Weir("db1:3000"), TypeError);
+    assert.throws(() => new Weir([]), TypeError);
+    await assert.rejects(weir.produce("/a", "x", { expected: 3 }), /no option "expected"/);
+    await assert.rejects(weir.produce("/a", new Map([[1, 2]])), /a Map cannot be stored/);
+    await assert.rejects(weir.produce("/a", "x", { expect: null }), client.BadRequest);
+    await assert.rejects(weir.produce("/a", "x".repeat(2 << 20)), { type: "too_large" });
+    await assert.rejects(weir.produceBatch("/a", "abc"), TypeError);
+    await assert.rejects(weir.consume("/**a", { follow: true }).toArray(), client.BadRequest);
+    await assert.rejects(weir.work("unknown").next(), client.NotFound);
+    await assert.rejects(weir.handle("unknown", () => {}, { concurrency: 2 }), client.NotFound);
+    await assert.rejects(weir.request("/nobody", "x", { timeout: 50 }), client.NoReply);
+    await weir.subscribe("s", "/a");
+    await assert.rejects(weir.subscribe("s", "/b"), client.Conflict);
+    await weir.unsubscribe("s");
+    await weir.unsubscribe("s");
+    assert.deepEqual(await texts(weir.consume("/a")), []);
+  },
+
+  async reads_that_are_cut_off_deliver_each_event_once() {
+    const all = numbers(300).map((text) => text + "é");
+    await weir.produceBatch("/n", all, { expect: "none" });
+    let cuts = 0;
+    const cutting = await proxy((_, piece, sent) => Math.max(0, 7001 + cuts - sent));
+    const cut = new Weir([cutting, cutting + "/"], { onRetry: () => cuts++ });
+    assert.deepEqual(await texts(cut.consume("/n")), all);
+    assert.deepEqual(await texts(cut.consume("/n", { last: 100 })), all.slice(200));
+    assert.deepEqual(await texts(cut.consume("/n", { fromNumber: 201 })), all.slice(200));
+    const { id } = await weir.last("/n");
+    assert.deepEqual(await texts(cut.consume("/n", { last: 99, before: id })), all.slice(200, -1));
+    const follow = { follow: true, limit: 100, since: "1h" };
+    assert.deepEqual(await texts(cut.consume("/n", follow)), all.slice(0, 100));
+    for (const age of ["old", ""]) {
+      const values = all.map((text) => new NewEvent(age + text, { namespace: `/k/${text}` }));
+      await weir.produceBatch("/k", values);
+    }
+    assert.deepEqual(await texts(cut.consume("/k/*", { latest: true })), all);
+    assert.ok(cuts >= 8, `only ${cuts} answers were cut off`);
+  },
+
+  async an_answer_without_its_end_mark_is_not_complete() {
+    const answer = "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+    const empty = await listen((socket) => socket.on("data", () => socket.end(answer)));
+    await assert.rejects(new Weir(empty, { timeout: 500 }).last("/a"), /cut off/);
+  },
+
+  async a_signal_ends_a_waiting_read() {
+    const stop = new AbortController();
+    const options = { follow: true, signal: stop.signal, onCaughtUp: () => stop.abort() };
+    await assert.rejects(weir.consume("/a", options).toArray(), { name: "AbortError" });
+  },
+
+  async only_safe_requests_are_repeated_after_a_lost_answer() {
+    await assert.rejects((await losingOneAnswer("POST")).produce("/a", "1"), client.UnknownOutcome);
+    assert.ok((await (await losingOneAnswer("POST")).produce("/a", "2", { key: true })).repeated);
+    assert.deepEqual(await texts(weir.consume("/a")), ["1", "2"]);
+    assert.equal((await (await losingOneAnswer("POST")).update("/b", () => ["1"])).number, 1);
+    await weir.subscribe("s", "/b");
+    for await (const job of (await losingOneAnswer("/next")).work("s")) {
+      assert.equal(job.attempt, 1);
+      break;
+    }
+  },
+
+  async a_plain_produce_passes_a_silent_node() {
+    const silent = await listen(() => {});
+    await new Weir([silent, url], { timeout: 9000 }).produce("/a", "x");
+    await assert.rejects(new Weir(silent, { timeout: 100 }).produce("/a", "y"), client.Unavailable);
+    assert.deepEqual(await texts(weir.consume("/a")), ["x"]);
+  },
+
+  async handlers_run_at_once_and_their_failures_come_again() {
+    await weir.subscribe("s", "/jobs");
+    await weir.produceBatch("/jobs", numbers(3));
+    const stop = new AbortController(), errors = [], done = [];
+    let running = 0, open;
+    const allRunning = new Promise((resolve) => (open = resolve));
+    const options = { concurrency: 3, retryDelay: 1, signal: stop.signal };
+    await weir.handle("s", async (job) => {
+      if (++running === 3) {
+        open();
+      }
+      await allRunning;
+      if (job.text === "1" && job.attempt === 1) {
+        throw new Error("é".repeat(300));
+      }
+      if (done.push(`${job.text}:${job.attempt}`) === 3) {
+        stop.abort();
+      }
+    }, { ...options, onError: (error) => errors.push(error.name) });
+    assert.deepEqual([done.sort(), errors], [["0:1", "1:2", "2:1"], ["Error"]]);
+    assert.ok((await weir.work("s", { idle: 0 }).next()).done);
+  },
+
+  async a_lost_lease_aborts_the_signal_of_its_job() {
+    await weir.subscribe("s", "/jobs", { ackWait: 1000 });
+    await weir.produce("/jobs", "x");
+    for await (const job of weir.work("s")) {
+      const lost = once(job.signal, "abort");
+      await fetch(`${url}/subscriptions/s/reset?from=end`, { method: "POST" });
+      await lost;
+      assert.ok(job.signal.reason instanceof client.LeaseLost);
+      await assert.rejects(job.ack(), client.LeaseLost);
+      break;
+    }
+  },
+
+  async a_worker_does_not_answer_its_own_replies() {
+    await weir.subscribe("s", "/echo/**");
+    await weir.produce("/echo/1", "x");
+    await assert.rejects(async () => {
+      for await (const job of weir.work("s")) {
+        assert.ok(job.namespace.length < 20);
+        await job.reply("x");
+        await job.ack();
+      }
+    }, /receives its own replies/);
+  },
+
+  async blobs_are_continued_repaired_and_stored_once() {
+    const bytes = pattern(2_500_000), name = nameOf(bytes), namespace = `/blobs/${name}`;
+    const version = async () => (await weir.last(namespace)).number;
+    await assert.rejects(blobBytes(name), client.NotFound);
+    const short = { size: 3, offset: 0, start: 1 };
+    await weir.produce(namespace, "bad", { expect: 0, attributes: short });
+    await assert.rejects(blobBytes(name), /damaged/);
+    const wrong = { size: bytes.length, offset: 0, start: 2 };
+    await weir.produce(namespace, "bad", { expect: 1, attributes: wrong });
+    const stop = new AbortController();
+    const interrupted = { signal: stop.signal, onProgress: () => stop.abort() };
+    await assert.rejects(weir.putBlob(bytes, interrupted), { name: "AbortError" });
+    await assert.rejects(blobBytes(name), /incomplete/);
+    assert.deepEqual(await Promise.all([weir.putBlob(bytes), weir.putBlob(bytes)]), [name, name]);
+    await weir.putBlob(new Blob([bytes]));
+    assert.equal(await version(), 5);
+    assert.equal(nameOf(await blobBytes(name)), name);
+    assert.equal((await blobBytes(await weir.putBlob(""))).length, 0);
+    let reads = 0;
+    await assert.rejects(weir.putBlob(async function* () {
+      yield Uint8Array.of(reads++);
+    }), /changed/);
+  },
+};
+
+await checks[check]();
+console.log("passed");

@@ -1,0 +1,145 @@
+#!/usr/bin/env python3
+"""The JavaScript package installs, and its README runs: in Node.js, and in a browser."""
+
+import hashlib
+import json
+import os
+import re
+import shutil
+import sys
+
+from browser import Browser
+from weir_test import ROOT, Process, Server, Skip
+from weir_test import expect, expect_equal, free_port, main, slow_test, test
+
+PACKAGE = os.path.join(ROOT, "clients", "js")
+CHECKS = os.path.join(ROOT, "tests", "integration", "js_package_checks.mjs")
+
+
+def read(*path):
+    with open(os.path.join(*path), encoding="utf-8") as file:
+        return file.read()
+
+
+def write(folder, name, text):
+    with open(os.path.join(folder, name), "w", encoding="utf-8") as file:
+        file.write(text)
+
+
+def run(folder, *command):
+    """Returns the lines that the command prints. npm gets no registry, and a cache of its own."""
+    env = {"npm_config_offline": "true", "npm_config_cache": os.path.join(folder, ".npm")}
+    process = Process(command, cwd=folder, env=env)
+    expect_equal(process.wait(60), 0, f"exit of {command[0]}: {process.stdout.text()}")
+    return process.stdout.lines()
+
+
+def readme_blocks(language):
+    return re.findall(rf"^```{language}\n(.*?)^```$", read(PACKAGE, "README.md"), re.M | re.S)
+
+
+def readme_program(server):
+    """Returns the examples as one program, and the lines that its comments say it prints.
+
+    The first of its two nodes is down.
+    """
+    program = "".join(readme_blocks("js"))
+    program = program.replace("localhost:3000", f"127.0.0.1:{free_port()}")
+    program = program.replace("localhost:3001", f"127.0.0.1:{server.port}")
+    expect("localhost" not in program, "the README names another node")
+    comments = re.findall(r"console\.log\(.*; // (.*)", program)
+    return program, [line for comment in comments for line in comment.split(" // ")]
+
+
+def install_and_run_readme(folder, command):
+    """Installs from a repository that holds the package as the checkout does."""
+    repository, project = os.path.join(folder, "weir"), os.path.join(folder, "project")
+    shutil.copytree(PACKAGE, os.path.join(repository, "clients", "js"))
+    for name in ("package.json", "meson.build"):
+        shutil.copy(os.path.join(ROOT, name), repository)
+    git = "git -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false"
+    run(repository, "sh", "-c", f"git init -q && git add . && {git} commit -qm test")
+    os.mkdir(project)
+    write(project, "package.json", '{"type": "module"}')
+    run(project, "sh", "-c", command.replace("/path/to/weir", repository))
+    shutil.rmtree(repository)
+    installed = os.listdir(os.path.join(project, "node_modules", "weir-client"))
+    expect("meson.build" not in installed, "the server's sources were installed", installed)
+    program, expected = readme_program(Server(folder))
+    write(project, "readme.js", program)
+    expect_equal(run(project, "node", "readme.js"), expected, "output of the README")
+    write(project, "readme.ts", program)
+    run(project, "tsc", *"--strict --noEmit --target es2022 --module node16 readme.ts".split())
+
+
+@test
+def the_readme_runs_and_has_types_after_installing_from_git(folder):
+    install_and_run_readme(folder, readme_blocks("sh")[0].splitlines()[0])
+
+
+@test
+def the_readme_runs_and_has_types_after_installing_from_a_file(folder):
+    install_and_run_readme(folder, readme_blocks("sh")[0].splitlines()[1])
+
+
+@test
+def both_manifests_have_the_version_of_weir(_):
+    version = re.search(r"^  version: '(.*)'", read(ROOT, "meson.build"), re.M)[1]
+    for folder in (ROOT, PACKAGE):
+        expect_equal(json.loads(read(folder, "package.json"))["version"], version, folder)
+
+
+def add_check(name):
+    def check(folder):
+        url = f"http://127.0.0.1:{Server(folder).port}"
+        expect_equal(run(folder, "node", CHECKS, name, url), ["passed"], "output")
+
+    check.__name__ = name
+    test(check)
+
+
+for check_name in re.findall(r"^  async (\w+)\(\) \{$", read(CHECKS), re.M):
+    add_check(check_name)
+
+
+# Browsers have their own code for SHA-256 and base64. The lengths are around the hash's padding.
+BLOB_LENGTHS = [0, 55, 56, 63, 64, 65, 1_200_000]
+BLOBS_IN_BROWSER = f"""
+for (const length of {BLOB_LENGTHS}) {{
+  const bytes = new Uint8Array(length).map((_, i) => i % 251);
+  await weir.produce("/bytes", bytes.subarray(0, 20000));
+  const name = await weir.putBlob(bytes);
+  for await (const piece of weir.getBlob(await weir.putBlob(new Blob([bytes]))));
+  console.log(name, (await weir.last("/bytes")).data.every((byte, i) => byte === bytes[i]));
+}}
+"""
+
+
+@slow_test
+def the_readme_runs_in_a_browser(folder):
+    if not shutil.which("chromium"):
+        raise Skip("chromium is not installed")
+    port = free_port()
+    origin = f"http://127.0.0.1:{port}"
+    program, expected = readme_program(Server(folder, env={"WEIR_HTTP_ORIGINS": origin}))
+    for length in BLOB_LENGTHS:
+        digest = hashlib.sha256(bytes(i % 251 for i in range(length))).hexdigest()
+        expected.append(f"sha256-{digest} true")
+    site = shutil.copytree(PACKAGE, os.path.join(folder, "site"))
+    write(site, "index.html", "<!doctype html><h1>ready</h1>")
+    write(site, "a.js", program.replace('"weir-client"', '"./src/index.js"') + BLOBS_IN_BROWSER)
+    web = [sys.executable, "-u", "-m", "http.server", "--bind", "127.0.0.1", str(port)]
+    Process(web, cwd=site).stdout.wait_line("Serving")
+    with Browser(folder) as browser:
+        browser.open(origin)
+        browser.wait_for("h1", "ready")
+        printed = browser.evaluate("""{
+            const lines = [];
+            console.log = (...words) => lines.push(words.join(" "));
+            import("/a.js").then(() => lines);
+        }""")
+        expect_equal((printed, browser.errors), (expected, []), "output and errors")
+
+
+if __name__ == "__main__":
+    main()
