@@ -118,6 +118,13 @@ paths:
           in: query
           description: Number the events if the namespace is at this version, or any, none or exists.
           schema: {type: string, pattern: "^(any|none|exists|[0-9]+)$", examples: [any]}
+        - name: reply
+          in: query
+          allowEmptyValue: true
+          description: >-
+            Wait for the first child of the event in this namespace, and answer with its data.
+            Without a value, the namespace is that of the event followed by /reply.
+          schema: {type: string, examples: [/replies]}
         - name: once
           in: query
           description: With "no", ignore Idempotency-Key and the Producer headers.
@@ -158,10 +165,28 @@ paths:
             schema: {$ref: "#/components/schemas/NewEvent"}
       responses: &produce_responses
         "200":
-          description: The split body had no events.
+          description: The split body had no events. With reply, the data of the reply.
+          headers:
+            Weir-Id: &reply_id {description: The reply., schema: {$ref: "#/components/schemas/Id"}}
+            Weir-Parent: &request_id
+              description: The request that the reply answers.
+              schema: {$ref: "#/components/schemas/Id"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Produced"}}
+            "*/*": {}
+        "201":
+          description: The events are on disk.
           content: &produced {application/json: {schema: {$ref: "#/components/schemas/Produced"}}}
-        "201": {description: The events are on disk., content: *produced}
         "202": {description: Fewer nodes than replicas have the events so far., content: *produced}
+        "502":
+          description: The data of a reply that has the attribute error.
+          headers:
+            Weir-Id: *reply_id
+            Weir-Parent: *request_id
+            Weir-Error:
+              description: The first 256 bytes of the attribute, percent-encoded.
+              schema: {type: string}
+          content: {"*/*": {}}
         default: *problem
     delete:
       operationId: removeEvents
@@ -685,7 +710,7 @@ components:
     timeout:
       name: timeout
       in: query
-      description: The longest wait for wait-for and replicas.
+      description: The longest wait for wait-for, replicas and reply.
       schema: {$ref: "#/components/schemas/Duration"}
     now:
       name: now
@@ -962,6 +987,7 @@ components:
         status: *integer
         detail: {type: string, description: A sentence for people.}
         cursor: *cursor
+        id: {type: [string, "null"], description: "With no_reply, the stored request."}
         version: {type: integer, description: "With version_conflict, the namespace's version."}
         expectation: {type: string, enum: [too_low, too_high]}
         failed: {$ref: "#/components/schemas/FailedLeases"}

@@ -226,6 +226,7 @@ frontend_sources = files(
   'frontend/http/read.c',
   'frontend/http/remove.c',
   'frontend/http/replay.c',
+    'frontend/http/reply_wait.c',
   'frontend/http/routes.c',
   'frontend/http/sender_check.c',
   'frontend/http/settle.c',

@@ -154,6 +154,8 @@ def try_parameters(server, method, path, operation, samples):
     def answer_to(name):
         value = sample_value(described[name]) if name in described else None
         query = {name: samples[name] if value is None else value}
+        if name == "reply" and name in described:
+            query["timeout"] = "1ms"  # nobody answers
         if path == "/events" and method != "GET":
             query.setdefault("namespace", "/food/eggs")
         answer = send(server, method, f"{target}?{urlencode(query)}", body)
@@ -246,6 +248,7 @@ def produce_and_read(call):
     for _ in range(2):
         call("POST", "/events/n?expect=none", "x", {"Idempotency-Key": "k"}, 201)
     call("POST", "/events/n?expect=none", "x", status=412)
+    call("POST", "/events/asked?reply&timeout=1ms", "x", status=504)
     for path in ("/events", "/events/a"):
         call("HEAD", path)
         call("OPTIONS", path, headers={"WebHook-Request-Origin": "sender.example"})

@@ -46,7 +46,9 @@ static const char *status_text(unsigned status)
         {431, "Request Header Fields Too Large"},
         {500, "Internal Server Error"},
         {501, "Not Implemented"},
+        {502, "Bad Gateway"},
         {503, "Service Unavailable"},
+        {504, "Gateway Timeout"},
         {507, "Insufficient Storage"},
         {520, "Unknown Outcome"}, // our own: programs repeat a request after most others
     };

@@ -1,9 +1,10 @@
 // GET /event/ID: one event as JSON, or its data alone. The event stays in the block that it came
 // in, and is written as it is sent.
 
+#include "server/frontend/http/event.h"
+
 #include <stdlib.h>
 
-#include "proto/model/slice.h"
 #include "proto/text/event_text.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
@@ -81,14 +82,12 @@ static bool is_cloud_key(struct bytes key)
 }
 
 // As CloudEvents wants it: UTF-8, of which only what is plain stands for itself.
-static int add_cloud_header(struct http *http, const struct attribute *attribute)
+int http_add_encoded_header(struct http *http, const char *name, struct bytes text)
 {
-    char name[NAME_LENGTH_MAX + 1] = "";
     struct buffer value = {0};
     struct json_writer to = {.out = &value};
-    memcpy(name, attribute->key.data, attribute->key.length);
-    for (size_t i = 0; i < attribute->value.length; i++) {
-        uint8_t byte = attribute->value.data[i];
+    for (size_t i = 0; i < text.length; i++) {
+        uint8_t byte = text.data[i];
         bool is_plain = byte > ' ' && byte < 0x7f && byte != '"' && byte != '%';
         json_write_format(&to, is_plain ? "%c" : "%%%02X", byte);
     }
@@ -109,7 +108,9 @@ static int read_attributes(struct http *http, struct bytes rest, char type[TYPE_
         err = attributes_next(&rest, &attribute);
         struct bytes value = attribute.value;
         if (err == 0 && is_cloud_key(attribute.key)) {
-            err = add_cloud_header(http, &attribute);
+            char name[NAME_LENGTH_MAX + 1] = "";
+            memcpy(name, attribute.key.data, attribute.key.length);
+            err = http_add_encoded_header(http, name, value);
         } else if (err == 0 && bytes_are(attribute.key, "content-type") && value.length > 0 &&
                    value.length <= TYPE_LENGTH_MAX &&
                    ascii_is_printable(value.data, value.length)) {
@@ -121,7 +122,8 @@ static int read_attributes(struct http *http, struct bytes rest, char type[TYPE_
 }
 
 // The data may be a page that somebody else has written: a browser must not run it as this node's.
-static int begin_raw(struct http *http, const struct slice *slice, const struct event *event)
+static int begin_raw(struct http *http, unsigned status, const struct slice *slice,
+                     const struct event *event)
 {
     const struct event_id id = {.counter = slice->first, .actor = slice->actor};
     uint64_t number = event_number_or_0(id, event);
@@ -133,7 +135,7 @@ static int begin_raw(struct http *http, const struct slice *slice, const struct 
     if (err == 0) {
         http_add_header(http, "Content-Security-Policy", bytes_of_text("sandbox"));
         http_add_header(http, "Content-Disposition", bytes_of_text("attachment"));
-        (void)http_begin(http, 200, type);
+        (void)http_begin(http, status, type);
     }
     return err;
 }
@@ -171,9 +173,30 @@ void http_event_take(struct http *http, struct session_item *item)
     int err = slice_next(&rest, &slice);
     err = err != 0 ? err : event_next(&slice.events, &sending->event);
     if (err == 0) {
-        err = sending->is_raw ? begin_raw(http, &slice, &sending->event) : begin_json(http, &slice);
+        err = sending->is_raw ? begin_raw(http, 200, &slice, &sending->event)
+                              : begin_json(http, &slice);
     }
     if (err != 0) {
+        http_cut(http);
+    }
+}
+
+void http_event_answer_raw(struct http *http, unsigned status, struct block *block,
+                           const struct slice *slice, const struct event *event)
+{
+    // make_more finishes the answer, so no further item is taken.
+    static const struct http_route route = {.make_more = http_event_make_more,
+                                            .end = http_event_end};
+    http_end_route(http);
+    struct sending *sending = http->kept = malloc(sizeof *sending);
+    if (sending == NULL) {
+        block_unref(block);
+        http_cut(http);
+        return;
+    }
+    *sending = (struct sending){.block = block, .event = *event, .is_raw = true};
+    http->route = &route;
+    if (begin_raw(http, status, slice, event) != 0) {
         http_cut(http);
     }
 }

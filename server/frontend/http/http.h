@@ -19,6 +19,7 @@ enum {
 };
 
 struct http;
+struct http_reply_wait;
 
 // A request, as long as a call lasts.
 struct http_request {
@@ -81,8 +82,9 @@ struct http {
     const struct http_route *route; // NULL: none
     uint64_t request_id;
     struct instant route_deadline;
-    void *kept;    // by the route, until its `end`
-    unsigned note; // the route's own: what `take` must know of the request
+    struct http_reply_wait *reply_wait; // of a POST with ?reply, or NULL
+    void *kept;                         // by the route, until its `end`
+    unsigned note;                      // the route's own: what `take` must know of the request
     bool is_1_0;
     bool is_head;         // no body is sent
     bool keeps_alive;     // the connection, afterwards

@@ -8,6 +8,7 @@
 #include "server/frontend/http/body.h"
 #include "server/frontend/http/conditions.h"
 #include "server/frontend/http/cursor.h"
+#include "server/frontend/http/reply_wait.h"
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/sender_check.h"
 #include "server/session/produce_room.h"
@@ -157,6 +158,9 @@ int http_produce(struct http *http, struct http_request *asked)
     struct produce_options options = {0};
     err = produce_options_read(&options, http, asked);
     if (err == 0) {
+        err = http_reply_wait_prepare(http, &options, asked->now);
+    }
+    if (err == 0) {
         err = produce_body(http, &options, asked);
     }
     produce_options_deinit(&options);
@@ -167,6 +171,7 @@ void http_produce_end(struct http *http)
 {
     http_conditions_free(http->kept);
     http->kept = NULL;
+    http_reply_wait_end(http);
 }
 
 // --- The answer --------------------------------------------------------------------------------
@@ -211,6 +216,11 @@ static void put_remarks(unsigned notes, struct json_writer *to)
 static void answer_stored(struct http *http, const struct reply_produced *produced,
                           const struct produce_verdict *verdict, struct bytes cursor)
 {
+    if (http->reply_wait != NULL) {
+        bool is_repeat = verdict != NULL && verdict->outcome == OUTCOME_REPEATED;
+        http_reply_wait_begin(http, produced->first, is_repeat);
+        return;
+    }
     char location[] = "/event/0000000000000000000000000";
     char *id = location + strlen("/event/");
     struct buffer body = {0};

@@ -247,6 +247,7 @@ static int read_parameters(struct http *http, struct produce_options *options,
     struct reason reason;
     const struct http_parameter *parent = http_parameter_find(target, "parent");
     const struct http_parameter *attribute = NULL;
+    options->reply = http_parameter_find(target, "reply");
     if (parent != NULL && event_id_parse(parent->value, &options->parent, &reason) != 0) {
         return http_answer_problem(http, &HTTP_BAD_PARAMETER, "parent: %s", reason.text);
     }

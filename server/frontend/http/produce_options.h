@@ -29,6 +29,7 @@ struct produce_options {
     uint64_t replicas;  // 0 if not given
     struct buffer cursor;
     struct request_after after;
+    const struct http_parameter *reply; // NULL if not given
 };
 
 // Takes all remaining parameters, and refuses unknown ones. HTTP_ANSWERED, ERR_MEMORY.
