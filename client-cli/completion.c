@@ -116,7 +116,7 @@ static bool is_connection_option(const struct argp_option *option)
 // NULL for the options of `weir' itself, here and below.
 static const char *values_of(const struct command *command, const struct argp_option *option)
 {
-    if (strcmp(option->name, "output") == 0) {
+    if (option->key == OPTION_OUTPUT) {
         return command && command->prints_events ? "human json raw data" : "human json";
     }
     if (option->key == OPTION_DATA_FORM) {
@@ -215,6 +215,9 @@ static void write_bash_values(FILE *out, const struct cli *cli)
           "        get' --output'|consume' --output'|last' --output') words='human json raw data' "
           ";;\n"
           "        get' --data'|consume' --data'|last' --data') words='text json' ;;\n"
+          "        run' --output') return ;;\n"
+          "        run' --sign-key'|run' --trust'|run' --state-dir')\n"
+          "            COMPREPLY=($(compgen -f -- \"$word\")); return ;;\n"
           "        *' --output') words='human json' ;;\n"
           "        *' --lines'|*' --json'|*' --cursor-file'|*' --socket'|*' --ca'|*' "
           "--token-file'|*' --data-dir')\n"

@@ -198,19 +198,22 @@ int cli_status_of_signal(const struct cli *cli)
 }
 
 // Nodes that did not answer before this one did are no news: nothing was lost.
-static void pass_over_attempts(struct weir *weir, char node_out[WEIR_UUID_TEXT_SIZE])
+static void pass_over_attempts(struct weir *weir, char node_out[WEIR_UUID_TEXT_SIZE],
+                               char cluster_out[WEIR_UUID_TEXT_SIZE])
 {
     const struct weir_notice *notice;
     while (weir_next(weir, &notice) == 0) {
         if (notice->kind == WEIR_NOTICE_CONNECTED) {
             snprintf(node_out, WEIR_UUID_TEXT_SIZE, "%s", notice->connection->node);
+            snprintf(cluster_out, WEIR_UUID_TEXT_SIZE, "%s", notice->connection->cluster);
             return;
         }
     }
 }
 
-int cli_open_known(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
-                   struct weir **weir_out, char node_out[WEIR_UUID_TEXT_SIZE])
+static int open_client(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
+                       struct weir **weir_out, char node_out[WEIR_UUID_TEXT_SIZE],
+                       char cluster_out[WEIR_UUID_TEXT_SIZE])
 {
     struct connection_addresses own;
     struct weir_reason reason = {0};
@@ -243,12 +246,26 @@ int cli_open_known(const struct cli *cli, struct weir_options *options, int64_t 
         return cli_status(is_lost ? ERR_CONNECT : outcome);
     }
     connection_options_follow_token(&cli->connection, *weir_out);
-    pass_over_attempts(*weir_out, node_out);
+    pass_over_attempts(*weir_out, node_out, cluster_out);
     const char *address = weir_address(*weir_out);
     bool is_local = address[0] == '/' || address[0] == '.'; // a Unix socket
     cli_say_verbose(cli, "connected to %s%s", address,
                     options->tls && !is_local ? " with TLS" : "");
     return 0;
+}
+
+int cli_open_known(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
+                   struct weir **weir_out, char node_out[WEIR_UUID_TEXT_SIZE])
+{
+    char cluster[WEIR_UUID_TEXT_SIZE];
+    return open_client(cli, options, timeout_ms, weir_out, node_out, cluster);
+}
+
+int cli_open_cluster(const struct cli *cli, struct weir_options *options, struct weir **weir_out,
+                     char cluster_out[WEIR_UUID_TEXT_SIZE])
+{
+    char node[WEIR_UUID_TEXT_SIZE];
+    return open_client(cli, options, -1, weir_out, node, cluster_out);
 }
 
 int cli_open_within(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,

@@ -93,6 +93,7 @@ extern const struct command command_request;
 extern const struct command command_restore;
 extern const struct command command_retention;
 extern const struct command command_rm;
+extern const struct command command_run;
 extern const struct command command_status;
 extern const struct command command_subscriptions;
 
@@ -132,6 +133,9 @@ int cli_open_within(const struct cli *cli, struct weir_options *options, int64_t
 // The same; also gives the uuid of the node.
 int cli_open_known(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
                    struct weir **weir_out, char node_out[WEIR_UUID_TEXT_SIZE]);
+// Like cli_open_with; also gives the uuid of the cluster.
+int cli_open_cluster(const struct cli *cli, struct weir_options *options, struct weir **weir_out,
+                     char cluster_out[WEIR_UUID_TEXT_SIZE]);
 
 // Why the last call failed with `err`, or why the client has ended; returns the exit status.
 int cli_failed(const struct weir *weir, int err);

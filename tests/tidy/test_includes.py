@@ -81,6 +81,9 @@ TABLE = {
     "client-cli/produce": COPYING_COMMAND,
     "client-cli/subscriptions": COPYING_COMMAND
     + ["proto/model/glob.h"],  # exec must not receive its own replies
+    "client-cli/run": COMMAND
+    + ["client-cli/subscriptions/"]
+    + ["proto/model/glob.h"],  # a program must not read its own output
     "client-cli/consume": COMMAND
     + ["client-cli/subscriptions/"]
     + ["proto/model/glob.h"]  # numbers need a pattern that is one name
@@ -118,8 +121,9 @@ LIBRARIES = {
     "xxhash.h": (("proto/base/hash.c",), 1),
     "lz4": (("proto/base/compress.c",), 1),
     "openssl/": (
-        ("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c"),
-        4,
+        ("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c")
+        + ("client-cli/run/signature.c",),
+        5,
     ),
     "systemd/": (("server/",), 2),
     "jansson.h": (

@@ -1,0 +1,100 @@
+// A durable subscription keeps the pattern that it was created with. So its name ends with a hash
+// of the pattern: a new version continues where the old one stopped, unless it wants other events.
+
+#include "client-cli/run/pipeline.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+static void add_argument(struct stage *stage, const char *argument)
+{
+    assert(stage->arguments_count < STAGE_ARGUMENTS_MAX);
+    stage->arguments[stage->arguments_count++] = argument;
+}
+
+// Adds nothing if the value is NULL.
+static void add_option(struct stage *stage, const char *option, const char *value)
+{
+    if (value) {
+        add_argument(stage, option);
+        add_argument(stage, value);
+    }
+}
+
+// The other connection options are passed in the environment.
+static void begin_weir_command(struct stage *stage, const char *command,
+                               const struct connection_options *connection)
+{
+    stage->path = "/proc/self/exe";
+    add_option(stage, "weir", command);
+    add_argument(stage, "--quiet");
+    add_option(stage, "--token-file", connection->token_file);
+    if (connection->is_insecure) {
+        add_argument(stage, "--insecure");
+    }
+}
+
+static void add_handler(struct pipeline *pipeline, const struct manifest *manifest,
+                        const struct connection_options *connection)
+{
+    struct stage *stage = &pipeline->stages[STAGE_MAIN];
+    begin_weir_command(stage, "exec", connection);
+    add_option(stage, "--subscription", pipeline->subscription);
+    add_option(stage, "--namespace", manifest_get(manifest, MANIFEST_ON));
+    add_option(stage, "--jobs", manifest_get(manifest, MANIFEST_JOBS));
+    add_option(stage, "--timeout", manifest_get(manifest, MANIFEST_TIMEOUT));
+    if (manifest_get(manifest, MANIFEST_REPLY)) {
+        const char *namespace = manifest_get(manifest, MANIFEST_REPLY_TO);
+        snprintf(pipeline->reply_option, sizeof pipeline->reply_option, "--reply%s%s",
+                 namespace ? "=" : "", namespace ? namespace : "");
+        add_argument(stage, pipeline->reply_option);
+    }
+    if (manifest_get(manifest, MANIFEST_REPLY_ERRORS)) {
+        add_argument(stage, "--reply-errors");
+    }
+    add_option(stage, "--reply-type", manifest_get(manifest, MANIFEST_REPLY_TYPE));
+    add_argument(stage, "--");
+}
+
+static void add_line_stages(struct pipeline *pipeline, const struct manifest *manifest,
+                            const struct connection_options *connection)
+{
+    const char *input = manifest_get(manifest, MANIFEST_INPUT);
+    const char *output = manifest_get(manifest, MANIFEST_OUTPUT);
+    if (input) {
+        struct stage *stage = &pipeline->stages[STAGE_INPUT];
+        begin_weir_command(stage, "consume", connection);
+        add_option(stage, "--subscription", pipeline->subscription);
+        add_option(stage, "--namespace", input);
+        add_option(stage, "--output", "raw");
+    }
+    if (output) {
+        struct stage *stage = &pipeline->stages[STAGE_OUTPUT];
+        begin_weir_command(stage, "produce", connection);
+        add_option(stage, "--namespace", output);
+        add_option(stage, "--lines", "-");
+    }
+}
+
+int pipeline_init(struct pipeline *pipeline, const struct manifest *manifest, const char *program,
+                  const struct connection_options *connection)
+{
+    *pipeline = (struct pipeline){0};
+    bool is_handler = manifest_get(manifest, MANIFEST_ON);
+    const char *pattern = manifest->values[is_handler ? MANIFEST_ON : MANIFEST_INPUT];
+    char digest[DIGEST_TEXT_SIZE];
+    int err = digest_format(bytes_of_text(pattern), digest);
+    if (err != 0) {
+        return err;
+    }
+    snprintf(pipeline->subscription, sizeof pipeline->subscription, "run.%.64s.%.8s",
+             manifest->values[MANIFEST_NAME], digest);
+    if (is_handler) {
+        add_handler(pipeline, manifest, connection);
+    } else {
+        add_line_stages(pipeline, manifest, connection);
+        pipeline->stages[STAGE_MAIN].path = program;
+    }
+    add_argument(&pipeline->stages[STAGE_MAIN], program);
+    return 0;
+}

@@ -1,0 +1,26 @@
+// The command lines that run a program as its manifest says: `weir exec -- PROGRAM`, or
+// `weir consume | PROGRAM | weir produce`.
+#pragma once
+
+#include "client-cli/common/connection_options.h"
+#include "client-cli/run/manifest.h"
+
+enum stage_role { STAGE_INPUT, STAGE_MAIN, STAGE_OUTPUT, STAGES_COUNT };
+enum { STAGE_ARGUMENTS_MAX = 24 };
+
+struct stage {
+    const char *path; // of the executable; NULL: the pipeline does not have this stage
+    const char *arguments[STAGE_ARGUMENTS_MAX + 1];
+    size_t arguments_count;
+};
+
+// It points into itself and into the arguments of pipeline_init.
+struct pipeline {
+    struct stage stages[STAGES_COUNT];
+    char subscription[PROGRAM_NAMESPACE_SIZE];
+    char reply_option[PATTERN_BYTES_MAX + 16];
+};
+
+// `program` is the path of the program's file. ERR_MEMORY.
+int pipeline_init(struct pipeline *pipeline, const struct manifest *manifest, const char *program,
+                  const struct connection_options *connection) MUST_CHECK;

@@ -1,0 +1,480 @@
+#!/usr/bin/env python3
+"""`weir run`: only the highest trusted version runs, and no process outlives its supervisor."""
+
+import base64
+import contextlib
+import hashlib
+import json
+import os
+import pathlib
+import re
+import signal
+import subprocess
+
+from weir_test import Server, Skip, expect, expect_equal, main, run_weir, test, wait_until
+
+FUTURE = 1 << 50  # a version above those that `add` takes from the clock
+WAIT = "exec sleep 300\n"
+# It leaves a child, and an orphan in another session. All three processes ignore SIGTERM.
+STUBBORN = """trap '' TERM
+sleep 300 & echo $! >> $HOME/pids
+(setsid sleep 300 & echo $! >> $HOME/pids)
+echo $$ >> $HOME/pids
+"""
+
+
+def openssl(*arguments):
+    return subprocess.run(["openssl", *map(str, arguments)], check=True, capture_output=True).stdout
+
+
+class Site:
+    """A node, the keys `me` and `other`, and a home directory for `serve` and its programs."""
+
+    def __init__(self, folder):
+        self.home = pathlib.Path(folder).resolve()
+        self.state = self.home / ".local/state/weir/run"
+        self.server = Server(folder)
+        for name in ("me", "other"):
+            key = self.home / f"{name}.pem"
+            openssl("genpkey", "-algorithm", "ed25519", "-out", key)
+            openssl("pkey", "-in", key, "-pubout", "-out", key.with_suffix(".pub"))
+
+    def path(self, name):
+        return str(self.home / name)
+
+    def lines(self, name):
+        path = self.home / name
+        return path.read_text().splitlines() if path.exists() else []
+
+    def add(self, name, script, *options, key="me", status=0):
+        (self.home / "script").write_text("#!/bin/sh\n" + script)
+        arguments = (name, self.path("script"), "--sign-key", self.path(f"{key}.pem"), *options)
+        return self.server.weir("run", "add", *arguments, status=status)
+
+    def remove(self, name, key="me"):
+        return self.server.weir("run", "remove", name, "--sign-key", self.path(f"{key}.pem"))
+
+    def serve(self, *arguments, trust="me.pub"):
+        env = {"HOME": str(self.home), "XDG_STATE_HOME": ""}
+        options = ("--as-root", "--trust", self.path(trust))
+        return self.server.weir_start("run", "serve", *options, *arguments, env=env)
+
+    def versions(self, name):
+        return self.server.events("-n", f"/programs/{name}")
+
+    def store(self, name, event):
+        """Produces a copy of the event as a version of this program, and returns its id."""
+        line = {key: event[key] for key in ("data", "attributes") if key in event}
+        arguments = ("produce", "-n", f"/programs/{name}", "--json", "-")
+        return self.server.weir(*arguments, stdin=json.dumps(line) + "\n").lines[0]
+
+    def signed(self, script, name="job", version=FUTURE, key="me", cluster=None, more=""):
+        """Makes a version without weir, in the format that the manual describes."""
+        data = "#!/bin/sh\n" + script
+        cluster = cluster or self.server.status()["cluster"]["uuid"]
+        manifest = (
+            f"weir program 1\ncluster {cluster}\nname {name}\n"
+            f"version {version}\nsha256 {hashlib.sha256(data.encode()).hexdigest()}\n{more}"
+        )
+        (self.home / "manifest").write_text(manifest)
+        inputs = ("-inkey", self.path(f"{key}.pem"), "-in", self.path("manifest"))
+        signature = base64.b64encode(openssl("pkeyutl", "-sign", "-rawin", *inputs)).decode()
+        return {"data": data, "attributes": {"manifest": manifest, "signature": signature}}
+
+    def wait_ran(self, *words):
+        wait_until(lambda: len(self.lines("ran")) >= len(words), f"runs of {words}")
+        expect_equal(self.lines("ran"), list(words), "the versions that ran")
+
+    def wait_data(self, namespace, count):
+        arguments = ("consume", "-n", namespace, "--tail", "--limit", str(count), "--output", "raw")
+        return self.server.weir(*arguments).lines
+
+    def states(self, name, count):
+        return [json.loads(line) for line in self.wait_data(f"/programs/{name}/state", count)]
+
+
+def marking(word):
+    return f"echo {word} >> $HOME/ran\n{WAIT}"
+
+
+def stop(serve):
+    serve.signal(signal.SIGTERM)
+    expect_equal(serve.wait(), 128 + signal.SIGTERM, "the exit status of serve")
+
+
+def living_processes():
+    """Maps each process that is not a zombie to its parent."""
+    parents = {}
+    for path in pathlib.Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError, IndexError):
+            fields = (path / "stat").read_bytes().rpartition(b")")[2].split()
+            if fields[0] != b"Z":
+                parents[int(path.name)] = int(fields[1])
+    return parents
+
+
+def descendants(pid):
+    parents, found = living_processes(), [pid]
+    for ancestor in found:
+        found += [child for child, parent in parents.items() if parent == ancestor]
+    return found[1:]
+
+
+def wait_stubborn(site, serve):
+    """Returns all processes below serve, once the stubborn program has started its own."""
+    wait_until(lambda: len(site.lines("pids")) >= 3, "three processes")
+    return {*descendants(serve.pid), *map(int, site.lines("pids")[:3])}
+
+
+def expect_gone(pids):
+    expect_equal(pids & living_processes().keys(), set(), "the processes that are left")
+
+
+@test
+def a_handler_replies_and_is_replaced_and_removed(folder):
+    site = Site(folder)
+    added = site.add("upper", "tr a-z A-Z\n", "--on", "/upper", "--reply")
+    version = int(re.fullmatch(r"added program upper, version (\d+)\n", added.stdout).group(1))
+    serve = site.serve("upper")
+    request = ("request", "--timeout", "15s", "-d", "Hello", "-n")
+    expect_equal(site.server.weir(*request, "/upper").stdout, "HELLO")
+
+    options = ("--on", "/lower", "--reply=/out", "--reply-errors", "-j", "2", "--timeout", "1m")
+    site.add("upper", "grep . | tr A-Z a-z | grep .\n", *options, "--reply-type", "text/plain")
+    expect_equal(site.server.weir(*request, "/lower", "--reply", "/out").stdout, "hello\n")
+    site.server.produce("/lower", "")
+    site.wait_data("/out", 2)
+    good, bad = (event["attributes"] for event in site.server.events("-n", "/out"))
+    expect(good["content-type"] == "text/plain" and "error" in bad, "options were lost", good, bad)
+
+    site.remove("upper")
+    states = site.states("upper", 4)
+    expect_equal([state["state"] for state in states], ["started", "stopped"] * 2)
+    expect_equal((states[0]["version"], states[0]["serve_pid"]), (version, serve.pid))
+    expect_equal(descendants(serve.pid), [], "processes after the removal")
+    stop(serve)
+    expect(not (site.state / "upper.program").exists(), "the removed program's file is left")
+
+
+@test
+def lines_flow_in_and_out_and_a_stop_loses_none(folder):
+    site = Site(folder)
+    script = 'while read -r line; do echo "$(($line))"; done; echo bye\n'
+    site.add("calc", script, "--input", "/calc/in", "--output", "/calc/out")
+    site.add("ticks", "echo tick\n" + WAIT, "--output", "/ticks")
+    site.server.produce("/calc/in", "1+1", "2*3")
+    serve = site.serve("calc", "ticks")
+    expect_equal(site.wait_data("/calc/out", 2), ["2", "6"])
+    expect_equal(site.wait_data("/ticks", 1), ["tick"])
+    site.add("calc", "sed -u s/^/got:/\n", "--input", "/calc/in", "--output", "/calc/out")
+    site.states("calc", 3)
+    site.server.produce("/calc/in", "7")
+    expect_equal(site.wait_data("/calc/out", 4), ["2", "6", "bye", "got:7"])
+    stop(serve)
+    expect_equal([state["state"] for state in site.states("ticks", 2)], ["started", "stopped"])
+
+
+@test
+def input_that_a_program_leaves_unread_is_reported(folder):
+    site = Site(folder)
+    site.add("job", "read -r line\n", "--input", "/in")
+    site.server.produce("/in", "first\nrest")
+    serve = site.serve("job")
+    serve.stderr.wait_line("job: 5 bytes of its input were not read")
+    stop(serve)
+
+
+@test
+def forged_and_misplaced_versions_never_run(folder):
+    site = Site(folder)
+    site.add("job", marking("old"))
+    site.add("job", marking("good"))
+    site.add("another", marking("renamed"))
+    old, good = site.versions("job")
+    evil = site.signed(marking("evil"))
+
+    def changed(event, **attributes):
+        return {"data": event["data"], "attributes": {**event["attributes"], **attributes}}
+
+    def edited(event, pattern, text):
+        return changed(event, manifest=re.sub(pattern, text, event["attributes"]["manifest"]))
+
+    untrusted = "not signed by a trusted key"
+    cases = [
+        ({"data": evil["data"]}, "it is not signed$"),
+        (changed(evil, signature=""), "it is not signed$"),
+        (changed(evil, signature="A" * 88), untrusted),
+        (changed(evil, signature="A" * 4000), untrusted),
+        (changed(evil, signature=good["attributes"]["signature"]), untrusted),
+        (site.signed(marking("evil"), key="other"), untrusted),
+        (edited(old, r"version \d+", f"version {FUTURE}"), untrusted),
+        (edited(good, r"\Z", "output /stolen\n"), untrusted),
+        (edited(site.versions("another")[0], "name another", "name job"), untrusted),
+        ({**evil, "data": evil["data"] + "#"}, "not the file that was signed"),
+        ({**evil, "data": ""}, "not the file that was signed"),
+        (site.versions("another")[0], "signed for another program, another"),
+        (site.signed(marking("evil"), cluster="0" * 36), "signed for another cluster"),
+        (site.signed(marking("evil"), more="sandbox yes\n"), "cannot read its manifest"),
+        (site.signed(marking("evil"), version=1), "is not newer"),
+        (old, "is not newer"),
+        (good, "is not newer"),
+    ]
+    ids = [site.store("job", event) for event, _ in cases]  # in the history
+    serve = site.serve("job")
+    site.wait_ran("good")
+    ids += [site.store("job", event) for event, _ in cases]  # and while it runs
+    for event_id, (_, reason) in zip(ids, cases * 2):
+        serve.stderr.wait_line(f"job: ignoring event {event_id}: .*{reason}")
+    site.remove("job", key="other")
+    site.store("job", site.signed(marking("genuine")))
+    site.wait_ran("good", "genuine")
+    stop(serve)
+    expect_equal(serve.stderr.text().count("started version"), 2, "the number of starts")
+    expect("removed" not in serve.stderr.text(), "an untrusted key removed the program")
+
+
+@test
+def old_versions_stay_off_after_the_log_has_lost_the_newer_ones(folder):
+    site = Site(folder)
+    site.add("job", marking("old"))
+    site.add("job", marking("good"))
+    old, good = site.versions("job")
+    serve = site.serve("job")
+    site.wait_ran("good")
+    site.remove("job")
+    serve.stderr.wait_line("job: removed")
+    serve.kill()
+    for event in site.versions("job"):
+        site.server.weir("rm", "--yes", event["id"])
+    site.store("job", old)
+    site.store("job", good)
+    serve = site.serve("job")
+    serve.stderr.wait_line("job: waiting for a new version: version .* was accepted before")
+    site.add("job", marking("new"))
+    site.wait_ran("good", "new")
+    stop(serve)
+
+    (site.state / "job.version").write_text("")
+    serve = site.serve("job")
+    expect_equal(serve.wait(), 1)
+    serve.stderr.wait_line("job.version is damaged")
+
+
+@test
+def a_version_does_not_run_unless_it_can_be_remembered(folder):
+    site = Site(folder)
+    serve = site.serve("job")
+    serve.stderr.wait_line("job: waiting for a version")
+    (site.state / "job.version").mkdir()
+    site.add("job", marking("forgotten"))
+    expect_equal(serve.wait(), 1)
+    serve.stderr.wait_line("cannot write .*job.version")
+    expect("started" not in serve.stderr.text(), "the program was started")
+
+
+@test
+def versions_rise_and_only_trusted_keys_count(folder):
+    site = Site(folder)
+    site.store("job", site.signed(marking("early")))
+    site.store("job", site.signed(marking("other"), version=2 * FUTURE, key="other"))
+    added = site.add("job", marking("mine"))
+    expect_equal(added.stdout, f"added program job, version {FUTURE + 1}\n")
+    expect(f"also has version {2 * FUTURE}" in added.stderr, "no warning", added)
+    serve = site.serve("job")
+    site.wait_ran("mine")
+    stop(serve)
+    (site.home / "both.pub").write_text("\n".join(site.lines("me.pub") + site.lines("other.pub")))
+    serve = site.serve("job", trust="both.pub")
+    site.wait_ran("mine", "other")
+    stop(serve)
+    serve = site.serve("job")  # remembering a version does not make it trusted
+    serve.stderr.wait_line("job: waiting for a new version")
+    stop(serve)
+    site.wait_ran("mine", "other")
+
+
+@test
+def programs_outlive_the_node_and_stay_with_their_cluster(folder):
+    site = Site(folder)
+    site.add("job", marking("first"))
+    serve = site.serve("job")
+    site.wait_ran("first")
+    site.server.restart()
+    site.add("job", marking("second"))
+    site.wait_ran("first", "second")
+    stop(serve)
+
+    copied = site.versions("job")[-1]
+    site.server.stop()
+    (site.home / "staging").mkdir()
+    site.server = Server(site.path("staging"))
+    site.store("job", copied)
+    serve = site.serve("job")
+    expect_equal(serve.wait(), 1)
+    serve.stderr.wait_line("use a separate --state-dir for each cluster")
+    serve = site.serve("job", "--state-dir", site.path("fresh"))
+    serve.stderr.wait_line("signed for another cluster")
+    serve.stderr.wait_line("waiting for a version")
+    stop(serve)
+    site.wait_ran("first", "second")
+
+
+@test
+def restarts_have_growing_pauses_and_use_the_signed_file(folder):
+    site = Site(folder)
+    site.add("job", "echo 'exit 9' > $0.new; mv $0.new $0; exit 3\n", "--input", "/in")
+    serve = site.serve("job")
+    for pause in (250, 500, 1000):
+        serve.stderr.wait_line(f"job: the program process ended with status 3; .* in {pause} ms")
+    exited = site.states("job", 2)[1]
+    expect_equal((exited["state"], exited["process"], exited["status"]), ("exited", "program", 3))
+    site.add("job", "kill -KILL $$\n")
+    serve.stderr.wait_line("ended with signal 9; restarting in 250 ms")
+    stop(serve)
+
+
+@test
+def no_process_outlives_a_stop_a_replacement_or_an_exit(folder):
+    site = Site(folder)
+    site.server.produce("/in", "x")
+    for ending, options in (
+        ("stop", ("--on", "/in")),
+        ("stop", ("--input", "/in", "--output", "/out")),
+        ("replace", ()),
+        ("exit", ("--output", "/out")),
+    ):
+        site.add("job", STUBBORN + WAIT, *options)
+        (site.home / "pids").write_text("")
+        serve = site.serve("job", "--stop-timeout", "1h" if ending == "exit" else "200ms")
+        pids = wait_stubborn(site, serve)
+        if ending == "replace":
+            site.add("job", WAIT)
+            serve.stderr.wait_line("job: stopped")
+        elif ending == "exit":
+            os.kill(int(site.lines("pids")[2]), signal.SIGKILL)
+            serve.stderr.wait_line("the program process ended with signal 9")
+        else:
+            stop(serve)
+        expect_gone(pids)
+        left = set(descendants(serve.pid))
+        serve.kill()
+        wait_until(lambda left=left: not left & living_processes().keys(), "the end of the rest")
+
+
+@test
+def no_process_outlives_a_killed_supervisor(folder):
+    site = Site(folder)
+    site.server.produce("/in", "x")
+    site.add("job", STUBBORN + WAIT, "--on", "/in")
+    serve = site.serve("job", "--stop-timeout", "1h")
+    pids = wait_stubborn(site, serve)
+    serve.kill()
+    wait_until(lambda: not pids & living_processes().keys(), "the end of all processes")
+
+    (site.home / "pids").write_text("")
+    site.add("job", STUBBORN + WAIT)
+    serve = site.serve("job", "--stop-timeout", "200ms")
+    pids = wait_stubborn(site, serve)
+    os.kill(descendants(serve.pid)[0], signal.SIGKILL)
+    serve.stderr.wait_line("the keeper process ended with signal 9")
+    expect_gone(pids)
+    stop(serve)
+
+
+@test
+def the_token_reaches_the_commands_and_its_removal_stops_the_programs(folder):
+    site = Site(folder)
+    site.add("job", "cat\n", "--input", "/in", "--output", "/out")
+    site.add("denied", "cat\n", "--input", "/secret")
+    site.server.produce("/in", "x")
+    reads = ("--consume", "/programs/**", "--consume", "/in")
+    writes = ("--produce", "/programs/job/state", "--produce", "/out")
+    (site.home / "token").write_text(
+        site.server.weir("access", "add", "runner", *reads, *writes).stdout
+    )
+    serve = site.serve("job", "denied", "--token-file", site.path("token"))
+    expect_equal(site.wait_data("/out", 1), ["x"])
+    serve.stderr.wait_line("denied: the input process ended with status 1")
+    serve.stderr.wait_line("cannot record the state of a program: .*/programs/denied/state")
+    pids = set(descendants(serve.pid))
+    site.server.weir("access", "remove", "runner")
+    expect_equal(serve.wait(20), 1)
+    expect_gone(pids)
+
+
+@test
+def root_needs_an_option(folder):
+    if os.geteuid() != 0:
+        raise Skip("the tests do not run as root")
+    site = Site(folder)
+    options = ("--trust", site.path("me.pub"), "--state-dir", site.path("state"))
+    result = site.server.weir("run", "serve", *options, "job", status=1)
+    expect("--as-root" in result.stderr, "no remedy", result)
+
+
+@test
+def wrong_keys_files_and_directories_are_refused(folder):
+    site = Site(folder)
+    openssl("genpkey", "-algorithm", "x25519", "-out", site.path("x.pem"))
+    openssl("pkey", "-in", site.path("x.pem"), "-pubout", "-out", site.path("x.pub"))
+    for content, key, text in (
+        ("#!/bin/sh\n", "me.pub", "not an Ed25519 private key"),
+        ("#!/bin/sh\n", "x.pem", "not an Ed25519 private key"),
+        ("#!/bin/sh\n", "missing", "cannot read"),
+        ("", "me.pem", "must begin with"),
+        ("echo hello\n", "me.pem", "must begin with"),
+        ("#!/bin/sh\r\n", "me.pem", "carriage returns"),
+        ("#!/bin/sh\n" + "#" * (1 << 20), "me.pem", "bytes"),
+    ):
+        (site.home / "file").write_bytes(content.encode())
+        arguments = ("job", site.path("file"), "--sign-key", site.path(key))
+        result = site.server.weir("run", "add", *arguments, status=1)
+        expect(text in result.stderr, f"'{text}' is missing", result)
+    expect_equal(site.versions("job"), [])
+    expect("check the name" in site.remove("typo").stderr, "no warning")
+
+    (site.home / "open").mkdir()
+    (site.home / "open").chmod(0o777)
+    first = site.serve("job")
+    first.stderr.wait_line("waiting for a version")
+    for trust, options, text in (
+        ("me.pem", (), "only Ed25519 public keys"),
+        ("x.pub", (), "only Ed25519 public keys"),
+        ("file", (), "only Ed25519 public keys"),
+        ("me.pub", ("--state-dir", site.path("open")), "nobody else can write"),
+        ("me.pub", (), "another `weir run serve' runs job"),
+    ):
+        serve = site.serve("job", *options, trust=trust)
+        expect_equal(serve.wait(), 1)
+        serve.stderr.wait_line(text)
+    stop(first)
+
+
+@test
+def wrong_options_are_usage_errors(folder):
+    add = ("add", "job", "file", "--sign-key", "key")
+    for arguments, text in (
+        ((), "missing action"),
+        (("serve", "job"), "missing --trust"),
+        (("serve", "--trust", "key"), "missing NAME"),
+        (("serve", "--trust", "key", "a", "a"), "named twice"),
+        (("serve", "--trust", "key", "../a"), "not a program's name"),
+        (("serve", "--trust", "key", "a", "--on", "/a"), "--on is not an option of serve"),
+        (("remove", "job"), "missing --sign-key"),
+        (("add", "job", "--sign-key", "key"), "missing FILE"),
+        ((*add, "--reply"), "--reply needs --on"),
+        ((*add, "--on", "/a", "--reply", "/b"), "--reply=NS"),
+        ((*add, "--on", "/a", "--on", "/b"), "only once"),
+        ((*add, "--on", "/a", "--output", "/b"), "cannot be combined"),
+        ((*add, "--on", "/a", "--reply-errors"), "needs --reply"),
+        ((*add, "--on", "/a", "-j", "0"), "--jobs"),
+        ((*add, "--on", "/a", "--timeout", "1s\noutput /b"), "control characters"),
+        ((*add, "--on", "/a/**", "--reply"), "own replies"),
+        ((*add, "--input", "/a/*", "--output", "/a/out"), "its own lines"),
+    ):
+        result = run_weir("--socket", os.path.join(folder, "none"), "run", *arguments, status=2)
+        expect(text in result.stderr, f"'{text}' is missing", result)
+
+
+if __name__ == "__main__":
+    main()
