@@ -70,6 +70,9 @@ static void fill_status(struct asked *asked)
         .log_bytes = status->log_bytes,
         .removals_pending = status->removals_pending,
         .compaction_bytes = status->compaction_bytes,
+        .has_user_counts = status->has_user_counts,
+        .user_events = status->user_events,
+        .user_namespaces = status->user_namespaces,
     };
     asked->result.status = &asked->status;
 }
@@ -100,6 +103,7 @@ static void fill_cluster(struct asked *asked)
         .leader = cluster->leader,
         .voters = cluster->voters,
         .voters_count = cluster->voters_count,
+        .checksum = cluster->checksum,
     };
     asked->result.cluster = &asked->cluster;
 }

@@ -7,6 +7,20 @@
 
 // --- This node ---------------------------------------------------------------------------------
 
+uint64_t replica_checksum(const struct replica *replica)
+{
+    uint64_t checksum = 0;
+    for (uint32_t i = 0; i < replica->held.count; i++) {
+        const struct version_entry *entry = &replica->held.entries[i];
+        uint8_t head[10 + sizeof(struct hash128)];
+        store_be16(head, entry->actor);
+        store_be64(head + 2, entry->counter);
+        memcpy(head + 10, replica->hashes[i].bytes, sizeof(struct hash128));
+        checksum = hash64_keyed(bytes_of(head, sizeof head), checksum);
+    }
+    return checksum != 0 ? checksum : 1;
+}
+
 uint64_t replica_frontier(const struct replica *replica)
 {
     uint16_t waits_for = 0;

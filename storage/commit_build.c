@@ -104,6 +104,7 @@ static int builder_put(struct builder *builder, const struct chunk_header *heade
     builder->block->events += chunk_events(header);
     store->commit.totals.chunks++;
     store->commit.totals.events += chunk_events(header);
+    store->commit.totals.system_events += chunk_system_events(header);
     store->commit.totals.bytes += header->plain_length;
     if (builder->has_ttl || (header->flags & CHUNK_HAS_SYSTEM)) { // parked events may have a TTL
         int err = ttl_list_add(&store->ttl, store->commit.batch, header, bytes_of(chunk, length));

@@ -404,6 +404,18 @@ static int indexer_show_rows(struct store *store)
     return index_show_rows(store->index);
 }
 
+// The count is only for the status: after a failure, the next step tries again.
+static void indexer_count_system_names(struct store *store)
+{
+    uint64_t names = index_namespaces_count(store->index);
+    uint64_t count;
+    if (names != store->indexer.system_names_of && store_has_index(store) &&
+        index_count_system_names(store->index, &count) == 0) {
+        atomic_store(&store->indexer.system_names, count);
+        store->indexer.system_names_of = names;
+    }
+}
+
 static bool indexer_flush(struct store *store)
 {
     store->indexer.is_flush_due = false;
@@ -423,6 +435,7 @@ static bool indexer_flush(struct store *store)
         indexer_fail(store, result);
         return true;
     }
+    indexer_count_system_names(store); // before the readers wake up
     // Events that were swept before their turn are never added, so the count alone could stay high.
     uint64_t behind = atomic_load(&store->index_behind);
     bool has_all = index_ordinal(store->index) >= published_ordinal(store);
@@ -537,7 +550,9 @@ static bool indexer_step(struct store *store)
 bool store_step_index(struct store *store)
 {
     bool has_rebuilt = index_rebuild_step(store);
-    return indexer_step(store) || has_rebuilt;
+    bool has_worked = indexer_step(store);
+    indexer_count_system_names(store);
+    return has_worked || has_rebuilt;
 }
 
 static bool is_due(const struct timespec *due)

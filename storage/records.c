@@ -3,10 +3,11 @@
 #include "proto/model/chunk.h"
 #include "storage/store_state.h"
 
-int store_records(struct store *store, store_record_found *found, void *context)
+// Calls `found` for each key with this prefix, which it takes off.
+static int visit_meta(struct store *store, struct bytes prefix, store_record_found *found,
+                      void *context)
 {
     struct disk_iterator *iterator;
-    struct bytes prefix = bytes_of(META_RECORD, RECORD_PREFIX_LENGTH);
     int result = disk_iterator_open(store->log, LOG_META, DISK_READ_POINT, &iterator);
     if (result != 0) {
         return result;
@@ -26,6 +27,11 @@ int store_records(struct store *store, store_record_found *found, void *context)
     }
     disk_iterator_close(iterator);
     return result;
+}
+
+int store_records(struct store *store, store_record_found *found, void *context)
+{
+    return visit_meta(store, bytes_of(META_RECORD, RECORD_PREFIX_LENGTH), found, context);
 }
 
 // Whether an event's namespace is that one, or begins with it, if it ends in a slash.
@@ -112,6 +118,44 @@ int store_system_events(struct store *store, const char *name, store_event_found
     }
     disk_iterator_close(iterator);
     return result;
+}
+
+struct system_count {
+    struct disk_iterator *strands;
+    uint64_t events;
+};
+
+static int count_system_chunk(void *context, struct bytes key, struct bytes value)
+{
+    struct system_count *count = context;
+    struct chunk_place place;
+    (void)value;
+    if (key.length != EVENT_ID_KEY_LENGTH) {
+        return 0;
+    }
+    struct event_id first = event_id_decode_key(key.data);
+    int result = strand_find_from(count->strands, first.actor, first.counter, &place);
+    if (result == 0 && place.first == first.counter && !place.record.is_empty &&
+        !place.record.is_hollow) {
+        count->events +=
+            place.record.last - place.first + 1 - (unsigned)__builtin_popcountll(place.record.gone);
+    }
+    return result == STRAND_NONE ? 0 : result;
+}
+
+// The count is only for the status, so damage does not fail the start.
+int store_count_system_events(struct store *store)
+{
+    struct system_count count = {0};
+    int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &count.strands);
+    if (result == 0) {
+        result = visit_meta(store, bytes_of(META_SYSTEM, SYSTEM_PREFIX_LENGTH), count_system_chunk,
+                            &count);
+        disk_iterator_close(count.strands);
+    }
+    store->commit.totals.system_events = count.events;
+    store->published.totals.system_events = count.events;
+    return result == ERR_CORRUPT ? 0 : result;
 }
 
 uint64_t store_last_timestamp(const struct store *store, uint16_t actor)

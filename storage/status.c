@@ -8,6 +8,8 @@ void store_status(struct store *store, struct store_status *status_out)
     struct store_status status = {0};
     pthread_mutex_lock(&store->published.lock);
     status.events = store->published.totals.events;
+    uint64_t system_events = store->published.totals.system_events;
+    status.user_events = status.events > system_events ? status.events - system_events : 0;
     status.bytes = store->published.totals.bytes;
     status.chunks = store->published.totals.chunks;
     status.commits = store->published.commits;
@@ -22,6 +24,9 @@ void store_status(struct store *store, struct store_status *status_out)
     sweep_status(store, &status);
     scrub_status(store, &status);
     status.namespaces = index_namespaces_count(store->index);
+    uint64_t system_names = atomic_load(&store->indexer.system_names);
+    status.user_namespaces =
+        status.namespaces > system_names ? status.namespaces - system_names : 0;
     status.log_disk_bytes = disk_used_bytes(store->log);
     status.disk_used_bytes = status.log_disk_bytes + disk_used_bytes(store->index_disk);
     status.disk_free_bytes = disk_free_bytes(store->log);

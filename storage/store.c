@@ -116,6 +116,12 @@ int store_open(const struct store_config *config, struct disk *log, struct disk 
         result = store_recover(store, recovery_out, &lost, reason);
     }
     if (result == 0) {
+        result = store_count_system_events(store);
+        if (result != 0) {
+            reason_set(reason, result, "cannot count the log's events: %s", err_text(result));
+        }
+    }
+    if (result == 0) {
         result = store_open_index(store, lost);
         if (result != 0) {
             reason_set(reason, result, "out of memory: cannot open the index");

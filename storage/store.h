@@ -479,6 +479,8 @@ struct store_status {
     uint64_t bytes;  // plain bytes of events' bodies
     uint64_t chunks;
     uint64_t namespaces;
+    uint64_t user_events; // the part of `events` outside the system's namespaces
+    uint64_t user_namespaces;
     uint64_t disk_used_bytes;
     uint64_t disk_free_bytes;
     uint64_t log_disk_bytes;    // the part of disk_used_bytes that is not the index

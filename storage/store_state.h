@@ -39,8 +39,14 @@ struct totals {
     uint64_t events;
     uint64_t bytes;
     uint64_t chunks;
+    uint64_t system_events; // a part of `events`; not stored, but counted at each start
 };
 enum { TOTALS_LENGTH = 24 };
+
+static inline uint64_t chunk_system_events(const struct chunk_header *header)
+{
+    return (header->flags & CHUNK_HAS_SYSTEM) ? chunk_events(header) : 0;
+}
 
 static inline void totals_encode(const struct totals *totals, uint8_t out[TOTALS_LENGTH])
 {
@@ -230,15 +236,17 @@ struct store {
         atomic_bool is_catching_up; // far behind, but not because much is produced
         bool interrupted;
         struct buffer scratch;
-        struct buffer chunk;          // what has left the recent blocks is read from the disk
-        struct version_vector vector; // scratch: what was published at the ordinal to reach
-        unsigned losses;              // since the start
-        bool has_rested;              // before the index is built again, not for the first time
-        unsigned rest_s;              // how long nothing is to be done now
-        bool must_retry;              // there was no memory, or the log cannot be read there
-        bool is_flush_due;            // something has waited long enough
-        struct timespec flush_due;    // monotonic; tv_sec 0: nothing waits
-        uint64_t unflushed_events;    // added since the last flush
+        struct buffer chunk;           // what has left the recent blocks is read from the disk
+        struct version_vector vector;  // scratch: what was published at the ordinal to reach
+        unsigned losses;               // since the start
+        bool has_rested;               // before the index is built again, not for the first time
+        unsigned rest_s;               // how long nothing is to be done now
+        bool must_retry;               // there was no memory, or the log cannot be read there
+        bool is_flush_due;             // something has waited long enough
+        struct timespec flush_due;     // monotonic; tv_sec 0: nothing waits
+        uint64_t unflushed_events;     // added since the last flush
+        _Atomic uint64_t system_names; // the number of system namespaces in the index,
+        uint64_t system_names_of;      // counted when it had this many namespaces in all
     } indexer;
 
     struct {
@@ -300,6 +308,8 @@ int store_mark_clean(struct store *store) MUST_CHECK;
 // Makes chunks, strand records and arrivals agree again, if the write-ahead log was lost after only
 // some of their tables had got a write of the sweep. The writes are not synced. ERR_*.
 int recover_torn_sweeps(struct store *store) MUST_CHECK;
+// records.c: sets system_events in the totals, after the recovery. ERR_*.
+int store_count_system_events(struct store *store) MUST_CHECK;
 // Deletes, in the commit's batch, all that the families have above the heads. ERR_*.
 int recover_families(struct store *store) MUST_CHECK;
 

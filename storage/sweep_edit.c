@@ -173,6 +173,7 @@ static void count_old(struct sweep_edit *edit, const struct loaded_chunk *chunk)
     struct sweep_ledger *ledger = &edit->ledger;
     ledger->swept.chunks++;
     ledger->swept.events += chunk_events(&chunk->header);
+    ledger->swept.system_events += chunk_system_events(&chunk->header);
     ledger->swept.bytes += chunk->header.plain_length;
     ledger->garbage_bytes += chunk->bytes.length + KEYS_BYTES;
     sweep_ledger_mark(ledger, &chunk->place);
@@ -190,6 +191,7 @@ static void put_thin(struct sweep_edit *edit, const struct strand_record *record
                      record->ordinal);
     swept->chunks--;
     swept->events -= chunk_events(&header);
+    swept->system_events -= chunk_system_events(&header);
     swept->bytes -= header.plain_length < swept->bytes ? header.plain_length : swept->bytes;
 }
 

@@ -12,6 +12,8 @@ void sweep_status(struct store *store, struct store_status *status)
     struct sweep *sweep = store->sweep;
     pthread_mutex_lock(&sweep->lock);
     status->events = subtract_or_0(status->events, sweep->ledger.swept.events);
+    status->user_events = subtract_or_0(status->user_events, sweep->ledger.swept.events -
+                                                                 sweep->ledger.swept.system_events);
     status->bytes = subtract_or_0(status->bytes, sweep->ledger.swept.bytes);
     status->chunks = subtract_or_0(status->chunks, sweep->ledger.swept.chunks);
     status->swept_events = sweep->ledger.swept.events;

@@ -343,6 +343,10 @@ int cluster_print_verdicts(struct output *output, const struct cluster_table *ta
     if (err == 0 && text.length > 0) {
         err = status_append_lines(&output->buffer, text);
     }
+    if (err == 0 && table->status->checksum != 0) {
+        err = output_text(output, "checksum of this node's log: %016" PRIx64 "\n",
+                          table->status->checksum);
+    }
     return err;
 }
 
@@ -435,6 +439,9 @@ int cluster_print_verdicts_json(struct output *output, const struct cluster_tabl
     struct json_writer to = {.out = &output->buffer};
     json_write_format(&to, "{\"equal\":%s", cluster_are_equal(table) ? "true" : "false");
     json_write_field(&to, ",\"text\":", bytes_from(table->status->text));
+    if (table->status->checksum != 0) {
+        json_write_format(&to, ",\"checksum\":\"%016" PRIx64 "\"", table->status->checksum);
+    }
     write_members(&to, table, false);
     json_write(&to, "}\n");
     return to.err;

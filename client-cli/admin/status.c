@@ -45,6 +45,9 @@ static int print_json(struct output *output, const struct weir_result *result, c
         .log_bytes = status->log_bytes,
         .removals_pending = status->removals_pending,
         .compaction_bytes = status->compaction_bytes,
+        .has_user_counts = status->has_user_counts,
+        .user_events = status->user_events,
+        .user_namespaces = status->user_namespaces,
     };
     struct json_writer to = {.out = &output->buffer};
     status_json_open_node(&to, &reply);
@@ -152,6 +155,11 @@ static int print_human(struct output *output, const struct weir_result *result, 
         "Memory:        %s\nDisk:          %s used, %s free\nIndex behind:  %" PRIu64 " event%s\n",
         status->events, bytes, status->namespaces, status->connections, status->subscriptions,
         memory, disk_used, disk_free, status->index_behind, status->index_behind == 1 ? "" : "s");
+    if (err == 0 && status->has_user_counts) {
+        err = output_text(output, "User data:     %" PRIu64 " event%s in %" PRIu64 " namespace%s\n",
+                          status->user_events, status->user_events == 1 ? "" : "s",
+                          status->user_namespaces, status->user_namespaces == 1 ? "" : "s");
+    }
     if (err == 0) {
         err = print_log(output, status);
     }

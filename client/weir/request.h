@@ -166,6 +166,9 @@ struct weir_node_status {
     uint64_t log_bytes;        // size of the log's files; 0 from nodes up to 0.2.0
     uint64_t removals_pending; // removals that wait to be swept
     uint64_t compaction_bytes; // swept, and waiting to leave the files
+    bool has_user_counts; // false: the node is too old to count them, or the token may not see them
+    uint64_t user_events; // `events` and `namespaces` without weir's own
+    uint64_t user_namespaces;
 };
 
 struct weir_cluster_status {
@@ -189,6 +192,7 @@ struct weir_cluster_status {
     uint16_t leader;        // the actor that numbers events; 0: this node knows none
     const uint16_t *voters; // their actors; none before the first numbered produce
     size_t voters_count;
+    uint64_t checksum; // VERIFY: equal on nodes with equal logs; 0: the node is too old to say
 };
 
 struct weir_access_answer; // see weir/access.h

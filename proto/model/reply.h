@@ -161,6 +161,9 @@ struct reply_status {
     uint64_t log_bytes;        // the log's files; 0: the node is too old to say this and the rest
     uint64_t removals_pending; // removals that wait to be swept
     uint64_t compaction_bytes; // swept, and waiting to leave the files
+    bool has_user_counts; // false: the node is too old to count them, or the token may not see them
+    uint64_t user_events; // `events` and `namespaces` without weir's own
+    uint64_t user_namespaces;
 };
 
 struct reply_cluster {
@@ -186,6 +189,7 @@ struct reply_cluster {
     uint16_t leader;      // of numbered produces; 0: the node knows none
     uint16_t voters[VOTERS_MAX];
     uint32_t voters_count;
+    uint64_t checksum; // VERIFY: of the node's log; 0: none
 };
 
 struct reply_attached {

@@ -63,6 +63,10 @@ void status_json_write_numbers(struct json_writer *to, const struct reply_status
                       ",\"log_bytes\":%" PRIu64 ",\"removals_pending\":%" PRIu64
                       ",\"compaction_bytes\":%" PRIu64,
                       status->log_bytes, status->removals_pending, status->compaction_bytes);
+    if (status->has_user_counts) {
+        json_write_format(to, ",\"user_events\":%" PRIu64 ",\"user_namespaces\":%" PRIu64,
+                          status->user_events, status->user_namespaces);
+    }
 }
 
 // --- A cluster ---------------------------------------------------------------------------------

@@ -94,6 +94,9 @@ static void unpack_status(struct unpack *unpack, struct reply_status *status)
     status->log_bytes = 0;
     status->removals_pending = 0;
     status->compaction_bytes = 0;
+    status->has_user_counts = false;
+    status->user_events = 0;
+    status->user_namespaces = 0;
 }
 
 static void unpack_status_tail(struct unpack *unpack, struct reply_status *status)
@@ -102,6 +105,12 @@ static void unpack_status_tail(struct unpack *unpack, struct reply_status *statu
     status->log_bytes = unpack_u64(unpack, "bytes of the log");
     status->removals_pending = unpack_u64(unpack, "pending removals");
     status->compaction_bytes = unpack_u64(unpack, "bytes to compact");
+    if (more >= 2) {
+        status->has_user_counts = true;
+        status->user_events = unpack_u64(unpack, "users' events");
+        status->user_namespaces = unpack_u64(unpack, "users' namespaces");
+        more -= 2;
+    }
     unpack_skip(unpack, more, "the log's state");
 }
 
@@ -128,6 +137,7 @@ static void unpack_cluster(struct unpack *unpack, struct reply_cluster *cluster)
     cluster->format = 0;
     cluster->leader = 0;
     cluster->voters_count = 0;
+    cluster->checksum = 0;
 }
 
 static void unpack_cluster_tail(struct unpack *unpack, struct reply_cluster *cluster)
@@ -144,6 +154,10 @@ static void unpack_cluster_tail(struct unpack *unpack, struct reply_cluster *clu
         cluster->voters[i] = unpack_u16(unpack, "a voter");
     }
     cluster->voters_count = count;
+    if (more > 0) {
+        cluster->checksum = unpack_u64(unpack, "checksum");
+        more--;
+    }
     unpack_skip(unpack, more, "format and voters");
 }
 

@@ -69,7 +69,8 @@ static void pack_version(struct pack *pack, const struct reply_version *version)
 static void pack_status(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
     const struct reply_status *status = &reply->status;
-    bool has_log = (status->log_bytes | status->removals_pending | status->compaction_bytes) != 0;
+    bool has_log = status->has_user_counts ||
+                   (status->log_bytes | status->removals_pending | status->compaction_bytes) != 0;
     bool has_format = has_log || status->format != 0;
     pack_front(pack, reply, 16 + has_format + has_log, out);
     pack_text(pack, status->version);
@@ -92,10 +93,14 @@ static void pack_status(struct pack *pack, const struct reply *reply, struct buf
         pack_uint(pack, status->format);
     }
     if (has_log) {
-        pack_array(pack, 3);
+        pack_array(pack, status->has_user_counts ? 5 : 3);
         pack_uint(pack, status->log_bytes);
         pack_uint(pack, status->removals_pending);
         pack_uint(pack, status->compaction_bytes);
+    }
+    if (status->has_user_counts) {
+        pack_uint(pack, status->user_events);
+        pack_uint(pack, status->user_namespaces);
     }
 }
 
@@ -123,12 +128,15 @@ static void pack_cluster(struct pack *pack, const struct reply_cluster *cluster)
         return;
     }
     assert(cluster->voters_count <= VOTERS_MAX);
-    pack_array(pack, 3);
+    pack_array(pack, cluster->checksum != 0 ? 4 : 3);
     pack_uint(pack, cluster->format);
     pack_uint(pack, cluster->leader);
     pack_array(pack, cluster->voters_count);
     for (uint32_t i = 0; i < cluster->voters_count; i++) {
         pack_uint(pack, cluster->voters[i]);
+    }
+    if (cluster->checksum != 0) {
+        pack_uint(pack, cluster->checksum);
     }
 }
 

@@ -234,6 +234,9 @@ static int fill_answer(struct cluster *cluster, struct letter *letter)
     }
     fill_numbers(cluster, status);
     fill_voters(cluster, status);
+    if (letter->request.cluster.which == CLUSTER_VERIFY) {
+        status->checksum = replica_checksum(cluster->replica);
+    }
     status->cluster_name = bytes_of_text(identity->cluster_name);
     status->cluster = bytes_of(identity->cluster.bytes, sizeof identity->cluster.bytes);
     status->node = bytes_of(identity->node.bytes, sizeof identity->node.bytes);

@@ -34,6 +34,9 @@ void status_fill(struct service *service, bool is_whole, struct reply_status *st
     status_out->events = store.events;
     status_out->bytes = store.bytes;
     status_out->namespaces = store.namespaces;
+    status_out->has_user_counts = true;
+    status_out->user_events = store.user_events;
+    status_out->user_namespaces = store.user_namespaces;
     status_out->connections = node_connections(node);
     status_out->subscriptions = node_subscriptions(node);
     status_out->memory_bytes = store.memory_bytes;

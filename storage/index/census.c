@@ -4,6 +4,8 @@
 
 #include "storage/index/internal.h"
 
+#include "proto/model/namespace.h"
+
 enum { NAMES_PER_STEP = 4096 };
 
 static void begin_round(struct index *index, uint32_t generation)
@@ -64,4 +66,30 @@ int index_count_names(struct index *index)
         result = ERR_CORRUPT;
     }
     return result < 0 ? result : 0;
+}
+
+int index_count_system_names(struct index *index, uint64_t *count_out)
+{
+    struct disk_iterator *iterator;
+    uint64_t count = 0;
+    (void)index_read_begin_new(index);
+    int err = disk_iterator_open(index->disk, INDEX_NAMESPACES, DISK_READ_POINT, &iterator);
+    if (err != 0) {
+        index_read_end(index);
+        return err;
+    }
+    for (disk_iterator_seek(iterator, bytes_of_text("/$"));
+         disk_iterator_is_valid(iterator) && namespace_is_system(disk_iterator_key(iterator));
+         disk_iterator_next(iterator)) {
+        uint32_t number;
+        count += index_number_decode(disk_iterator_value(iterator), &number) == 0 &&
+                 number < index_namespaces_count(index);
+    }
+    err = disk_iterator_status(iterator);
+    disk_iterator_close(iterator);
+    index_read_end(index);
+    if (err == 0) {
+        *count_out = count;
+    }
+    return err;
 }

@@ -138,6 +138,9 @@ int index_names_page(struct index *index, const struct filter *filter, struct by
                      uint32_t rows_max, struct buffer *rows_out, bool *more_out,
                      struct buffer *next_name_out) MUST_CHECK;
 
+// Counts the system's namespaces among those that index_namespaces_count counts.
+int index_count_system_names(struct index *index, uint64_t *count_out) MUST_CHECK;
+
 // Counts some of the names, and begins again behind the last: ERR_CORRUPT: one is missing. One
 // thread at a time.
 int index_count_names(struct index *index) MUST_CHECK;

@@ -454,6 +454,9 @@ static void assert_same_status(const struct reply_status *a, const struct reply_
     ck_assert_uint_eq(a->log_bytes, b->log_bytes);
     ck_assert_uint_eq(a->removals_pending, b->removals_pending);
     ck_assert_uint_eq(a->compaction_bytes, b->compaction_bytes);
+    ck_assert(a->has_user_counts == b->has_user_counts);
+    ck_assert_uint_eq(a->user_events, b->user_events);
+    ck_assert_uint_eq(a->user_namespaces, b->user_namespaces);
     ck_assert_uint_eq(a->format, b->format);
     assert_same_bytes(a->alarms, b->alarms);
 }
@@ -478,6 +481,7 @@ static void assert_same_cluster(const struct reply_cluster *a, const struct repl
     ck_assert_uint_eq(a->format, b->format);
     ck_assert_uint_eq(a->leader, b->leader);
     ck_assert_uint_eq(a->voters_count, b->voters_count);
+    ck_assert_uint_eq(a->checksum, b->checksum);
     for (uint32_t i = 0; i < a->voters_count; i++) {
         ck_assert_uint_eq(a->voters[i], b->voters[i]);
     }

@@ -500,7 +500,7 @@ static struct reply_hello reply_hello(struct sample *sample)
 
 static struct reply_status reply_status(struct sample *sample)
 {
-    return (struct reply_status){
+    struct reply_status status = {
         .version = bytes_up_to(sample, 300),
         .uptime_ms = number(sample, 64),
         .cluster_name = bytes_up_to(sample, 300),
@@ -522,6 +522,12 @@ static struct reply_status reply_status(struct sample *sample)
         .removals_pending = toss(sample) ? number(sample, 64) : 0,
         .compaction_bytes = toss(sample) ? number(sample, 64) : 0,
     };
+    if (toss(sample)) {
+        status.has_user_counts = true;
+        status.user_events = number(sample, 64);
+        status.user_namespaces = number(sample, 64);
+    }
+    return status;
 }
 
 static struct reply_cluster reply_cluster(struct sample *sample)
@@ -549,6 +555,7 @@ static struct reply_cluster reply_cluster(struct sample *sample)
         .leader = (uint16_t)number(sample, 16),
         .voters = {1, 2, 300, 4, (uint16_t)number(sample, 16)},
         .voters_count = (uint32_t)random_below(&sample->random, VOTERS_MAX + 1),
+        .checksum = toss(sample) ? number(sample, 64) : 0,
     };
 }
 
