@@ -27,6 +27,8 @@ static const struct command *const commands[] = {
     &command_consume,
     &command_get,
     &command_last,
+    &command_trace,
+    &command_blob,
     &command_namespaces,
     &command_subscriptions,
     &command_exec,

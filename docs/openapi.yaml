@@ -62,6 +62,10 @@ paths:
           in: query
           description: Read the numbered events of one namespace, newest first.
           schema: {type: boolean}
+        - name: raw
+          in: query
+          description: Send only the data of the events, back to back; 404 if there are none.
+          schema: {type: boolean}
         - name: lastEventId
           in: query
           description: The same as the header Last-Event-ID, which wins.
@@ -88,6 +92,7 @@ paths:
                   gone: {$ref: "#/components/schemas/Gone"}
             text/event-stream:
               schema: {type: string}
+            "*/*": {}
         "204": {description: Last-Event-ID says that the read is complete.}
         default: &problem {$ref: "#/components/responses/Problem"}
     post:
@@ -929,6 +934,8 @@ components:
         log_bytes: *integer
         removals_pending: *integer
         compaction_bytes: *integer
+        user_events: *integer
+        user_namespaces: *integer
         alarms: {type: array, items: *string}
         access: {type: string, enum: ["on", "off"]}
     Cluster:

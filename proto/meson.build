@@ -102,6 +102,7 @@ text_library = static_library(
   'weir-text',
   files(
     'text/backup_list.c',
+    'text/blob_part.c',
     'text/calendar.c',
     'text/event_json.c',
     'text/event_json_plain.c',

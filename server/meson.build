@@ -223,6 +223,7 @@ frontend_sources = files(
   'frontend/http/parser.c',
   'frontend/http/produce.c',
   'frontend/http/produce_options.c',
+  'frontend/http/raw.c',
   'frontend/http/read.c',
   'frontend/http/remove.c',
   'frontend/http/replay.c',

@@ -55,7 +55,8 @@ enum operand { OPERAND_OTHER, OPERAND_FILE, OPERAND_DIRECTORY, OPERAND_SUBSCRIPT
 // A word that selects what a command does: the `list' of `weir access list'.
 struct action {
     const char *name;
-    enum operand operand; // OPERAND_OTHER, or OPERAND_SUBSCRIPTION for one that exists
+    enum operand
+        operand; // OPERAND_OTHER, OPERAND_FILE, or OPERAND_SUBSCRIPTION for one that exists
 };
 
 // The names of actions for a message: "list, add or remove".
@@ -77,6 +78,7 @@ struct command {
 extern const struct command command_access;
 extern const struct command command_backup;
 extern const struct command command_bench;
+extern const struct command command_blob;
 extern const struct command command_cluster;
 extern const struct command command_completion;
 extern const struct command command_consume;
@@ -96,6 +98,7 @@ extern const struct command command_rm;
 extern const struct command command_run;
 extern const struct command command_status;
 extern const struct command command_subscriptions;
+extern const struct command command_trace;
 
 // Parses the arguments of a command that has --output. `input` is for the command's own parser.
 // `format` holds the default, and is set if the option is given. A usage error ends the program.

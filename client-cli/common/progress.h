@@ -8,11 +8,16 @@ struct progress {
     bool is_visible;
     struct instant started;
     struct instant next;
-    uint64_t expected; // events; 0: not known
+    uint64_t expected; // events or bytes; 0: not known
+    const char *verb;  // after a count of bytes: "stored"; NULL: it counts events
 };
 
 // `would_disturb`: something else is written to the same terminal.
 void progress_init(struct progress *progress, bool would_disturb, struct instant now);
+
+// The same for a count of bytes, which progress_update then takes in place of events.
+void progress_init_bytes(struct progress *progress, const char *verb, uint64_t expected,
+                         bool would_disturb, struct instant now);
 
 // Call as often as you like.
 void progress_update(struct progress *progress, uint64_t events, struct instant now);

@@ -5,6 +5,7 @@
 #include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 enum { READ_BYTES = 65536 };
@@ -69,4 +70,22 @@ bool drop_cached_pages(int fd)
     }
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); // fails only where there is no page cache
     return true;
+}
+
+const char *temporary_directory(void)
+{
+    const char *directory = getenv("TMPDIR");
+    return directory && directory[0] ? directory : "/var/tmp";
+}
+
+int temporary_open(void)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/weir-XXXXXX", temporary_directory());
+    int fd = mkostemp(path, O_CLOEXEC);
+    if (fd >= 0 && unlink(path) < 0) {
+        close(fd);
+        return -1;
+    }
+    return fd;
 }

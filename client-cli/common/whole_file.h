@@ -19,3 +19,9 @@ bool sync_parent(const char *path) MUST_CHECK;
 // Makes the next reads come from the disk: after a failed write, the page cache keeps bytes that
 // the disk does not have. False: a write had failed, see errno.
 bool drop_cached_pages(int fd) MUST_CHECK;
+
+// Returns $TMPDIR, or else /var/tmp, which has room for large files.
+const char *temporary_directory(void);
+
+// Returns the descriptor of a new file without a name in that directory, or -1: see errno.
+int temporary_open(void);

@@ -7,12 +7,11 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "client-cli/common/whole_file.h"
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
 
@@ -64,12 +63,8 @@ static void put_entry(struct identity_table *table, const struct identity_entry 
 // The space is allocated at once: on a full disk, a write to the mapping would raise SIGBUS.
 static int open_temporary(size_t bytes, int *fd_out, struct reason *reason)
 {
-    char path[PATH_MAX];
-    const char *directory = getenv("TMPDIR");
-    directory = directory && directory[0] ? directory : "/var/tmp";
-    snprintf(path, sizeof path, "%s/weir-import-XXXXXX", directory);
-    int fd = mkostemp(path, O_CLOEXEC);
-    int why = fd < 0 || unlink(path) < 0 ? errno : posix_fallocate(fd, 0, (off_t)bytes);
+    int fd = temporary_open();
+    int why = fd < 0 ? errno : posix_fallocate(fd, 0, (off_t)bytes);
     if (why == 0) {
         *fd_out = fd;
         return 0;
@@ -80,7 +75,7 @@ static int open_temporary(size_t bytes, int *fd_out, struct reason *reason)
     return reason_set(reason, ERR_IO,
                       "cannot make a temporary file of %zu MiB in %s: %s; set TMPDIR to another "
                       "directory",
-                      (size_t)(bytes / MIB), directory, strerror(why));
+                      (size_t)(bytes / MIB), temporary_directory(), strerror(why));
 }
 
 static int grow_table(struct identity_table *table, struct reason *reason)

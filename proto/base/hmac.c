@@ -56,6 +56,26 @@ int sha256(struct bytes data, uint8_t out[HMAC_LENGTH])
     return is_done ? 0 : ERR_MEMORY;
 }
 
+static_assert(sizeof(SHA256_CTX) <= sizeof(struct sha256), "the state must fit");
+
+void sha256_begin(struct sha256 *hash)
+{
+    int is_done = SHA256_Init((SHA256_CTX *)hash);
+    assert(is_done);
+}
+
+void sha256_add(struct sha256 *hash, struct bytes data)
+{
+    int is_done = SHA256_Update((SHA256_CTX *)hash, data.data, data.length);
+    assert(is_done);
+}
+
+void sha256_end(struct sha256 *hash, uint8_t out[HMAC_LENGTH])
+{
+    int is_done = SHA256_Final(out, (SHA256_CTX *)hash);
+    assert(is_done);
+}
+
 bool hmac_equal(const uint8_t a[HMAC_LENGTH], const uint8_t b[HMAC_LENGTH])
 {
     return CRYPTO_memcmp(a, b, HMAC_LENGTH) == 0;

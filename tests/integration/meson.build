@@ -10,6 +10,7 @@ integration_tests = {
   'backup': 180,
   'bad_input': 180,
   'bank': 240,
+  'blobs': 120,
   'boundary': 180,
   'cli': 180,
   'cli_backlog': 120,
@@ -47,6 +48,7 @@ integration_tests = {
   'identity': 240,
   'import_once': 180,
   'index_damage': 180,
+  'inspection': 60,
   'install': 120,
   'js_package': 180,
   'json_data': 60,
@@ -117,7 +119,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'json_data', 'kill', 'latest', 'lifecycle', 'metrics', 'openapi', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'trimming']
+sanitized = ['bad_input', 'blobs', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'metrics', 'openapi', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'trimming']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

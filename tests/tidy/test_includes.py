@@ -78,6 +78,7 @@ TABLE = {
     "client-cli/common": PROGRAM,
     "client-cli/admin": COMMAND,
     "client-cli/bench": COMMAND,
+    "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
     "client-cli/produce": COPYING_COMMAND,
     "client-cli/subscriptions": COPYING_COMMAND
     + ["proto/model/glob.h"],  # exec must not receive its own replies

@@ -122,8 +122,8 @@ static int read_attributes(struct http *http, struct bytes rest, char type[TYPE_
 }
 
 // The data may be a page that somebody else has written: a browser must not run it as this node's.
-static int begin_raw(struct http *http, unsigned status, const struct slice *slice,
-                     const struct event *event)
+int http_begin_raw(struct http *http, unsigned status, const struct slice *slice,
+                   const struct event *event)
 {
     const struct event_id id = {.counter = slice->first, .actor = slice->actor};
     uint64_t number = event_number_or_0(id, event);
@@ -173,7 +173,7 @@ void http_event_take(struct http *http, struct session_item *item)
     int err = slice_next(&rest, &slice);
     err = err != 0 ? err : event_next(&slice.events, &sending->event);
     if (err == 0) {
-        err = sending->is_raw ? begin_raw(http, 200, &slice, &sending->event)
+        err = sending->is_raw ? http_begin_raw(http, 200, &slice, &sending->event)
                               : begin_json(http, &slice);
     }
     if (err != 0) {
@@ -196,7 +196,7 @@ void http_event_answer_raw(struct http *http, unsigned status, struct block *blo
     }
     *sending = (struct sending){.block = block, .event = *event, .is_raw = true};
     http->route = &route;
-    if (begin_raw(http, status, slice, event) != 0) {
+    if (http_begin_raw(http, status, slice, event) != 0) {
         http_cut(http);
     }
 }

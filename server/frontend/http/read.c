@@ -3,6 +3,7 @@
 #include "server/frontend/http/read.h"
 
 #include "proto/base/limits.h"
+#include "proto/text/blob_part.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cursor.h"
 #include "server/frontend/http/media.h"
@@ -333,9 +334,47 @@ int http_read_data_form(struct http *http, struct http_target *target, bool *emb
     return 0;
 }
 
+// A raw answer has no room for cursors or JSON.
+static int read_raw(struct reading *reading)
+{
+    static const char *const excluded[] = {"backwards", "cursors", "data"};
+    bool is_raw = false;
+    int err = http_flag_read(reading->http, reading->target, "raw", &is_raw);
+    if (err != 0 || !is_raw) {
+        return err;
+    }
+    for (size_t i = 0; i < sizeof excluded / sizeof *excluded; i++) {
+        if (http_parameter_find(reading->target, excluded[i]) != NULL) {
+            return http_answer_problem(reading->http, &HTTP_BAD_PARAMETER,
+                                       "raw: it cannot be combined with %s", excluded[i]);
+        }
+    }
+    reading->options.format = HTTP_RAW;
+    return 0;
+}
+
+// Returns the namespace if the request reads all of a blob, or else empty bytes.
+static struct bytes whole_blob(const struct reading *reading)
+{
+    static const char *const selections[] = {"from",   "from-number", "since",  "last",
+                                             "latest", "limit",       "before", "until",
+                                             "attr",   "not-before",  "parent"};
+    for (size_t i = 0; i < sizeof selections / sizeof *selections; i++) {
+        if (http_parameter_find(reading->target, selections[i]) != NULL) {
+            return (struct bytes){0};
+        }
+    }
+    struct bytes name = buffer_bytes(&reading->name);
+    return blob_is_name(name) ? name : (struct bytes){0};
+}
+
 static int choose_format(struct reading *reading, const struct http_head *head)
 {
     struct http_stream_options *options = &reading->options;
+    if (options->format == HTTP_RAW) {
+        options->blob = whole_blob(reading);
+        return 0;
+    }
     bool wants_json =
         http_accepts(head, "application/json") && !http_accepts(head, "application/x-ndjson");
     if (!reading->http->is_event_source && wants_json && options->is_followed &&
@@ -434,6 +473,9 @@ int http_read(struct http *http, struct http_request *asked)
         .subscribe = &request.subscribe,
     };
     int err = read_numbers(&reading, &asked->head);
+    if (err == 0) {
+        err = read_raw(&reading);
+    }
     if (err == 0) {
         err = read_on_gone(&reading);
     }

@@ -14,10 +14,13 @@
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/backwards.h"
 #include "server/frontend/http/cursor.h"
+#include "server/frontend/http/event.h"
+#include "server/frontend/http/raw.h"
 #include "server/frontend/http/routes.h"
 
 enum {
     DATA_BYTES = 8 * 1024, // of an event at a time: as text six times as many, at worst
+    RAW_BYTES = 64 * 1024,
     CREDIT_BYTES = (int)SUBSCRIPTION_CREDIT_BYTES_DEFAULT / 2,
     // A stream that follows has a cursor line after this much. A time limit would not do: socket
     // buffers take a backlog at once, and the client may need minutes to work through it.
@@ -36,6 +39,7 @@ struct http_stream {
     uint64_t events_since_cursor; // written since the last cursor line
     uint64_t bytes_since_cursor;
     bool has_events;
+    struct http_raw raw;
     struct kept_notice gone;          // a JSON document tells all its notices as one, at its end
     struct http_backwards *backwards; // NULL: the events come from a subscription
     struct number_gap gaps; // backwards, in a JSON document: from the lowest gap to the highest
@@ -67,6 +71,7 @@ int http_stream_new(struct http *http, const struct http_stream_options *options
     stream->text.embeds_json = options->embeds_json;
     stream->mark = http_cursor_mark(http);
     stream->left = options->limit;
+    http_raw_init(&stream->raw, options->blob);
     put_off_telling(http);
     return buffer_append(&stream->end, options->end);
 }
@@ -425,6 +430,49 @@ static void continue_page(struct http *http)
     }
 }
 
+// The head of a raw answer waits for the first event, which has the content type.
+static enum http_raw_state begin_raw_event(struct http *http)
+{
+    struct http_stream *stream = http->kept;
+    const struct slice slice = stream->slice;
+    const struct event_id id = {.counter = stream->slice.first++, .actor = slice.actor};
+    enum http_raw_state state = http_raw_accept(&stream->raw, id, &stream->event);
+    if (state == HTTP_RAW_WRITING && !http->has_begun &&
+        http_begin_raw(http, 200, &slice, &stream->event) != 0) {
+        http_cut(http);
+    }
+    return state;
+}
+
+// Begins the next event, or writes a piece of its data.
+static void continue_raw(struct http *http)
+{
+    struct http_stream *stream = http->kept;
+    enum http_raw_state state = HTTP_RAW_WAITING;
+    int err = 0;
+    if (stream->is_within) {
+        struct bytes piece;
+        struct json_writer to = http_piece(http);
+        state = http_raw_write(&stream->raw, RAW_BYTES, &piece);
+        to.err = to.err != 0 ? to.err : buffer_append(to.out, piece);
+        http_piece_end(http, &to);
+        err = to.err;
+    } else if (next_event(stream, &err)) {
+        state = begin_raw_event(http);
+    } else if (err == 0) {
+        err = give_back(http);
+    }
+    if (http->route == NULL) { // the answer to HEAD has ended
+        return;
+    }
+    stream->is_within = state == HTTP_RAW_WRITING;
+    if (err != 0 || state == HTTP_RAW_DAMAGED) {
+        http_cut(http);
+    } else if (state == HTTP_RAW_WHOLE) {
+        http_end(http);
+    }
+}
+
 bool http_stream_make_more(struct http *http)
 {
     struct http_stream *stream = http->kept;
@@ -433,6 +481,10 @@ bool http_stream_make_more(struct http *http)
     }
     if (stream->backwards != NULL) {
         continue_page(http);
+        return true;
+    }
+    if (stream->options.format == HTTP_RAW) {
+        continue_raw(http);
         return true;
     }
     struct json_writer to = http_piece(http);
@@ -470,7 +522,7 @@ static void take_start(struct http *http, struct bytes cursor)
     http->is_endless = options->is_followed && options->limit == 0;
     http->keeps_alive = http->keeps_alive && !http->is_endless;      // a next request would be lost
     http_add_header(http, "X-Accel-Buffering", bytes_of_text("no")); // nginx would hold events back
-    if (!http_begin(http, 200, types[options->format])) {
+    if (options->format == HTTP_RAW || !http_begin(http, 200, types[options->format])) {
         return;
     }
     struct json_writer to = http_piece(http);
@@ -489,6 +541,12 @@ static void take_mark(struct http *http, const struct reply *reply)
 {
     struct http_stream *stream = http->kept;
     enum mark_kind kind = reply->mark.kind;
+    if (stream->options.format == HTTP_RAW) {
+        if (http->is_head && kind == MARK_CAUGHT_UP && stream->options.is_followed) {
+            (void)http_begin(http, 200, "application/octet-stream"); // HEAD does not wait
+        }
+        return;
+    }
     struct json_writer to = http_piece(http);
     to.err = to.err != 0 ? to.err : merge_cursor(stream, reply->cursor);
     put_off_telling(http);
@@ -517,12 +575,31 @@ static void answer_gone(struct http *http, const struct reply *error)
     buffer_deinit(&member);
 }
 
+// The answer for a whole blob ends with its last part, and does not get here.
+static void end_raw(struct http *http)
+{
+    const struct http_stream *stream = http->kept;
+    bool is_blob = stream->raw.blob[0] != '\0';
+    if (!http->has_begun) {
+        (void)http_answer_problem(http, &HTTP_NOT_FOUND, "this node has no %s",
+                                  is_blob ? "such blob" : "event that matches");
+    } else if (is_blob) {
+        http_cut(http);
+    } else {
+        http_end(http);
+    }
+}
+
 static void take_end(struct http *http, const struct reply *end)
 {
     struct http_stream *stream = http->kept;
     int err = merge_cursor(stream, end->cursor);
     if (end->end.reason != END_REACHED) {
         end_badly(http, WIRE_SHUTTING_DOWN, bytes_of_text(TEXT_NODE_STOPPING));
+        return;
+    }
+    if (stream->options.format == HTTP_RAW) {
+        end_raw(http);
         return;
     }
     struct json_writer to = http_piece(http);

@@ -1,6 +1,6 @@
-// The answer to a read: what a subscription brings, as NDJSON, server-sent events or one JSON
-// document. It is written as it is sent, a piece at a time, so a client that does not read costs no
-// more than what its subscription delivered last.
+// The answer to a read: what a subscription brings, as NDJSON, server-sent events, one JSON
+// document or raw data. It is written as it is sent, a piece at a time, so a client that does not
+// read costs no more than what its subscription delivered last.
 #pragma once
 
 #include "server/frontend/http/http.h"
@@ -9,6 +9,7 @@ enum http_format {
     HTTP_NDJSON,
     HTTP_SSE,
     HTTP_JSON,
+    HTTP_RAW, // only the data (raw.h)
 };
 
 struct http_stream_options {
@@ -18,8 +19,9 @@ struct http_stream_options {
     bool embeds_json; // data that is JSON is written as a value
     bool continues_on_gone;
     uint64_t heartbeat_ms;
-    uint64_t limit;   // events; 0: none
-    struct bytes end; // the cursor that it ends with, as text; empty: what the node has
+    uint64_t limit;    // events; 0: none
+    struct bytes end;  // the cursor that it ends with, as text; empty: what the node has
+    struct bytes blob; // HTTP_RAW: as for http_raw_init
 };
 
 // For the request that is being answered, kept until its end (routes.h). ERR_MEMORY.

@@ -1,0 +1,158 @@
+// Every read waits for the cursor at which the copy was found, so a node that takes over has all
+// of its parts. A subscription reads them, and its credit bounds the memory.
+
+#include "client-cli/blobs/blob.h"
+
+#include "client-cli/common/clock.h"
+#include "client-cli/common/views.h"
+
+int blob_open(struct blob *blob)
+{
+    struct connection_addresses addresses;
+    connection_options_addresses(&blob->cli->connection, &addresses);
+    return cli_open(blob->cli, addresses.count > 1 ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER, 0,
+                    &blob->weir);
+}
+
+static bool read_part(const struct weir_event *event, struct blob_part *part_out)
+{
+    return blob_part_read(bytes_from(event->attributes), event->number, event->data.length,
+                          part_out);
+}
+
+static int find_version(struct blob *blob, uint64_t *version_out)
+{
+    const struct weir_request_options request = read_options_request(blob->read);
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_namespace_version(blob->weir, blob->name, NULL, &request, &ticket);
+    int status = cli_result(blob->cli, blob->weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
+    }
+    *version_out = result->version;
+    return read_options_raise(blob->read, result);
+}
+
+static int find_last_part(struct blob *blob, struct blob_copy *copy)
+{
+    const struct weir_request_options request = read_options_request(blob->read);
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_page(blob->weir, blob->name, copy->version, 1, &request, &ticket);
+    int status = cli_result(blob->cli, blob->weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
+    }
+    const struct weir_event *event;
+    struct blob_part part;
+    int outcome = weir_result_event(result, &event);
+    if (outcome < 0) {
+        cli_say("cannot read the last part of %s: %s", blob_hash(blob), weir_err_text(outcome));
+        return STATUS_FAILURE;
+    }
+    if (outcome == 0 && event->number == copy->version && read_part(event, &part)) {
+        copy->start = part.start;
+        copy->size = part.size;
+        copy->stored = part.offset + event->data.length;
+    }
+    return 0;
+}
+
+int blob_find(struct blob *blob, bool is_current, struct blob_copy *copy_out)
+{
+    struct blob_copy copy = {0};
+    blob->read->is_linearizable |= is_current;
+    int status = read_options_await(blob->read, blob->cli, blob->weir);
+    if (status == 0) {
+        status = find_version(blob, &copy.version);
+    }
+    if (status == 0 && copy.version > 0) {
+        status = find_last_part(blob, &copy);
+    }
+    *copy_out = copy;
+    return status;
+}
+
+// Returns the next event of the subscription, or BLOB_DAMAGED at its end.
+static int next_event(struct blob *blob, uint64_t subscription, const struct weir_event **event_out)
+{
+    for (;;) {
+        const struct weir_notice *notice;
+        int outcome = weir_wait_next(blob->weir, -1, &notice);
+        if (outcome == 0 && notice->kind == WEIR_NOTICE_EVENT &&
+            notice->subscription == subscription) {
+            *event_out = notice->event;
+            return 0;
+        }
+        progress_clear(&blob->progress);
+        if (outcome != 0) {
+            return outcome == WEIR_WOKEN ? cli_status_of_signal(blob->cli)
+                                         : cli_failed(blob->weir, outcome);
+        }
+        if (notice->kind == WEIR_NOTICE_DISCONNECTED) {
+            cli_remark(blob->cli, "%s", notice->connection->text);
+        }
+        if (notice->kind == WEIR_NOTICE_END && notice->subscription == subscription) {
+            if (notice->end->reason != WEIR_END_ERROR) {
+                return BLOB_DAMAGED;
+            }
+            cli_say("%s", notice->end->text);
+            return cli_status(notice->end->err);
+        }
+    }
+}
+
+static int take_parts(struct blob *blob, uint64_t subscription, const struct blob_copy *copy,
+                      struct blob_position *position, blob_taker *take, void *context)
+{
+    while (position->number <= copy->version) {
+        const struct weir_event *event = NULL;
+        struct blob_part part;
+        int status = next_event(blob, subscription, &event);
+        if (event == NULL) {
+            return status;
+        }
+        if (event->number != position->number || !read_part(event, &part) ||
+            part.start != copy->start || part.size != copy->size ||
+            part.offset != position->offset) {
+            return BLOB_DAMAGED;
+        }
+        status = take(context, position->offset, bytes_from(event->data));
+        if (status != 0) {
+            return status;
+        }
+        position->number++;
+        position->offset += event->data.length;
+        progress_update(&blob->progress, position->offset, clock_now());
+    }
+    return 0;
+}
+
+int blob_read(struct blob *blob, const struct blob_copy *copy, struct blob_position *position,
+              blob_taker *take, void *context)
+{
+    if (position->number > copy->version) {
+        return 0;
+    }
+    const char *const names[] = {blob->name};
+    const struct weir_subscribe_options options = {
+        .size = sizeof options,
+        .names = names,
+        .names_count = 1,
+        .number_min = position->number,
+        .limit = copy->version - position->number + 1,
+        .stop = WEIR_STOP_NOW,
+        .after = blob->read->after.cursor,
+        .after_timeout_ms = blob->read->after.timeout_ms,
+    };
+    uint64_t subscription;
+    int err = weir_subscribe(blob->weir, &options, &subscription);
+    if (err != 0) {
+        return cli_failed(blob->weir, err);
+    }
+    int status = take_parts(blob, subscription, copy, position, take, context);
+    progress_clear(&blob->progress);
+    err = status == BLOB_DAMAGED ? weir_unsubscribe(blob->weir, subscription) : 0;
+    return err != 0 ? cli_failed(blob->weir, err) : status;
+}

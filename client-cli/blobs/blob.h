@@ -1,0 +1,52 @@
+// A blob: content that is stored under its hash, as the numbered events of one namespace.
+// docs/programs.md describes the layout.
+#pragma once
+
+#include "client-cli/common/command.h"
+#include "client-cli/common/progress.h"
+#include "client-cli/consume/read_options.h"
+#include "proto/text/blob_part.h"
+
+// Functions that return int return 0, or print an error and return the exit status.
+struct blob {
+    const struct cli *cli;
+    struct read_options *read;
+    struct weir *weir;
+    struct progress progress;
+    char name[BLOB_NAME_SIZE]; // the namespace
+};
+
+// The last copy in a blob's namespace, as its last part describes it.
+struct blob_copy {
+    uint64_t version; // of the namespace
+    uint64_t start;   // the number of its first part; 0: there is no copy
+    uint64_t size;    // of the whole blob
+    uint64_t stored;  // bytes up to the end of the last part
+};
+
+// The place of a part in a copy.
+struct blob_position {
+    uint64_t number;
+    uint64_t offset;
+};
+
+// Returns the part of the namespace that users see: "sha256-...".
+static inline const char *blob_hash(const struct blob *blob)
+{
+    return blob->name + strlen(BLOB_FOLDER);
+}
+
+// Connects. Free blob->weir afterwards.
+int blob_open(struct blob *blob);
+
+// Finds the last copy. With `is_current`, first waits until the node has all acknowledged parts.
+int blob_find(struct blob *blob, bool is_current, struct blob_copy *copy_out);
+
+// Takes the data of the part at `offset`. Returns 0, BLOB_DAMAGED, or an exit status.
+typedef int blob_taker(void *context, uint64_t offset, struct bytes data);
+enum { BLOB_DAMAGED = -1 };
+
+// Passes the parts from *position to the end of the copy to `take`, and advances *position. Also
+// returns BLOB_DAMAGED, without a message, if a part is missing or out of place.
+int blob_read(struct blob *blob, const struct blob_copy *copy, struct blob_position *position,
+              blob_taker *take, void *context);

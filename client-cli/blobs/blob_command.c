@@ -1,0 +1,192 @@
+// `weir blob`: its arguments, and `get`. A blob that the node has whole is read without the leader,
+// so `get` needs a majority only to say that a blob is missing.
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client-cli/blobs/blob_put.h"
+#include "client-cli/common/clock.h"
+
+enum { ACTION_PUT, ACTION_GET };
+enum { OPTION_CONTENT_TYPE = 0x200 };
+
+static const struct action actions[] = {
+    [ACTION_PUT] = {"put", OPERAND_FILE},
+    [ACTION_GET] = {"get"},
+    {0},
+};
+
+struct options {
+    struct connection_options *connection;
+    struct read_options read;
+    int action;
+    const char *operand;
+    const char *content_type;
+    char name[BLOB_NAME_SIZE]; // get: the namespace
+};
+
+static const struct argp_option option_table[] = {
+    {"content-type", OPTION_CONTENT_TYPE, "TYPE", 0,
+     "put: the type with which HTTP serves the blob, unless the blob is stored already", 0},
+    {0},
+};
+
+static void check_arguments(struct options *options, struct argp_state *state)
+{
+    if (options->operand == NULL) {
+        argp_error(state, options->action == ACTION_PUT ? "missing file; - is standard input"
+                                                        : "missing hash");
+        return;
+    }
+    if (options->action == ACTION_PUT) {
+        return;
+    }
+    if (options->content_type != NULL) {
+        argp_error(state, "--content-type cannot be used with get, only with put");
+    }
+    int length = snprintf(options->name, BLOB_NAME_SIZE, BLOB_FOLDER "%s", options->operand);
+    if (length >= BLOB_NAME_SIZE || !blob_is_name(bytes_of_text(options->name))) {
+        argp_error(state, "'%s' is not a hash: it is sha256- and 64 lower-case hexadecimal digits",
+                   options->operand);
+    }
+}
+
+static error_t parse_option(int key, char *argument, struct argp_state *state)
+{
+    struct options *options = state->input;
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = options->connection;
+        state->child_inputs[1] = &options->read;
+        return 0;
+    case OPTION_CONTENT_TYPE:
+        options->content_type = argument;
+        return 0;
+    case ARGP_KEY_ARG:
+        if (state->arg_num == 0) {
+            options->action = actions_parse(actions, argument, state);
+        } else if (state->arg_num == 1) {
+            options->operand = argument;
+        } else {
+            argp_error(state, "unexpected argument '%s': give one file or hash", argument);
+        }
+        return 0;
+    case ARGP_KEY_NO_ARGS:
+        argp_error(state, "missing action: %s", actions_names(actions).text);
+        return 0;
+    case ARGP_KEY_END:
+        check_arguments(options, state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static const struct argp blob_argp = {
+    .options = option_table,
+    .parser = parse_option,
+    .args_doc = "put FILE\nget HASH",
+    .doc = "Store content of any size under its hash, or read it.\v"
+           "put   store the file, or standard input for -, and print its hash. It stores\n"
+           "      only the missing parts, so it also continues an interrupted upload\n"
+           "get   write the blob to standard output, and check its hash. Use the output\n"
+           "      only if the exit status is 0\n"
+           "\n"
+           "Examples:\n"
+           "  hash=$(weir blob put video.mp4 --content-type video/mp4)\n"
+           "  weir blob get $hash > video.mp4\n"
+           "  tar cz photos | weir blob put -\n"
+           "  weir rm -n /blobs/$hash",
+    .children = read_children,
+};
+
+struct download {
+    struct output *output;
+    struct sha256 hash;
+};
+
+static int write_part(void *context, uint64_t offset, struct bytes data)
+{
+    struct download *download = context;
+    (void)offset;
+    sha256_add(&download->hash, data);
+    return output_end_strictly(download->output, buffer_append(&download->output->buffer, data));
+}
+
+static int find_complete(struct blob *blob, struct blob_copy *copy)
+{
+    int status = blob_find(blob, false, copy);
+    if (status == 0 && (copy->start == 0 || copy->stored < copy->size)) {
+        status = blob_find(blob, true, copy);
+    }
+    if (status != 0) {
+        return status;
+    }
+    if (copy->start == 0) {
+        cli_say("there is no blob %s", blob_hash(blob));
+        return STATUS_NOT_FOUND;
+    }
+    if (copy->stored < copy->size) {
+        cli_say("the blob %s is incomplete, with %" PRIu64 " of %" PRIu64
+                " bytes: wait for its upload, or run 'weir blob put' again",
+                blob_hash(blob), copy->stored, copy->size);
+        return STATUS_FAILURE;
+    }
+    return 0;
+}
+
+static int get_blob(struct blob *blob, struct output *output)
+{
+    struct blob_copy copy;
+    int status = blob_open(blob);
+    if (status == 0) {
+        status = find_complete(blob, &copy);
+    }
+    if (status != 0) {
+        return status;
+    }
+    struct download download = {.output = output};
+    struct blob_position position = {.number = copy.start};
+    uint8_t digest[HMAC_LENGTH];
+    char name[BLOB_NAME_SIZE];
+    sha256_begin(&download.hash);
+    progress_init_bytes(&blob->progress, "read", copy.size, output->is_terminal, clock_now());
+    status = blob_read(blob, &copy, &position, write_part, &download);
+    sha256_end(&download.hash, digest);
+    blob_name_format(digest, name);
+    if (status == BLOB_DAMAGED || (status == 0 && strcmp(name, blob->name) != 0)) {
+        cli_say("the blob %s is damaged: %s. Discard the output, and run 'weir blob put' again",
+                blob_hash(blob),
+                status == 0 ? "its content has another hash" : "parts are removed or out of place");
+        return STATUS_FAILURE;
+    }
+    return status;
+}
+
+static int run_blob(struct cli *cli, int argc, char **argv)
+{
+    struct options options = {.connection = &cli->connection};
+    argp_parse(&blob_argp, argc, argv, 0, NULL, &options);
+    struct blob blob = {.cli = cli, .read = &options.read};
+    struct output output;
+    output_init(&output, cli->signal);
+    memcpy(blob.name, options.name, sizeof blob.name);
+    int status = options.action == ACTION_GET
+                     ? get_blob(&blob, &output)
+                     : blob_put(&blob, options.operand, options.content_type);
+    if (status == 0 && options.action == ACTION_PUT) {
+        status = output_end_strictly(&output, output_text(&output, "%s\n", blob_hash(&blob)));
+    }
+    output_deinit(&output);
+    read_options_deinit(&options.read);
+    weir_free(blob.weir);
+    return status;
+}
+
+const struct command command_blob = {
+    .name = "blob",
+    .summary = "store content of any size under its hash, or read it",
+    .argp = &blob_argp,
+    .actions = actions,
+    .run = run_blob,
+};

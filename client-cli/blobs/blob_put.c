@@ -1,0 +1,180 @@
+// Each request expects the version up to which the parts are known to be right. After a conflict,
+// the parts of the other writer are compared with the file, and the upload continues after them.
+// Only one request is under way: a second one might find its version after another writer's parts,
+// which may have other sizes.
+
+#include "client-cli/blobs/blob_put.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client-cli/blobs/blob_source.h"
+#include "client-cli/common/clock.h"
+#include "client-cli/common/views.h"
+
+enum { PART_BYTES_MAX = 1024 * 1024, REQUEST_PARTS_MAX = 4, NUMBERS_COUNT = 3 };
+
+struct upload {
+    struct blob *blob;
+    struct blob_source source;
+    const char *content_type;
+    uint64_t start;            // the number of the first part of the copy; 0: not chosen yet
+    struct blob_position next; // the parts before it are stored, and equal the file
+    uint64_t sent_bytes;
+};
+
+struct part_attributes {
+    char numbers[NUMBERS_COUNT][21];
+    struct weir_attribute list[NUMBERS_COUNT + 1];
+};
+
+static bool is_complete(const struct upload *upload)
+{
+    return upload->next.number > upload->start && upload->next.offset == upload->source.size;
+}
+
+static int compare_part(void *context, uint64_t offset, struct bytes data)
+{
+    struct blob_source *source = context;
+    int status = blob_source_read(source, offset, data.length);
+    if (status != 0) {
+        return status;
+    }
+    return bytes_equal(data, buffer_bytes(&source->data)) ? 0 : BLOB_DAMAGED;
+}
+
+// Continues the last copy if it equals the file so far, or else begins a fresh copy.
+static int find_place(struct upload *upload)
+{
+    struct blob *blob = upload->blob;
+    struct blob_copy copy;
+    int status = blob_find(blob, true, &copy);
+    if (status != 0) {
+        return status;
+    }
+    status = BLOB_DAMAGED;
+    if (copy.start > 0 && copy.size == upload->source.size) {
+        if (copy.start != upload->start) {
+            upload->start = copy.start;
+            upload->next = (struct blob_position){.number = copy.start};
+        }
+        status = blob_read(blob, &copy, &upload->next, compare_part, &upload->source);
+    }
+    if (status != BLOB_DAMAGED) {
+        return status;
+    }
+    if (copy.start > 0) {
+        cli_remark(blob->cli, "the stored copy of %s is damaged; storing a fresh copy",
+                   blob_hash(blob));
+    }
+    upload->start = copy.version + 1;
+    upload->next = (struct blob_position){.number = upload->start};
+    return 0;
+}
+
+static struct weir_draft make_draft(const struct upload *upload, uint64_t offset, struct bytes data,
+                                    struct part_attributes *attributes)
+{
+    static const char *const keys[] = {BLOB_KEY_SIZE, BLOB_KEY_OFFSET, BLOB_KEY_START};
+    const uint64_t values[] = {upload->source.size, offset, upload->start};
+    size_t count = 0;
+    for (; count < NUMBERS_COUNT; count++) {
+        char *text = attributes->numbers[count];
+        snprintf(text, sizeof *attributes->numbers, "%" PRIu64, values[count]);
+        attributes->list[count] =
+            (struct weir_attribute){weir_text(keys[count]), weir_text(text), true};
+    }
+    if (offset == 0 && upload->content_type != NULL) {
+        attributes->list[count++] = (struct weir_attribute){weir_text("content-type"),
+                                                            weir_text(upload->content_type), true};
+    }
+    return (struct weir_draft){
+        .size = sizeof(struct weir_draft),
+        .name = upload->blob->name,
+        .data = bytes_to(data),
+        .attributes = attributes->list,
+        .attributes_count = count,
+    };
+}
+
+// Produces the bytes in source.data, and waits for the result. Returns as weir_wait_produced does.
+static int produce_parts(struct upload *upload, size_t part_bytes, struct weir_produced *result_out)
+{
+    struct weir *weir = upload->blob->weir;
+    const struct buffer *data = &upload->source.data;
+    struct part_attributes attributes[REQUEST_PARTS_MAX];
+    struct weir_draft drafts[REQUEST_PARTS_MAX];
+    size_t count = 0;
+    for (size_t at = 0; at < data->length || count == 0; at += part_bytes, count++) {
+        size_t length = data->length - at < part_bytes ? data->length - at : part_bytes;
+        drafts[count] = make_draft(upload, upload->next.offset + at,
+                                   bytes_of(data->data + at, length), &attributes[count]);
+    }
+    const struct weir_produce_options options = {
+        .size = sizeof options,
+        .expect = WEIR_EXPECT_VERSION,
+        .version = upload->next.number - 1,
+    };
+    uint64_t ticket;
+    int err = weir_produce(weir, drafts, count, &options, &ticket);
+    return err != 0 ? err : weir_wait_produced(weir, ticket, -1, result_out);
+}
+
+static int send_next(struct upload *upload)
+{
+    struct blob *blob = upload->blob;
+    uint64_t allowed = weir_data_bytes_max(blob->weir);
+    size_t part_bytes = allowed < PART_BYTES_MAX ? (size_t)allowed : PART_BYTES_MAX;
+    size_t most = part_bytes * REQUEST_PARTS_MAX;
+    uint64_t left = upload->source.size - upload->next.offset;
+    size_t length = left < most ? (size_t)left : most;
+    int status = blob_source_read(&upload->source, upload->next.offset, length);
+    if (status != 0) {
+        return status;
+    }
+    struct weir_produced result;
+    int outcome = produce_parts(upload, part_bytes, &result);
+    if (outcome == 0 && result.err == 0) {
+        upload->next.number += result.count;
+        upload->next.offset += length;
+        upload->sent_bytes += length;
+        progress_update(&blob->progress, upload->next.offset, clock_now());
+        return 0;
+    }
+    progress_clear(&blob->progress);
+    if (outcome != 0) {
+        return outcome == WEIR_WOKEN ? cli_status_of_signal(blob->cli)
+                                     : cli_failed(blob->weir, outcome);
+    }
+    if (result.err == WEIR_ERR_CONFLICT) {
+        return find_place(upload);
+    }
+    cli_say("%s is not stored: %s; the same command continues the upload", upload->source.label,
+            result.text);
+    return cli_status(result.err);
+}
+
+int blob_put(struct blob *blob, const char *path, const char *content_type)
+{
+    struct upload upload = {.blob = blob, .content_type = content_type};
+    progress_init_bytes(&blob->progress, "hashed", 0, false, clock_now());
+    int status = blob_source_open(&upload.source, path, blob);
+    progress_clear(&blob->progress);
+    if (status == 0) {
+        status = blob_open(blob);
+    }
+    if (status == 0) {
+        progress_init_bytes(&blob->progress, "stored", upload.source.size, false, clock_now());
+        status = find_place(&upload);
+    }
+    while (status == 0 && !is_complete(&upload)) {
+        status = send_next(&upload);
+    }
+    progress_clear(&blob->progress);
+    if (status == 0) {
+        cli_say_verbose(blob->cli, "stored %" PRIu64 " of %" PRIu64 " bytes", upload.sent_bytes,
+                        upload.source.size);
+    }
+    blob_source_close(&upload.source);
+    return status;
+}

@@ -1,0 +1,70 @@
+// A blob is served from the first part with offset 0. A fresh copy after a damaged copy is not
+// looked for: the answer is cut off. The last bytes are held back if the hash is wrong, so that
+// even a client that ignores the missing end gets no file of the right size.
+
+#include "server/frontend/http/raw.h"
+
+#include <assert.h>
+
+#include "proto/model/numbered.h"
+
+void http_raw_init(struct http_raw *raw, struct bytes blob)
+{
+    assert(blob.length == 0 || blob_is_name(blob));
+    *raw = (struct http_raw){0};
+    if (blob.length > 0) {
+        memcpy(raw->blob, blob.data, blob.length);
+        sha256_begin(&raw->hash);
+    }
+}
+
+enum http_raw_state http_raw_accept(struct http_raw *raw, struct event_id id,
+                                    const struct event *event)
+{
+    assert(raw->rest.length == 0);
+    if (raw->blob[0] != '\0') {
+        struct blob_part part;
+        uint64_t number = event_number_or_0(id, event);
+        if (!blob_part_read(event->attributes, number, event->data.length, &part) ||
+            part.offset != raw->offset) {
+            return raw->has_events && number > 0 ? HTTP_RAW_DAMAGED : HTTP_RAW_WAITING;
+        }
+        raw->size = part.size;
+        raw->offset += event->data.length;
+    }
+    raw->has_events = true;
+    raw->rest = event->data;
+    return HTTP_RAW_WRITING;
+}
+
+static bool has_right_hash(struct http_raw *raw)
+{
+    uint8_t digest[HMAC_LENGTH];
+    char name[BLOB_NAME_SIZE];
+    sha256_end(&raw->hash, digest);
+    blob_name_format(digest, name);
+    return strcmp(name, raw->blob) == 0;
+}
+
+enum http_raw_state http_raw_write(struct http_raw *raw, size_t length_max, struct bytes *piece_out)
+{
+    bool is_blob = raw->blob[0] != '\0';
+    struct bytes rest = raw->rest;
+    *piece_out = bytes_of(rest.data, rest.length < length_max ? rest.length : length_max);
+    if (is_blob) {
+        sha256_add(&raw->hash, *piece_out);
+    }
+    if (rest.length > length_max) {
+        raw->rest = bytes_of(rest.data + length_max, rest.length - length_max);
+        return HTTP_RAW_WRITING;
+    }
+    raw->rest = (struct bytes){0};
+    if (!is_blob || raw->offset < raw->size) {
+        return HTTP_RAW_WAITING;
+    }
+    if (has_right_hash(raw)) {
+        return HTTP_RAW_WHOLE;
+    }
+    piece_out->length = 0;
+    return HTTP_RAW_DAMAGED;
+}

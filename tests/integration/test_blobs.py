@@ -1,0 +1,261 @@
+#!/usr/bin/env python3
+"""weir blob, and reads over HTTP with ?raw."""
+
+import hashlib
+import os
+import random
+import signal
+from http.client import HTTPConnection, IncompleteRead
+
+from cluster import Cluster
+from http_requests import ask, post
+from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, test_seed, wait_until
+
+MIB = 1024 * 1024
+FAILURE, USAGE, NOT_FOUND = 1, 2, 5
+
+
+def content(length):
+    return random.Random(test_seed(33) + length).randbytes(length)
+
+
+def hash_of(data):
+    return "sha256-" + hashlib.sha256(data).hexdigest()
+
+
+def write_file(folder, data):
+    path = os.path.join(folder, "content")
+    with open(path, "wb") as file:
+        file.write(data)
+    return path
+
+
+def put(server, data, *options):
+    """Stores the data from a pipe. Returns the number of bytes that were sent."""
+    result = server.weir("blob", "put", "-", "-v", *options, stdin=data)
+    expect_equal(result.lines, [hash_of(data)], "hash")
+    return int(result.stderr.split("weir: stored ")[1].split()[0])
+
+
+def get(server, data, status=0):
+    result = server.weir("blob", "get", hash_of(data), binary=True, status=status)
+    expect(status != 0 or result.stdout == data, "other bytes than were stored")
+    return result
+
+
+def post_part(server, data, part, offset, start=1):
+    """Stores a part as the documented layout says. Returns its id."""
+    attributes = f"attr=size={len(data)}&attr=offset={offset}&attr=start={start}"
+    return post(server, f"/events/blobs/{hash_of(data)}?expect=any&{attributes}", part).json()["id"]
+
+
+def begin_raw(server, target):
+    connection = HTTPConnection("127.0.0.1", server.port, timeout=20 * SLOWNESS)
+    connection.request("GET", target)
+    return connection
+
+
+def raw_target(data):
+    return f"/events/blobs/{hash_of(data)}?raw"
+
+
+def read_until_cut(response):
+    try:
+        body = response.read()
+    except IncompleteRead as error:
+        return error.partial
+    raise AssertionError(f"the answer is complete: {response.status} {body[:200]!r}")
+
+
+def expect_cut(server, data):
+    body = read_until_cut(begin_raw(server, raw_target(data)).getresponse())
+    expect(len(body) < len(data), "a damaged blob came with its full length")
+
+
+def versions(server):
+    rows = server.weir("namespaces", "--output", "json").json_lines()
+    return {row["namespace"]: row.get("version") for row in rows}
+
+
+@test
+def content_of_any_size_comes_back_and_is_stored_once(folder):
+    server = Server(folder)
+    for length, parts in ((0, 1), (1, 1), (MIB, 1), (4 * MIB, 4), (9 * MIB + 1, 10)):
+        data = content(length)
+        expect_equal(server.weir("blob", "put", write_file(folder, data)).lines, [hash_of(data)])
+        expect_equal(put(server, data), 0, "bytes that a second put sends")
+        expect_equal(versions(server)[f"/blobs/{hash_of(data)}"], parts, "parts")
+        get(server, data)
+        expect(ask(server, "GET", raw_target(data)).body == data, "other bytes over HTTP")
+
+
+@test
+def parts_fit_the_limit_of_the_node(folder):
+    config = os.path.join(folder, "weir.yaml")
+    with open(config, "w", encoding="ascii") as file:
+        file.write("max_event_bytes: 4096\n")
+    server = Server(folder, "--config", config)
+    data = content(40000)
+    put(server, data)
+    get(server, data)
+    expect_equal(list(versions(server).values()), [10], "parts")
+
+
+@test
+def an_incomplete_blob_is_refused_and_put_continues_it(folder):
+    server = Server(folder)
+    data = content(2 * MIB)
+    post_part(server, data, data[:1000], 0)
+    post_part(server, data, data[1000:1500], 1000)
+    refusal = get(server, data, FAILURE)
+    expect("1500 of 2097152" in refusal.stderr and refusal.stdout == b"", "refusal", refusal)
+    expect_cut(server, data)
+    follower = begin_raw(server, raw_target(data) + "&follow").getresponse()
+    expect_equal(put(server, data), len(data) - 1500, "bytes sent")
+    get(server, data)
+    expect(follower.read() == data, "a follower got other bytes")
+
+
+@test
+def put_replaces_wrong_content(folder):
+    server = Server(folder)
+    data = content(3000)
+    post_part(server, data, data[:-1] + bytes([data[-1] ^ 1]), 0)
+    expect("another hash" in get(server, data, FAILURE).stderr, "no cause")
+    expect_cut(server, data)
+    expect_equal(put(server, data), len(data), "bytes sent")
+    expect_equal(put(server, data), 0, "bytes that a second put sends")
+    get(server, data)
+    expect_cut(server, data)
+    expect(ask(server, "GET", raw_target(data) + "&from-number=2").body == data, "the fresh copy")
+    post(server, f"/events/blobs/{hash_of(data)}?expect=any", b"not a part")
+    get(server, data, NOT_FOUND)
+    expect_equal(put(server, data), len(data), "bytes sent after an event that is not a part")
+    get(server, data)
+
+
+@test
+def put_replaces_removed_parts(folder):
+    server = Server(folder)
+    for removed in range(3):
+        data = content(3000 + removed)
+        cuts = (0, 1000, 2000, len(data))
+        ids = [post_part(server, data, data[a:b], a) for a, b in zip(cuts, cuts[1:])]
+        get(server, data)
+        server.weir("rm", ids[removed], "--yes")
+        get(server, data, NOT_FOUND if removed == 2 else FAILURE)
+        if removed == 0:
+            ask(server, "GET", raw_target(data), status=404)
+        else:
+            expect_cut(server, data)
+        expect_equal(put(server, data), len(data), "bytes sent")
+        get(server, data)
+        if removed == 0:
+            expect(ask(server, "GET", raw_target(data)).body == data, "the fresh copy")
+    server.weir("rm", "-n", f"/blobs/{hash_of(data)}", "--yes")
+    get(server, data, NOT_FOUND)
+    put(server, data)
+    expect(ask(server, "GET", raw_target(data)).body == data, "the copy after a removal")
+
+
+@test
+def puts_at_once_on_several_nodes_store_one_copy(folder):
+    data = content(13 * MIB)
+    path = write_file(folder, data)
+    with Cluster(folder, 3) as cluster:
+        puts = [cluster[number].weir_start("blob", "put", path) for number in (1, 2, 3)]
+        expect_equal([each.wait(60) for each in puts], [0, 0, 0], "exit statuses")
+        for number in (1, 2, 3):
+            get(cluster[number], data)
+        expect_equal(list(versions(cluster[1]).values()), [13], "parts")
+        cluster[2].kill()
+        cluster[3].kill()
+        get(cluster[1], data)  # without a majority
+
+
+@test
+def put_refuses_a_file_that_changes(folder):
+    server = Server(folder)
+    path = write_file(folder, content(1000))
+    server.process.signal(signal.SIGSTOP)
+    process = server.weir_start("blob", "put", path)
+
+    def is_connecting():  # and so has hashed the file
+        fds = f"/proc/{process.pid}/fd"
+        try:
+            return any("socket" in os.readlink(f"{fds}/{fd}") for fd in os.listdir(fds))
+        except FileNotFoundError:
+            return False
+
+    wait_until(is_connecting, "the connection")
+    write_file(folder, content(1001))
+    server.process.signal(signal.SIGCONT)
+    expect_equal(process.wait(), FAILURE, "exit status")
+    process.stderr.wait_line("changed while")
+    expect_equal(versions(server), {}, "namespaces")
+
+
+@test
+def mistakes_are_explained(folder):
+    server = Server(folder)
+    missing = hash_of(b"missing")
+    for arguments, status, text in (
+        (("get", missing), NOT_FOUND, "there is no blob"),
+        (("get", missing + "0"), USAGE, "is not a hash"),
+        (("get", missing.upper()), USAGE, "is not a hash"),
+        (("get", missing, "--content-type", "a/b"), USAGE, "only with put"),
+        (("put",), USAGE, "missing file"),
+        (("put", folder), FAILURE, "Is a directory"),
+        (("put", os.path.join(folder, "none")), FAILURE, "No such file"),
+    ):
+        result = server.weir("blob", *arguments, status=status)
+        expect(text in result.stderr and result.stdout == "", f"does not say {text}", result)
+    env = {"TMPDIR": os.path.join(folder, "none")}
+    result = server.weir("blob", "put", "-", stdin="x", env=env, status=FAILURE)
+    expect("set TMPDIR" in result.stderr, "no remedy", result)
+    ask(server, "GET", f"/events/blobs/{missing}?raw", status=404)
+
+
+@test
+def raw_answers_are_typed_and_sandboxed(folder):
+    server = Server(folder)
+    data = b"<script>alert(1)</script>"
+    put(server, data, "--content-type", "text/html")
+    for method, body in (("GET", data), ("HEAD", b"")):
+        answer = ask(server, method, raw_target(data), headers={"Accept": "application/json"})
+        expect_equal(answer.body, body, "body")
+        expect_equal(answer.headers["content-type"], "text/html", "type")
+        expect_equal(answer.headers["content-security-policy"], "sandbox", "policy")
+        expect_equal(answer.headers["x-content-type-options"], "nosniff", "sniffing")
+
+
+@test
+def raw_reads_join_the_data_of_the_selected_events(folder):
+    server = Server(folder)
+    for part in (b"a\n", b"", b"\xff\x00", b"z"):
+        post(server, "/events/chat/7", part)
+    for query, body in (("", b"a\n\xff\x00z"), ("&last=1", b"z"), ("&limit=2", b"a\n")):
+        expect_equal(ask(server, "GET", f"/events/chat/7?raw{query}").body, body, query)
+    ask(server, "GET", "/events/chat/8?raw&last=1", status=404)
+    ask(server, "HEAD", "/events/chat/8?raw&follow")
+    for other in ("backwards", "cursors", "data=json"):
+        detail = ask(server, "GET", f"/events/chat/7?raw&{other}", status=400).json()["detail"]
+        expect("cannot be combined" in detail, "no cause", detail)
+
+
+@test
+def a_followed_raw_read_sends_each_event_at_once_and_has_no_false_end(folder):
+    server = Server(folder)
+    connection = begin_raw(server, "/events/chat/7?raw&follow")
+    post(server, "/events/chat/7", b"one", {"Content-Type": "text/plain"})
+    response = connection.getresponse()
+    expect_equal(response.getheader("Content-Type"), "text/plain", "type")
+    expect_equal(response.read(3), b"one", "first event")
+    post(server, "/events/chat/7", b"two")
+    expect_equal(response.read(3), b"two", "second event")
+    server.stop()
+    expect_equal(read_until_cut(response), b"", "rest")
+
+
+if __name__ == "__main__":
+    main()
