@@ -58,7 +58,7 @@ static const struct argp_option option_table[] = {
     {0},
 };
 
-static void complete(struct options *options, struct argp_state *state)
+static void complete_options(struct options *options, struct argp_state *state)
 {
     if (!options->name) {
         argp_error(state, "missing namespace: -n NS");
@@ -105,7 +105,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
                    argument);
         return 0;
     case ARGP_KEY_END:
-        complete(options, state);
+        complete_options(options, state);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;

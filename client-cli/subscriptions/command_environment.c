@@ -12,6 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client-cli/common/command.h"
 #include "client-cli/common/views.h"
 #include "proto/text/calendar.h"
 
@@ -285,4 +286,12 @@ int command_environment_make(struct command_environment *environment, char *cons
         err = add(environment, "WEIR_NUMBER=%" PRIu64, event->number);
     }
     return err != 0 ? err : add_attributes(environment, event, left_out, context);
+}
+
+void command_environment_say_left_out(void *id, struct weir_bytes key, const char *why)
+{
+    char text[WEIR_ID_TEXT_SIZE];
+    weir_id_format(*(const struct weir_id *)id, text);
+    cli_say("event %s: no variable for attribute %.*s: %s", text, (int)key.length,
+            (const char *)key.data, why);
 }

@@ -29,3 +29,7 @@ typedef void command_environment_left_out(void *context, struct weir_bytes key, 
 int command_environment_make(struct command_environment *environment, char *const *inherited,
                              const char *subscription, const struct weir_event *event,
                              command_environment_left_out *left_out, void *context) WEIR_MUST_CHECK;
+
+// A callback for command_environment_make that warns on standard error. `id` is the event's struct
+// weir_id.
+void command_environment_say_left_out(void *id, struct weir_bytes key, const char *why);

@@ -151,7 +151,7 @@ static void check_limit(struct exec *exec)
     }
 }
 
-static void release(struct exec *exec, struct job **place)
+static void free_slot(struct exec *exec, struct job **place)
 {
     job_free(*place);
     *place = NULL;
@@ -160,7 +160,7 @@ static void release(struct exec *exec, struct job **place)
 }
 
 // Acknowledges the event or, unless `failure` is NULL, refuses it. Frees the job's slot.
-static void settle(struct exec *exec, struct job **place, const char *failure)
+static void settle_job(struct exec *exec, struct job **place, const char *failure)
 {
     struct job *job = *place;
     struct acknowledgement what = {.kind = ACK_ONE, .place = job->place, .id = job->id};
@@ -169,7 +169,7 @@ static void settle(struct exec *exec, struct job **place, const char *failure)
     } else {
         acknowledge(exec, &what);
     }
-    release(exec, place);
+    free_slot(exec, place);
 }
 
 // A missing right or a full disk would fail every event, so exec ends instead of parking them.
@@ -184,15 +184,15 @@ static void on_replied(struct exec *exec, struct job **place, int err, const cha
         (*place)->is_abandoned = true;
         finish(exec, STATUS_FAILURE);
     }
-    settle(exec, place, err != 0 ? reason : NULL);
+    settle_job(exec, place, err != 0 ? reason : NULL);
 }
 
 // The command has ended; `failure` is NULL if it succeeded.
-static void conclude(struct exec *exec, struct job **place, const char *failure)
+static void conclude_job(struct exec *exec, struct job **place, const char *failure)
 {
     const struct reply_options *reply = &exec->options->reply;
     if (!reply->is_on || (failure && (!reply->has_errors || exec->signal_number != 0))) {
-        settle(exec, place, failure);
+        settle_job(exec, place, failure);
         return;
     }
     int err = replier_send(&exec->replier, exec->member.weir, *place, failure, place);
@@ -206,7 +206,7 @@ static void on_ended(struct exec *exec, struct job **place)
     char reason[JOB_REASON_LENGTH + 1];
     int wait_status = job_take_status(*place, &exec->member.wakes);
     job_reason(*place, wait_status, exec->options->timeout_ms, reason);
-    conclude(exec, place, job_has_succeeded(*place, wait_status) ? NULL : reason);
+    conclude_job(exec, place, job_has_succeeded(*place, wait_status) ? NULL : reason);
 }
 
 // Stops waiting for replies to be stored.
@@ -215,26 +215,12 @@ static void abandon_replies(struct exec *exec)
     for (uint64_t i = 0; i < exec->options->jobs; i++) {
         if (exec->running[i] && exec->running[i]->pid == 0) {
             exec->running[i]->is_abandoned = true;
-            settle(exec, &exec->running[i], "the reply may not be stored");
+            settle_job(exec, &exec->running[i], "the reply may not be stored");
         }
     }
 }
 
 // --- Starting ----------------------------------------------------------------------------------
-
-struct left_out {
-    const struct exec *exec;
-    const struct weir_event *event;
-};
-
-static void say_left_out(void *context, struct weir_bytes key, const char *why)
-{
-    const struct left_out *left_out = context;
-    char id[WEIR_ID_TEXT_SIZE];
-    weir_id_format(left_out->event->id, id);
-    cli_say("event %s: no variable for attribute %.*s: %s", id, (int)key.length,
-            (const char *)key.data, why);
-}
 
 // The event's job, if it runs or waits here already.
 static struct job *find_job(const struct exec *exec, struct weir_id id)
@@ -281,11 +267,11 @@ static void on_event(struct exec *exec, uint64_t place, const struct weir_event 
     }
     struct job *job = job_new(event, JOB_TAGS);
     struct command_environment environment = {0};
-    struct left_out left_out = {.exec = exec, .event = event};
-    int err =
-        job ? command_environment_make(&environment, exec->inherited.variables,
-                                       exec->options->subscription, event, say_left_out, &left_out)
-            : WEIR_ERR_MEMORY;
+    struct weir_id id = event->id;
+    int err = job ? command_environment_make(&environment, exec->inherited.variables,
+                                             exec->options->subscription, event,
+                                             command_environment_say_left_out, &id)
+                  : WEIR_ERR_MEMORY;
     const char *text = weir_err_text(err);
     if (err == 0 && exec->options->reply.is_on) {
         err = replier_prepare(&exec->replier, event, job);
@@ -376,14 +362,14 @@ static void start(struct exec *exec, uint64_t index, struct job *job)
              error == ENOEXEC ? " (a script begins with a line such as #!/bin/sh)" : "");
     if (!is_of_command(error)) {
         utf8_clean(reason);
-        conclude(exec, &exec->running[index], reason);
+        conclude_job(exec, &exec->running[index], reason);
         return;
     }
     struct weir_reason better;
     cli_say("%s", program_check(exec->options->command[0], &better) ? reason : better.text);
     group_member_unread(&exec->member, job->place, job->id);
     finish(exec, STATUS_FAILURE);
-    release(exec, &exec->running[index]);
+    free_slot(exec, &exec->running[index]);
 }
 
 static void start_waiting(struct exec *exec)

@@ -33,7 +33,7 @@ static bool is_selected(const struct replier *replier, const char *name)
     return false;
 }
 
-static int refuse(struct replier *replier, const char *name)
+static int refuse_loop(struct replier *replier, const char *name)
 {
     snprintf(replier->reason.text, sizeof replier->reason.text,
              "--reply: the subscription would receive its own replies, such as in %.60s: use one "
@@ -106,7 +106,7 @@ static int check_sample(struct replier *replier, const char *pattern)
         return 0;
     }
     memcpy(name + length, REPLIES_SUFFIX, sizeof REPLIES_SUFFIX);
-    return is_selected(replier, name) ? refuse(replier, name) : 0;
+    return is_selected(replier, name) ? refuse_loop(replier, name) : 0;
 }
 
 static int check_definition(struct replier *replier, const struct weir_definition *definition)
@@ -119,7 +119,7 @@ static int check_definition(struct replier *replier, const struct weir_definitio
         return lack_memory(replier); // the library or the node has checked the patterns
     }
     if (name) {
-        return is_selected(replier, name) ? refuse(replier, name) : 0;
+        return is_selected(replier, name) ? refuse_loop(replier, name) : 0;
     }
     int err = check_sample(replier, "/*");
     for (size_t i = 0; err == 0 && i < definition->patterns_count; i++) {
@@ -152,7 +152,7 @@ int replier_prepare(struct replier *replier, const struct weir_event *event, str
                  (const char *)event->name.data);
     }
     if (is_selected(replier, name)) {
-        return refuse(replier, name);
+        return refuse_loop(replier, name);
     }
     if (weir_event_find(event, REPLIES_CORRELATION, &correlation) != 0) {
         weir_id_format(event->id, id);
