@@ -89,6 +89,27 @@ def both_manifests_have_the_version_of_weir(_):
         expect_equal(json.loads(read(folder, "package.json"))["version"], version, folder)
 
 
+WITH_COMMAND_LINE = """
+const [module, url, name] = process.argv.slice(1);
+const weir = new (await import(module)).Weir(url);
+for await (const piece of weir.getBlob(name)) console.log(new TextDecoder().decode(piece));
+console.log((await weir.request("/upper", "hello", { timeout: 30000 })).text);
+console.log(await weir.putBlob("from JavaScript", { type: "text/plain" }));
+"""
+
+
+@test
+def blobs_and_replies_are_shared_with_the_command_line(folder):
+    server = Server(folder)
+    write(folder, "blob", "from the shell")
+    name = server.weir("blob", "put", os.path.join(folder, "blob")).lines[0]
+    server.weir_start(*"exec --subscription upper -n /upper --reply -- tr a-z A-Z".split())
+    arguments = (os.path.join(PACKAGE, "src", "index.js"), f"http://127.0.0.1:{server.port}", name)
+    *texts, name = run(folder, "node", "--input-type=module", "-e", WITH_COMMAND_LINE, *arguments)
+    texts.append(server.weir("blob", "get", name).stdout)
+    expect_equal(texts, ["from the shell", "HELLO", "from JavaScript"], "blobs and reply")
+
+
 def add_check(name):
     def check(folder):
         url = f"http://127.0.0.1:{Server(folder).port}"
