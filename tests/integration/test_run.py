@@ -382,6 +382,31 @@ def no_process_outlives_a_killed_supervisor(folder):
 
 
 @test
+def a_second_signal_kills_the_programs(folder):
+    site = Site(folder)
+    site.add("job", "trap 'echo asked >> $HOME/ran' TERM\n" + "sleep 300 & wait\n" * 2)
+    serve = site.serve("job", "--stop-timeout", "1h")
+    wait_until(lambda: len(descendants(serve.pid)) >= 3, "the program's child")
+    pids = set(descendants(serve.pid))
+    serve.signal(signal.SIGTERM)
+    site.wait_ran("asked")
+    serve.signal(signal.SIGTERM)
+    expect_equal(serve.wait(), -signal.SIGTERM)
+    wait_until(lambda: not pids & living_processes().keys(), "the end of all processes")
+
+
+@test
+def a_binary_runs(folder):
+    site = Site(folder)
+    options = ("--input", "/in", "--output", "/out", "--sign-key", site.path("me.pem"))
+    site.server.weir("run", "add", "copy", "/bin/cat", *options)
+    site.server.produce("/in", "x")
+    serve = site.serve("copy")
+    expect_equal(site.wait_data("/out", 1), ["x"])
+    stop(serve)
+
+
+@test
 def the_token_reaches_the_commands_and_its_removal_stops_the_programs(folder):
     site = Site(folder)
     site.add("job", "cat\n", "--input", "/in", "--output", "/out")
