@@ -137,8 +137,10 @@ def ranges_end_at_an_id(folder):
     store(server, [(f"/r/{i % 2}", str(i)) for i in range(200)])
     ids = [event["id"] for event in server.events()]
     pages, before = [], ()
-    while page := last(server, "30", "-n", "/r/1", *before):
+    for _ in range(4):
+        page = last(server, "30", "-n", "/r/1", *before)
         pages, before = page + pages, ("--before", page[0]["id"])
+    expect_equal(last(server, "-n", "/r/1", *before), [])
     expect_equal(data(pages), [str(i) for i in range(1, 200, 2)])
     expect_equal(data(get(server, f"last=2&before={ids[70]}")), ["68", "69"])
     expect_equal(data(get(server, f"last=2&until={ids[70]}")), ["69", "70"])
