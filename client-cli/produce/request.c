@@ -4,6 +4,7 @@
 // it gives a cursor from before the request: the cursor of the produce could already cover the
 // reply.
 
+#include <assert.h>
 #include <stdio.h>
 
 #include "client-cli/common/clock.h"
@@ -176,12 +177,13 @@ static int await_notice(struct call *call, struct weir_subscribe_options *subscr
 static int take_cursor(struct call *call)
 {
     struct weir_subscribe_options subscribe = {.start = WEIR_START_END, .stop = WEIR_STOP_NOW};
-    const struct weir_notice *notice;
+    const struct weir_notice *notice = NULL;
     const char *cursor;
     int status = await_notice(call, &subscribe, &notice);
     if (status != 0) {
         return status;
     }
+    assert(notice);
     if (weir_cursor(call->weir, notice->subscription, &cursor) != 0 ||
         buffer_append(&call->cursor, bytes_of(cursor, strlen(cursor) + 1)) != 0) {
         cli_say("%s", weir_err_text(WEIR_ERR_MEMORY));
@@ -273,11 +275,12 @@ static int await_reply(struct call *call)
         .start = WEIR_START_CURSOR,
         .start_cursor = (const char *)call->cursor.data,
     };
-    const struct weir_notice *notice;
+    const struct weir_notice *notice = NULL;
     int status = await_notice(call, &subscribe, &notice);
     if (status != 0) {
         return status;
     }
+    assert(notice);
     return notice->kind == WEIR_NOTICE_EVENT ? print_reply(call, notice->event) : say_late(call);
 }
 

@@ -105,7 +105,7 @@ static int check_sample(struct replier *replier, const char *pattern)
     if (!is_selected(replier, name)) {
         return 0;
     }
-    memcpy(name + length, REPLIES_SUFFIX, sizeof REPLIES_SUFFIX);
+    snprintf(name + length, sizeof name - length, REPLIES_SUFFIX);
     return is_selected(replier, name) ? refuse_loop(replier, name) : 0;
 }
 

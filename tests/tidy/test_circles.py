@@ -15,7 +15,7 @@ import tidy
 # pointers. Lower them whenever you can.
 LINES_MAX = {
     "client": (1700, 1700),
-    "client-cli": (0, 2000),
+    "client-cli": (0, 1900),
     "proto": (0, 0),
     "replication": (1600, 1600),
     "server": (3850, 4000),
