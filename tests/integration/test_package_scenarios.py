@@ -213,6 +213,21 @@ def resumes_reads_that_are_cut_off_or_stall(folder, package):
 
 
 @scenario
+def follows_the_latest_events_through_cuts_and_a_stall(folder, package):
+    node = Server(folder)
+    lines = [{"namespace": f"/a/{n}", "data": age} for age in ("old", "new") for n in range(100)]
+    node.weir("produce", "--json", "-", stdin="".join(json.dumps(line) + "\n" for line in lines))
+    with AnswerCutter(node, 9000) as cutter, AnswerCutter(node, 5000, stalls=True) as staller:
+        client = Client(package, staller, cutter, timeout=2 * SLOWNESS)
+        client.send("consume", patterns=["/a/*"], latest=True, follow=True, limit=101)
+        events = [client.take("item") for _ in range(100)]
+        node.produce("/a/0", "newer")
+        view = [(event["namespace"], event["text"]) for event in events + client.items()]
+        expect_equal(view, [(f"/a/{n}", "new") for n in range(100)] + [("/a/0", "newer")])
+        expect(staller.cuts and cutter.cuts, "no answer was cut off")
+
+
+@scenario
 def reports_removed_events(folder, package):
     node = Server(folder)
     ids = node.produce("/a", "1", "2", "3")

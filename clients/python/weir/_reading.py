@@ -8,10 +8,8 @@ from typing import Any, Self
 
 from ._cluster import Attempts, Cluster, parse_json
 from ._errors import Gone, Unavailable, WeirError
-from ._events import Event, Removal, removal_of
+from ._events import Event, Removal, duration_text, removal_of
 from ._http import Exchange, Request
-
-HEARTBEAT_SECONDS = 15.0
 
 OnGone = Callable[[Removal], object]
 
@@ -40,7 +38,11 @@ class AsyncEvents:
         follows = bool(query.get("follow"))
         timeout = deadline - time.monotonic() if follows else cluster.timeout
         self._attempts = Attempts(cluster, max(timeout, 0.001))
-        self._silence = self._attempts.silence + (HEARTBEAT_SECONDS if follows else 0)
+        self._silence = self._attempts.silence
+        if follows:  # heartbeats tell a quiet node from a dead one
+            heartbeat = max(self._silence / 2, 0.1)
+            self._query["heartbeat"] = duration_text(heartbeat)
+            self._silence += heartbeat
         self._exchange: Exchange | None = None
         self._partial: list[bytes] = []
         self._lines: deque[dict[str, Any]] = deque()
