@@ -24,6 +24,7 @@ from weir_test import (
     expect,
     expect_equal,
     main,
+    slow_test,
     test,
     test_seed,
     wait_until,
@@ -78,11 +79,11 @@ class Client:
 
 
 def scenario(function):
-    """Makes a test for each package."""
+    """Makes a test for each package. asyncio shares its logic with python, so it runs seldom."""
     for package in PACKAGES:
         each = functools.partial(function, package=package)
         each.__name__ = f"{package}_{function.__name__}"
-        test(each)
+        (slow_test if package == "asyncio" else test)(each)
 
 
 def texts(node, namespace):
@@ -319,6 +320,27 @@ def continues_an_upload_only_if_its_parts_are_right(folder, package):
         client.ask("put_blob", path=str(path))
         expect_equal(texts(node, f"/blobs/{name}"), expected, "parts")
         expect_blob(client, folder, name, text.encode())
+
+
+@scenario
+def shares_blobs_and_replies_with_the_command_line(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    path, content, name = blob_file(folder, MEBIBYTE + 1)
+    client.ask("put_blob", path=path)
+    expect(node.weir("blob", "get", name, binary=True).stdout == content, "blob get differs")
+    path, content, name = blob_file(folder, MEBIBYTE + 2)
+    node.weir("blob", "put", path)
+    expect_blob(client, folder, name, content)
+
+    for subscription in ("shell", "package"):
+        subscribe(node, subscription)
+    node.weir_start("exec", "--subscription", "shell", "--reply", "--", "tr", "a-z", "A-Z")
+    expect_equal(client.ask("request", namespace="/shell", data="hello", timeout=20), "HELLO")
+    client.send("work", subscription="package", reply=True)
+    request = ("request", "-n", "/package", "--timeout", "15s", "-d")
+    expect_equal(node.weir(*request, "hello").stdout, "HELLO")
+    node.weir(*request, "fail", status=1)
 
 
 @scenario
