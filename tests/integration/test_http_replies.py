@@ -44,7 +44,6 @@ def only_a_child_in_the_named_namespace_counts(folder):
     connection, request = send(server, "/events/in?reply=/out&timeout=1m", b"a")
     server.produce("/out", "no parent")
     server.produce("/in/reply", "elsewhere", options=("-P", request))
-    server.weir("rm", server.produce("/out", "removed")[0], "--yes")
     server.produce("/out", "first", "second", options=("-P", request))
     expect_equal(Answer(connection.getresponse()).body, b"first")
 
@@ -67,6 +66,7 @@ def no_reply_is_504_and_a_repeat_finds_a_late_one(folder):
     post(server, "/events/other", headers=key)  # the node now has a leader
     problem = post(server, "/events/in?reply&timeout=500ms", b"a", key, 504).json()
     expect_equal(problem["type"], "urn:weir:no_reply")
+    server.weir("rm", server.produce("/in/reply", "removed")[0], "--yes")
     server.produce("/in/reply", "late", options=("-P", problem["id"]))
     expect_equal(post(server, "/events/in?reply", b"a", key, 200).body, b"late")
     expect_equal([event["id"] for event in server.events("-n", "/in")], [problem["id"]])

@@ -82,7 +82,7 @@ def a_failure_is_retried_or_with_reply_errors_answered(folder):
 def output_that_is_too_long_or_too_late_is_a_failure(folder):
     server = Server(folder)
     server.produce("/in", "a")
-    work_off(server, "-n", "/in", "--reply=/long", "--reply-errors", "--", "yes")
+    work_off(server, "-n", "/in", "--reply=/long", "--reply-errors", "--", "sh", "-c", "yes; true")
     expect_in(server.events("-n", "/long")[0]["attributes"]["error"], "more than 1048576 bytes")
     script = ("--", "sh", "-c", "trap 'exit 0' TERM; echo half; sleep 60 & wait")
     late = ("--reply=/late", "--reply-errors", "--timeout", "200ms")
