@@ -472,69 +472,6 @@ static void subscription_resolved(struct waiter *waiter, int result)
     }
 }
 
-// What is wrong with the arguments, or NULL.
-static const char *arguments_are_wrong(const struct session *session,
-                                       const struct request_subscribe *subscribe,
-                                       enum wire_error *code_out)
-{
-    if (session->subscriptions_count >= SESSION_SUBSCRIPTIONS_MAX) {
-        *code_out = WIRE_BUSY;
-        return "this connection already has 1024 subscriptions, the maximum: stop one first";
-    }
-    const char *wrong = start_is_wrong(subscribe->start, subscribe->start_id);
-    if (wrong) {
-        *code_out = WIRE_INVALID_ID;
-        return wrong;
-    }
-    if (subscribe->start == START_AT_NUMBER) {
-        *code_out = WIRE_INVALID_ARGUMENT;
-        return "only a durable subscription starts at a number: ask for a lowest number instead";
-    }
-    if (subscribe->start == START_LAST && subscribe->start_last > LAST_EVENTS_MAX) {
-        *code_out = WIRE_INVALID_ARGUMENT;
-        return "a subscription can start with at most the last 65536 events";
-    }
-    bool has_before = !event_id_is_none(subscribe->before_id);
-    if (has_before && start_is_wrong(START_AT_ID, subscribe->before_id)) {
-        *code_out = WIRE_INVALID_ID;
-        return "the id to stop before is not a valid event id";
-    }
-    *code_out = WIRE_INVALID_ARGUMENT;
-    if (has_before && subscribe->end == END_NEVER) {
-        return "a subscription that stops before an id needs an end";
-    }
-    if (subscribe->is_latest && (subscribe->start == START_LAST || subscribe->is_stable_order)) {
-        return "the latest events cannot be combined with the last N events or with stable order";
-    }
-    return NULL;
-}
-
-static int make_filter(const struct session *session, const struct request_subscribe *subscribe,
-                       struct filter **filter_out, enum wire_error *code_out, struct reason *reason)
-{
-    const struct filter_conditions conditions = {
-        .attributes = subscribe->attributes,
-        .attributes_count = subscribe->attributes_count,
-        .timestamp_min_ms = subscribe->timestamp_min_ms,
-        .number_min = subscribe->number_min,
-    };
-    *code_out = WIRE_INVALID_ARGUMENT;
-    int err = attribute_matches_check(subscribe->attributes, subscribe->attributes_count, reason);
-    if (err) {
-        return err;
-    }
-    err = access_filter(session, subscribe->entries, subscribe->entries_count, &conditions,
-                        filter_out, reason);
-    *code_out = err == ERR_DENIED ? WIRE_DENIED : WIRE_INVALID_GLOB;
-    struct bytes name;
-    if (err == 0 && subscribe->number_min > 0 && !filter_only_name(*filter_out, &name)) {
-        filter_unref(*filter_out);
-        *code_out = WIRE_INVALID_ARGUMENT;
-        return reason_set(reason, ERR_INVALID, TEXT_NUMBER_NEEDS_NAME);
-    }
-    return err;
-}
-
 static int decode_cursor(struct bytes encoded, struct version_vector *out)
 {
     struct bytes rest = encoded;
@@ -649,12 +586,12 @@ void subscription_submit(struct session *session, const struct request *request)
     struct reason reason;
     struct filter *filter;
     enum wire_error code;
-    const char *wrong = arguments_are_wrong(session, subscribe, &code);
+    const char *wrong = subscribe_is_wrong(session, subscribe, &code);
     if (wrong) {
         session_answer_error(session, request->id, code, "%s", wrong);
         return;
     }
-    int err = make_filter(session, subscribe, &filter, &code, &reason);
+    int err = subscribe_make_filter(session, subscribe, &filter, &code, &reason);
     if (err) {
         subscription_refuse(session, request->id, err, code, &reason);
         return;

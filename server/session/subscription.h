@@ -185,9 +185,18 @@ static inline bool subscription_has_end(const struct subscription *subscription)
            version_vector_includes(&subscription->cursor, &subscription->end_cursor);
 }
 
-// start
-// What is wrong with the id that it names, or NULL.
+// arguments
+// These two return the reason why the arguments are invalid, or NULL.
 const char *start_is_wrong(enum start_kind kind, struct event_id id);
+const char *subscribe_is_wrong(const struct session *session,
+                               const struct request_subscribe *subscribe,
+                               enum wire_error *code_out);
+// On failure, it sets the code and the reason for the client.
+int subscribe_make_filter(const struct session *session, const struct request_subscribe *subscribe,
+                          struct filter **filter_out, enum wire_error *code_out,
+                          struct reason *reason) MUST_CHECK;
+
+// start
 // Makes `read` one that finds what lies before an id or a time, as far as `upper` goes. ERR_MEMORY.
 int start_read(struct read *read, enum start_kind kind, struct event_id id, uint64_t time_ms,
                const struct version_vector *upper) MUST_CHECK;

@@ -7,15 +7,6 @@
 #include "server/session/session.h"
 #include "server/session/subscription.h"
 
-const char *start_is_wrong(enum start_kind kind, struct event_id id)
-{
-    bool has_id = kind == START_AT_ID || kind == START_AT_AFTER_ID;
-    bool is_wrong = has_id && (id.actor == 0 || id.counter == 0 || id.counter > COUNTER_MAX);
-    return is_wrong ? "the start is not a valid event id: the counter must be from 1 to 2^63-1, "
-                      "the actor from 1 to 65535"
-                    : NULL;
-}
-
 int start_read(struct read *read, enum start_kind kind, struct event_id id, uint64_t time_ms,
                const struct version_vector *upper)
 {
