@@ -8,7 +8,7 @@ import re
 import subprocess
 
 from cluster import Cluster
-from pages import examples
+from pages import examples, expect_printed
 from weir_test import CLI, ENVIRONMENT, SLOWNESS, expect, expect_equal, main, test
 
 PORT = re.compile(r"\b300[012]\b")
@@ -48,9 +48,7 @@ def run_page(folder, page, stderr):
             expect(ended.returncode == 0, f"{command!r} fails", ended)
             if re.match(r"\w+=\$\(", command):
                 variables += command + "\n"
-            printed = "\n".join(ended.stdout.decode().splitlines())
-            pattern = ".*".join(map(re.escape, "\n".join(expected).split("...")))
-            expect(re.fullmatch(pattern, printed, re.DOTALL), f"{command!r}", printed, expected)
+            expect_printed(command, "\n".join(ended.stdout.decode().splitlines()), expected)
 
 
 @test

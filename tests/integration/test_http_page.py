@@ -7,6 +7,7 @@ import signal
 import subprocess
 
 from browser import chromium_command
+from nginx import start_nginx
 from pages import examples
 from weir_test import CLI, ENVIRONMENT, ROOT, SLOWNESS, Process, Server
 from weir_test import expect, expect_equal, free_port, main, run_weir, slow_test, test
@@ -66,21 +67,6 @@ def the_script_continues_where_it_stopped(folder):
     server.produce("/orders/2", "kept")
     server.weir("rm", "--yes", "--namespace", "/orders/1")
     expect_equal(run(folder, server, script), "kept\n", "orders after a removal")
-
-
-def start_nginx(folder, location, port):
-    kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
-    paths = "".join(f"{kind}_temp_path {folder}/{kind};\n" for kind in kinds)
-    path = os.path.join(folder, "nginx.conf")
-    with open(path, "w", encoding="ascii") as file:
-        file.write(
-            f"daemon off; master_process off; pid {folder}/pid; error_log stderr notice;\n"
-            f"events {{ }} http {{ access_log off;\n{paths}"
-            f"server {{ listen 127.0.0.1:{port};\n{location} }} }}\n"
-        )
-    nginx = Process(["nginx", "-e", "stderr", "-p", folder, "-c", path])
-    nginx.stderr.wait_line("nginx/")
-    return nginx
 
 
 @test

@@ -1,0 +1,259 @@
+#!/usr/bin/env python3
+"""Runs each recipe of docs/recipes.md from the page, and then the failures that it must survive.
+
+RabbitMQ is Debian's broker. Kafka is librdkafka's mock cluster. systemd does not run: the tests
+run the commands of its units.
+"""
+
+import http.server
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import threading
+
+from nginx import start_nginx
+from pages import Section, read_page
+from weir_test import CLI, READY, ROOT, SERVER, Process, Server
+from weir_test import expect, expect_equal, free_port, main, run_weir, slow_test, test
+from weir_test import wait_until
+
+PAGE = "recipes.md"
+RABBITMQ = "/usr/lib/rabbitmq/bin/rabbitmq-server"  # the wrapper in /usr/sbin changes the user
+TWO_LINES = 'two "lines"\nof Käse'
+
+
+def recipe(heading, folder, server, env=None, other_ports=None):
+    return Section(PAGE, heading, folder, {3000: server.port, **(other_ports or {})}, env)
+
+
+def data_of(server, namespace):
+    return [event["data"] for event in server.events("-n", namespace)]
+
+
+def installed(program):
+    expect(shutil.which(program), f"{program} is missing: run deploy/install-deps --tests")
+    return program
+
+
+def unit_text(name):
+    with open(os.path.join(ROOT, "deploy", "systemd", name), encoding="utf-8") as file:
+        return file.read().replace("/usr/bin/weir-server", SERVER)
+
+
+@test
+def every_recipe_has_a_test(_):
+    with open(__file__, encoding="utf-8") as file:
+        tested = re.findall(r'with recipe\("(.*?)"', file.read())
+    expect_equal(re.findall(r"^## (.*)", read_page(PAGE), re.M), tested, "recipes")
+
+
+@test
+def lines_flow_through_a_program(folder):
+    with recipe("A program's lines, both ways", folder, Server(folder)) as section:
+        section.run_examples()
+
+
+@test
+def a_script_gets_one_event(folder):
+    with recipe("A script on one event", folder, Server(folder)) as section:
+        section.run_examples()
+
+
+@test
+def the_handler_counts_repeated_payments_once(folder):
+    server = Server(folder)
+    with recipe("A handler with state", folder, server) as section:
+        section.run_examples()
+        server.produce("/payments/7", "1")
+        server.weir("subscriptions", "reset", "totals", "--from", "beginning")
+        section.run(section.command("weir exec"))
+    expect_equal(data_of(server, "/totals/*").count("5"), 1, "totals of account 8")
+    expect_equal(data_of(server, "/totals/7"), ["100", "70", "71"], "totals of account 7")
+
+
+@test
+def the_projection_commits_rows_and_cursor_together(folder):
+    server = Server(folder)
+    with recipe("A projection", folder, server) as section:
+        section.run_examples()
+        before = section.run("sqlite3 balances.db .dump")
+        server.produce("/payments/7", "1", "not a number")
+        expect("ValueError" in section.run("! ./project 2>&1"), "the script does not fail")
+        expect_equal(section.run("sqlite3 balances.db .dump"), before, "the database")
+        server.weir("rm", "--namespace", "/payments/7", "--yes")
+        server.produce("/payments/8", "5")
+        expect("Error 410" in section.run("! ./project 2>&1"), "the removal is not noticed")
+        section.run("rm balances.db && ./project")
+        expect_equal(section.run(section.command("sqlite3")), "/payments/8|5", "the new table")
+
+
+@test
+def a_snapshot_replaces_the_events_before_it(folder):
+    with recipe("Snapshots", folder, Server(folder)) as section:
+        section.run_examples()
+
+
+@test
+def a_link_leads_to_its_event(folder):
+    with recipe("Links", folder, Server(folder)) as section:
+        section.run_examples()
+
+
+@test
+def a_webhook_is_repeated_after_an_error_and_a_redirect(folder):
+    statuses, calls = [500, 302, 204], []
+
+    class Receiver(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            body = self.rfile.read(int(self.headers["Content-Length"]))
+            calls.append((self.headers["webhook-id"], self.headers["Content-Type"], body))
+            self.send_response(statuses.pop(0))
+            self.send_header("Location", "/moved")
+            self.end_headers()
+
+        def log_message(self, *_):
+            pass
+
+    server = Server(folder)
+    with http.server.HTTPServer(("127.0.0.1", 0), Receiver) as receiver:
+        threading.Thread(target=receiver.serve_forever, args=(0.05,), daemon=True).start()
+        env = {"URL": f"http://127.0.0.1:{receiver.server_port}/hook"}
+        with recipe("Webhooks", folder, server, env) as section:
+            section.run_examples()
+        receiver.shutdown()
+    call = (server.events()[0]["id"], "application/json", b'{"paid":true}')
+    expect_equal(calls, [call] * 3, "the calls")
+
+
+@test
+def events_travel_through_a_mock_of_kafka(folder):
+    # The mock cluster replaces the broker of -b, and lives as long as this producer has input.
+    options = ["-b", f"127.0.0.1:{free_port()}", "-X", "test.mock.num.brokers=1"]
+    mock = Process([installed("kcat"), "-P", "-t", "idle", *options], stdin=subprocess.PIPE)
+    address = mock.stderr.wait_line(r"replaced with (127\.0\.0\.1:\d+)")[1]
+    config = os.path.join(folder, "kcat.conf")
+    with open(config, "w", encoding="ascii") as file:
+        file.write("fetch.wait.max.ms=10\n")  # or each read waits 500 ms at the end of the topic
+    server = Server(folder)
+    with recipe("Kafka", folder, server, {"KAFKA": address, "KCAT_CONFIG": config}) as section:
+        section.run_examples()
+        (last,) = server.produce("/orders/7", TWO_LINES)
+        section.run(section.command("weir exec"))
+        headers = section.run('kcat -C -b "$KAFKA" -t orders -e -f "%k %h\\n"').splitlines()
+        expect(f"/orders/7 weir-id={last}" in headers, "the key or the header is missing", headers)
+        for partition in range(4):
+            section.run(f"./from-kafka {partition}")
+    copied = sorted(data_of(server, "/kafka/orders/*"))
+    expect_equal(copied, ["paid", "refunded", "sent", TWO_LINES], "the copied messages")
+
+
+def start_rabbitmq(folder, port):
+    """Starts a broker and its own port mapper, with loopback ports and files in the folder."""
+    epmd_port = str(free_port())
+    Process([installed("epmd"), "-address", "127.0.0.1", "-port", epmd_port])
+    wait_until(lambda: Process(["epmd", "-port", epmd_port, "-names"]).wait() == 0, "epmd")
+    env = {
+        "HOME": folder,
+        "ERL_EPMD_ADDRESS": "127.0.0.1",
+        "ERL_EPMD_PORT": epmd_port,
+        "ERL_FLAGS": "-noinput -start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
+        "RABBITMQ_ALLOW_INPUT": "1",  # the script then becomes the broker, instead of its parent
+        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none",
+        "RABBITMQ_NODENAME": "recipes@localhost",
+        "RABBITMQ_NODE_IP_ADDRESS": "127.0.0.1",
+        "RABBITMQ_NODE_PORT": str(port),
+        "RABBITMQ_DIST_PORT": str(free_port()),
+        "RABBITMQ_LOGS": "-",
+    }
+    files = "CONF_ENV_FILE CONFIG_FILE CONFIG_FILES ADVANCED_CONFIG_FILE ENABLED_PLUGINS_FILE"
+    for name in [*files.split(), "MNESIA_BASE", "LOG_BASE"]:
+        env[f"RABBITMQ_{name}"] = os.path.join(folder, name.lower())
+    broker = Process([installed(RABBITMQ)], env, cwd=folder)
+    broker.stdout.wait_line("Server startup complete", 120)
+    return broker
+
+
+@slow_test
+def events_travel_through_rabbitmq(folder):
+    port, server = free_port(), Server(folder)
+    broker = start_rabbitmq(folder, port)
+    env = {"AMQP_URL": f"amqp://guest:guest@127.0.0.1:{port}"}
+    with recipe("RabbitMQ", folder, server, env) as section:
+        section.run_examples()
+        server.produce("/orders/7", TWO_LINES)
+        publish = section.command("weir exec")
+        section.run(publish)
+        consume = section.command("amqp-consume").replace("--count 2", "--count 1")
+        server.stop()
+        section.run(f"{consume} || true")
+        server.start()
+        section.run(consume)
+        expect_equal(data_of(server, "/from-rabbit"), ["paid", "sent", TWO_LINES], "the messages")
+        broker.kill()
+        server.produce("/orders/7", "late")
+        said = section.run(publish.replace("--stop-when-empty", "--limit 1") + " 2>&1 || true")
+        expect("attempt 1 of 10" in said, "publishing to a dead broker does not fail", said)
+
+
+@test
+def nginx_answers_with_the_reply_of_a_worker(folder):
+    server, port = Server(folder), free_port()
+    with recipe("Serving HTTP", folder, server, other_ports={8080: port}) as section:
+        section.run_examples(end=2)
+        location = section.block("nginx").replace("TOKEN", section.run("cat web.token"))
+        nginx = start_nginx(folder, location, port)
+        section.run_examples(start=2)
+        curl = f"curl -s -w ' %{{http_code}} %{{content_type}}' localhost:{port}/upper"
+        headers = "-H 'Content-Type: application/x-ndjson' -H 'Origin: https://shop.example'"
+        answer = section.run(f"{curl}?attr=a=b {headers} -d again")
+        expect(answer.startswith("AGAIN 200 text/plain"), "the answer differs", answer)
+        expect(not server.events("--attr", "a=b"), "a parameter of the client reached the node")
+        expect(" 403 " in section.run(curl), "GET is not refused")
+        section.run("kill $! && wait")
+        nginx.kill()
+        start_nginx(folder, location.replace("timeout=5s", "timeout=100ms"), port)
+        expect(" 504 " in section.run(f"{curl} -d late"), "a missing worker is not told")
+
+
+@test
+def the_drop_in_records_starts_and_stops(folder):
+    server = Server(folder)
+    with recipe("Start and stop events", folder, server) as section:
+        drop_in = section.block("ini").replace("/usr/bin/weir", CLI)
+        with open(os.path.join(folder, "node.service"), "w", encoding="utf-8") as unit:
+            unit.write(unit_text("weir-server.service") + drop_in)
+        said = section.run("systemd-analyze verify --man=no ./node.service 2>&1")
+        expect("node.service" not in said, "systemd complains about the unit", said)
+        commands = dict(re.findall(r"^(\w+)=-(.*)$", drop_in.replace("%H", "db1"), re.M))
+        section.run(commands["ExecStartPost"])
+        server.kill()
+        section.run(f"! {commands['ExecStop']}")
+        server.start()
+        section.run(commands["ExecStartPost"])
+        section.run(commands["ExecStop"])
+    expect_equal(data_of(server.restart(), "/nodes/db1"), ["started", "started", "stopping"])
+
+
+@test
+def tokens_and_instances_keep_stores_apart(folder):
+    port = free_port()
+    with recipe("Several stores", folder, Server(folder), other_ports={3001: port}) as section:
+        section.run_examples()
+    command = re.search(r"^ExecStart=(.*)$", unit_text("weir-server@.service"), re.M)[1]
+    instance = Process(shlex.split(command.replace("/etc/weir/%i", "blog")), cwd=folder)
+    expect_equal(int(instance.stderr.wait_line(READY, 20)[1]), port, "the port of the instance")
+    expect_equal(run_weir("-p", str(port), "consume").stdout, "", "the events of the instance")
+
+
+@test
+def an_application_starts_and_stops_its_own_server(folder):
+    with recipe("Inside an application", folder, Server(folder, start=False)) as section:
+        section.run_examples()
+        said = section.run("rm -r app-data && touch app-data && ! ./app 2>&1")
+        expect("RuntimeError: weir-server did not start" in said, "the failure is not told", said)
+
+
+if __name__ == "__main__":
+    main()
