@@ -1,18 +1,21 @@
 // Each request expects the version up to which the parts are known to be right. After a conflict,
 // the parts of the other writer are compared with the file, and the upload continues after them.
-// Only one request is under way: a second one might find its version after another writer's parts,
-// which may have other sizes.
+// Several requests are under way. After a conflict, a later one might find its version after
+// another writer's parts of other sizes; the sequence of a producer makes it fail instead.
 
 #include "client-cli/blobs/blob_put.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/random.h>
 
 #include "client-cli/blobs/blob_source.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
 
-enum { PART_BYTES_MAX = 1024 * 1024, REQUEST_PARTS_MAX = 4, NUMBERS_COUNT = 3 };
+enum { PART_BYTES_MAX = 1024 * 1024, REQUEST_PARTS_MAX = 4, REQUESTS_MAX = 6, NUMBERS_COUNT = 3 };
+enum { TIMEOUT_MS = 120000 }; // of a request, which waits behind the others on a slow link
 
 struct upload {
     struct blob *blob;
@@ -23,14 +26,24 @@ struct upload {
     uint64_t sent_bytes;
 };
 
+// The requests since the last conflict.
+struct window {
+    char producer[32];
+    struct blob_position ahead; // after the last request
+    uint64_t sent;              // requests
+    uint64_t answered;
+    uint64_t tickets[REQUESTS_MAX]; // by sequence, as a ring
+    size_t lengths[REQUESTS_MAX];
+};
+
 struct part_attributes {
     char numbers[NUMBERS_COUNT][21];
     struct weir_attribute list[NUMBERS_COUNT + 1];
 };
 
-static bool is_complete(const struct upload *upload)
+static bool is_end(const struct upload *upload, struct blob_position position)
 {
-    return upload->next.number > upload->start && upload->next.offset == upload->source.size;
+    return position.number > upload->start && position.offset == upload->source.size;
 }
 
 static int compare_part(void *context, uint64_t offset, struct bytes data)
@@ -97,47 +110,65 @@ static struct weir_draft make_draft(const struct upload *upload, uint64_t offset
     };
 }
 
-// Produces the bytes in source.data, and waits for the result. Returns as weir_wait_produced does.
-static int produce_parts(struct upload *upload, size_t part_bytes, struct weir_produced *result_out)
+// Produces the bytes in source.data. Returns as weir_produce does.
+static int produce_parts(struct upload *upload, struct window *window, size_t part_bytes)
 {
-    struct weir *weir = upload->blob->weir;
     const struct buffer *data = &upload->source.data;
     struct part_attributes attributes[REQUEST_PARTS_MAX];
     struct weir_draft drafts[REQUEST_PARTS_MAX];
     size_t count = 0;
     for (size_t at = 0; at < data->length || count == 0; at += part_bytes, count++) {
         size_t length = data->length - at < part_bytes ? data->length - at : part_bytes;
-        drafts[count] = make_draft(upload, upload->next.offset + at,
+        drafts[count] = make_draft(upload, window->ahead.offset + at,
                                    bytes_of(data->data + at, length), &attributes[count]);
     }
     const struct weir_produce_options options = {
         .size = sizeof options,
         .expect = WEIR_EXPECT_VERSION,
-        .version = upload->next.number - 1,
+        .version = window->ahead.number - 1,
+        .producer = window->producer,
+        .sequence = window->sent,
+        .timeout_ms = TIMEOUT_MS,
     };
-    uint64_t ticket;
-    int err = weir_produce(weir, drafts, count, &options, &ticket);
-    return err != 0 ? err : weir_wait_produced(weir, ticket, -1, result_out);
+    size_t slot = window->sent++ % REQUESTS_MAX;
+    window->lengths[slot] = data->length;
+    window->ahead.number += count;
+    window->ahead.offset += data->length;
+    return weir_produce(upload->blob->weir, drafts, count, &options, &window->tickets[slot]);
 }
 
-static int send_next(struct upload *upload)
+static int fill_window(struct upload *upload, struct window *window)
 {
-    struct blob *blob = upload->blob;
-    uint64_t allowed = weir_data_bytes_max(blob->weir);
+    struct weir *weir = upload->blob->weir;
+    uint64_t allowed = weir_data_bytes_max(weir);
     size_t part_bytes = allowed < PART_BYTES_MAX ? (size_t)allowed : PART_BYTES_MAX;
     size_t most = part_bytes * REQUEST_PARTS_MAX;
-    uint64_t left = upload->source.size - upload->next.offset;
-    size_t length = left < most ? (size_t)left : most;
-    int status = blob_source_read(&upload->source, upload->next.offset, length);
-    if (status != 0) {
-        return status;
+    while (window->sent - window->answered < REQUESTS_MAX && !is_end(upload, window->ahead)) {
+        uint64_t left = upload->source.size - window->ahead.offset;
+        int status = blob_source_read(&upload->source, window->ahead.offset,
+                                      left < most ? (size_t)left : most);
+        if (status != 0) {
+            return status;
+        }
+        int err = produce_parts(upload, window, part_bytes);
+        if (err != 0) {
+            return cli_failed(weir, err);
+        }
     }
+    return 0;
+}
+
+// Takes the result of the oldest request. Sets *has_conflict if another writer was faster.
+static int take_result(struct upload *upload, struct window *window, bool *has_conflict)
+{
+    struct blob *blob = upload->blob;
     struct weir_produced result;
-    int outcome = produce_parts(upload, part_bytes, &result);
+    size_t slot = window->answered++ % REQUESTS_MAX;
+    int outcome = weir_wait_produced(blob->weir, window->tickets[slot], -1, &result);
     if (outcome == 0 && result.err == 0) {
         upload->next.number += result.count;
-        upload->next.offset += length;
-        upload->sent_bytes += length;
+        upload->next.offset += window->lengths[slot];
+        upload->sent_bytes += window->lengths[slot];
         progress_update(&blob->progress, upload->next.offset, clock_now());
         return 0;
     }
@@ -146,12 +177,34 @@ static int send_next(struct upload *upload)
         return outcome == WEIR_WOKEN ? cli_status_of_signal(blob->cli)
                                      : cli_failed(blob->weir, outcome);
     }
-    if (result.err == WEIR_ERR_CONFLICT) {
-        return find_place(upload);
+    if (*has_conflict || result.err == WEIR_ERR_CONFLICT) {
+        *has_conflict = true;
+        return 0;
     }
     cli_say("%s is not stored: %s; the same command continues the upload", upload->source.label,
             result.text);
     return cli_status(result.err);
+}
+
+// Sends parts up to the end of the file, or to the next conflict.
+static int send_parts(struct upload *upload)
+{
+    struct window window = {.ahead = upload->next};
+    uint64_t nonce;
+    if (getrandom(&nonce, sizeof nonce, 0) != (ssize_t)sizeof nonce) {
+        cli_say("cannot get random bytes: %s", strerror(errno));
+        return STATUS_FAILURE;
+    }
+    snprintf(window.producer, sizeof window.producer, "blob-%016" PRIx64, nonce);
+    bool has_conflict = false;
+    int status = fill_window(upload, &window);
+    while (status == 0 && window.answered < window.sent) {
+        status = take_result(upload, &window, &has_conflict);
+        if (status == 0 && !has_conflict) {
+            status = fill_window(upload, &window);
+        }
+    }
+    return status == 0 && has_conflict ? find_place(upload) : status;
 }
 
 int blob_put(struct blob *blob, const char *path, const char *content_type)
@@ -167,8 +220,8 @@ int blob_put(struct blob *blob, const char *path, const char *content_type)
         progress_init_bytes(&blob->progress, "stored", upload.source.size, false, clock_now());
         status = find_place(&upload);
     }
-    while (status == 0 && !is_complete(&upload)) {
-        status = send_next(&upload);
+    while (status == 0 && !is_end(&upload, upload.next)) {
+        status = send_parts(&upload);
     }
     progress_clear(&blob->progress);
     if (status == 0) {
