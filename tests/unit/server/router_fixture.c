@@ -74,7 +74,7 @@ void routed_finish(unsigned index, enum wire_error error, uint64_t head)
     reason_set(&request->reason, 0, "the leader's text");
     request->verdict = (struct produce_verdict){.number = index + 1};
     request->head = (struct event_id){.counter = head, .actor = 1};
-    request->done(request);
+    request->finished(request);
     hand.fixture.nodes[0].is_woken = true;
     routed_pass_ms(0);
 }
