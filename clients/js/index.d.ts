@@ -2,7 +2,7 @@
 
 /** Text and bytes are stored as they are, and any other value as JSON. */
 export type Data = string | ArrayBuffer | ArrayBufferView | number | boolean | object | null;
-export type Attributes = Record<string, string | number | boolean>;
+export type Attributes = Record<string, string | number | boolean | readonly string[]>;
 /** A version, or: no check, version 0, a version above 0. */
 export type Expect = number | "any" | "none" | "exists";
 /** A function must return the same bytes each time, as `() => createReadStream(path)` does. */
@@ -158,7 +158,8 @@ export interface WeirEvent {
   readonly namespace: string;
   readonly timestamp: Date;
   readonly parent: string | undefined;
-  readonly attributes: Record<string, string>;
+  /** A value is a list if the event has its key more than once. */
+  readonly attributes: Record<string, string | string[]>;
   readonly number: number | undefined;
   /** In `consume`, the `start` that continues after this event. */
   readonly cursor: string | undefined;

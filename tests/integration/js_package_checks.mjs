@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import net from "node:net";
+import { inspect } from "node:util";
 import * as client from "../../clients/js/src/index.js";
 
 const { NewEvent, Weir } = client;
@@ -80,6 +81,36 @@ const checks = {
     assert.equal(await weir.last("/nothing"), undefined);
   },
 
+  async repeated_and_binary_attributes_are_read() {
+    await fetch(`${url}/events/a?attr=k=1&attr=k=2&attr=b=%FF`, { method: "POST" });
+    const found = await weir.last("/a");
+    assert.deepEqual(found.attributes, { k: ["1", "2"], b: "\ufffd" });
+    assert.deepEqual(found.toJSON().attributes.b, { base64: "/w==" });
+    assert.deepEqual(await texts(weir.consume("/a", { attributes: { k: ["1", "2"] } })), [""]);
+  },
+
+  async different_keys_store_different_events() {
+    const keys = ["k", '"k"', " k", "k ", "k\\", "é"];
+    for (const key of [...keys, ...keys]) {
+      await weir.produce("/a", key, { key });
+    }
+    assert.deepEqual(await texts(weir.consume("/a")), keys);
+  },
+
+  async errors_do_not_quote_a_token() {
+    const hidesToken = (error) => error instanceof TypeError && !inspect(error).includes("secret");
+    await assert.rejects(async () => new Weir(url, { token: "secret\nx" }).last("/a"), hidesToken);
+    assert.throws(() => new Weir("http://weir:secret@127.0.0.1:port"), hidesToken);
+  },
+
+  async values_that_would_change_are_refused() {
+    await assert.rejects(weir.produce("/a", NaN), /NaN cannot be stored/);
+    for (const attributes of [{ a: undefined }, { a: Uint8Array.of(1) }, { "a=b": "c" }]) {
+      await assert.rejects(weir.consume("/a", { attributes }).toArray(), /the attribute/);
+    }
+    await assert.rejects(weir.produce("/a", "", { attributes: { a: Uint8Array.of(1) } }), /bytes/);
+  },
+
   async mistakes_are_refused_with_typed_errors() {
     assert.throws(() => new Weir("db1:3000"), TypeError);
     assert.throws(() => new Weir([]), TypeError);
@@ -118,6 +149,21 @@ const checks = {
     }
     assert.deepEqual(await texts(cut.consume("/k/*", { latest: true })), all);
     assert.ok(cuts >= 8, `only ${cuts} answers were cut off`);
+  },
+
+  async a_resumed_read_of_the_last_events_does_not_grow() {
+    await weir.produceBatch("/n", numbers(300));
+    let cuts = 0;
+    const cutting = await proxy((_, piece, sent) => (cuts ? Infinity : Math.max(0, 3000 - sent)));
+    const read = [];
+    for await (const item of new Weir(cutting, { onRetry: () => cuts++ }).consume("/n", {
+      last: 100,
+    })) {
+      if (read.push(item.text) === 1) {
+        await weir.produce("/n", "new");
+      }
+    }
+    assert.deepEqual([read, cuts], [numbers(300).slice(200), 1]);
   },
 
   async an_answer_without_its_end_mark_is_not_complete() {
@@ -187,6 +233,55 @@ const checks = {
     }
   },
 
+  async jobs_that_were_not_begun_are_not_parked() {
+    await weir.subscribe("s", "/jobs", { attempts: 1, ackWait: 1000 });
+    await weir.produceBatch("/jobs", numbers(2));
+    const begun = [];
+    for (const _ of numbers(2)) {
+      for await (const job of weir.work("s", { batch: 2, idle: 10000 })) {
+        begun.push(job.text);
+        await job.ack();
+        break;
+      }
+    }
+    assert.deepEqual(begun, numbers(2));
+  },
+
+  async any_text_can_be_the_reason_of_a_failure() {
+    await weir.subscribe("s", "/jobs");
+    await weir.produce("/jobs", "x");
+    for await (const job of weir.work("s")) {
+      await job.nack({ reason: "a\0\ud800" });
+      break;
+    }
+  },
+
+  async a_lease_is_extended_until_its_ack_is_answered() {
+    await weir.subscribe("s", "/jobs", { ackWait: 1000 });
+    await weir.produce("/jobs", "x");
+    let isExtended = false;
+    const losing = await proxy((line) => {
+      isExtended ||= line.includes("/extend");
+      return line.includes("/ack") && !isExtended ? 0 : Infinity;
+    });
+    for await (const job of new Weir(losing, { timeout: 10000 }).work("s")) {
+      await job.ack();
+      assert.ok(!job.signal.aborted);
+      break;
+    }
+  },
+
+  async an_upload_gives_up_if_its_parts_fail() {
+    let uploads = 0;
+    const realFetch = globalThis.fetch;
+    globalThis.fetch = async (target, init) => {
+      uploads += target.includes("backwards");
+      assert.ok(uploads < 3, "the upload starts over without end");
+      return init.method === "POST" ? new Response("", { status: 502 }) : realFetch(target, init);
+    };
+    await assert.rejects(new Weir(url, { timeout: 1000 }).putBlob("x"), /answered 502/);
+  },
+
   async a_worker_does_not_answer_its_own_replies() {
     await weir.subscribe("s", "/echo/**");
     await weir.produce("/echo/1", "x");
@@ -197,6 +292,10 @@ const checks = {
         await job.ack();
       }
     }, /receives its own replies/);
+    for await (const job of weir.work("s")) {
+      await assert.rejects(job.reply("x", { namespace: job.namespace }), /its own replies/);
+      break;
+    }
   },
 
   async blobs_are_continued_repaired_and_stored_once() {

@@ -4,7 +4,7 @@
 
 import { areEqual, bytesOfText } from "./bytes.js";
 import { newHash, randomKey } from "./crypto.js";
-import { BadBlob, NotFound, UnknownOutcome, VersionConflict, WeirError } from "./errors.js";
+import { BadBlob, NotFound, VersionConflict, WeirError } from "./errors.js";
 import { WeirEvent } from "./event.js";
 import { attributeList, checkOptions, withParameters } from "./options.js";
 import { Reader } from "./reader.js";
@@ -187,7 +187,7 @@ class Upload {
     try {
       await this.nodes.call(withParameters(`/events/blobs/${this.name}`, parameters), call);
     } catch (error) {
-      if (error instanceof VersionConflict || error instanceof UnknownOutcome) {
+      if (error instanceof VersionConflict) {
         return this.catchUp();
       }
       if (error instanceof WeirError && error.status === 413 && body.length > 1) {

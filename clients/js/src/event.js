@@ -3,33 +3,34 @@
 import { bytesOfBase64, bytesOfText, textOfBytes } from "./bytes.js";
 
 /**
- * A node sends names that are not UTF-8 as base64.
- * @param {string | {base64: string}} name
+ * A node sends names and values that are not UTF-8 as base64.
+ * @param {string | {base64: string}} value
  */
-const textOfName = (name) =>
-  typeof name === "string" ? name : textOfBytes(bytesOfBase64(name.base64));
+const textOf = (value) =>
+  typeof value === "string" ? value : textOfBytes(bytesOfBase64(value.base64));
 
 export class WeirEvent {
   #line;
   /** @type {Uint8Array | undefined} */
   #bytes;
 
-  /** @param {any} line The event as the HTTP interface has it. */
+  /** @param {any} line The event, in the JSON format of the HTTP interface. */
   constructor(line) {
     this.#line = line;
     /** @type {string} */
     this.id = line.id;
-    this.namespace = textOfName(line.namespace);
+    this.namespace = textOf(line.namespace);
     /** @type {string | undefined} */
     this.parent = line.parent ?? undefined;
     /** @type {number | undefined} */
     this.number = line.number;
     /** @type {string | undefined} */
     this.cursor = line.cursor;
-    /** @type {Record<string, string>} */
-    this.attributes = line.attributes ?? {};
+    /** @type {Record<string, string | string[]>} */
+    this.attributes = { ...line.attributes };
     for (const key in line.attributes) {
-      this.attributes[key] = textOfName(line.attributes[key]);
+      const value = line.attributes[key];
+      this.attributes[key] = Array.isArray(value) ? value.map(textOf) : textOf(value);
     }
   }
 

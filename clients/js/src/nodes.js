@@ -50,7 +50,12 @@ function isRefusal(error) {
 
 /** @param {string} text */
 function baseUrl(text) {
-  const url = /^https?:\/\//i.test(text) ? new URL(text) : undefined;
+  let url;
+  try {
+    url = /^https?:\/\//i.test(text) ? new URL(text) : undefined;
+  } catch (error) {
+    // This error quotes the URL, which may contain a token.
+  }
   if (!url || url.username || url.password || url.search || url.hash) {
     throw new TypeError("a node's URL looks like http://db1:3000; pass a token as an option");
   }
@@ -104,6 +109,9 @@ export class Nodes {
     this.patience = Math.max(this.timeout / 3, PATIENCE_MIN);
     this.onRetry = options.onRetry;
     this.#token = options.token?.trim();
+    if (/[^ -~]/.test(this.#token ?? "")) {
+      throw new TypeError("the token must be a single line of ASCII characters");
+    }
   }
 
   get url() {
@@ -132,7 +140,9 @@ export class Nodes {
     }
     if (key !== undefined) {
       checkText(key, "the key");
-      headers.set("Idempotency-Key", binaryString(bytesOfText(key)));
+      // Without the quotes, a key would lose its own quotes and its outer spaces.
+      const quoted = `"${key.replace(/["\\]/g, "\\$&")}"`;
+      headers.set("Idempotency-Key", binaryString(bytesOfText(quoted)));
     }
     return headers;
   }

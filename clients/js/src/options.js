@@ -41,9 +41,18 @@ export function textList(value, subject) {
 /** @param {number | undefined} ms */
 export const duration = (ms) => (ms === undefined ? undefined : `${Math.ceil(ms)}ms`);
 
-/** @param {import("../index.js").Attributes} [attributes] */
+/**
+ * Returns the values of the parameter `attr`.
+ * @param {import("../index.js").Attributes} [attributes]
+ */
 export const attributeList = (attributes = {}) =>
-  Object.entries(attributes).map(([key, value]) => `${key}=${value}`);
+  Object.entries(attributes).flatMap(([key, values]) => [values].flat().map((value) => {
+    if (key.includes("=") || !["string", "number", "boolean"].includes(typeof value)) {
+      throw new TypeError(
+        `the attribute "${key}" needs a key without "=", and a string, number or boolean`);
+    }
+    return `${key}=${value}`;
+  }));
 
 /**
  * Appends parameters to a target. A list repeats its parameter, and `true` is a flag.

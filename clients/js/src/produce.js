@@ -32,6 +32,9 @@ function dataMember(data) {
     const bytes = new Uint8Array(data.buffer, data.byteOffset, data.byteLength);
     return `"data_base64":"${base64OfBytes(bytes)}"`;
   }
+  if (typeof data === "number" && !Number.isFinite(data)) {
+    throw new TypeError(`${data} cannot be stored, because JSON has no such number`);
+  }
   const json = JSON.stringify(data);
   // JSON.stringify turns a Blob, a Map or a Promise into an empty object.
   const kind = json === "{}" ? Object.prototype.toString.call(data).slice(8, -1) : typeof data;
@@ -46,6 +49,9 @@ function dataMember(data) {
  * @param {EventOptions} options
  */
 function lineStart({ namespace, attributes, parent, ttl }) {
+  if (Object.values(attributes ?? {}).some(ArrayBuffer.isView)) {
+    throw new TypeError("an attribute cannot hold bytes; encode them as text");
+  }
   const json = JSON.stringify({ namespace, attributes, parent, ttl_ms: ttl });
   return json === "{}" ? "{" : `${json.slice(0, -1)},`;
 }

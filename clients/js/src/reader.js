@@ -48,7 +48,9 @@ export class Reader {
     this.#nodes = nodes;
     this.#target = target;
     this.#options = options;
-    this.#left = options.limit ?? Infinity;
+    // A resumed read of the last events must not go on to newer events.
+    const last = options.follow ? undefined : options.last;
+    this.#left = Math.min(options.limit ?? Infinity, last || Infinity);
     this.cursor = options.start?.startsWith("c") ? options.start : undefined;
   }
 

@@ -18,6 +18,8 @@ const REASON_BYTES_MAX = 200;
 class Leases {
   /** @type {Map<string, AbortController>} The unsettled leases. */
   held = new Map();
+  /** @type {Set<string>} The leases whose ack or nack has no answer yet. */
+  settling = new Set();
   ending = new AbortController();
 
   /** @param {Nodes} nodes @param {string} subscription */
@@ -35,7 +37,12 @@ class Leases {
   /** @param {string} action @param {string} lease @param {object} [options] */
   async settle(action, lease, options) {
     this.held.delete(lease);
-    await this.send(action, { leases: [lease], ...options });
+    this.settling.add(lease);
+    try {
+      await this.send(action, { leases: [lease], ...options });
+    } finally {
+      this.settling.delete(lease);
+    }
   }
 
   /**
@@ -47,7 +54,7 @@ class Leases {
     const interval = Math.min(ackWait / 3, 60000);
     while (true) {
       await pause(interval, signal);
-      const leases = [...this.held.keys()];
+      const leases = [...this.held.keys(), ...this.settling];
       if (signal.aborted || leases.length === 0) {
         return;
       }
@@ -66,18 +73,17 @@ class Leases {
   }
 
   /**
-   * Gives back those of the leases that are unsettled.
-   * @param {string[]} candidates
+   * Reports the job as failed, unless it is settled.
+   * @param {string} lease
    */
-  async release(candidates) {
-    const leases = candidates.filter((lease) => this.held.delete(lease));
-    if (leases.length === 0) {
+  async release(lease) {
+    if (!this.held.has(lease)) {
       return;
     }
     try {
-      await this.send("nack", { leases, reason: "the worker did not acknowledge the job" });
+      await this.settle("nack", lease, { reason: "the worker did not acknowledge the job" });
     } catch (error) {
-      // The leases end by themselves, with the same effect.
+      // The lease ends by itself, so the job still comes again.
       if (!(error instanceof WeirError)) {
         throw error;
       }
@@ -114,8 +120,9 @@ class Job extends WeirEvent {
   /** @type {import("../index.js").Job["nack"]} */
   async nack(options = {}) {
     checkOptions(options, "reason delay");
+    // A node refuses a reason that contains NUL.
+    const reason = options.reason && shorten(options.reason, REASON_BYTES_MAX).replace(/\0/g, "?");
     this.#isSettled = true;
-    const reason = options.reason && shorten(options.reason, REASON_BYTES_MAX);
     await this.#leases.settle("nack", this.#lease, { reason, delay: duration(options.delay) });
   }
 
@@ -124,7 +131,8 @@ class Job extends WeirEvent {
     checkOptions(options, "error namespace attributes signal");
     const { namespace = `${this.namespace}/reply`, error, signal } = options;
     const { nodes, subscription } = this.#leases;
-    if (this.parent && namespace.endsWith("/reply/reply") && !options.namespace) {
+    const isReply = this.parent && this.namespace.endsWith("/reply");
+    if (namespace === this.namespace || (isReply && !options.namespace)) {
       throw new TypeError(`${subscription} receives its own replies from ${this.namespace}; ` +
         "narrow its patterns, or reply in another namespace");
     }
@@ -182,14 +190,18 @@ export async function* work(nodes, name, options) {
         if (options.signal?.aborted) {
           return;
         }
-        if (!job.signal.aborted) {
-          yield job;
+        if (job.signal.aborted) {
+          continue;
         }
-        await leases.release([lease]);
+        try {
+          yield job;
+        } finally {
+          await leases.release(lease);
+        }
       }
     } finally {
+      // The leases of jobs that were not begun end by themselves. A nack could park these jobs.
       leases.ending.abort();
-      await leases.release([...leases.held.keys()]);
     }
   }
 }
