@@ -202,6 +202,59 @@ def a_job_without_an_ack_comes_again_at_once(folder):
 
 
 @test
+def jobs_that_were_not_begun_are_not_parked(folder):
+    client = weir.Weir(url_of(Server(folder)))
+    client.subscribe("mail", "/mail", attempts=1, ack_wait=1)
+    client.produce_batch("/mail", ["a", "b"])
+    begun = []
+    for _ in range(2):
+        for job in client.work("mail", batch=2, idle=10):
+            begun.append(job.text)
+            job.ack()
+            break
+    expect_equal(begun, ["a", "b"], "jobs")
+
+
+@test
+def any_text_can_be_the_reason_of_a_failure(folder):
+    client = weir.Weir(url_of(Server(folder)))
+    client.subscribe("mail", "/mail")
+    client.produce("/mail")
+    jobs = client.work("mail", idle=10)
+    for reason in ("a\0", "\udcff", "é" * 100_000):
+        next(jobs).nack(reason)
+    expect_equal(next(jobs).attempt, 4, "attempt")
+
+
+@test
+def the_attributes_of_a_batch_reach_all_its_events(folder):
+    client = weir.Weir(url_of(Server(folder)))
+    events = ["x", weir.NewEvent("y", attributes={"b": 3, "c": 4})]
+    client.produce_batch("/a", events, attributes={"a": 1, "b": 2})
+    expected = [{"a": "1", "b": "2"}, {"a": "1", "b": "3", "c": "4"}]
+    expect_equal([event.attributes for event in client.consume("/a")], expected, "attributes")
+
+
+@test
+def a_read_keeps_its_start_as_its_cursor_until_it_advances(folder):
+    node = Server(folder)
+    client = weir.Weir(url_of(node))
+    client.produce("/a")
+    saved = client.last("/a").cursor
+    node.stop()
+    events = weir.Weir(url_of(node), timeout=0.1).consume("/a", start=saved)
+    raises(weir.Unavailable, list, events)
+    expect_equal(events.cursor, saved, "cursor")
+
+
+@test
+def errors_do_not_quote_a_token(_):
+    for url in ("weir:secret@127.0.0.1:1", "http://weir:secret", "http://weir:secret/x@127.0.0.1"):
+        error = raises(ValueError, weir.Weir, url)
+        expect("secret" not in str(error), "the error quotes the token", error)
+
+
+@test
 def threads_and_tasks_share_a_client(folder):
     url = url_of(Server(folder))
     client, other = weir.Weir(url), weir.AsyncWeir(url)

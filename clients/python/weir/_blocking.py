@@ -1,4 +1,4 @@
-"""The blocking client: the methods of the asyncio client, run to their end on blocking sockets."""
+"""The blocking client: it runs the methods of the asyncio client on blocking sockets."""
 
 import functools
 import ssl
@@ -45,7 +45,7 @@ class Events:
 
     @property
     def cursor(self) -> str | None:
-        """The position after the yielded events, or None before the node has sent a position."""
+        """The position after the yielded events, or None if no position is known yet."""
         return self._inner.cursor
 
     @property

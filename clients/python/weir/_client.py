@@ -138,7 +138,7 @@ class AsyncWeir:
         return await store(
             self._cluster,
             namespace,
-            encode_batch(events),
+            encode_batch(events, attributes),
             is_batch=True,
             attributes=attributes,
             parent=parent,

@@ -66,7 +66,7 @@ class Attempts:
         cluster.leave(node)
         rounds, rest = divmod(self._count, len(cluster.nodes))
         left = self._deadline - time.monotonic()
-        # Waiting does not repair a certificate.
+        # An invalid certificate stays invalid, so one round over the nodes is enough.
         if left <= 0 or (rest == 0 and isinstance(error, ssl.SSLCertVerificationError)):
             causes = "; ".join(f"{url}: {cause}" for url, cause in self._failures.items())
             raise Unavailable(f"no node has served the request ({causes})") from error
@@ -85,12 +85,12 @@ class Attempts:
         """Returns status and JSON. Without a key, the events are never sent twice."""
         doubts: list[Exception] = []
         if key is None:
-            self.silence = self._wait + self._timeout  # giving up early would gain nothing
+            self.silence = self._wait + self._timeout  # there is no second attempt to save time for
         try:
             exchange, answer = await self._send(request, doubts, once=key is None)
             return exchange.status, answer
         except WeirError as error:
-            # Only a passed version proves that an earlier attempt cannot arrive any more.
+            # An earlier attempt may still be stored, unless the version is already too high for it.
             is_passed = isinstance(error, VersionConflict) and error.expectation == "too_low"
             if not doubts or is_passed:
                 raise

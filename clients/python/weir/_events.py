@@ -174,24 +174,27 @@ def _data_member(data: object) -> str:
         return f'"data_base64":"{base64.b64encode(raw).decode()}"'
 
 
-def _members(event: NewEvent) -> str:
+def _members(event: NewEvent, shared: Attributes) -> str:
     members = [_data_member(event.data)]
     if event.namespace is not None:
         members.append('"namespace":' + to_json(event.namespace))
     if event.parent is not None:
         members.append('"parent":' + to_json(event.parent))
-    if event.attributes:
+    if event.attributes:  # on the node, they replace the attributes of the request
         encoded = {
             key: [{"base64": base64.b64encode(each).decode()} for each in _values(value)]
-            for key, value in event.attributes.items()
+            for key, value in {**shared, **event.attributes}.items()
         }
         members.append('"attributes":' + to_json(encoded))
     return ",".join(members)
 
 
-def encode_batch(events: Iterable[object]) -> bytes:
+def encode_batch(events: Iterable[object], shared: Attributes | None = None) -> bytes:
     """Returns one line of JSON for each event."""
     if isinstance(events, (str, bytes, bytearray, memoryview, Mapping)):
         raise TypeError(f"a batch is a list of events, not a {type(events).__name__}")
-    lines = [_members(new) if isinstance(new, NewEvent) else _data_member(new) for new in events]
+    lines = [
+        _members(new, shared or {}) if isinstance(new, NewEvent) else _data_member(new)
+        for new in events
+    ]
     return ("{" + "}\n{".join(lines) + "}\n").encode() if lines else b""

@@ -43,9 +43,9 @@ class Request:
         return f"{self.path}?{'&'.join(parameters)}" if parameters else self.path
 
 
-def header_value(what: str, text: str) -> str:
+def header_value(subject: str, text: str) -> str:
     if re.search(r"[\x00-\x1f\x7f]", text):
-        raise ValueError(f"the {what} must not contain control characters, such as a newline")
+        raise ValueError(f"the {subject} must not contain control characters, such as a newline")
     return text
 
 
@@ -58,8 +58,10 @@ class Node:
         parts = urlsplit(url)
         if parts.username is not None or parts.query:
             raise ValueError("a URL must not have a user or a query: pass a token as token=")
-        if parts.scheme not in ("http", "https") or not parts.hostname:
-            raise ValueError(f"{url!r} is not the URL of a node, such as 'http://localhost:3000'")
+        # A malformed URL may contain a token, so the error does not quote it.
+        has_bad_port = re.search(r":\d*[^\d:]", parts.netloc.rpartition("]")[2])
+        if parts.scheme not in ("http", "https") or not parts.hostname or has_bad_port:
+            raise ValueError("the URL of a node looks like 'http://localhost:3000'")
         self.url = url
         self._runtime = runtime
         self._tls = (tls or ssl.create_default_context()) if parts.scheme == "https" else None

@@ -25,7 +25,7 @@ async def store(
     replicas: int | None = None,
 ) -> Produced:
     if key is None and expect is not None:
-        key = uuid.uuid4().hex  # or a retry would conflict with its own events
+        key = uuid.uuid4().hex  # otherwise a retry would conflict with its own events
     headers = {"Content-Type": "application/x-ndjson"} if is_batch else {}
     if key is not None:
         escaped = re.sub(r'["\\]', r"\\\g<0>", header_value("key", key))

@@ -17,8 +17,8 @@ OnGone = Callable[[Removal], object]
 class AsyncEvents:
     """An iterator over events.
 
-    `cursor` is the position after the events that it has yielded, or None before the node has
-    sent a position. `caught_up` says that it has yielded all events that existed at its start.
+    `cursor` is the position after the events that it has yielded, or None if no position is
+    known yet. `caught_up` says that it has yielded all events that existed at its start.
     """
 
     def __init__(
@@ -29,7 +29,8 @@ class AsyncEvents:
         on_gone: OnGone | None = None,
         deadline: float = math.inf,
     ) -> None:
-        self.cursor: str | None = None
+        start = query.get("from")
+        self.cursor = start if isinstance(start, str) and start.startswith("c") else None
         self.caught_up = False
         self._query = query | {"cursors": True, "on-gone": "continue" if on_gone else None}
         self._left = limit
@@ -104,7 +105,7 @@ class AsyncEvents:
 
     def _request(self) -> Request:
         query = self._query | {"limit": self._left}
-        if self.cursor:
+        if self.cursor and self.cursor != query.get("from"):
             query |= {"from": self.cursor, "since": None, "last": None}
         return Request("GET", "/events", query)
 

@@ -1,7 +1,7 @@
 """Sockets, pauses and background work: all that differs between asyncio and blocking use.
 
 The rest of the package is written once, as coroutines. The coroutines of `BlockingRuntime` block
-instead of suspending, so `run` can take any coroutine that uses it to its end without a loop.
+instead of suspending, so `run` can complete them without an event loop.
 """
 
 import asyncio

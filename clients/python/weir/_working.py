@@ -27,6 +27,7 @@ from ._reading import OnGone
 
 WAIT_SECONDS = 20.0
 CLOSE_SECONDS = 2.0
+REASON_BYTES_MAX = 200
 
 
 def subscription_path(name: str) -> str:
@@ -58,6 +59,9 @@ class AsyncJob(LeasedEvent):
     async def nack(self, reason: str | None = None, delay: Duration | None = None) -> None:
         """Marks the job as failed. It comes again after `delay`, or is parked with `reason`."""
         lease = self._fields["lease"]
+        if reason:  # a node refuses NUL, and text that is not UTF-8
+            encoded = reason.replace("\0", "?").encode(errors="replace")
+            reason = encoded[:REASON_BYTES_MAX].decode(errors="ignore")
         await self._worker.settle("nack", [lease], reason=reason, delay=duration_text(delay))
 
     async def reply(
@@ -124,10 +128,14 @@ class Worker:
         return AsyncJob(fields, self)
 
     async def close(self) -> None:
-        """Returns the unfinished jobs. If that fails, their leases end by themselves."""
+        """Reports the current job as failed, unless it is settled.
+
+        The leases of jobs that were not begun end by themselves. A nack could park these jobs.
+        """
         self._stop_extending()
-        if leases := list(self._held):
-            request = self._request("nack", leases=leases, reason="the worker has left its loop")
+        if self._current in self._held:
+            reason = "the worker has left its loop"
+            request = self._request("nack", leases=[self._current], reason=reason)
             with contextlib.suppress(WeirError):
                 await self.cluster.call(request, CLOSE_SECONDS)
 
@@ -135,7 +143,7 @@ class Worker:
         try:
             await self.cluster.call(self._request(verb, leases=leases, **options))
         except LeaseLost:
-            if verb == "ack":  # a nack has reached its aim: this worker is rid of the job
+            if verb == "ack":  # after a nack, the job was meant to come again anyway
                 raise
         finally:
             self._held.difference_update(leases)
@@ -170,6 +178,6 @@ class Worker:
         try:
             await self.cluster.call(self._request("extend", leases=leases), self._ack_wait / 2)
         except LeaseLost:
-            pass  # the other leases are extended, and `ack` reports the lost ones
+            pass  # the other leases are extended, and `ack` reports a lost lease
         except WeirError as error:
             log.warning("could not extend the leases of %s: %s", self.name, error)
