@@ -225,6 +225,9 @@ static int open_client(const struct cli *cli, struct weir_options *options, int6
         options->addresses_count = own.count;
         options->begins_with_first = true;
     }
+    if (cli->connection.cluster) {
+        options->cluster = cli->connection.cluster;
+    }
     options->size = sizeof *options;
     options->name = "weir " WEIR_VERSION;
     options->connect_timeout_ms = CONNECT_TIMEOUT_MS;

@@ -12,7 +12,14 @@
 
 #include "proto/text/parse.h"
 
-enum { OPTION_SOCKET = 0x100, OPTION_TLS, OPTION_CA, OPTION_TOKEN_FILE, OPTION_INSECURE };
+enum {
+    OPTION_SOCKET = 0x100,
+    OPTION_TLS,
+    OPTION_CA,
+    OPTION_TOKEN_FILE,
+    OPTION_INSECURE,
+    OPTION_CLUSTER,
+};
 
 static const struct argp_option options[] = {
     {"host", 'H', "HOST[,...]", 0,
@@ -38,6 +45,8 @@ static const struct argp_option options[] = {
      "Send the token to other machines even without TLS, where everyone on the way can read "
      "it",
      90},
+    // `weir run serve` gives this to its commands. The x keeps abbreviated options unambiguous.
+    {"x-cluster", OPTION_CLUSTER, "UUID", OPTION_HIDDEN, NULL, 90},
     {"verbose", 'v', NULL, 0, "Say more on standard error", 90},
     {"quiet", 'q', NULL, 0, "Print only errors and warnings on standard error", 90},
     {0},
@@ -176,6 +185,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case OPTION_TOKEN_FILE:
         connection->token_file = argument;
+        return 0;
+    case OPTION_CLUSTER:
+        connection->cluster = argument;
         return 0;
     case OPTION_INSECURE:
         connection->is_insecure = true;

@@ -23,6 +23,7 @@ struct connection_options {
     const char *socket_path;
     const char *ca_file;
     const char *token_file;
+    const char *cluster; // if not NULL, only nodes of the cluster with this uuid are used
     bool has_tls;
     bool is_insecure;
     bool is_verbose;

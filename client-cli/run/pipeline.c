@@ -21,13 +21,16 @@ static void add_option(struct stage *stage, const char *option, const char *valu
     }
 }
 
-// The other connection options are passed in the environment.
+// The other connection options are passed in the environment. Each command connects by itself, so
+// it is told the cluster that the program was signed for.
 static void begin_weir_command(struct stage *stage, const char *command,
+                               const struct manifest *manifest,
                                const struct connection_options *connection)
 {
     stage->path = "/proc/self/exe";
     add_option(stage, "weir", command);
     add_argument(stage, "--quiet");
+    add_option(stage, "--x-cluster", manifest_get(manifest, MANIFEST_CLUSTER));
     add_option(stage, "--token-file", connection->token_file);
     if (connection->is_insecure) {
         add_argument(stage, "--insecure");
@@ -38,7 +41,7 @@ static void add_handler(struct pipeline *pipeline, const struct manifest *manife
                         const struct connection_options *connection)
 {
     struct stage *stage = &pipeline->stages[STAGE_MAIN];
-    begin_weir_command(stage, "exec", connection);
+    begin_weir_command(stage, "exec", manifest, connection);
     add_option(stage, "--subscription", pipeline->subscription);
     add_option(stage, "--namespace", manifest_get(manifest, MANIFEST_ON));
     add_option(stage, "--jobs", manifest_get(manifest, MANIFEST_JOBS));
@@ -63,14 +66,14 @@ static void add_line_stages(struct pipeline *pipeline, const struct manifest *ma
     const char *output = manifest_get(manifest, MANIFEST_OUTPUT);
     if (input) {
         struct stage *stage = &pipeline->stages[STAGE_INPUT];
-        begin_weir_command(stage, "consume", connection);
+        begin_weir_command(stage, "consume", manifest, connection);
         add_option(stage, "--subscription", pipeline->subscription);
         add_option(stage, "--namespace", input);
         add_option(stage, "--output", "raw");
     }
     if (output) {
         struct stage *stage = &pipeline->stages[STAGE_OUTPUT];
-        begin_weir_command(stage, "produce", connection);
+        begin_weir_command(stage, "produce", manifest, connection);
         add_option(stage, "--namespace", output);
         add_option(stage, "--lines", "-");
     }

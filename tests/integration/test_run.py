@@ -320,6 +320,29 @@ def programs_outlive_the_node_and_stay_with_their_cluster(folder):
 
 
 @test
+def programs_do_not_use_a_node_of_another_cluster(folder):
+    site = Site(folder)
+    (site.home / "staging").mkdir()
+    foreign = Server(site.path("staging"))
+    foreign.produce("/in", "foreign")
+    foreign.stop()
+    hosts = f"127.0.0.1:{foreign.port},127.0.0.1:{site.server.port}"
+    serve = site.serve("handler", "lines", "--host", hosts)
+    serve.stderr.wait_line("waiting for a version")
+    foreign.start()
+    site.server.produce("/in", "own")
+    site.add("handler", "exec cat\n", "--on", "/in", "--reply=/out")
+    site.add("lines", "exec cat\n", "--input", "/in", "--output", "/out")
+
+    def outputs():
+        return [[e["data"] for e in s.events("-n", "/out")] for s in (site.server, foreign)]
+
+    wait_until(lambda: sum(map(len, outputs())) >= 2, "the output of both programs")
+    expect_equal(outputs(), [["own", "own"], []])
+    stop(serve)
+
+
+@test
 def restarts_have_growing_pauses_and_use_the_signed_file(folder):
     site = Site(folder)
     site.add("job", "echo 'exit 9' > $0.new; mv $0.new $0; exit 3\n", "--input", "/in")
