@@ -9,6 +9,7 @@ from http.client import HTTPConnection, IncompleteRead
 
 from cluster import Cluster
 from http_requests import ask, post
+from raw_http import read_to_end, request
 from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, test_seed, wait_until
 
 MIB = 1024 * 1024
@@ -114,6 +115,52 @@ def an_incomplete_blob_is_refused_and_put_continues_it(folder):
     expect_equal(put(server, data), len(data) - 1500, "bytes sent")
     get(server, data)
     expect(follower.read() == data, "a follower got other bytes")
+
+
+@test
+def a_whole_blob_is_checked_however_the_read_names_it(folder):
+    server = Server(folder)
+    data = b"abcdef"
+    post_part(server, data, data[:3], 0)
+    by_pattern = f"/events?raw&namespace=/blobs/{hash_of(data)}"
+    for target in (by_pattern, raw_target(data) + "&from=beginning"):
+        expect_equal(read_until_cut(begin_raw(server, target).getresponse()), b"abc", target)
+
+
+@test
+def http_1_0_can_tell_a_whole_blob_from_a_part(folder):
+    """nginx speaks HTTP/1.0 to the node by default, and so gets no chunks."""
+    server = Server(folder, env={"WEIR_HTTP": "open"})
+
+    def fetch(data):
+        asked = request(f"GET {raw_target(data)}")
+        with server.connect() as connection:
+            connection.sendall(asked.replace(b"HTTP/1.1", b"HTTP/1.0"))
+            head, _, body = read_to_end(connection).partition(b"\r\n\r\n")
+        lines = head.decode().split("\r\n")
+        headers = dict(line.split(": ", 1) for line in lines[1:])
+        return int(lines[0].split()[1]), headers.get("Content-Length"), body
+
+    post_part(server, b"abcdef", b"abc", 0)
+    expect_equal(fetch(b"abcdef"), (200, "6", b"abc"), "an incomplete blob")
+    put(server, b"abcdef")
+    expect_equal(fetch(b"abcdef"), (200, "6", b"abcdef"), "a complete blob")
+    put(server, b"")
+    expect_equal(fetch(b""), (200, "0", b""), "the empty blob")
+
+    target = f"/events/blobs/{hash_of(b'wxyz')}?expect=any&attr=start=1"
+    post(server, target + "&attr=size=0&attr=offset=0")
+    expect_equal(fetch(b"wxyz")[0], 404, "a blob that claims to be empty")
+    post(server, target + "&attr=size=4&attr=offset=0", b"ab")
+    post(server, target + "&attr=size=9&attr=offset=2", b"cd")
+    expect_equal(fetch(b"wxyz"), (200, "4", b"ab"), "parts with different sizes")
+
+
+@test
+def a_failed_raw_read_is_an_error_whatever_it_accepts(folder):
+    server = Server(folder)
+    target = "/events/a?raw&wait-for=@999999.1&timeout=1ms"
+    ask(server, "GET", target, headers={"Accept": "text/event-stream"}, status=503)
 
 
 @test

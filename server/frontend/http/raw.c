@@ -18,6 +18,26 @@ void http_raw_init(struct http_raw *raw, struct bytes blob)
     }
 }
 
+// Whether the bytes that were written so far have the hash that the blob's name gives.
+static bool has_right_hash(const struct http_raw *raw)
+{
+    struct sha256 hash = raw->hash;
+    uint8_t digest[HMAC_LENGTH];
+    char name[BLOB_NAME_SIZE];
+    sha256_end(&hash, digest);
+    blob_name_format(digest, name);
+    return strcmp(name, raw->blob) == 0;
+}
+
+// An empty blob has no last bytes to hold back, so its hash is checked before the answer begins.
+static bool is_next_part(const struct http_raw *raw, const struct blob_part *part)
+{
+    if (part->offset != raw->offset) {
+        return false;
+    }
+    return raw->has_events ? part->size == raw->size : part->size > 0 || has_right_hash(raw);
+}
+
 enum http_raw_state http_raw_accept(struct http_raw *raw, struct event_id id,
                                     const struct event *event)
 {
@@ -26,7 +46,7 @@ enum http_raw_state http_raw_accept(struct http_raw *raw, struct event_id id,
         struct blob_part part;
         uint64_t number = event_number_or_0(id, event);
         if (!blob_part_read(event->attributes, number, event->data.length, &part) ||
-            part.offset != raw->offset) {
+            !is_next_part(raw, &part)) {
             return raw->has_events && number > 0 ? HTTP_RAW_DAMAGED : HTTP_RAW_WAITING;
         }
         raw->size = part.size;
@@ -35,15 +55,6 @@ enum http_raw_state http_raw_accept(struct http_raw *raw, struct event_id id,
     raw->has_events = true;
     raw->rest = event->data;
     return HTTP_RAW_WRITING;
-}
-
-static bool has_right_hash(struct http_raw *raw)
-{
-    uint8_t digest[HMAC_LENGTH];
-    char name[BLOB_NAME_SIZE];
-    sha256_end(&raw->hash, digest);
-    blob_name_format(digest, name);
-    return strcmp(name, raw->blob) == 0;
 }
 
 enum http_raw_state http_raw_write(struct http_raw *raw, size_t length_max, struct bytes *piece_out)

@@ -350,21 +350,22 @@ static int read_raw(struct reading *reading)
         }
     }
     reading->options.format = HTTP_RAW;
+    reading->http->is_event_source = false; // or a failure would be a 200 with a line `retry:`
     return 0;
 }
 
 // Returns the namespace if the request reads all of a blob, or else empty bytes.
 static struct bytes whole_blob(const struct reading *reading)
 {
-    static const char *const selections[] = {"from",   "from-number", "since",  "last",
-                                             "latest", "limit",       "before", "until",
-                                             "attr",   "not-before",  "parent"};
-    for (size_t i = 0; i < sizeof selections / sizeof *selections; i++) {
-        if (http_parameter_find(reading->target, selections[i]) != NULL) {
-            return (struct bytes){0};
-        }
+    const struct request_subscribe *subscribe = reading->subscribe;
+    bool is_range = subscribe->start != START_BEGINNING || subscribe->number_min > 0 ||
+                    reading->options.limit > 0 || !event_id_is_none(subscribe->before_id);
+    bool is_filtered =
+        subscribe->is_latest || subscribe->attributes_count > 0 || subscribe->timestamp_min_ms > 0;
+    if (is_range || is_filtered || subscribe->entries_count != 1) {
+        return (struct bytes){0};
     }
-    struct bytes name = buffer_bytes(&reading->name);
+    struct bytes name = subscribe->entries[0].text;
     return blob_is_name(name) ? name : (struct bytes){0};
 }
 

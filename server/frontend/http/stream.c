@@ -437,8 +437,13 @@ static enum http_raw_state begin_raw_event(struct http *http)
     const struct slice slice = stream->slice;
     const struct event_id id = {.counter = stream->slice.first++, .actor = slice.actor};
     enum http_raw_state state = http_raw_accept(&stream->raw, id, &stream->event);
-    if (state == HTTP_RAW_WRITING && !http->has_begun &&
-        http_begin_raw(http, 200, &slice, &stream->event) != 0) {
+    if (state != HTTP_RAW_WRITING || http->has_begun) {
+        return state;
+    }
+    if (http->is_1_0 && stream->raw.blob[0] != '\0') { // without chunks, only this shows a cut
+        http_add_number_header(http, "Content-Length", stream->raw.size);
+    }
+    if (http_begin_raw(http, 200, &slice, &stream->event) != 0) {
         http_cut(http);
     }
     return state;
