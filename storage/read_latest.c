@@ -94,7 +94,7 @@ static uint64_t position_of(const struct kept_chunk *loaded, struct event_id id)
     return (uint64_t)1 << (id.counter - loaded->header.first);
 }
 
-// 0, STORE_NOT_FOUND, ERR_*.
+// Returns 0, STORE_NOT_FOUND if no chunk holds the event, or ERR_*.
 static int load_chunk(struct latest_step *step, struct event_id id, struct kept_chunk *loaded)
 {
     struct read *read = step->read;
@@ -173,7 +173,7 @@ static int begin_search(struct latest_step *step)
     return err;
 }
 
-// Positive: a namespace has an event outside the read's bound. ERR_*.
+// Returns a positive number if a namespace has an event outside the read's bound. ERR_*.
 static int take_rows(struct latest_step *step, struct bytes rows)
 {
     while (rows.length > 0) {

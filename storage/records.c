@@ -3,7 +3,7 @@
 #include "proto/model/chunk.h"
 #include "storage/store_state.h"
 
-// Calls `found` for each key with this prefix, which it takes off.
+// Calls `found` for each key that has this prefix, and passes the key without the prefix.
 static int visit_meta(struct store *store, struct bytes prefix, store_record_found *found,
                       void *context)
 {

@@ -134,7 +134,7 @@ static pid_t start_stage(const struct stage *stage, char *const *environment, in
     execute_stage(stage, environment);
 }
 
-// False: see errno.
+// Returns false and sets errno if a stage cannot be started.
 static bool start_stages(struct running_pipeline *running, const struct pipeline *pipeline,
                          char *const *environment)
 {

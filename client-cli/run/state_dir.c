@@ -30,7 +30,7 @@ static void format_path(const struct state_dir *dir, const char *name, const cha
     snprintf(out, STATE_PATH_SIZE, "%s/%.64s%.16s", dir->path, name, ending);
 }
 
-// Also makes the parents. False: see errno.
+// Also makes the parent directories. Returns false and sets errno on failure.
 static bool make_directories(char *path)
 {
     for (char *end = path; *end;) {

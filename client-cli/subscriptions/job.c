@@ -92,7 +92,7 @@ static void close_ends(struct ends *ends)
     close_end(&ends->output[1]);
 }
 
-// Only our end does not block. False: see errno.
+// Only the read end is non-blocking. Returns false and sets errno on failure.
 static bool open_pipe(int ends_out[2])
 {
     return pipe2(ends_out, O_CLOEXEC) == 0 && fcntl(ends_out[0], F_SETFL, O_NONBLOCK) == 0;
