@@ -172,6 +172,17 @@ const checks = {
     await assert.rejects(new Weir(empty, { timeout: 500 }).last("/a"), /cut off/);
   },
 
+  async a_garbled_line_does_not_shorten_a_read() {
+    await weir.produceBatch("/a", numbers(3));
+    const realFetch = globalThis.fetch;
+    globalThis.fetch = async (...args) => {
+      globalThis.fetch = realFetch;
+      const [first] = (await (await realFetch(...args)).text()).split("\n");
+      return new Response(`${first}\n<h1>Bad Gateway</h1>\n`);
+    };
+    assert.deepEqual(await texts(weir.consume("/a", { limit: 3 })), numbers(3));
+  },
+
   async a_signal_ends_a_waiting_read() {
     const stop = new AbortController();
     const options = { follow: true, signal: stop.signal, onCaughtUp: () => stop.abort() };

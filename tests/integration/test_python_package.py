@@ -29,6 +29,7 @@ from weir_test import (
     main,
     run_weir,
     test,
+    wait_until,
 )
 
 PACKAGE = pathlib.Path(ROOT, "clients", "python")
@@ -213,6 +214,21 @@ def jobs_that_were_not_begun_are_not_parked(folder):
             job.ack()
             break
     expect_equal(begun, ["a", "b"], "jobs")
+
+
+@test
+def a_fetched_job_whose_lease_is_lost_is_skipped(folder):
+    client = weir.Weir(url_of(Server(folder)))
+    client.subscribe("mail", "/mail", ack_wait=1)
+    client.produce_batch("/mail", ["a", "b"])
+    jobs = client.work("mail", batch=2, idle=10)
+    first = next(jobs)
+    client.unsubscribe("mail")
+    client.subscribe("mail", "/other")
+    client.produce("/other", "c")
+    wait_until(lambda: not first._inner._worker._held, "the worker notices its lost leases")
+    raises(weir.LeaseLost, first.ack)
+    expect_equal(next(jobs).text, "c", "job")
 
 
 @test

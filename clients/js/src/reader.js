@@ -137,8 +137,8 @@ export class Reader {
     let hasEnded = false;
     for await (const lines of linesOf(exchange)) {
       let events = [];
-      for (const text of lines) {
-        const line = exchange.parse(text);
+      // All lines are parsed first, so that a bad line cannot drop events that are counted.
+      for (const line of lines.map((text) => exchange.parse(text))) {
         if (line.mark === undefined) {
           this.#left--;
           this.#retries = undefined;

@@ -46,6 +46,8 @@ class VersionConflict(Conflict):
 class LeaseLost(Conflict):
     """The lease has ended, so the job is delivered again or another worker has it."""
 
+    leases: list[str]
+
 
 class Unavailable(WeirError):
     """No node has served the request in time. A produce has stored nothing."""
@@ -104,5 +106,7 @@ def error_of_answer(status: int, body: bytes) -> WeirError:
         conflict.version, conflict.expectation = problem["version"], problem["expectation"]
         return conflict
     if kind == "lease_lost":
-        return LeaseLost(problem["failed"][0]["detail"], status, kind)
+        lost = LeaseLost(problem["failed"][0]["detail"], status, kind)
+        lost.leases = [failure["lease"] for failure in problem["failed"]]
+        return lost
     return _CLASSES.get(status, WeirError)(detail, status, kind)

@@ -118,6 +118,8 @@ class Worker:
             log.warning("a job of %s comes again: the loop did not call ack or nack", self.name)
             with contextlib.suppress(WeirError):  # then the lease ends by itself
                 await self.settle("nack", [self._current], reason="the job was not acknowledged")
+        while self._fetched and self._fetched[0]["lease"] not in self._held:
+            self._fetched.popleft()  # its lease is lost, so another worker may have the job
         deadline = time.monotonic() + (math.inf if self._idle is None else self._idle)
         while not self._fetched:
             await self._fetch(min(WAIT_SECONDS, max(0, deadline - time.monotonic())))
@@ -177,7 +179,7 @@ class Worker:
             return
         try:
             await self.cluster.call(self._request("extend", leases=leases), self._ack_wait / 2)
-        except LeaseLost:
-            pass  # the other leases are extended, and `ack` reports a lost lease
+        except LeaseLost as lost:  # the node has extended the other leases
+            self._held.difference_update(lost.leases)
         except WeirError as error:
             log.warning("could not extend the leases of %s: %s", self.name, error)
