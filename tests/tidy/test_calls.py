@@ -41,6 +41,7 @@ ENDING = {"abort", "exit", "_exit", "quick_exit"}
 MAY_END = ("server/main.c", "server/run.c", "server/supervisor.c", "client-cli/", "tests/")
 
 PYTHON_WAITS = re.compile(r"\btime\.sleep\s*\(")
+MAY_PAUSE = "clients/python/weir/_runtime.py"  # backs off between retries
 SHELL_WAITS = re.compile(r"(?:^|[;&|(]|\bdo\b|\bthen\b)\s*sleep\s+[0-9$]", re.MULTILINE)
 
 CALL = re.compile(r"(?<![\w.>])(" + "|".join(sorted(BANNED | dict.fromkeys(ENDING))) + r")\s*\(")
@@ -75,7 +76,7 @@ def check(root):
         if re.search(r"b_ndebug\s*=\s*(true|if-release)|-DNDEBUG", tidy.read(root, path)):
             found.append(f"{path}: switches assertions off")
     for path in tidy.files(root, ".py"):
-        if path.startswith("tests/tidy/"):
+        if path.startswith("tests/tidy/") or path == MAY_PAUSE:
             continue
         text = tidy.read(root, path)
         for match in PYTHON_WAITS.finditer(text):
