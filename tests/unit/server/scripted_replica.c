@@ -262,6 +262,11 @@ uint64_t replica_send_limit(const struct replica *replica, uint16_t actor)
     return scripted.send_limit > 0 ? scripted.send_limit : UINT64_MAX;
 }
 
+uint64_t replica_checksum(const struct replica *replica)
+{
+    return 1;
+}
+
 struct hash128 replica_seal_hash(const struct replica *replica, uint16_t actor, uint64_t counter)
 {
     return (struct hash128){{0}};
