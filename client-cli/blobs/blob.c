@@ -6,12 +6,17 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
 
-int blob_open(struct blob *blob)
+static bool has_other_nodes(const struct blob *blob)
 {
     struct connection_addresses addresses;
     connection_options_addresses(&blob->cli->connection, &addresses);
-    return cli_open(blob->cli, addresses.count > 1 ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER, 0,
-                    &blob->weir);
+    return addresses.count > 1;
+}
+
+int blob_open(struct blob *blob)
+{
+    return cli_open(blob->cli, has_other_nodes(blob) ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
+                    0, &blob->weir);
 }
 
 static bool read_part(const struct weir_event *event, struct blob_part *part_out)
@@ -91,7 +96,8 @@ static int next_event(struct blob *blob, uint64_t subscription, const struct wei
                                          : cli_failed(blob->weir, outcome);
         }
         if (notice->kind == WEIR_NOTICE_DISCONNECTED) {
-            cli_remark(blob->cli, "%s", notice->connection->text);
+            cli_remark(blob->cli, "%s%s", notice->connection->text,
+                       has_other_nodes(blob) ? "; connecting again" : "");
         }
         if (notice->kind == WEIR_NOTICE_END && notice->subscription == subscription) {
             if (notice->end->reason != WEIR_END_ERROR) {

@@ -158,9 +158,10 @@ static int await_notice(struct call *call, struct weir_subscribe_options *subscr
         }
         const struct weir_notice *notice = *notice_out;
         if (notice->kind == WEIR_NOTICE_END && notice->end->reason == WEIR_END_ERROR) {
-            cli_say("%s%s, but replies in %s cannot be read: %s",
-                    id_is_none(call->id) ? "the request was not sent" : "stored as ", call->id_text,
-                    call->options->reply_name, notice->end->text);
+            bool is_sent = !id_is_none(call->id);
+            cli_say("%s%s, %s replies in %s cannot be read: %s",
+                    is_sent ? "stored as " : "the request was not sent", call->id_text,
+                    is_sent ? "but" : "because", call->options->reply_name, notice->end->text);
             return cli_status(notice->end->err);
         }
         if (notice->kind == WEIR_NOTICE_END || notice->kind == WEIR_NOTICE_EVENT) {

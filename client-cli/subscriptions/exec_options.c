@@ -78,6 +78,17 @@ static void check_together(const struct exec_options *options, struct argp_state
     }
 }
 
+// Tells whether the next word looks like a namespace, and the command begins later, after "--".
+static bool is_namespace_next(const struct argp_state *state)
+{
+    for (int i = state->next + 1; i < state->argc; i++) {
+        if (strcmp(state->argv[i], "--") == 0) {
+            return state->argv[state->next][0] == '/';
+        }
+    }
+    return false;
+}
+
 static error_t parse_reply(int key, const char *argument, struct reply_options *reply,
                            struct argp_state *state)
 {
@@ -85,9 +96,9 @@ static error_t parse_reply(int key, const char *argument, struct reply_options *
     case OPTION_REPLY:
         reply->is_on = true;
         reply->name = argument ? option_namespace(argument, "--reply", state) : NULL;
-        if (!argument && state->next + 1 < state->argc && state->argv[state->next][0] == '/' &&
-            strcmp(state->argv[state->next + 1], "--") == 0) {
-            argp_error(state, "--reply: write --reply=%s", state->argv[state->next]);
+        if (!argument && is_namespace_next(state)) {
+            argp_error(state, "--reply: write --reply=%s, or put -- before the command",
+                       state->argv[state->next]);
         }
         return 0;
     case OPTION_REPLY_ERRORS:

@@ -36,8 +36,8 @@ static bool is_selected(const struct replier *replier, const char *name)
 static int refuse_loop(struct replier *replier, const char *name)
 {
     snprintf(replier->reason.text, sizeof replier->reason.text,
-             "--reply: the subscription would receive its own replies, such as in %.60s: use one "
-             "with narrower patterns (-n), or send the replies elsewhere with --reply=NAMESPACE",
+             "--reply: the subscription would receive its own replies, such as in %.60s: use "
+             "narrower patterns, or send the replies elsewhere with --reply=NAMESPACE",
              name);
     return WEIR_ERR_INVALID;
 }

@@ -5,12 +5,13 @@ import hashlib
 import os
 import random
 import signal
+import subprocess
 from http.client import HTTPConnection, IncompleteRead
 
 from cluster import Cluster
 from http_requests import ask, post
 from raw_http import read_to_end, request
-from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, test_seed, wait_until
+from weir_test import CLI, SLOWNESS, Server, expect, expect_equal, main, test, test_seed, wait_until
 
 MIB = 1024 * 1024
 FAILURE, USAGE, NOT_FOUND = 1, 2, 5
@@ -218,6 +219,22 @@ def puts_at_once_on_several_nodes_store_one_copy(folder):
         cluster[2].kill()
         cluster[3].kill()
         get(cluster[1], data)  # without a majority
+
+
+@test
+def get_says_that_it_continues_on_another_node(folder):
+    data = content(48 * MIB)  # more than the node sends ahead
+    with Cluster(folder, 2) as cluster:
+        cluster[1].weir("blob", "put", write_file(folder, data))
+        hosts = ",".join(f"127.0.0.1:{cluster[number].port}" for number in (1, 2))
+        command = [CLI, "-H", hosts, "blob", "get", hash_of(data)]
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "bufsize": 0}
+        with subprocess.Popen(command, env=cluster[1].client_env(None), **pipes) as process:
+            first = process.stdout.read(1)
+            cluster[1].kill()
+            rest, errors = process.communicate(timeout=60 * SLOWNESS)
+        expect(process.returncode == 0 and first + rest == data, "the blob differs", errors)
+        expect(b"; connecting again" in errors, "the remark reads like a failure", errors)
 
 
 @test

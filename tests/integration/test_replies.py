@@ -132,6 +132,15 @@ def a_reply_waits_for_its_node_until_a_second_signal(folder):
 
 
 @test
+def a_reply_namespace_without_an_equals_sign_is_not_run_as_the_command(folder):
+    server = Server(folder)
+    for between in ((), ("-j", "2")):
+        result = work_off(server, "-n", "/in", "--reply", "/out", *between, *UPPER, status=2)
+        expect_in(result.stderr, "write --reply=/out")
+    work_off(server, "-n", "/in", "--reply", "/bin/cat", "-u")
+
+
+@test
 def exec_refuses_to_receive_its_own_replies(folder):
     server = Server(folder)
     for arguments in (
@@ -183,7 +192,7 @@ def missing_rights_store_no_request_and_lose_no_event(folder):
     narrow = with_token(server, "narrow", "--produce", "/in", "--consume", "/in")
     wide = with_token(server, "wide", "--produce", "/in/reply", "--consume", "/in")
     server.weir("access", "on")
-    expect_in(server.weir("request", "-n", "/in", env=narrow, status=1).stderr, "was not sent")
+    expect_in(server.weir("request", "-n", "/in", env=narrow, status=1).stderr, "sent, because")
     expect_equal(len(server.weir("consume", "--output", "json", env=narrow).lines), 1, "requests")
     result = work_off(server, "--reply", *UPPER, env=narrow, status=1)
     expect_in(result.stderr, "cannot store the reply", "no right")

@@ -517,7 +517,7 @@ def wrong_options_are_usage_errors(folder):
         ((*add, "--on", "/a", "--reply-errors"), "needs --reply"),
         ((*add, "--on", "/a", "-j", "0"), "--jobs"),
         ((*add, "--on", "/a", "--timeout", "1s\noutput /b"), "control characters"),
-        ((*add, "--on", "/a/**", "--reply"), "own replies"),
+        ((*add, "--on", "/a/**", "--reply"), "use narrower patterns, or"),
         ((*add, "--input", "/a/*", "--output", "/a/out"), "its own lines"),
     ):
         result = run_weir("--socket", os.path.join(folder, "none"), "run", *arguments, status=2)
