@@ -148,6 +148,8 @@ def mistakes_are_refused(folder):
     url = url_of(Server(folder))
     client = weir.Weir(url, timeout=timedelta(minutes=1))
     raises(ValueError, weir.Weir)
+    expect("Weir(*urls)" in str(raises(TypeError, weir.Weir, [url])), "no advice for a list")
+    raises(TypeError, weir.Weir, url, tls="ca.pem")
     raises(ValueError, weir.Weir, url.removeprefix("http://"))
     raises(ValueError, weir.Weir, url, token="a\r\nb: c")
     raises(ValueError, client.produce, "/a", key="a\r\nb: c")

@@ -77,6 +77,10 @@ class AsyncWeir:
     ) -> None:
         if not urls:
             raise ValueError("pass the URL of at least one node, such as 'http://localhost:3000'")
+        if not all(isinstance(url, str) for url in urls):
+            raise TypeError("pass each URL as a str of its own; for a list, write Weir(*urls)")
+        if not isinstance(tls, ssl.SSLContext | None):
+            raise TypeError("tls is an SSLContext, such as ssl.create_default_context(cafile=FILE)")
         if not seconds_of(timeout) > 0:
             raise ValueError("the timeout must be above 0")
         nodes = [Node(self._runtime, url, token, tls) for url in urls]
