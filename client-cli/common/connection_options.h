@@ -29,6 +29,7 @@ struct connection_options {
     bool is_verbose;
     bool is_quiet;
     bool fails_on_gone; // set by gone_options_argp
+    bool has_on_gone;   // --on-gone was given
 };
 
 // A parser for use as a child; its input is a struct connection_options.

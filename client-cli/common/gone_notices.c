@@ -14,7 +14,8 @@ enum { OPTION_ON_GONE = 0x390 };
 static const struct argp_option option_table[] = {
     {"on-gone", OPTION_ON_GONE, "ACTION", 0,
      "If events were removed or lost before they were read: continue (after a line on standard "
-     "error) or fail (with exit status 12) (default: continue)",
+     "error) or fail (with exit status 12) (default: continue, but fail for a listing with consume "
+     "--latest)",
      0},
     {0},
 };
@@ -25,6 +26,7 @@ static error_t parse_on_gone(int key, char *argument, struct argp_state *state)
     if (key != OPTION_ON_GONE) {
         return ARGP_ERR_UNKNOWN;
     }
+    connection->has_on_gone = true;
     connection->fails_on_gone = strcmp(argument, "fail") == 0;
     if (!connection->fails_on_gone && strcmp(argument, "continue") != 0) {
         argp_error(state, "--on-gone: '%s' is not one of continue, fail", argument);

@@ -366,6 +366,15 @@ static void check_range(const struct options *options, struct argp_state *state)
     }
 }
 
+// A listing lacks a key whose value is removed during the read. A tail, or the next run from a
+// cursor, gets the key's new value.
+static bool is_single_listing(const struct options *options)
+{
+    const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
+    return subscribe->is_latest && subscribe->stop != WEIR_STOP_NEVER && !options->start &&
+           !options->consumer.cursor_file;
+}
+
 static void check_together(const struct options *options, struct argp_state *state)
 {
     const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
@@ -457,6 +466,8 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         }
         check_range(options, state);
         check_together(options, state);
+        options->connection->fails_on_gone |=
+            !options->connection->has_on_gone && is_single_listing(options);
         return 0;
     default:
         return parse_delivery(key, argument, options, state);

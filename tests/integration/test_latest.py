@@ -3,11 +3,22 @@
 
 import json
 import os
+import subprocess
 from http.client import HTTPConnection
 
 from cluster import Cluster
 from http_requests import LINES, ask, post
-from weir_test import SLOWNESS, Server, expect, expect_ascending, expect_equal, main, test
+from weir_test import (
+    CLI,
+    ENVIRONMENT,
+    SLOWNESS,
+    Server,
+    expect,
+    expect_ascending,
+    expect_equal,
+    main,
+    test,
+)
 
 USAGE = 2
 
@@ -154,6 +165,22 @@ def ranges_end_at_an_id(folder):
     cursor = get(server, f"until={ids[197]}")[-1]["cursor"]
     expect_equal(data(get(server, f"from={cursor}")), ["198", "199"])
     server.stop()
+
+
+@test
+def a_listing_that_lost_a_key_meanwhile_fails(folder):
+    server = Server(folder)
+    for part in range(4):
+        store(server, [(f"/k/{part}/{i}", "x" * 8000) for i in range(1000)])
+    for options, status in (((), 12), (("--on-gone", "continue"), 0)):
+        server.produce("/k/last", "value")
+        command = [CLI, "consume", "--latest", "--batch", "64", "--output", "raw", *options]
+        env = {**ENVIRONMENT, **server.client_env()}
+        with subprocess.Popen(command, env=env, stdout=subprocess.PIPE) as listing:
+            listing.stdout.readline()  # it has begun, and stalls until we read on
+            server.weir("rm", "-n", "/k/last", "--yes")
+            rest = listing.communicate(timeout=60 * SLOWNESS)[0]
+        expect_equal((listing.returncode, b"value" in rest), (status, False))
 
 
 @test
