@@ -394,6 +394,9 @@ static int last_begin_gathering(struct query *query)
 // Leaves out the oldest slices while there is too much; the newest stays, however large.
 static void last_trim(struct query *query)
 {
+    if (query->gathered.data == NULL) {
+        return;
+    }
     struct bytes rest = bytes_of(query->gathered.data + query->gathered_start,
                                  query->gathered.length - query->gathered_start);
     while (rest.length > LAST_BYTES_MAX) {
