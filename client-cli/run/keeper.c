@@ -85,6 +85,8 @@ struct running_pipeline {
     // The read end of the program's input, or -1. It is held until the program's end is noted, so
     // that the input stage does not fail first and seem to be the cause.
     int input_fd;
+    // Its write end, or -1. It is held until the input stage's end is noted, for the same reason.
+    int feed_fd;
     uint64_t stop_timeout_ms;
     bool is_stopping;
     struct instant terminate_at; // for the main stage
@@ -158,7 +160,9 @@ static bool start_stages(struct running_pipeline *running, const struct pipeline
         } else if (input >= 0) {
             close(input);
         }
-        if (has_next) {
+        if (role == STAGE_INPUT) {
+            running->feed_fd = ends[1];
+        } else if (has_next) {
             close(ends[1]);
         }
         input = ends[0];
@@ -211,6 +215,10 @@ static void reap_stages(struct running_pipeline *running)
                 running->report.wait_status = status;
             }
         }
+    }
+    if (running->pids[STAGE_INPUT] == 0 && running->feed_fd >= 0) {
+        close(running->feed_fd);
+        running->feed_fd = -1;
     }
     if (has_ended) {
         begin_stop(running);
@@ -271,6 +279,7 @@ static _Noreturn void run_keeper(const struct pipeline *pipeline, char *const *e
 {
     struct running_pipeline running = {
         .input_fd = -1,
+        .feed_fd = -1,
         .stop_timeout_ms = stop_timeout_ms,
         .terminate_at = INSTANT_NEVER,
         .kill_at = INSTANT_NEVER,
