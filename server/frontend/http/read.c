@@ -328,7 +328,7 @@ int http_read_data_form(struct http *http, struct http_target *target, bool *emb
     const struct http_parameter *data = http_parameter_find(target, "data");
     bool is_json = data != NULL && bytes_are(data->value, "json");
     if (data != NULL && !is_json && !bytes_are(data->value, "text")) {
-        return http_answer_problem(http, &HTTP_BAD_PARAMETER, "data must be text or json");
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER, "data: must be text or json");
     }
     *embeds_json_out = is_json;
     return 0;
