@@ -126,7 +126,9 @@ def a_bad_argument_stores_nothing(folder):
 def get_reads_windows(folder):
     client = Resp(Server(folder).port)
     expect_equal(ask(client, "GET", stream=A), [], "an unknown stream")
+    add(client, B, 0, event())  # elects the leader, for which the large request could not wait
     stored = add(client, A, 0, *[event(f"{i}!" * 200) for i in range(10000)])  # beyond one credit
+    expect(not isinstance(stored, Error), "the events were not stored", stored)
     expect_equal(ask(client, "G", stream=A, version=0, limit=0), stored, "all")
     for version, limit in ((0, 1), (63, 3), (9998, 5), (10000, 1), (2**40, 1)):
         window = ask(client, "GET", stream=A, version=version, limit=limit)
