@@ -20,6 +20,7 @@ fuzz_targets = {
   'reply': [wire],
   'request': [wire],
   'resp': [fuzz_node],
+  'resp_parser': [frontend],
   'slice': [model],
   'subscription_event': [model],
   'version_vector': [model],
