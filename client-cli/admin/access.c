@@ -53,8 +53,8 @@ static const struct argp_option option_table[] = {
      1},
 
     {"url", OPTION_URL, NULL, 0,
-     "Pages and webhooks may send it in a URL (?token=), so it may either consume or produce, and "
-     "must expire",
+     "Pages and webhooks may send it in a URL (?token=). It must expire, and cannot have both "
+     "--consume and --produce",
      1},
 
     {NULL, 0, NULL, 0, "Connection:", 90},

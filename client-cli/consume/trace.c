@@ -180,7 +180,7 @@ static int report_missing(struct weir_id id, bool is_parent)
         cli_say("the trace begins after %s, which is removed or cannot be read here", text);
         return 0;
     }
-    cli_say("there is no event %s", text);
+    cli_say("event %s was not found on this node", text);
     return STATUS_NOT_FOUND;
 }
 

@@ -236,7 +236,7 @@ struct reply_taken {
     struct bytes slices;     // a session's item has them in its block, which is NULL without events
 };
 
-// Fields that the kind of the request does not fill are zero, and so are ids if there is no event.
+// Unused fields are zero. An id is also zero if no such event exists.
 struct reply_pending {
     // SUMMARY: the pending events. ACK, DELETE_HOLDER: the events that are done by the request.
     // ADD_HOLDER: 1 if the holder is new.
