@@ -38,6 +38,9 @@ enum step_outcome {
     STEP_TOO_MANY_GAPS = 3, // DELETE: the namespace has TRIMMED_GAPS_MAX gaps already
 };
 
+// A produce without steps reports STEP_PLAIN_ONLY as WIRE_REFUSED, with these words in the text.
+#define TEXT_HAS_PLAIN_ONLY "has only plain events, so it cannot get numbers"
+
 struct step_result {
     enum step_outcome outcome;
     uint64_t number;  // APPEND: of its first event; other kinds: how many events it has removed

@@ -116,7 +116,7 @@ static void refuse_plain_only(struct leader_request *request)
     request->error = WIRE_REFUSED;
     request->verdict = (struct produce_verdict){0};
     reason_set(&request->reason, 0,
-               "nothing was stored: %.*s%s has only plain events, so it cannot get numbers; use a "
+               "nothing was stored: %.*s%s " TEXT_HAS_PLAIN_ONLY "; use a "
                "new namespace for numbered events, or produce without an expected version",
                (int)length, (const char *)name.data, length < name.length ? "..." : "");
 }

@@ -5,9 +5,6 @@
 #include "proto/model/namespace.h"
 #include "server/frontend/resp/key_state.h"
 
-// A produce without steps reports STEP_PLAIN_ONLY as WIRE_REFUSED, with these words in the text.
-#define TEXT_HAS_PLAIN_ONLY "has only plain events, so it cannot get numbers"
-
 void write_batch_deinit(struct write_batch *batch)
 {
     buffer_deinit(&batch->events);
