@@ -89,6 +89,7 @@ integration_tests = {
   'redis_meilies': 120,
   'redis_reads': 180,
   'redis_writes': 120,
+  'released_removals': 120,
   'released_tests': 300,
   'released_upgrade': 120,
   'removal_copies': 120,

@@ -13,13 +13,15 @@ from weir_test import BUILD, ENVIRONMENT, ROOT, Failure, Skip, slow_test
 
 DATA = os.path.join(ROOT, "tests", "data", "released")
 VERSIONS = sorted(os.listdir(DATA))
+FORMAT_1_VERSIONS = ("6bf7308", "b3eeece")  # they cannot read cluster format 2
+FORMAT_2_VERSIONS = [version for version in VERSIONS if version not in FORMAT_1_VERSIONS]
 EXAMPLES = ("produce", "consume", "respond", "worker")
 TARGETS = ("server/weir-server", "client-cli/weir", *(f"examples/{n}" for n in EXAMPLES))
 
 
-def each_version(check):
+def each_version(check, versions=VERSIONS):
     """A test for each version that has left something."""
-    for version in VERSIONS:
+    for version in versions:
 
         def one(folder, version=version):
             check(folder, version)
@@ -27,6 +29,14 @@ def each_version(check):
         one.__name__ = f"{check.__name__}_{version}"
         slow_test(one)
     return check
+
+
+def each_format_1_version(check):
+    return each_version(check, FORMAT_1_VERSIONS)
+
+
+def each_format_2_version(check):
+    return each_version(check, FORMAT_2_VERSIONS)
 
 
 def extract(version, folder, name="data"):

@@ -23,7 +23,7 @@ import subprocess
 from weir_test import ENVIRONMENT, SLOWNESS, expect
 
 CURSOR = r"@\d+\.\d+(?:[,+]\d+\.\d+)*"
-HTTP_CURSOR = r'(?:(?<="cursor":")|(?<=^id: ))c[\w.-]+'
+HTTP_CURSOR = r'(?:(?<="cursor":")|(?<="up_to":")|(?<=^id: ))c[\w.-]+'
 KNOWN = [
     (re.compile(r"weir_[\w-]{40,}"), "TOKEN"),
     (re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z"), "TIME"),
@@ -33,7 +33,7 @@ KNOWN = [
 ADDED = re.compile(r"Attributes: ")  # of `weir consume`, since the first version
 VARYING = re.compile(
     r"_ms$|_us$|_bytes$|_seconds$|^(version|connections|subscriptions|index_behind|"
-    r"frontier|promised|held|claimed|checked|total|detail|remark)$"
+    r"frontier|promised|held|claimed|checked|checksum|total|detail|remark)$"
 )
 
 

@@ -7,7 +7,7 @@ import signal
 import subprocess
 
 from cluster import Cluster
-from released import Programs, each_version
+from released import Programs, each_format_1_version
 from weir_test import SERVER, Server, expect, expect_equal, main, run_weir, test
 from weir_test import ENVIRONMENT, wait_until
 from wire import INVALID_EVENT, NUMBERED, Connection, event
@@ -319,7 +319,7 @@ def the_benchmark_produces_numbered_events(folder):
     expect_equal(sum(last), result.json_lines()[0]["events"])
 
 
-@each_version
+@each_format_1_version
 def a_released_node_refuses_conditions_and_takes_plain_events(folder, version):
     server = Server(folder, start=False)
     server.program = Programs(version).server

@@ -10,7 +10,8 @@ import subprocess
 import threading
 
 from cluster import Cluster, damage_tables, reads_all, secret_env
-from released import Programs, each_version, extract, produce_of_everything
+from released import FORMAT_1_VERSIONS, Programs, each_format_2_version, each_version
+from released import extract, produce_of_everything
 from weir_test import CLI, SERVER, Failure, Process
 from weir_test import expect, expect_equal, main, slow_test, wait_until
 
@@ -140,6 +141,16 @@ def run_as(node, program):
     node.start()
 
 
+def use_format_of(version, cluster):
+    """Restarts the cluster with the newest format that the version can read."""
+    if version in FORMAT_1_VERSIONS:
+        cluster.restart_with_first_format()
+        return
+    for node in cluster.nodes.values():
+        node.stop()
+    cluster.start()
+
+
 def check_names(cluster):
     """All nodes find the same events by their indexes."""
     for name in ("/food/**", "/lines", "/numbers", "/parent"):
@@ -151,7 +162,7 @@ def check_names(cluster):
 def a_node_goes_back_to_the_old_version_and_forward_again(folder, version):
     programs = Programs(version)
     with cluster_of(folder, *[SERVER] * 3) as cluster:
-        cluster.restart_with_first_format()
+        use_format_of(version, cluster)
         work = ("consume", "--subscription", SUBSCRIPTION, "-n", "/numbers", "--output", "json")
         produce_of_everything(cluster[1], 200)
         done = ids_of(cluster[1].weir(*work, "-l", "150").lines)
@@ -183,7 +194,7 @@ def nodes_that_need_tokens_refuse_one_that_goes_back_to_a_version_without_them(f
 
 
 @each_version
-def old_nodes_join_new_ones_of_format_1_and_the_other_way_round(folder, version):
+def old_nodes_join_new_ones_of_their_format_and_the_other_way_round(folder, version):
     programs = Programs(version)
     for name, first, second in (
         ("new", SERVER, programs.server),
@@ -193,7 +204,7 @@ def old_nodes_join_new_ones_of_format_1_and_the_other_way_round(folder, version)
         os.mkdir(place)
         with cluster_of(place, first) as cluster:
             produce_of_everything(cluster[1], 200)
-            cluster.restart_with_first_format()
+            use_format_of(version, cluster)
             cluster[1].produce("/a", "after a restart")
             for number, program in ((2, second), (3, first)):
                 set_up(cluster.add(number), program)
@@ -372,6 +383,83 @@ def consumers_follow_a_coordinator_that_goes_and_returns(folder, version):
             workers.work_at({actor})
             workers.end()
             cluster.wait_ready()
+
+
+def texts(node, *options):
+    return [event["data"] for event in node.events(*options)]
+
+
+def remove_in_every_way(node, weir, top):
+    """Leaves one event, "kept", in each of four namespaces under `top`."""
+
+    def run(*arguments):
+        return node.weir(*arguments, program=weir).lines
+
+    run("retention", "set", f"{top}/policy", "--last", "1", "--yes")
+    run("produce", "-n", f"{top}/policy", "-d", "old", "-d", "kept")
+    run("produce", "-n", f"{top}/ttl", "-d", "expires", "--ttl", "100ms")
+    run("produce", "-n", f"{top}/ttl", "-d", "kept")
+    ids = run("produce", "-n", f"{top}/id", "-d", "wrong", "-d", "kept")
+    run("rm", ids[0], "--yes")
+    run("produce", "-n", f"{top}/numbered", "-d", "old", "--expect", "none")
+    run("rm", "--namespace", f"{top}/numbered", "--now", "--yes")
+    run("produce", "-n", f"{top}/numbered", "-d", "kept", "--expect", "1")
+
+
+def check_loss_is_told(node, weir, name, cursor):
+    read = ("consume", "-n", name, "--from", cursor, "--output", "raw")
+    node.weir(*read, "--on-gone", "fail", program=weir, status=12)
+    expect_equal(node.weir(*read, program=weir).lines, ["kept"], f"events of {name}")
+
+
+@each_format_2_version
+def old_and_new_nodes_obey_and_report_each_others_removals(folder, version):
+    """Each command removes events at each node, and reads at each node."""
+    programs = Programs(version)
+    with cluster_of(folder, programs.server, SERVER) as cluster:
+        cluster.wait_equal()
+        cursor = cluster[1].cursor()
+        pairs = [(node, weir) for node in cluster.nodes.values() for weir in (programs.weir, CLI)]
+        tops = [f"/top{number}" for number in range(len(pairs))]
+        for top, (node, weir) in zip(tops, pairs):
+            remove_in_every_way(node, weir, top)
+        for node in cluster.nodes.values():
+            kept = ["kept"] * 4 * len(tops)
+            wait_until(lambda: texts(node) == kept, f"the removals at node {node.number}", 30)
+        cluster.wait_equal()
+        for node, weir in pairs:
+            for top in tops:
+                for name in ("policy", "ttl", "id", "numbered"):
+                    check_loss_is_told(node, weir, f"{top}/{name}", cursor)
+        for node, program in ((cluster[1], SERVER), (cluster[2], programs.server)):
+            run_as(node, program)
+            cluster.wait_ready()
+        cluster.wait_equal()
+        expect_equal(len(cluster.check_same_events()), 4 * len(tops), "events after the swap")
+
+
+@each_format_2_version
+def numbers_and_keys_survive_an_upgrade_node_by_node(folder, version):
+    """The leader is an old node at first and a new one in the end."""
+    programs = Programs(version)
+    with cluster_of(folder, *[programs.server] * 3) as cluster:
+        count = 0
+        for upgraded in cluster.nodes.values():
+            run_as(upgraded, SERVER)
+            cluster.wait_ready()
+            for node in cluster.nodes.values():
+                for weir in (programs.weir, CLI):
+                    produce = ("produce", "-n", "/account", "-d", str(count + 1))
+                    node.weir(*produce, f"--expect={count}", f"--key=k{count}", program=weir)
+                    node.weir(*produce, f"--expect={count}", program=weir, status=10)
+                    node.weir(*produce, "--key=k0", program=weir)
+                    count += 1
+                    read = ("consume", "-n", "/account", "--linearizable", "--output", "raw")
+                    wanted = [str(number) for number in range(1, count + 1)]
+                    forward = node.weir(*read, "--from-number", "1", program=weir).lines
+                    backward = node.weir(*read, "--backwards", program=weir).lines
+                    expect_equal((forward, backward), (wanted, wanted[::-1]), "events by number")
+        cluster.wait_equal()
 
 
 if __name__ == "__main__":

@@ -3,12 +3,13 @@
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from released import VERSIONS, Programs, each_version
-from weir_test import BUILD, expect, main
+from released import FORMAT_1_VERSIONS, VERSIONS, Programs, each_format_2_version, each_version
+from weir_test import BUILD, ROOT, expect, main
 from wire import ACCESS, NAMESPACE_VERSION, UNKNOWN_MESSAGE
 
 FILES = ("cli", "cli_subscriptions", "cluster_cli", "filters", "session", "subscriptions", "wire")
@@ -26,8 +27,8 @@ CORRECTED["b3eeece"] = {
     "an import takes late copies for what they are": "its node does not say who the members are",
 }
 BAD_LINE = "a bad line ends with its number and keeps what was acknowledged"
-for corrected in CORRECTED.values():
-    corrected[BAD_LINE] = "one of its lines has a number as data, which is now stored"
+for old in FORMAT_1_VERSIONS:
+    CORRECTED[old][BAD_LINE] = "one of its lines has a number as data, which is now stored"
 
 # The scripted node in test_cluster_cli.py of 6bf7308 knows only the requests that the command sent
 # then. These lines make it answer the others as a real node of that version does.
@@ -38,7 +39,7 @@ OTHER_REQUESTS = f"""\
                 answers = [[R_ERROR, {{}}, wire.UNKNOWN_MESSAGE, "unknown message"]]
 """
 
-# The same for both versions: `weir produce` asks whether the namespace has numbers.
+# The same for 6bf7308 and b3eeece: `weir produce` asks whether the namespace has numbers.
 VERSION_REQUEST = f"""\
             elif message[0] == {NAMESPACE_VERSION}:
                 answers = [[R_ERROR, {{}}, {UNKNOWN_MESSAGE}, "unknown message"]]
@@ -61,11 +62,11 @@ def adapt_scripted_node(tests):
         file.write(text)
 
 
-def failures(version, tests, name):
+def failures(version, tests, name, build=BUILD):
     """What fails in one file of tests."""
     ended = subprocess.run(
         [sys.executable, os.path.join(tests, f"test_{name}.py")],
-        env={**os.environ, "WEIR_BUILD": BUILD, "WEIR_TESTS": "quick"}, stdin=subprocess.DEVNULL,
+        env={**os.environ, "WEIR_BUILD": build, "WEIR_TESTS": "quick"}, stdin=subprocess.DEVNULL,
         capture_output=True, text=True, errors="replace", timeout=180, check=False,
     )  # fmt: skip
     results = re.split(r"^(?=ok |not ok )", ended.stdout, flags=re.MULTILINE)
@@ -80,10 +81,29 @@ def failures(version, tests, name):
 @each_version
 def the_tests_of_that_day_pass(_, version):
     tests = os.path.join(Programs(version).source, "tests", "integration")
-    adapt_scripted_node(tests)
+    if version in FORMAT_1_VERSIONS:
+        adapt_scripted_node(tests)
     with ThreadPoolExecutor(3) as pool:  # they mostly wait
         found = pool.map(lambda name: list(failures(version, tests, name)), FILES)
         what = "\n".join(failure for failed in found for failure in failed)
+    expect(not what, f"if these correct a wrong result, CORRECTED names them:\n{what}")
+
+
+@each_format_2_version
+def old_packages_work_with_new_nodes_and_the_other_way_round(folder, version):
+    """The version's scenarios use the packages in the folder clients/ of their own tree."""
+    programs = Programs(version)
+    old_tests = os.path.join(programs.source, "tests", "integration")
+    copied_tests = shutil.copytree(old_tests, os.path.join(folder, "tests", "integration"))
+    os.symlink(os.path.join(ROOT, "clients"), os.path.join(folder, "clients"))
+
+    def run(title, tests, build):
+        return [f"{title}: {text}" for text in failures(version, tests, "package_scenarios", build)]
+
+    with ThreadPoolExecutor(2) as pool:
+        old = pool.submit(run, "old packages", old_tests, BUILD)
+        new = pool.submit(run, "new packages", copied_tests, programs.build)
+        what = "\n".join(old.result() + new.result())
     expect(not what, f"if these correct a wrong result, CORRECTED names them:\n{what}")
 
 

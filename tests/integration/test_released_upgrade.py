@@ -4,7 +4,7 @@
 import os
 
 from cluster import Member, wait_for_one_cluster
-from released import Programs, each_version
+from released import Programs, each_format_1_version
 from weir_test import SERVER, Process, expect, expect_equal, main, run_weir, slow_test, wait_until
 
 CANNOT_READ = r"the cluster has format 2, which weir 0\.[12]\.0 cannot read: upgrade that node"
@@ -32,7 +32,7 @@ def expect_refused(*command):
     expect("start the version that wrote it" in process.stderr.text(), process.stderr.text())
 
 
-@each_version
+@each_format_1_version
 def the_way_back_is_open_until_the_upgrade(folder, version):
     old = Programs(version).server
     one, two = member(folder, "one", old), member(folder, "two", old)
@@ -57,7 +57,7 @@ def the_way_back_is_open_until_the_upgrade(folder, version):
         expect_refused(old, "--read-only", one.data, "--port", str(one.port))
 
 
-@each_version
+@each_format_1_version
 def an_old_member_that_missed_the_upgrade_is_refused_until_it_is_upgraded(folder, version):
     new, late = member(folder, "new"), member(folder, "late")
     wait_until(new.start_with().may_produce, "a cluster is founded")
@@ -75,7 +75,7 @@ def an_old_member_that_missed_the_upgrade_is_refused_until_it_is_upgraded(folder
     expect_equal(format_of(late), 2, "format")
 
 
-@each_version
+@each_format_1_version
 def a_cluster_of_format_2_admits_no_old_node(folder, version):
     new, old = member(folder, "new"), member(folder, "old", Programs(version).server)
     wait_until(new.start_with().may_produce, "a cluster is founded")
@@ -86,7 +86,7 @@ def a_cluster_of_format_2_admits_no_old_node(folder, version):
     wait_for_one_cluster(new, run_as(old, SERVER))
 
 
-@each_version
+@each_format_1_version
 def an_unused_founder_gives_way_to_an_old_cluster(folder, version):
     new, old = member(folder, "new"), member(folder, "old", Programs(version).server)
     for node in (new, old):
@@ -97,7 +97,7 @@ def an_unused_founder_gives_way_to_an_old_cluster(folder, version):
     wait_for_one_cluster(old, run_as(new, old.program))
 
 
-@each_version
+@each_format_1_version
 def old_and_new_nodes_found_a_cluster_of_format_1_together(folder, version):
     for new_actor in (1, 2):  # the lower actor founds the cluster
         new = member(folder, f"new{new_actor}")
