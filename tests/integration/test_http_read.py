@@ -215,7 +215,7 @@ def each_event_has_a_cursor_on_request(folder):
     document = json.loads(Answer(server, "/events?cursors", accept="application/json").text())
     expect_equal(document["events"], events, "events in a document")
     stream = Answer(server, "/events?cursors", accept=SSE).text()
-    found = re.findall(r"^data: (.*)\n\n", stream, re.M)
+    found = re.findall(r"^data: (.*)\nid: .*\n\n", stream, re.M)
     expect_equal([json.loads(data) for data in found], events, "server-sent events")
     copied = server.weir("produce", "--json", "-", stdin="\n".join(lines))
     expect_equal(len(copied.lines), len(events), "events that produce --json takes")

@@ -66,6 +66,22 @@ def every_library_resumes_after_a_stop_and_after_a_crash(folder):
 
 
 @test
+def the_id_is_the_last_line_of_each_message(folder):
+    """A client that remembers an id at once must have all data of that message by then."""
+    server = Server(folder)
+    server.produce("/a", "small", "large" * 20000)
+    url = f"http://127.0.0.1:{server.port}/events/a?follow&limit=3"
+    request = urllib.request.Request(url, None, {"Accept": "text/event-stream"})
+    with urllib.request.urlopen(request, timeout=30) as body:
+        server.produce("/a", "live")
+        messages = body.read().decode().split("\n\n")[:-1]
+    expect_equal(sum(message.startswith("data: ") for message in messages), 3, "events")
+    for message in messages:
+        ids = [line.startswith("id: ") for line in message.split("\n")]
+        expect_equal(ids, [False] * (len(ids) - 1) + [True], f"ids in {message[:200]!r}")
+
+
+@test
 def the_header_wins_over_the_parameter(folder):
     server = Server(folder)
     server.produce("/a", "1", "2", "3")

@@ -129,8 +129,11 @@ static void put_cursor_key(const struct http_stream *stream, struct json_writer 
 
 // "id: CURSOR.3.END": 3 events may still come, and none behind the cursor END, which is what the
 // first node had. A browser that connects again, perhaps to a node that is behind, sends the last
-// id that it got. The end of the line is for the caller.
-static void put_id(const struct http_stream *stream, struct json_writer *to)
+// id that it got.
+//
+// The id ends its message, together with the empty line. Some clients remember an id as soon as
+// they read it, and would skip an event whose data had not arrived when the connection broke.
+static void end_with_id(const struct http_stream *stream, struct json_writer *to)
 {
     json_write(to, "id: ");
     put_cursor(stream, to);
@@ -141,6 +144,7 @@ static void put_id(const struct http_stream *stream, struct json_writer *to)
         json_write(to, ".");
         to->err = to->err != 0 ? to->err : buffer_append(to->out, buffer_bytes(&stream->end));
     }
+    json_write(to, "\n\n");
 }
 
 static void put_gone(struct http_stream *stream, const struct gone_notice *notice,
@@ -154,14 +158,13 @@ static void put_gone(struct http_stream *stream, const struct gone_notice *notic
         return;
     }
     bool is_sse = stream->options.format == HTTP_SSE;
-    if (is_sse) {
-        put_id(stream, to);
-    }
-    json_write(to, is_sse ? "\nevent: gone\ndata: {" : "{\"mark\":\"gone\",");
+    json_write(to, is_sse ? "event: gone\ndata: {" : "{\"mark\":\"gone\",");
     http_notice_write(stream->mark, notice, to);
     json_write(to, ",");
     put_cursor_key(stream, to);
-    json_write(to, is_sse ? "\n" : "");
+    if (is_sse) {
+        end_with_id(stream, to);
+    }
 }
 
 enum place { PLACE_ON_THE_WAY, PLACE_CAUGHT_UP, PLACE_END };
@@ -191,13 +194,11 @@ static void put_place(struct http_stream *stream, enum place place, struct json_
         put_cursor(stream, to);
         json_write(to, ".0\n\n"); // no more events
     } else {
-        put_id(stream, to);
-        json_write(to, "\n");
         if (place == PLACE_CAUGHT_UP) {
             json_write(to, "event: caught-up\ndata: {");
             put_cursor_key(stream, to);
         }
-        json_write(to, "\n");
+        end_with_id(stream, to);
     }
 }
 
@@ -234,8 +235,7 @@ static void begin_event(struct http_stream *stream, struct json_writer *to)
     to->err = version_vector_raise(&stream->cursor, id.actor, id.counter);
     stream->left -= stream->left > 0;
     if (stream->options.format == HTTP_SSE) {
-        put_id(stream, to);
-        json_write(to, "\ndata: ");
+        json_write(to, "data: ");
     } else if (stream->options.format == HTTP_JSON && stream->has_events) {
         json_write(to, ",");
     }
@@ -258,7 +258,7 @@ static void continue_event(struct http_stream *stream, struct json_writer *to)
         put_cursor_key(stream, to);
     }
     if (stream->options.format == HTTP_SSE) {
-        json_write(to, "\n");
+        end_with_id(stream, to);
     }
 }
 
@@ -533,9 +533,8 @@ static void take_start(struct http *http, struct bytes cursor)
     struct json_writer to = http_piece(http);
     to.err = to.err != 0 ? to.err : err;
     if (options->format == HTTP_SSE) {
-        put_id(stream, &to);
-        json_write(&to, "\n");
-        put_retry(http, &to);
+        json_write_format(&to, "retry: %u\n", http_retry_ms(http));
+        end_with_id(stream, &to);
     } else if (options->format == HTTP_JSON) {
         json_write(&to, "{\"events\":[\n");
     }
