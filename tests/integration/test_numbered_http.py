@@ -158,12 +158,12 @@ def events_are_read_by_number_in_both_directions(folder):
 
 def next_server_sent_event(response):
     """The id and the number of the next event."""
-    last_id = None
+    event = None
     for line in response:
-        if line.startswith(b"id: "):
-            last_id = line[4:].strip()
-        elif line.startswith(b'data: {"id"'):
-            return last_id, json.loads(line[6:]).get("number")
+        if line.startswith(b'data: {"id"'):
+            event = json.loads(line[6:])
+        elif line.startswith(b"id: ") and event:
+            return line[4:].strip(), event.get("number")
     return None
 
 
