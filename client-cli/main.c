@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "client-cli/common/command.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/output.h"
 
 static volatile sig_atomic_t signal_received;
@@ -167,6 +168,7 @@ static char *filter_help(int key, const char *text, void *input)
     for (size_t i = 0; commands[i]; i++) {
         fprintf(out, "  weir %-13s %s\n", commands[i]->name, commands[i]->summary);
     }
+    fputs("\n" PATTERNS_HELP "\n", out);
     fputs("\n`weir COMMAND --help' shows its options and examples.\n", out);
     fclose(out);
     return help;

@@ -43,6 +43,7 @@ struct draft_entry {
     struct glob *glob;
     struct bytes text;
     bool is_exact;
+    bool includes_dots;
 };
 
 struct draft {
@@ -83,6 +84,7 @@ static int draft_add(struct draft *draft, struct filter_entry entry, struct reas
     bool is_everything = glob_is_everything(added->glob);
     added->text = is_everything ? bytes_of_text("**") : entry.text;
     added->is_exact = entry.is_exact;
+    added->includes_dots = false;
     draft->count++;
     return 0;
 }
@@ -104,7 +106,13 @@ static void draft_normalise(struct draft *draft)
     size_t kept = 0;
     for (size_t i = 0; i < draft->count; i++) {
         struct draft_entry *entry = &draft->entries[i];
-        bool is_repeated = kept > 0 && draft_compare(entry, &draft->entries[kept - 1]) == 0;
+        struct draft_entry *before = kept > 0 ? &draft->entries[kept - 1] : NULL;
+        bool is_repeated = before && draft_compare(entry, before) == 0;
+        if (before && entry->is_exact && bytes_equal(entry->text, before->text) &&
+            glob_include_dots(before->glob)) {
+            before->includes_dots = true;
+            is_repeated = true;
+        }
         bool is_covered =
             is_everything && !glob_is_everything(entry->glob) && !entry_is_system(entry);
         if (is_repeated || is_covered) {
@@ -148,11 +156,12 @@ static void draft_add_conditions(struct draft *draft, const struct filter_condit
     draft->attributes_count = kept;
 }
 
-// Entry by entry: 'e' for an exact name or 'p' for a pattern, the text, and a NUL, which no text
-// has.
+// Entry by entry: 'e' for an exact name, 's' for a whole subtree or 'p' for a pattern, the text,
+// and a NUL, which no text has.
 static int key_append(struct buffer *key, const struct draft_entry *entry)
 {
-    int err = buffer_append(key, bytes_of_text(entry->is_exact ? "e" : "p"));
+    const char *kind = entry->is_exact ? "e" : entry->includes_dots ? "s" : "p";
+    int err = buffer_append(key, bytes_of_text(kind));
     if (err == 0) {
         err = buffer_append(key, entry->text);
     }

@@ -24,6 +24,8 @@ struct filter_conditions {
 };
 
 // count 0 means everything. At most PATTERNS_MAX entries. Errors as glob_compile.
+// A subtree ("/files/**") that is given both as a pattern and as a name also matches names with
+// leading dots. Stored subscriptions use this form, because released nodes can read it.
 int filter_new(const struct filter_entry *entries, size_t count, struct filter **filter_out,
                struct reason *reason) MUST_CHECK;
 

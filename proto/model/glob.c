@@ -51,6 +51,7 @@ struct glob {
     bool is_everything;
     bool is_exact;
     bool is_system;
+    bool includes_dots; // it matches every name that has the prefix
     uint16_t prefix_length;
     uint16_t prefix_component; // the component that has the first wildcard
     uint16_t components_count;
@@ -391,6 +392,19 @@ int glob_of_name(struct bytes name, struct glob **glob_out, struct reason *reaso
     return 0;
 }
 
+static bool is_subtree(const struct glob *glob)
+{
+    size_t last = glob->components_count - 1u;
+    return !glob->is_exact && glob->prefix_component == last &&
+           glob->components[last].is_double_star;
+}
+
+bool glob_include_dots(struct glob *glob)
+{
+    glob->includes_dots = is_subtree(glob);
+    return glob->includes_dots;
+}
+
 static bool class_holds(const struct glob *glob, const struct token *token, uint32_t character)
 {
     const struct range *range = glob->ranges + token->offset;
@@ -556,6 +570,9 @@ bool glob_matches(const struct glob *glob, struct bytes name)
     if (glob->is_exact) {
         return name.length == glob->prefix_length;
     }
+    if (glob->includes_dots) {
+        return true;
+    }
     return glob->components_count < 64 ? components_match(glob, name, 1)
                                        : components_match(glob, name, STATE_WORDS);
 }
@@ -650,12 +667,14 @@ bool glob_covers(const struct glob *outer, const struct glob *inner)
     if (outer->is_everything || inner->is_everything) {
         return outer->is_everything;
     }
+    if (outer->includes_dots || inner->includes_dots) {
+        return outer->includes_dots && begins_with(prefix_of(inner), prefix_of(outer));
+    }
     if (is_same_pattern(outer, inner)) {
         return true;
     }
     size_t last = outer->components_count - 1u;
-    bool is_subtree = outer->prefix_component == last && outer->components[last].is_double_star;
-    if (!is_subtree || !begins_with(prefix_of(inner), prefix_of(outer))) {
+    if (!is_subtree(outer) || !begins_with(prefix_of(inner), prefix_of(outer))) {
         return false;
     }
     for (size_t i = last; i < inner->components_count; i++) {

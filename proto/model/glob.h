@@ -17,6 +17,10 @@ int glob_compile(struct bytes pattern, struct glob **glob_out, struct reason *re
 // A glob that matches this name alone, whatever characters it has. Errors of namespace_validate.
 int glob_of_name(struct bytes name, struct glob **glob_out, struct reason *reason) MUST_CHECK;
 
+// Makes a subtree such as "/files/**" also match names with leading dots in their components.
+// Returns false, and changes nothing, if the glob is not a subtree below a literal prefix.
+bool glob_include_dots(struct glob *glob);
+
 void glob_free(struct glob *glob);
 
 // At most pattern x name steps, usually pattern + name: no pattern can make it slow.

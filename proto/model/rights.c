@@ -23,7 +23,7 @@ enum {
     URL_TAG = 'u',
 };
 
-static_assert(RIGHTS_ENTRIES_MAX <= PATTERNS_MAX, "a list of them is a filter");
+static_assert(2 * RIGHTS_ENTRIES_MAX <= PATTERNS_MAX, "a list of them is a filter");
 static_assert(RIGHTS_ENTRIES_MAX <= UINT8_MAX && PATTERN_BYTES_MAX <= UINT16_MAX,
               "a count fits into a byte, a length into two");
 
@@ -242,6 +242,21 @@ int rights_decode(struct bytes *rest, struct rights *rights_out)
 }
 
 // --- What they cover ---------------------------------------------------------------------------
+
+uint32_t rights_to_filter(const struct rights_list *list,
+                          struct filter_entry out[2 * RIGHTS_ENTRIES_MAX])
+{
+    assert(list->count <= RIGHTS_ENTRIES_MAX);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < list->count; i++) {
+        struct filter_entry entry = list->entries[i];
+        out[count++] = entry;
+        if (!entry.is_exact && subtree_prefix(entry.text).length > 0) {
+            out[count++] = (struct filter_entry){.text = entry.text, .is_exact = true};
+        }
+    }
+    return count;
+}
 
 // Whether all names that begin with the prefix, or the one that is it, are covered.
 static bool covers_prefix(const struct rights_list *list, struct bytes prefix, bool is_exact)

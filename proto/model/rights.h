@@ -41,6 +41,11 @@ int rights_encode(const struct rights *rights, struct buffer *out) MUST_CHECK;
 // sound, or have a flag that is not known.
 int rights_decode(struct bytes *rest, struct rights *rights_out) MUST_CHECK;
 
+// Writes the entries of a filter that matches every name that the list covers, and returns their
+// count. They point into the list.
+uint32_t rights_to_filter(const struct rights_list *list,
+                          struct filter_entry out[2 * RIGHTS_ENTRIES_MAX]);
+
 bool rights_cover_name(const struct rights_list *list, struct bytes name);
 
 // By its name; a parked event by the one that it had before.

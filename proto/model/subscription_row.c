@@ -35,6 +35,23 @@ void subscription_row_set_lag(struct buffer *rows, uint64_t lag_events)
     store_be64(rows->data + 10, lag_events);
 }
 
+// A name that repeats the pattern before it only marks a whole subtree (see filter_new).
+static void drop_subtree_marks(struct subscription_definition *definition)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < definition->entries_count; i++) {
+        struct filter_entry entry = definition->entries[i];
+        const struct filter_entry *before = kept > 0 ? &definition->entries[kept - 1] : NULL;
+        bool is_mark = before && entry.is_exact && !before->is_exact &&
+                       bytes_equal(entry.text, before->text) && entry.text.length > 3 &&
+                       memcmp(entry.text.data + entry.text.length - 3, "/**", 3) == 0;
+        if (!is_mark) {
+            definition->entries[kept++] = entry;
+        }
+    }
+    definition->entries_count = kept;
+}
+
 int subscription_row_append(struct buffer *out, const struct subscription_row *row)
 {
     assert(row->name.length <= UINT16_MAX && row->cursor.length <= UINT32_MAX);
@@ -46,6 +63,7 @@ int subscription_row_append(struct buffer *out, const struct subscription_row *r
     struct subscription_row sent = *row;
     sent.flags |= row->definition.is_numbered ? FLAG_NUMBERED : 0U;
     sent.definition.is_numbered = false;
+    drop_subtree_marks(&sent.definition);
     store_fixed(out->data + out->length, &sent);
     out->length += FIXED_LENGTH;
     err = buffer_append(out, row->name);

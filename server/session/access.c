@@ -326,9 +326,10 @@ int access_filter(const struct session *session, const struct filter_entry *entr
 {
     struct filter_conditions own = conditions ? *conditions : (struct filter_conditions){0};
     const struct rights_list *consume = session->rights ? &session->rights->consume : NULL;
+    struct filter_entry readable[PATTERNS_MAX];
     if (consume && count == 0) {
-        entries = consume->entries;
-        count = consume->count;
+        entries = readable;
+        count = rights_to_filter(consume, readable);
     }
     if (consume && count == 0) {
         return refuse_filter(session, reason);

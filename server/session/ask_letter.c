@@ -11,9 +11,8 @@ static void narrow_definition(const struct session *session,
                               struct subscription_definition *definition)
 {
     if (session->rights && definition->entries_count == 0) {
-        const struct rights_list *consume = &session->rights->consume;
-        memcpy(definition->entries, consume->entries, consume->count * sizeof *consume->entries);
-        definition->entries_count = consume->count;
+        definition->entries_count =
+            rights_to_filter(&session->rights->consume, definition->entries);
     }
 }
 

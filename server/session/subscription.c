@@ -541,7 +541,7 @@ static int subscription_fill(struct subscription *subscription,
     struct session *session = subscription->session;
     struct service *service = session->service;
     *code_out = WIRE_INVALID_CURSOR;
-    subscription->is_everything = filter_is_everything(filter);
+    subscription->is_everything = filter_is_everything(filter) && !filter_wants_system(filter);
     int err = shared_filter_get(&service->filters, filter, &subscription->filter);
     if (err) {
         return err;
