@@ -13,6 +13,7 @@ cli_library = static_library(
     'admin/ping.c',
     'admin/removed_text.c',
     'admin/retention.c',
+    'admin/policy_effects.c',
     'admin/rm.c',
     'admin/status.c',
     'bench/bench.c',

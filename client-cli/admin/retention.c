@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client-cli/admin/policy_effects.h"
 #include "client-cli/admin/removed_text.h"
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/confirm.h"
@@ -15,7 +16,7 @@
 #include "proto/text/subscription_json.h"
 
 enum { OPTION_AGE = 0x200, OPTION_EVENTS, OPTION_BYTES, OPTION_LAST, OPTION_DRY_RUN, OPTION_JSON };
-enum { LIMIT_TEXT_SIZE = 32, QUESTION_SIZE = PATTERN_BYTES_MAX + 256 };
+enum { LIMIT_TEXT_SIZE = 32, QUESTION_SIZE = PATTERN_BYTES_MAX + 512 };
 enum { LAST_MAX = 65536 }; // the limit of libweir
 
 struct options {
@@ -88,6 +89,13 @@ static void check_together(const struct options *options, struct argp_state *sta
     }
 }
 
+static void refuse_second(uint64_t limit, const char *option, struct argp_state *state)
+{
+    if (limit != 0) {
+        argp_error(state, "%s can be given only once", option);
+    }
+}
+
 static error_t parse_option(int key, char *argument, struct argp_state *state)
 {
     struct options *options = state->input;
@@ -97,6 +105,7 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
         state->child_inputs[0] = options->connection;
         return 0;
     case OPTION_AGE:
+        refuse_second(action->age_ms, "--age", state);
         if (!parse_duration_ms(argument, &action->age_ms) || action->age_ms == 0) {
             argp_error(state,
                        "--age: '%s' is not a duration above 0 in ms, s, m, h or d (12h, 365d)",
@@ -104,14 +113,17 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
         }
         return 0;
     case OPTION_EVENTS:
+        refuse_second(action->events, "--events", state);
         action->events = option_number(argument, 1, INT64_MAX, "--events", state);
         return 0;
     case OPTION_BYTES:
+        refuse_second(action->bytes, "--bytes", state);
         if (!parse_size(argument, &action->bytes) || action->bytes == 0) {
             argp_error(state, "--bytes: '%s' is not a size above 0 (4096, 500M, 10G)", argument);
         }
         return 0;
     case OPTION_LAST:
+        refuse_second(action->last, "--last", state);
         action->last = option_number(argument, 1, LAST_MAX, "--last", state);
         return 0;
     case OPTION_DRY_RUN:
@@ -148,7 +160,8 @@ static const struct argp retention_argp = {
            "set     limit the namespaces that match; replaces this pattern's policy\n"
            "delete  delete this pattern's policy; removed events do not come back\n\n"
            "An event goes as soon as any limit of any matching policy says so. Limits are "
-           "approximate: events go somewhat late, never early.\n\n" ADMINISTRATOR_HELP "\n\n"
+           "approximate: events go somewhat late, never early.\n\n" PATTERNS_HELP
+           "\n\n" ADMINISTRATOR_HELP "\n\n"
            "Examples:\n"
            "  weir retention set '/metrics/**' --age 7d\n"
            "  weir retention set '/state/*' --last 1 --yes\n"
@@ -224,22 +237,48 @@ static int print_list(struct output *output, enum format format, const struct we
 
 // --- Changes -----------------------------------------------------------------------------------
 
-static int print_change(struct output *output, const struct options *options,
-                        const struct weir_removed *removed)
+static struct policy policy_of(const struct weir_retention_action *action)
 {
-    const struct weir_retention_action *action = &options->action;
-    if (options->format == FORMAT_JSON) {
-        struct json_writer to = {.out = &output->buffer};
-        removed_open_json(&to, removed, action->is_dry_run);
-        json_write_field(&to, ",\"pattern\":", bytes_of_text(action->pattern));
-        json_write(&to, "}\n");
-        return to.err;
+    return (struct policy){.glob = bytes_of_text(action->pattern),
+                           .age_ms = action->age_ms,
+                           .events = action->events,
+                           .bytes = action->bytes,
+                           .last = action->last};
+}
+
+static int print_change_json(struct output *output, const struct weir_retention_action *action,
+                             const struct weir_removed *removed,
+                             const struct policy_effects *effects)
+{
+    struct json_writer to = {.out = &output->buffer};
+    removed_open_json(&to, removed, action->is_dry_run);
+    json_write_field(&to, ",\"pattern\":", bytes_of_text(action->pattern));
+    if (to.err == 0) {
+        to.err = buffer_append(to.out, buffer_bytes(&effects->json));
     }
-    int err = action->is_dry_run
-                  ? output_text(output, "would remove %s of ", removed_text(removed).text)
-                  : output_text(output, "%s the policy of ",
-                                action->kind == WEIR_RETENTION_SET ? "set" : "deleted");
-    if (err != 0 || status_append_lines(&output->buffer, weir_text(action->pattern)) != 0) {
+    json_write(&to, "}\n");
+    return to.err;
+}
+
+// Patterns have no control characters, so they are printed as they are.
+static int print_change(struct output *output, const struct weir_retention_action *action,
+                        const struct weir_removed *removed, const struct policy_effects *effects)
+{
+    const struct policy policy = policy_of(action);
+    struct json_writer to = {.out = &output->buffer};
+    if (action->is_dry_run) {
+        json_write_format(&to, "would remove %s of ", removed_text(removed).text);
+    } else {
+        json_write(&to, action->kind == WEIR_RETENTION_SET ? "set the policy of "
+                                                           : "deleted the policy of ");
+    }
+    json_write(&to, action->pattern);
+    if (action->kind == WEIR_RETENTION_SET) {
+        json_write(&to, action->is_dry_run ? "\nthe policy would keep " : ": keep ");
+        json_write(&to, policy_words(&policy).text);
+    }
+    json_write(&to, "\n");
+    if (to.err != 0 || buffer_append(to.out, buffer_bytes(&effects->text)) != 0) {
         return ERR_MEMORY;
     }
     return removed->text.length > 0 ? status_append_lines(&output->buffer, removed->text) : 0;
@@ -255,19 +294,51 @@ static int request_action(const struct cli *cli, struct weir *weir,
 }
 
 static int confirm_policy(const struct cli *cli, struct weir *weir,
-                          struct weir_retention_action action)
+                          struct weir_retention_action action, struct policy_effects *effects)
 {
+    const struct policy policy = policy_of(&action);
     const struct weir_result *result;
     char question[QUESTION_SIZE];
-    action.is_dry_run = true;
-    int status = request_action(cli, weir, &action, &result);
+    int status = policy_effects_find(effects, cli, weir, &policy);
     if (status != 0) {
         return status;
+    }
+    action.is_dry_run = true;
+    status = request_action(cli, weir, &action, &result);
+    if (status != 0) {
+        return status;
+    }
+    cli_say("the new policy of %s keeps %s", action.pattern, policy_words(&policy).text);
+    for (struct bytes rest = buffer_bytes(&effects->text); rest.length > 0;) {
+        size_t length = (size_t)((const uint8_t *)memchr(rest.data, '\n', rest.length) - rest.data);
+        cli_say("%.*s", (int)length, (const char *)rest.data);
+        rest = bytes_of(rest.data + length + 1, rest.length - length - 1);
     }
     snprintf(question, sizeof question,
              "remove %s of %s now, and more as they pass the limits, from all nodes, for good?",
              removed_text(result->removed).text, action.pattern);
     return confirm(cli, question, false);
+}
+
+// The effects are found again after the question, which may have been open for a long time.
+static int prepare_policy(const struct cli *cli, struct weir *weir, const struct options *options,
+                          struct policy_effects *effects)
+{
+    const struct policy policy = policy_of(&options->action);
+    bool asks = !options->action.is_dry_run && !options->is_sure;
+    int status = asks ? confirm_policy(cli, weir, options->action, effects) : 0;
+    return status != 0 ? status : policy_effects_find(effects, cli, weir, &policy);
+}
+
+static int print_result(struct output *output, const struct options *options,
+                        const struct weir_result *result, const struct policy_effects *effects)
+{
+    if (options->action.kind == WEIR_RETENTION_LIST) {
+        return print_list(output, options->format, result);
+    }
+    return options->format == FORMAT_JSON
+               ? print_change_json(output, &options->action, result->removed, effects)
+               : print_change(output, &options->action, result->removed, effects);
 }
 
 static int run_retention(struct cli *cli, int argc, char **argv)
@@ -276,6 +347,7 @@ static int run_retention(struct cli *cli, int argc, char **argv)
                               .action = {.size = sizeof options.action}};
     command_parse(&command_retention, argc, argv, &options, &options.format);
     const struct weir_retention_action *action = &options.action;
+    struct policy_effects effects = {0};
     struct weir *weir = NULL;
     const struct weir_result *result;
     const char *access;
@@ -283,9 +355,8 @@ static int run_retention(struct cli *cli, int argc, char **argv)
         cli_say("the pattern does not begin with '/', so it matches no namespace that does");
     }
     int status = administrator_open(cli, true, &access, &weir);
-    if (status == 0 && action->kind == WEIR_RETENTION_SET && !action->is_dry_run &&
-        !options.is_sure) {
-        status = confirm_policy(cli, weir, *action);
+    if (status == 0 && action->kind == WEIR_RETENTION_SET) {
+        status = prepare_policy(cli, weir, &options, &effects);
     }
     if (status == 0) {
         status = request_action(cli, weir, action, &result);
@@ -293,11 +364,10 @@ static int run_retention(struct cli *cli, int argc, char **argv)
     if (status == 0) {
         struct output output;
         output_init(&output, cli->signal);
-        status = output_end(&output, action->kind == WEIR_RETENTION_LIST
-                                         ? print_list(&output, options.format, result)
-                                         : print_change(&output, &options, result->removed));
+        status = output_end(&output, print_result(&output, &options, result, &effects));
         output_deinit(&output);
     }
+    policy_effects_deinit(&effects);
     weir_free(weir);
     return status;
 }

@@ -1,13 +1,13 @@
 // The signed text that describes one version of a program: its cluster, name, hash and options.
 #pragma once
 
+#include "client-cli/common/program_namespace.h"
 #include "client-cli/run/signature.h"
 #include "client/weir.h"
 #include "proto/base/hmac.h"
 #include "proto/base/limits.h"
 
-// A version is an event in this namespace. Its data is the program, and it has these attributes.
-#define PROGRAM_NAMESPACE_PREFIX "/programs/"
+// A version is an event whose data is the program, and which has these attributes.
 #define MANIFEST_ATTRIBUTE "manifest"
 #define SIGNATURE_ATTRIBUTE "signature" // of the manifest, in base64
 

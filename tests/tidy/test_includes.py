@@ -76,7 +76,7 @@ TABLE = {
     "client/blocking": PROTO + ["proto/tls/", "client/"],
     "client-cli": PROGRAM + ["client-cli/"],
     "client-cli/common": PROGRAM,
-    "client-cli/admin": COMMAND,
+    "client-cli/admin": COMMAND + ["proto/model/glob.h"],  # which policies overlap
     "client-cli/bench": COMMAND,
     "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
     "client-cli/produce": COPYING_COMMAND,

@@ -1,0 +1,26 @@
+// What a new policy does besides removing events: which policy it replaces, and which policies,
+// blobs and programs it cuts short.
+#pragma once
+
+#include "client-cli/common/command.h"
+#include "proto/text/subscription_json.h"
+
+// Zero-initialised, it is empty.
+struct policy_effects {
+    struct buffer text; // for people: lines, each with its newline
+    struct buffer json; // members of an object, each after a comma
+};
+
+void policy_effects_deinit(struct policy_effects *effects);
+
+// Asks the node, and replaces the contents of `effects`. The policy must be valid. Returns 0, or
+// prints an error and returns the exit status.
+int policy_effects_find(struct policy_effects *effects, const struct cli *cli, struct weir *weir,
+                        const struct policy *policy);
+
+struct policy_words {
+    char text[256];
+};
+
+// Returns the limits in words: "events for 7 days, at most 10 GiB in all".
+struct policy_words policy_words(const struct policy *policy);
