@@ -32,6 +32,7 @@ cli_library = static_library(
     'blobs/blob_source.c',
     'common/administrator.c',
     'common/after_options.c',
+    'common/ambiguous_id.c',
     'common/command.c',
     'common/confirm.c',
     'common/connection_options.c',

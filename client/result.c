@@ -170,6 +170,8 @@ void result_fill(struct asked *asked)
     case WEIR_RESULT_REMOVED:
         fill_removed(asked, &asked->reply.removed.count, asked->reply.removed.text,
                      asked->reply.removed.unreached);
+        asked->removed.id = (struct weir_id){.counter = asked->reply.removed.id.counter,
+                                             .actor = asked->reply.removed.id.actor};
         break;
     case WEIR_RESULT_RETENTION:
         fill_removed(asked, &asked->reply.retention.count, asked->reply.retention.text,

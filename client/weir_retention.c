@@ -70,6 +70,27 @@ int weir_remove(struct weir *weir, const struct weir_removal *removal,
     return weir_ask(weir, err, asked, ticket_out, &reason);
 }
 
+int weir_await_erasure(struct weir *weir, struct weir_id removal, uint32_t timeout_ms,
+                       const struct weir_request_options *options, uint64_t *ticket_out)
+{
+    struct reason reason = {0};
+    struct asked *asked = NULL;
+    if (weir->err != 0) {
+        return weir->err;
+    }
+    int err = weir_is_event_id(removal) ? asked_new(REQUEST_ERASE, options, &asked, &reason)
+                                        : reason_set(&reason, ERR_INVALID, "the id is not valid");
+    if (err == 0) {
+        asked->request.erase = (struct request_erase){
+            .removal = {.counter = removal.counter, .actor = removal.actor},
+            .timeout_ms = timeout_ms,
+        };
+        asked->is_once = true; // the answer of another node would be a false success
+        asked->is_here = true;
+    }
+    return weir_ask(weir, err, asked, ticket_out, &reason);
+}
+
 static int check_retention(const struct request_retention *request, struct reason *reason)
 {
     if (request->which > RETENTION_DELETE) {

@@ -204,7 +204,7 @@ paths:
         - $ref: "#/components/parameters/timeout"
         - name: before
           in: query
-          description: Only events before this id or time.
+          description: Only events before this id or time. A text that could be both is refused.
           schema: {type: string, examples: [10m]}
       responses: &remove_responses
         "200":
@@ -304,6 +304,21 @@ paths:
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
       responses: *remove_responses
+
+  /erasures/{id}:
+    parameters:
+      - {name: id, in: path, required: true, schema: {$ref: "#/components/schemas/Id"}}
+    post:
+      operationId: awaitErasure
+      summary: Wait until the bytes of a removal have left this node's files
+      parameters:
+        - name: timeout
+          in: query
+          description: How long to wait for the removal to reach this node; 10s by default.
+          schema: {type: string, examples: [5s]}
+      responses:
+        "204": {description: The bytes are erased.}
+        default: *problem
 
   /namespaces:
     get:
@@ -837,6 +852,13 @@ components:
         bytes: *integer
         at_least: {type: boolean, description: Counting stopped early.}
         unreached: {type: array, items: *integer, description: Members without the removal.}
+        dry_run: {type: boolean}
+        now: {type: boolean}
+        namespace: {type: [string, "null"]}
+        id: {type: [string, "null"], description: The removed event.}
+        before_id: {type: [string, "null"]}
+        before_time: {type: [string, "null"]}
+        removal: {type: [string, "null"], description: The id for POST /erasures.}
     Namespace:
       type: object
       required: [namespace, events, bytes, first, last]

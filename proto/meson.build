@@ -67,6 +67,7 @@ model = declare_dependency(link_with: model_library, dependencies: [base])
 wire_sources = files(
   'wire/envelope.c',
   'wire/lease_requests.c',
+  'wire/removal_requests.c',
   'wire/frame.c',
   'wire/numbered_fields.c',
   'wire/pack.c',
@@ -114,6 +115,7 @@ text_library = static_library(
     'text/json_scan.c',
     'text/json_writer.c',
     'text/moment.c',
+    'text/removal_json.c',
     'text/parse.c',
     'text/status_json.c',
     'text/subscription_json.c',

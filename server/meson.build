@@ -146,6 +146,7 @@ node_sources = files(
   'retention/policies.c',
   'retention/policy_requests.c',
   'retention/remove.c',
+  'retention/erase.c',
   'retention/retention.c',
   'retention/size_limit.c',
   'retention/tally_scan.c',

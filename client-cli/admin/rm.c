@@ -1,5 +1,6 @@
 // Removes one event, or events of one namespace. A dry run gives the numbers for the question, and
-// the removal is a second request, which also takes the events that have arrived in between.
+// the removal is a second request, which also takes the events that have arrived in between. With
+// --wait it removes nothing, and waits for the erasure of an earlier removal.
 
 #include <stdio.h>
 #include <string.h>
@@ -12,13 +13,23 @@
 #include "client-cli/common/views.h"
 #include "proto/text/calendar.h"
 #include "proto/text/moment.h"
+#include "proto/text/removal_json.h"
 
-enum { OPTION_BEFORE = 0x200, OPTION_NOW, OPTION_DRY_RUN, OPTION_JSON };
-enum { SUBJECT_SIZE = NAMESPACE_BYTES_MAX + 64, QUESTION_SIZE = SUBJECT_SIZE + 192 };
+enum {
+    OPTION_BEFORE = 0x200,
+    OPTION_NOW,
+    OPTION_DRY_RUN,
+    OPTION_JSON,
+    OPTION_WAIT,
+    OPTION_WAIT_TIMEOUT
+};
+enum { SUBJECT_SIZE = NAMESPACE_BYTES_MAX + 128, QUESTION_SIZE = SUBJECT_SIZE + 192 };
 
 struct options {
     struct connection_options *connection;
     struct weir_removal removal;
+    struct weir_id awaited; // the removal of --wait
+    uint32_t wait_timeout_ms;
     enum format format;
     bool has_bound;
     bool is_sure;
@@ -32,6 +43,12 @@ static const struct argp_option option_table[] = {
      "2026-11-21",
      0},
     {"now", OPTION_NOW, NULL, 0, "Wait until the bytes have left the files of this node", 0},
+    {"wait", OPTION_WAIT, "REMOVAL", 0,
+     "Remove nothing, but wait until the bytes of an earlier removal have left the files of this "
+     "node. REMOVAL is the id that rm has printed",
+     0},
+    {"wait-timeout", OPTION_WAIT_TIMEOUT, "DURATION", 0,
+     "With --wait: fail if the removal has not reached this node after so long (default: 10s)", 0},
     {"dry-run", OPTION_DRY_RUN, NULL, 0, "Only count the events that would go", 0},
     {"yes", 'y', NULL, 0, "Do not ask; needed without a terminal", 0},
     {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 0},
@@ -72,6 +89,15 @@ static void set_bound(struct options *options, const char *text, struct argp_sta
         argp_error(state, "--before can be given only once");
     }
     options->has_bound = true;
+    struct event_id id;
+    if (moment_resembles_id(bytes_of_text(text), &id)) {
+        char digits[EVENT_ID_TEXT_LENGTH + 1];
+        event_id_format(id, digits);
+        argp_error(state,
+                   "--before: '%s' could be a time or an id. Write a time like 2026-11-21 or "
+                   "@1600000000, or the id as %s",
+                   text, digits);
+    }
     if (weir_id_parse(text, &removal->before_id, &ignored) != 0 &&
         !moment_parse(text, moment_now_ms(), &removal->before_time_ms)) {
         argp_error(state, "--before: '%s' is neither an id nor a time: use 900.1, " MOMENT_FORMS,
@@ -85,6 +111,16 @@ static void set_bound(struct options *options, const char *text, struct argp_sta
 static void check_together(const struct options *options, struct argp_state *state)
 {
     bool has_id = !id_is_none(options->removal.id);
+    if (!id_is_none(options->awaited)) {
+        if (has_id || options->removal.name || options->has_bound || options->removal.is_dry_run) {
+            argp_error(state, "--wait removes nothing, so it cannot be combined with an id, "
+                              "--namespace, --before or --dry-run; did you mean --now?");
+        }
+        return;
+    }
+    if (options->wait_timeout_ms != 0) {
+        argp_error(state, "--wait-timeout needs --wait");
+    }
     if (has_id && options->removal.name) {
         argp_error(state, "an id cannot be combined with --namespace; did you mean --before ID?");
     }
@@ -112,6 +148,16 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
     case OPTION_NOW:
         options->removal.is_now = true;
         return 0;
+    case OPTION_WAIT:
+        if (!id_is_none(options->awaited)) {
+            argp_error(state, "--wait can be given only once");
+        }
+        options->awaited = option_id(argument, "--wait", state);
+        return 0;
+    case OPTION_WAIT_TIMEOUT:
+        options->wait_timeout_ms =
+            (uint32_t)option_duration_ms(argument, 1, "--wait-timeout", state);
+        return 0;
     case OPTION_DRY_RUN:
         options->removal.is_dry_run = true;
         return 0;
@@ -135,15 +181,18 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
 static const struct argp rm_argp = {
     .options = option_table,
     .parser = parse_option,
-    .args_doc = "ID\n--namespace NAME [--before ID|TIME]",
+    .args_doc = "ID\n--namespace NAME [--before ID|TIME]\n--wait REMOVAL",
     .doc = "Remove an event, or the events of a namespace, from all nodes. This cannot be undone.\v"
            "The events vanish at once, and their bytes leave the files within an hour. Backups and "
            "exports keep them. Exit status 9: the events are removed, but a member was not "
            "reached. It removes them when it is back; run the command again then, for events that "
-           "only it holds.\n\n" ADMINISTRATOR_HELP "\n\n"
+           "only it holds.\n\n"
+           "To be sure that the bytes have left all nodes, run --wait at each of "
+           "them.\n\n" ADMINISTRATOR_HELP "\n\n"
            "Examples:\n"
            "  weir rm 900.1\n"
            "  weir rm --namespace /users/42 --now\n"
+           "  weir -H db2 rm --wait 1043.1\n"
            "  weir rm --namespace /imports/7 --before 2026-11-21 --yes",
     .children = connection_children,
 };
@@ -197,6 +246,12 @@ static int print_human(struct output *output, const struct weir_removal *removal
 {
     char subject[SUBJECT_SIZE];
     format_subject(removal, subject);
+    if (!id_is_none(removed->id)) {
+        char id[WEIR_ID_TEXT_SIZE];
+        size_t length = strlen(subject);
+        weir_id_format(removed->id, id);
+        snprintf(subject + length, sizeof subject - length, " (removal %s)", id);
+    }
     if (output_text(output, "%s %s ", removal->is_dry_run ? "would remove" : "removed",
                     removed_text(removed).text) != 0 ||
         status_append_lines(&output->buffer, weir_text(subject)) != 0) {
@@ -224,6 +279,21 @@ static bool say_unreached(const struct weir_result *result, bool is_dry_run,
     return has_any;
 }
 
+static void end_json(struct json_writer *json, const struct weir_removal *removal,
+                     const struct weir_removed *removed)
+{
+    const struct request_remove request = {
+        .event = id_from(removal->id),
+        .name = bytes_of_text(removal->name ? removal->name : ""),
+        .before_id = id_from(removal->before_id),
+        .before_time_ms = removal->before_time_ms,
+        .is_now = removal->is_now,
+    };
+    removal_json_write(json, &request);
+    removal_json_write_id(json, ",\"removal\":", id_from(removed->id));
+    json_write(json, "}\n");
+}
+
 static int report_removal(const struct cli *cli, const struct options *options,
                           const struct weir_result *result)
 {
@@ -238,7 +308,8 @@ static int report_removal(const struct cli *cli, const struct options *options,
     }
     bool has_unreached = say_unreached(result, removal->is_dry_run, is_json ? &json : NULL);
     if (is_json) {
-        json_write(&json, "]}\n");
+        json_write(&json, "]");
+        end_json(&json, removal, result->removed);
     }
     int status =
         output_end(&output, is_json ? json.err : print_human(&output, removal, result->removed));
@@ -248,7 +319,36 @@ static int report_removal(const struct cli *cli, const struct options *options,
                 "the name with `weir namespaces': --namespace is not a pattern, and does not "
                 "include the namespaces below it");
     }
+    if (removal->is_now && !id_is_none(result->removed->id)) {
+        char id[WEIR_ID_TEXT_SIZE];
+        weir_id_format(result->removed->id, id);
+        cli_remark(cli,
+                   "the bytes have left this node's files. For any other node, run there: weir rm "
+                   "--wait %s",
+                   id);
+    }
     return status == 0 && has_unreached && !removal->is_dry_run ? STATUS_NOT_CURRENT : status;
+}
+
+static int await_erasure(const struct cli *cli, struct weir *weir, const struct options *options)
+{
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_await_erasure(weir, options->awaited, options->wait_timeout_ms, NULL, &ticket);
+    int status = cli_result(cli, weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
+    }
+    char id[WEIR_ID_TEXT_SIZE];
+    struct output output;
+    weir_id_format(options->awaited, id);
+    output_init(&output, cli->signal);
+    err = options->format == FORMAT_JSON
+              ? output_text(&output, "{\"removal\":\"%s\",\"erased\":true}\n", id)
+              : output_text(&output, "the bytes of removal %s have left this node's files\n", id);
+    status = output_end(&output, err);
+    output_deinit(&output);
+    return status;
 }
 
 static int run_rm(struct cli *cli, int argc, char **argv)
@@ -260,6 +360,11 @@ static int run_rm(struct cli *cli, int argc, char **argv)
     const struct weir_result *result;
     const char *access;
     int status = administrator_open(cli, true, &access, &weir);
+    if (status == 0 && !id_is_none(options.awaited)) {
+        status = await_erasure(cli, weir, &options);
+        weir_free(weir);
+        return status;
+    }
     if (status == 0 && !options.is_sure && !options.removal.is_dry_run) {
         status = confirm_removal(cli, weir, options.removal);
     }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client-cli/common/ambiguous_id.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
@@ -50,6 +51,9 @@ struct options {
     struct subscription_options durable;
     const char *start; // the option that said where to start
     bool is_backwards;
+    const char *start_id_option; // --from or -s, if it has an id
+    const char *start_id_text;
+    const char *until_text;
     bool has_until;
     char name[NAMESPACE_BYTES_MAX + 1]; // with --from-number or --backwards
 };
@@ -163,6 +167,8 @@ static void set_start_id(struct options *options, enum weir_start start, const c
         return;
     }
     subscribe->start_id = definition_options_start_id(text, option, state);
+    options->start_id_option = option;
+    options->start_id_text = text;
     set_start(options, start, option, state);
 }
 
@@ -255,6 +261,7 @@ static void set_until(struct options *options, const char *text, struct argp_sta
     options->consumer.subscribe.before_id =
         (struct weir_id){.counter = before.counter, .actor = before.actor};
     options->has_until = true;
+    options->until_text = text;
 }
 
 // Options that say how events come, not which.
@@ -579,9 +586,16 @@ static int run(struct cli *cli, int argc, char **argv)
     subscribe->patterns_count = options.patterns.count;
     subscribe->attributes = options.attributes;
     options.consumer.read = &options.read;
-    int status = options.durable.name   ? run_group(cli, &options)
-                 : options.is_backwards ? run_backwards(cli, &options)
-                                        : consumer_run(cli, &options.consumer);
+    int status = ambiguous_id_check(cli, options.start_id_option, options.start_id_text);
+    if (status == 0) {
+        status = ambiguous_id_check(cli, "--until", options.until_text);
+    }
+    if (status != 0) {
+        return status;
+    }
+    status = options.durable.name   ? run_group(cli, &options)
+             : options.is_backwards ? run_backwards(cli, &options)
+                                    : consumer_run(cli, &options.consumer);
     read_options_deinit(&options.read);
     return status;
 }

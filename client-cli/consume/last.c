@@ -1,5 +1,6 @@
 // The last events are a subscription that starts N matching events before the end and ends there.
 
+#include "client-cli/common/ambiguous_id.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/consume/consumer.h"
@@ -13,6 +14,7 @@ struct options {
     struct connection_options *connection;
     struct consumer_options consumer;
     struct patterns patterns;
+    const char *before_text;
     struct read_options read;
 };
 
@@ -42,6 +44,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case OPTION_BEFORE:
         options->consumer.subscribe.before_id = read_options_end_id(argument, "--before", state);
+        options->before_text = argument;
         return 0;
     case ARGP_KEY_ARG:
         if (state->arg_num > 0) {
@@ -83,7 +86,10 @@ static int run(struct cli *cli, int argc, char **argv)
     subscribe->patterns = options.patterns.texts;
     subscribe->patterns_count = options.patterns.count;
     options.consumer.read = &options.read;
-    int status = consumer_run(cli, &options.consumer);
+    int status = ambiguous_id_check(cli, "--before", options.before_text);
+    if (status == 0) {
+        status = consumer_run(cli, &options.consumer);
+    }
     read_options_deinit(&options.read);
     return status;
 }

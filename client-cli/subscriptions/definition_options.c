@@ -99,6 +99,7 @@ static void set_start_id(struct definition_options *options, enum weir_start sta
         return;
     }
     options->definition.start_id = definition_options_start_id(text, option, state);
+    options->start_id_text = text;
     set_start(options, start, option, state);
 }
 

@@ -20,9 +20,10 @@ struct definition_options {
     struct weir_definition definition; // its views are of this struct and of the arguments
     const char *patterns[DEFINITION_PATTERNS_MAX];
     struct weir_attribute attributes[DEFINITION_ATTRIBUTES_MAX];
-    const char *start;  // the option that said where to start; NULL: none
-    const char *wanted; // one of those that say what is wanted
-    const char *shared; // one of those that say how it is shared
+    const char *start;         // the option that said where to start; NULL: none
+    const char *start_id_text; // its value, if that is an id
+    const char *wanted;        // one of those that say what is wanted
+    const char *shared;        // one of those that say how it is shared
 };
 
 void definition_options_init(struct definition_options *options);

@@ -19,6 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client-cli/common/ambiguous_id.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/subscriptions/backlog.h"
 #include "client-cli/subscriptions/command_environment.h"
@@ -750,6 +751,11 @@ static int run(struct cli *cli, int argc, char **argv)
     if (!program_check(options.command[0], &reason)) {
         cli_say("%s", reason.text);
         return STATUS_FAILURE;
+    }
+    int refusal =
+        ambiguous_id_check(cli, options.definition.start, options.definition.start_id_text);
+    if (refusal != 0) {
+        return refusal;
     }
     struct exec *exec = calloc(1, sizeof *exec);
     if (!exec) {

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "client-cli/common/after_options.h"
+#include "client-cli/common/ambiguous_id.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/confirm.h"
 #include "client-cli/common/option_values.h"
@@ -405,7 +406,8 @@ static int make_sure(const struct cli *cli, const struct options *options)
         }
     }
     if (options->action != ACTION_DELETE) {
-        return 0;
+        return ambiguous_id_check(cli, options->definition.start,
+                                  options->definition.start_id_text);
     }
     snprintf(
         question, sizeof question,

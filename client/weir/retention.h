@@ -36,6 +36,15 @@ WEIR_API int weir_remove(struct weir *weir, const struct weir_removal *removal,
                          const struct weir_request_options *options,
                          uint64_t *ticket_out) WEIR_MUST_CHECK;
 
+// Waits until the bytes that an earlier removal takes have left the files of the connected node,
+// and removes nothing more. `removal` is the id in that removal's result. The result is REMOVED,
+// without counts. It is WEIR_ERR_TIMEOUT if the removal has not reached the node after `timeout_ms`
+// (0: 10 s), WEIR_ERR_NOT_FOUND if the id is not that of a removal, and WEIR_ERR_UNSUPPORTED from
+// nodes up to 0.3.0. The request never moves to another node. Outcomes as for all requests.
+WEIR_API int weir_await_erasure(struct weir *weir, struct weir_id removal, uint32_t timeout_ms,
+                                const struct weir_request_options *options,
+                                uint64_t *ticket_out) WEIR_MUST_CHECK;
+
 enum weir_retention_kind {
     WEIR_RETENTION_LIST = 0,   // all policies: weir_result_policy
     WEIR_RETENTION_SET = 1,    // replaces the policy that has the same pattern
@@ -66,6 +75,7 @@ struct weir_removed {
     uint64_t bytes;         // uncompressed
     bool is_at_least;       // the node stopped counting early
     struct weir_bytes text; // a remark for people; may be empty
+    struct weir_id id;      // for weir_await_erasure; zeros for a dry run, a policy or an old node
 };
 
 // REMOVED: takes the actor of the next member that the node did not reach. That member serves the

@@ -218,6 +218,7 @@ struct reply_removed {
     struct removal_count count;
     struct bytes text;      // for people; may be empty
     struct bytes unreached; // actors of members that may lack the removal, 2 bytes each, big-endian
+    struct event_id id;     // of the removal's own event; none after a dry run, or from old nodes
 };
 
 struct reply_retention {

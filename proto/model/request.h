@@ -43,6 +43,7 @@ enum request_kind {
     REQUEST_TAKE = 26,      // lease events of a durable subscription
     REQUEST_SETTLE = 27,    // acknowledge, refuse or extend leases
     REQUEST_PENDING = 28,   // list, claim or acknowledge the events of named holders
+    REQUEST_ERASE = 30,     // wait until the bytes of a removal have left this node's files
 };
 
 // Features that a client announces in hello; bits.
@@ -366,6 +367,11 @@ struct request_remove {
     bool is_dry_run;           // count the events, and remove nothing
 };
 
+struct request_erase {
+    struct event_id removal; // see reply_removed; to be checked
+    uint32_t timeout_ms;     // for the removal to reach this node; 0: the default (10 s)
+};
+
 enum retention_request_kind {
     RETENTION_LIST = 0,
     RETENTION_SET = 1,    // policy, which needs a limit
@@ -403,6 +409,7 @@ struct request {
         struct request_version version;
         struct request_page page;
         struct request_remove remove;
+        struct request_erase erase;
         struct request_retention retention;
         struct request_take take;
         struct request_settle settle;

@@ -146,6 +146,10 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
         .permission = PERMISSION_CLIENT, .handler = HANDLER_FIRST_LOOP,
         .after_offset = AFTER(pending),
     },
+    [REQUEST_ERASE] = {
+        .name = "erase", .elements = 2, .reply = REPLY_REMOVED,
+        .permission = PERMISSION_ADMINISTRATOR, .handler = HANDLER_FIRST_LOOP,
+    },
 };
 // clang-format on
 

@@ -93,3 +93,40 @@ bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ms_out)
     *ms_out = (uint64_t)seconds * 1000;
     return true;
 }
+
+static bool is_year(uint64_t number)
+{
+    return number >= 1970 && number <= 2999;
+}
+
+// 202611 or 20261121.
+static bool is_compact_date(uint64_t number)
+{
+    uint64_t month = number >= 10000000 ? number / 100 : number;
+    return is_year(month / 100) && month % 100 >= 1 && month % 100 <= 12;
+}
+
+bool moment_resembles_id(struct bytes text, struct event_id *id_out)
+{
+    enum { UNIX_SECONDS_MIN = 100000000 }; // 1973; milliseconds are above it too
+    struct event_id id;
+    if (event_id_parse(text, &id, NULL) != 0) {
+        return false;
+    }
+    size_t separator = 0;
+    while (separator < text.length && text.data[separator] != '.' && text.data[separator] != '-') {
+        separator++;
+    }
+    if (separator == text.length) {
+        return false;
+    }
+    size_t actor_digits = text.length - separator - 1;
+    bool is_day_or_clock = id.counter <= 31 && actor_digits == 2 && id.actor < 60;
+    bool is_month_and_year = id.counter <= 12 && is_year(id.actor);
+    if (!is_year(id.counter) && !is_compact_date(id.counter) && id.counter < UNIX_SECONDS_MIN &&
+        !is_day_or_clock && !is_month_and_year) {
+        return false;
+    }
+    *id_out = id;
+    return true;
+}

@@ -4,6 +4,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "proto/base/bytes.h"
+#include "proto/model/event_id.h"
+
 // What to say where a text is no moment: "use ...".
 #define MOMENT_FORMS                                                                               \
     "10m or 1h30m (ago), yesterday, 10:00 (today), 2026-11-21, '2026-11-21 10:00' or "             \
@@ -12,3 +15,7 @@
 // "10m" (ago), "now", "today", "yesterday", "10:00" (today), "2026-11-21", "2026-11-21 10:00", all
 // in the local time zone, RFC 3339 with its own, or "@" and Unix seconds: UTC milliseconds.
 bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ms_out);
+
+// Whether `text` is a short event id that a person may have meant as a time: "2020-11", "2026.11",
+// "11.2026", "21.11", "20261121-1030" or "1600000000.25". Then *id_out is that id.
+bool moment_resembles_id(struct bytes text, struct event_id *id_out);

@@ -189,6 +189,7 @@ static void unpack_removed(struct unpack *unpack, struct reply_removed *removed)
     unpack_count(unpack, &removed->count);
     removed->text = unpack_text(unpack, "text");
     removed->unreached = unpack_bin(unpack, "unreached members");
+    removed->id = (struct event_id){0};
 }
 
 static void unpack_retention(struct unpack *unpack, struct reply_retention *retention)
@@ -384,6 +385,8 @@ static uint32_t unpack_tail(struct unpack *unpack, struct reply *reply)
         reply->status.format = unpack_u32(unpack, "format");
     } else if (reply->kind == REPLY_CLUSTER) {
         unpack_cluster_tail(unpack, &reply->cluster_status);
+    } else if (reply->kind == REPLY_REMOVED) {
+        reply->removed.id = envelope_unpack_event_id(unpack, "the removal's id");
     } else if (reply->kind == REPLY_SUBSCRIBED) {
         reply->subscribed.entries = unpack_text(unpack, "what the token may read");
     } else {

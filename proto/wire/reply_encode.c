@@ -345,6 +345,17 @@ static void pack_counted(struct pack *pack, const struct removal_count *count, s
     pack_bin(pack, rows);
 }
 
+static void pack_removed(struct pack *pack, const struct reply *reply, struct buffer *out)
+{
+    const struct reply_removed *removed = &reply->removed;
+    bool has_id = !event_id_is_none(removed->id);
+    pack_front(pack, reply, has_id ? 6 : 5, out);
+    pack_counted(pack, &removed->count, removed->text, removed->unreached);
+    if (has_id) {
+        envelope_pack_event_id(pack, removed->id);
+    }
+}
+
 int reply_encode(const struct reply *reply, struct buffer *out)
 {
     struct pack pack;
@@ -385,8 +396,7 @@ int reply_encode(const struct reply *reply, struct buffer *out)
         pack_subscriptions(&pack, reply, out);
         break;
     case REPLY_REMOVED:
-        pack_front(&pack, reply, 5, out);
-        pack_counted(&pack, &reply->removed.count, reply->removed.text, reply->removed.unreached);
+        pack_removed(&pack, reply, out);
         break;
     case REPLY_RETENTION:
         pack_front(&pack, reply, 5, out);

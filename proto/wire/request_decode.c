@@ -11,6 +11,7 @@
 #include "proto/wire/lease_requests.h"
 #include "proto/wire/message.h"
 #include "proto/wire/numbered_fields.h"
+#include "proto/wire/removal_requests.h"
 
 _Static_assert(PATTERNS_TOTAL_MAX == PATTERNS_MAX, "a request holds as many as a filter takes");
 
@@ -574,40 +575,6 @@ static void unpack_access(struct unpack *unpack, struct request_access *access)
     access->expires_ms = unpack_uint(unpack, UINT64_MAX, "expiry");
 }
 
-static void unpack_remove(struct unpack *unpack, struct request_remove *remove)
-{
-    envelope_unpack_after(unpack, &remove->after);
-    remove->event = unpack_id_or_nil(unpack, "the event's id");
-    remove->name = unpack_text(unpack, "namespace");
-    bool has_bound = !unpack_take_nil(unpack);
-    remove->before_id = (struct event_id){0};
-    if (has_bound) {
-        remove->before_id = envelope_unpack_event_id(unpack, "the id to stop before");
-    }
-    if (has_bound && event_id_is_none(remove->before_id)) { // would remove the whole namespace
-        unpack_fail(unpack, ERR_INVALID, "the id to stop before", "is 0");
-    }
-    remove->before_time_ms = unpack_uint(unpack, UINT64_MAX, "the time to stop before");
-    remove->is_now = unpack_bool(unpack, "now");
-    remove->is_dry_run = unpack_bool(unpack, "dry run");
-}
-
-static void unpack_retention(struct unpack *unpack, struct request_retention *retention)
-{
-    uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
-    if (which > RETENTION_DELETE) {
-        unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
-        return;
-    }
-    retention->which = (enum retention_request_kind)which;
-    retention->policy.glob = unpack_text(unpack, "glob");
-    retention->policy.age_ms = unpack_uint(unpack, UINT64_MAX, "age");
-    retention->policy.events = unpack_uint(unpack, UINT64_MAX, "events");
-    retention->policy.bytes = unpack_uint(unpack, UINT64_MAX, "bytes");
-    retention->policy.last = unpack_uint(unpack, UINT64_MAX, "last");
-    retention->is_dry_run = unpack_bool(unpack, "dry run");
-}
-
 static void unpack_get(struct unpack *unpack, struct request_get *get)
 {
     envelope_unpack_after(unpack, &get->after);
@@ -626,6 +593,8 @@ static void unpack_other(struct unpack *unpack, struct request *request)
 {
     if (request->kind == REQUEST_REMOVE) {
         unpack_remove(unpack, &request->remove);
+    } else if (request->kind == REQUEST_ERASE) {
+        unpack_erase(unpack, &request->erase);
     } else if (request->kind == REQUEST_ACCESS) {
         unpack_access(unpack, &request->access);
     } else if (request->kind == REQUEST_TAKE) {
@@ -702,6 +671,7 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
         return;
     case REQUEST_ACCESS:
     case REQUEST_REMOVE:
+    case REQUEST_ERASE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:
     case REQUEST_EXTEND:
@@ -767,5 +737,13 @@ int request_decode(struct bytes message, struct request *request_out, struct rea
     if (!envelope.unpack.err) {
         elements += unpack_tail(&envelope.unpack, envelope.elements - elements, request_out);
     }
-    return envelope_close(&envelope, elements, type->name, reason);
+    bool has_more = !envelope.unpack.err && envelope.elements > elements;
+    int err = envelope_close(&envelope, elements, type->name, reason);
+    if (err == 0 && has_more && request_is_irreversible(request_out)) {
+        return reason_set(reason, ERR_UNSUPPORTED,
+                          "%s: nothing was done, because this node does not know all elements of "
+                          "the request: upgrade the node",
+                          type->name);
+    }
+    return err;
 }

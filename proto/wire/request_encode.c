@@ -591,6 +591,10 @@ static void pack_other(struct pack *pack, const struct request *request, struct 
 {
     if (request->kind == REQUEST_REMOVE) {
         pack_remove(pack, request, out);
+    } else if (request->kind == REQUEST_ERASE) {
+        pack_envelope(pack, request, out, 0);
+        envelope_pack_event_id(pack, request->erase.removal);
+        pack_uint(pack, request->erase.timeout_ms);
     } else if (request->kind == REQUEST_ACCESS) {
         pack_access(pack, request, out);
     } else if (request->kind == REQUEST_TAKE) {
@@ -668,6 +672,7 @@ static void pack_request(struct pack *pack, const struct request *request, struc
         break;
     case REQUEST_ACCESS:
     case REQUEST_REMOVE:
+    case REQUEST_ERASE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:
     case REQUEST_EXTEND:

@@ -28,7 +28,7 @@ static int route(struct cluster *cluster, struct letter *letter)
         refuse_request(cluster, letter);
     } else if (letter->request.kind == REQUEST_ACCESS) {
         cluster_access_take_request(cluster, letter);
-    } else if (letter->request.kind == REQUEST_REMOVE ||
+    } else if (letter->request.kind == REQUEST_REMOVE || letter->request.kind == REQUEST_ERASE ||
                letter->request.kind == REQUEST_RETENTION) {
         retention_take_request(cluster->retention, letter);
     } else if (letter->request.kind == REQUEST_CLUSTER) {

@@ -79,6 +79,7 @@ void retention_append_done(struct append *append)
 {
     struct event_writer *writer = container_of(append, struct event_writer, append);
     if (append->result == 0) {
+        writer->first = (struct event_id){.counter = append->first, .actor = append->actor};
         writer->last =
             (struct event_id){.counter = append->first + writer->count - 1, .actor = append->actor};
     }

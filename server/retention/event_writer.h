@@ -11,7 +11,8 @@ struct service;
 struct event_writer {
     // Called when the append is durable or has failed. The writer is empty again, and may be freed.
     void (*done)(struct event_writer *writer, int err);
-    struct event_id last; // of the last append that succeeded
+    struct event_id first; // of the last append that succeeded
+    struct event_id last;
     bool is_writing;
     uint32_t count;
     struct buffer events;

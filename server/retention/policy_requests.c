@@ -169,6 +169,10 @@ static enum wire_error check_policy(const struct retention *retention,
         reason_set(why_not, 0, "only setting a policy has a dry run");
         return WIRE_INVALID_ARGUMENT;
     }
+    if (asked->which == RETENTION_DELETE && policy_has_limit(policy)) {
+        reason_set(why_not, 0, "deleting takes the whole policy: leave out the limits");
+        return WIRE_INVALID_ARGUMENT;
+    }
     if (asked->which == RETENTION_DELETE && !exists) {
         reason_set(why_not, 0, "no policy has this pattern: `weir retention list` shows them");
         return WIRE_NOT_FOUND;

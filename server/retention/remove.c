@@ -170,6 +170,7 @@ static void removal_written(struct event_writer *writer, int err)
         refuse_request(removing, WIRE_UNKNOWN_OUTCOME, text.text);
         return;
     }
+    removing->letter->removed.id = writer->first;
     removing->stage = REMOVE_SPREADING;
     removing->serial = store_port_gone_serial(service->port);
     if (retention->is_over) {

@@ -18,6 +18,7 @@ int retention_new(struct service *service, const struct replica *replica,
     retention->replica = replica;
     retention->heard = heard;
     list_init(&retention->removes);
+    list_init(&retention->erases);
     list_init(&retention->policies.entries);
     list_init(&retention->enforcements);
     list_init(&retention->policy_requests);
@@ -33,6 +34,7 @@ void retention_free(struct retention *retention)
         return;
     }
     assert(list_is_empty(&retention->removes) && list_is_empty(&retention->policy_requests));
+    assert(list_is_empty(&retention->erases));
     policies_deinit(retention);
     keeper_deinit(retention);
     parked_copies_deinit(retention);
@@ -59,6 +61,8 @@ void retention_take_request(struct retention *retention, struct letter *letter)
 {
     if (letter->request.kind == REQUEST_REMOVE) {
         removes_take_request(retention, letter);
+    } else if (letter->request.kind == REQUEST_ERASE) {
+        erases_take_request(retention, letter);
     } else {
         policy_requests_take(retention, letter);
     }
@@ -68,6 +72,7 @@ void retention_turn(struct retention *retention)
 {
     parked_copies_turn(retention);
     removes_turn(retention);
+    erases_turn(retention);
     keeper_clock_turn(retention);
     policy_requests_turn(retention);
     keeper_turn(retention);

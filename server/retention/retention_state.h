@@ -90,6 +90,8 @@ struct retention {
     bool is_over;
     struct list_node removes; // requests under way (remove.c)
     uint32_t removes_count;
+    struct list_node erases; // requests under way (erase.c)
+    uint32_t erases_count;
     struct parked_copies parked;
     struct policies policies;
     struct list_node enforcements;    // one for each policy in force
@@ -159,6 +161,11 @@ void keeper_clock_turn(struct retention *retention);
 
 void removes_take_request(struct retention *retention, struct letter *letter);
 void removes_turn(struct retention *retention);
+
+// --- erase.c -------------------------------------------------------------------------------------
+
+void erases_take_request(struct retention *retention, struct letter *letter);
+void erases_turn(struct retention *retention);
 
 // --- parked_copies.c -----------------------------------------------------------------------------
 

@@ -233,7 +233,7 @@ static void fill_answer(const struct letter *letter, struct reply *head)
     } else if (letter->request.kind == REQUEST_ACCESS) {
         head->kind = REPLY_ACCESS;
         head->access = letter->access;
-    } else if (letter->request.kind == REQUEST_REMOVE) {
+    } else if (letter->request.kind == REQUEST_REMOVE || letter->request.kind == REQUEST_ERASE) {
         head->kind = REPLY_REMOVED;
         head->removed = letter->removed;
     } else if (letter->request.kind == REQUEST_RETENTION) {

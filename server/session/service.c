@@ -82,6 +82,11 @@ struct bytes service_cursor(struct service *service)
     return buffer_bytes(&service->cursor);
 }
 
+bool service_knows_actor(const struct service *service, uint16_t actor)
+{
+    return version_vector_get(store_port_vector(service->port), actor) > 0;
+}
+
 uint64_t service_wall_ms(const struct service *service)
 {
     return service->env.wall_ms(service->env.context);

@@ -54,6 +54,9 @@ bool service_is_open(const struct service *service);
 struct instant service_now(const struct service *service);
 uint64_t service_wall_ms(const struct service *service); // the wall clock, UTC
 
+// Whether this node's log has an event of the actor.
+bool service_knows_actor(const struct service *service, uint16_t actor);
+
 // Whether nothing is in flight in the store any more.
 bool service_is_idle(const struct service *service);
 

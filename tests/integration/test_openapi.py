@@ -278,7 +278,8 @@ def work(call):
 
 def remove(call, first):
     call("DELETE", f"/event/{first['id']}?dry-run")
-    call("DELETE", "/events/a")
+    removal = call("DELETE", "/events/a").json()["removal"]
+    call("POST", f"/erasures/{removal}", status=204)
     call("DELETE", "/events?namespace=/n")
     call("GET", f"/events/a?from={first['cursor']}", status=410)
     for headers in ({}, DOCUMENT):

@@ -44,6 +44,32 @@ int http_parameters_end(struct http *http, const struct http_target *target)
                                (int)name.length, (const char *)name.data);
 }
 
+int http_body_refuse(struct http *http, const struct http_request *request)
+{
+    if (request->body.length == 0) {
+        return 0;
+    }
+    return http_answer_problem(http, &HTTP_BAD_REQUEST,
+                               "nothing was done: this request takes no body; put its parameters "
+                               "into the URL");
+}
+
+int http_ambiguous_id_check(struct http *http, const char *name, struct bytes text)
+{
+    struct event_id id;
+    char digits[EVENT_ID_TEXT_LENGTH + 1];
+    if (!moment_resembles_id(text, &id) || service_knows_actor(http->config.service, id.actor)) {
+        return 0;
+    }
+    event_id_format(id, digits);
+    return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                               "%s: '%.*s' looks like a time, but %s takes an id, and there is no "
+                               "actor %u. To start at a time, use since=2026-11-21; for the id, "
+                               "write %s",
+                               name, (int)text.length, (const char *)text.data, name, id.actor,
+                               digits);
+}
+
 static int refuse_value(struct http *http, const struct http_parameter *parameter, const char *what)
 {
     return http_answer_problem(

@@ -17,6 +17,12 @@ static inline const struct http_parameter *http_parameter_find(struct http_targe
 // Whether all of them were taken: others are unknown, or given twice.
 int http_parameters_end(struct http *http, const struct http_target *target) MUST_CHECK;
 
+// Refuses a request that has a body: a condition in it must not be ignored.
+int http_body_refuse(struct http *http, const struct http_request *request) MUST_CHECK;
+
+// Refuses an event id that could be meant as a time, unless its actor exists. Other text passes.
+int http_ambiguous_id_check(struct http *http, const char *name, struct bytes text) MUST_CHECK;
+
 // A plain decimal number within the bounds.
 bool http_is_number(struct bytes text, uint64_t min, uint64_t max, uint64_t *out);
 

@@ -201,7 +201,7 @@ static int read_from(struct reading *reading, struct bytes from)
     }
     subscribe->start = START_AT_ID;
     return event_id_parse(from, &subscribe->start_id, NULL) == 0
-               ? 0
+               ? http_ambiguous_id_check(reading->http, "from", from)
                : refuse_read(reading, "from: it is beginning, end, an event's id or a cursor");
 }
 
@@ -235,16 +235,23 @@ int http_read_start(struct http *http, struct http_target *target, struct buffer
     return err;
 }
 
+static int read_bound(struct reading *reading, const char *name, struct event_id *id_out)
+{
+    const struct http_parameter *bound = http_parameter_find(reading->target, name);
+    int err = bound != NULL ? http_ambiguous_id_check(reading->http, name, bound->value) : 0;
+    return err != 0 ? err : read_id(reading, name, id_out);
+}
+
 // Reads `before` and `until`. The service only knows the exclusive bound.
 static int read_end_id(struct reading *reading)
 {
     struct event_id *before = &reading->subscribe->before_id;
     struct event_id until = {0};
-    int err = read_id(reading, "before", before);
+    int err = read_bound(reading, "before", before);
     if (err != 0) {
         return err;
     }
-    err = read_id(reading, "until", &until);
+    err = read_bound(reading, "until", &until);
     if (err != 0 || (event_id_is_none(*before) && event_id_is_none(until))) {
         return err;
     }

@@ -1,22 +1,75 @@
-// DELETE /event/ID and /events/PATH: removes one event, or events of one namespace.
+// DELETE /event/ID and /events/PATH: removes one event, or events of one namespace. POST
+// /erasures/ID waits until the bytes of an earlier removal have left this node's files.
 
+#include <stdlib.h>
+
+#include "proto/text/moment.h"
+#include "proto/text/removal_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
+
+enum { ERASE_TIMEOUT_MS_MAX = 60 * 60 * 1000 };
+
+// The request as it was read, for the answer.
+struct kept_removal {
+    struct request_remove remove;
+    uint8_t name[];
+};
+
+static int keep_removal(struct http *http, const struct request_remove *remove)
+{
+    assert(http->kept == NULL);
+    struct kept_removal *kept = malloc(sizeof *kept + remove->name.length);
+    if (kept == NULL) {
+        return ERR_MEMORY;
+    }
+    if (remove->name.length > 0) {
+        memcpy(kept->name, remove->name.data, remove->name.length);
+    }
+    kept->remove = *remove;
+    kept->remove.name.data = kept->name;
+    kept->remove.after = (struct request_after){0};
+    http->kept = kept;
+    return 0;
+}
+
+void http_remove_end(struct http *http)
+{
+    free(http->kept);
+    http->kept = NULL;
+}
+
+// "dry-run=" usually comes from an unset variable, which may have been meant as true or as false.
+static int read_dry_run(struct http *http, struct http_target *target, bool *out)
+{
+    const struct http_parameter *flag = http_parameter_find(target, "dry-run");
+    if (flag != NULL && flag->value.data != NULL && flag->value.length == 0) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "dry-run: the value is empty; write true or false, or no '='");
+    }
+    return http_flag_read(http, target, "dry-run", out);
+}
 
 static int submit_removal(struct http *http, struct http_request *asked, struct request *request)
 {
     struct request_remove *remove = &request->remove;
     struct buffer cursor = {0};
-    int err = http_flag_read(http, &asked->target, "now", &remove->is_now);
+    int err = http_body_refuse(http, asked);
     if (err == 0) {
-        err = http_flag_read(http, &asked->target, "dry-run", &remove->is_dry_run);
+        err = http_flag_read(http, &asked->target, "now", &remove->is_now);
+    }
+    if (err == 0) {
+        err = read_dry_run(http, &asked->target, &remove->is_dry_run);
     }
     if (err == 0) {
         err = http_after_read(http, &asked->target, &cursor, &remove->after);
     }
     if (err == 0) {
         err = http_parameters_end(http, &asked->target);
+    }
+    if (err == 0) {
+        err = keep_removal(http, remove);
     }
     if (err == 0) {
         err = session_submit(http->session, request, asked->now);
@@ -35,11 +88,22 @@ int http_remove_event(struct http *http, struct http_request *asked)
     return submit_removal(http, asked, &request);
 }
 
-// `before` is an id if it can be read as one, and otherwise a time.
+// `before` is an id or a time. A text that could be both is refused.
 static int read_bound(struct http *http, struct http_target *target, struct request_remove *remove)
 {
     const struct http_parameter *before = http_parameter_find(target, "before");
     struct reason ignored;
+    struct event_id id;
+    if (before != NULL && moment_resembles_id(before->value, &id)) {
+        char digits[EVENT_ID_TEXT_LENGTH + 1];
+        event_id_format(id, digits);
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "before: nothing was removed, because '%.*s' could be a time or "
+                                   "an id. Write a time like 2026-11-21 or @1600000000, or the id "
+                                   "as %s",
+                                   (int)before->value.length, (const char *)before->value.data,
+                                   digits);
+    }
     if (before == NULL || event_id_parse(before->value, &remove->before_id, &ignored) == 0) {
         return 0;
     }
@@ -91,7 +155,42 @@ void http_remove_take(struct http *http, struct session_item *item)
     for (size_t at = 0; at < removed->unreached.length; at += sizeof(uint16_t)) {
         json_write_format(&to, "%s%u", at > 0 ? "," : "", load_be16(removed->unreached.data + at));
     }
-    json_write(&to, "]}\n");
+    const struct kept_removal *kept = http->kept;
+    json_write_format(&to, "],\"dry_run\":%s", kept->remove.is_dry_run ? "true" : "false");
+    removal_json_write(&to, &kept->remove);
+    removal_json_write_id(&to, ",\"removal\":", removed->id);
+    json_write(&to, "}\n");
     http_piece_end(http, &to);
     http_end(http);
+}
+
+int http_erase(struct http *http, struct http_request *asked)
+{
+    struct request request = {.kind = REQUEST_ERASE, .id = http->request_id};
+    struct reason reason;
+    uint64_t timeout_ms = 0;
+    if (event_id_parse(asked->rest, &request.erase.removal, &reason) != 0) {
+        return http_answer_problem(http, &HTTP_BAD_REQUEST, "%s", reason.text);
+    }
+    int err = http_body_refuse(http, asked);
+    if (err != 0) {
+        return err;
+    }
+    err = http_duration_read(http, &asked->target, "timeout", 1, ERASE_TIMEOUT_MS_MAX, &timeout_ms);
+    if (err != 0) {
+        return err;
+    }
+    request.erase.timeout_ms = (uint32_t)timeout_ms;
+    err = http_parameters_end(http, &asked->target);
+    return err != 0 ? err : session_submit(http->session, &request, asked->now);
+}
+
+void http_erase_take(struct http *http, struct session_item *item)
+{
+    const struct reply *reply = &item->head;
+    if (reply->kind == REPLY_REMOVED) {
+        http_answer(http, 204, NULL, (struct bytes){0});
+    } else {
+        http_answer_error(http, reply->error.code, reply->error.text);
+    }
 }

@@ -24,6 +24,9 @@ void http_event_end(struct http *http);
 int http_remove_event(struct http *http, struct http_request *request);
 int http_remove_events(struct http *http, struct http_request *request);
 void http_remove_take(struct http *http, struct session_item *item);
+void http_remove_end(struct http *http);
+int http_erase(struct http *http, struct http_request *request);
+void http_erase_take(struct http *http, struct session_item *item);
 
 // subscriptions.c: /subscriptions, /subscriptions/NAME and its /reset
 int http_subscriptions_list(struct http *http, struct http_request *request);

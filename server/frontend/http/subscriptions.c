@@ -146,7 +146,8 @@ int http_subscription_reset(struct http *http, struct http_request *request)
 
 int http_subscription_delete(struct http *http, struct http_request *request)
 {
-    return ask_about(http, request, SUBSCRIPTIONS_DELETE);
+    int err = http_body_refuse(http, request);
+    return err != 0 ? err : ask_about(http, request, SUBSCRIPTIONS_DELETE);
 }
 
 // --- Answers -----------------------------------------------------------------------------------

@@ -93,6 +93,27 @@ START_TEST(what_is_no_time_is_refused)
 }
 END_TEST
 
+START_TEST(ids_that_look_like_times_are_recognised)
+{
+    static const char *const both[] = {
+        "2020-11", "2026.11", "2026.1",        "2026-01",       "11.2026",         "21.11",
+        "10.30",   "1.05",    "20261121-1030", "1600000000.25", "1700000000000-1", "202611-21",
+    };
+    static const char *const others[] = {
+        "900.1", "5.1",        "1042-1", "40000.12", "0000000000000000202000011",
+        "30d",   "2026-11-21", "2026",   "",
+    };
+    struct event_id id;
+    for (size_t i = 0; i < sizeof both / sizeof both[0]; i++) {
+        ck_assert_msg(moment_resembles_id(bytes_of_text(both[i]), &id), "'%s' passes", both[i]);
+    }
+    ck_assert(id.counter == 202611 && id.actor == 21);
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        ck_assert_msg(!moment_resembles_id(bytes_of_text(others[i]), &id), "'%s'", others[i]);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("proto/text/moment");
@@ -101,5 +122,6 @@ int main(void)
     suite_add(suite, what_date_prints_is_a_time);
     suite_add(suite, days_begin_where_the_clock_says_so);
     suite_add(suite, what_is_no_time_is_refused);
+    suite_add(suite, ids_that_look_like_times_are_recognised);
     return check_main(suite);
 }

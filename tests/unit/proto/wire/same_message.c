@@ -284,6 +284,9 @@ static void assert_same_removing(const struct request *a, const struct request *
 {
     if (a->kind == REQUEST_REMOVE) {
         assert_same_remove(&a->remove, &b->remove);
+    } else if (a->kind == REQUEST_ERASE) {
+        ck_assert_int_eq(event_id_compare(a->erase.removal, b->erase.removal), 0);
+        ck_assert_uint_eq(a->erase.timeout_ms, b->erase.timeout_ms);
     } else {
         assert_same_retention(&a->retention, &b->retention);
     }
@@ -405,6 +408,7 @@ static void assert_same_fields(const struct request *a, const struct request *b)
         return;
     case REQUEST_ACCESS:
     case REQUEST_REMOVE:
+    case REQUEST_ERASE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:
     case REQUEST_EXTEND:
@@ -554,6 +558,7 @@ static void assert_same_removed_reply(const struct reply *a, const struct reply 
     assert_same_count(&a->removed.count, &b->removed.count);
     assert_same_bytes(a->removed.text, b->removed.text);
     assert_same_bytes(a->removed.unreached, b->removed.unreached);
+    ck_assert_int_eq(event_id_compare(a->removed.id, b->removed.id), 0);
 }
 
 static void assert_same_retention_reply(const struct reply *a, const struct reply *b)

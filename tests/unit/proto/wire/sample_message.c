@@ -18,7 +18,7 @@ const enum request_kind REQUEST_KINDS[] = {
     REQUEST_STATUS,        REQUEST_CLUSTER, REQUEST_ATTACH,  REQUEST_ACK,       REQUEST_NACK,
     REQUEST_SUBSCRIPTIONS, REQUEST_EXTEND,  REQUEST_ACCESS,  REQUEST_STRAND,    REQUEST_NUMBERED,
     REQUEST_BARRIER,       REQUEST_VERSION, REQUEST_PAGE,    REQUEST_REMOVE,    REQUEST_RETENTION,
-    REQUEST_TAKE,          REQUEST_SETTLE,  REQUEST_PENDING,
+    REQUEST_TAKE,          REQUEST_SETTLE,  REQUEST_PENDING, REQUEST_ERASE,
 };
 const size_t REQUEST_KINDS_COUNT = sizeof REQUEST_KINDS / sizeof REQUEST_KINDS[0];
 
@@ -389,6 +389,8 @@ static void sample_other(struct sample *sample, struct request *request_out)
 {
     if (request_out->kind == REQUEST_REMOVE) {
         sample_remove(sample, &request_out->remove);
+    } else if (request_out->kind == REQUEST_ERASE) {
+        request_out->erase = (struct request_erase){event_id(sample), number32(sample)};
     } else if (request_out->kind == REQUEST_ACCESS) {
         sample_access(sample, &request_out->access);
     } else if (request_out->kind == REQUEST_TAKE) {
@@ -465,6 +467,7 @@ static void sample_fields(struct sample *sample, struct request *request_out)
         return;
     case REQUEST_ACCESS:
     case REQUEST_REMOVE:
+    case REQUEST_ERASE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:
     case REQUEST_EXTEND:
@@ -633,7 +636,8 @@ static struct removal_count removal_count(struct sample *sample)
 static struct reply_removed reply_removed(struct sample *sample)
 {
     return (struct reply_removed){removal_count(sample), bytes_up_to(sample, 300),
-                                  bytes_up_to(sample, 300)};
+                                  bytes_up_to(sample, 300),
+                                  toss(sample) ? event_id(sample) : (struct event_id){0}};
 }
 
 static struct reply_retention reply_retention(struct sample *sample)

@@ -7,6 +7,7 @@
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 #include "proto/wire/pack.h"
+#include "proto/wire/removal_requests.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/proto/wire/broken_message.h"
 #include "tests/unit/proto/wire/sample_message.h"
@@ -163,16 +164,23 @@ static bool has_all_elements(struct bytes message)
     return message_elements(message) == required_elements(message) + optional_elements(message);
 }
 
+static bool takes_further_elements(struct bytes message)
+{
+    struct request request;
+    ck_assert_int_eq(request_decode(message, &request, NULL), 0);
+    return has_all_elements(message) && !request_is_irreversible(&request);
+}
+
 static void further_elements(decode_function *decoder, struct bytes message)
 {
-    if (has_all_elements(message)) {
+    if (takes_further_elements(message)) {
         assert_further_elements_passed(decoder, message);
     }
 }
 
 static void deep_nesting(decode_function *decoder, struct bytes message)
 {
-    if (has_all_elements(message)) {
+    if (takes_further_elements(message)) {
         assert_deep_nesting_refused(decoder, message);
     }
 }
@@ -282,8 +290,13 @@ END_TEST
 START_TEST(what_comes_from_a_later_version_is_unsupported)
 {
     static const char *LATER[] = {
-        "94 04 07 c0 81 00 01", // option 0
-        "94 04 07 c0 81 09 01", // option 9
+        "9a 18 07 c0 c0 a22f61 c0 00 c2 c2 01", // REMOVE with a further element
+        "9a 19 07 01 a22f61 01 00 00 00 c2 01", // the same for setting a policy,
+        "98 0c 07 02 01 00 00 c2 01",           // for retiring a member,
+        "97 12 07 03 a161 c400 00 01",          // for removing a token
+        "99 10 07 c0 04 a161 a0 80 c400 01",    // and for deleting a subscription
+        "94 04 07 c0 81 00 01",                 // option 0
+        "94 04 07 c0 81 09 01",                 // option 9
         "94 04 07 c0 81 cf 8000000000000001 01",
         "94 04 07 c0 81 01 91 92 02 a161", // kind of a filter's entry
         "94 04 07 c0 81 02 91 07",         // start

@@ -1,0 +1,61 @@
+// Only the form of these requests is checked here; server/retention checks their values.
+
+#include "proto/wire/removal_requests.h"
+
+#include "proto/wire/envelope.h"
+
+void unpack_remove(struct unpack *unpack, struct request_remove *remove)
+{
+    envelope_unpack_after(unpack, &remove->after);
+    remove->event = (struct event_id){0};
+    if (!unpack_take_nil(unpack)) {
+        remove->event = envelope_unpack_event_id(unpack, "the event's id");
+    }
+    remove->name = unpack_text(unpack, "namespace");
+    bool has_bound = !unpack_take_nil(unpack);
+    remove->before_id = (struct event_id){0};
+    if (has_bound) {
+        remove->before_id = envelope_unpack_event_id(unpack, "the id to stop before");
+    }
+    if (has_bound && event_id_is_none(remove->before_id)) { // would remove the whole namespace
+        unpack_fail(unpack, ERR_INVALID, "the id to stop before", "is 0");
+    }
+    remove->before_time_ms = unpack_uint(unpack, UINT64_MAX, "the time to stop before");
+    remove->is_now = unpack_bool(unpack, "now");
+    remove->is_dry_run = unpack_bool(unpack, "dry run");
+}
+
+void unpack_retention(struct unpack *unpack, struct request_retention *retention)
+{
+    uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
+    if (which > RETENTION_DELETE) {
+        unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
+        return;
+    }
+    retention->which = (enum retention_request_kind)which;
+    retention->policy.glob = unpack_text(unpack, "glob");
+    retention->policy.age_ms = unpack_uint(unpack, UINT64_MAX, "age");
+    retention->policy.events = unpack_uint(unpack, UINT64_MAX, "events");
+    retention->policy.bytes = unpack_uint(unpack, UINT64_MAX, "bytes");
+    retention->policy.last = unpack_uint(unpack, UINT64_MAX, "last");
+    retention->is_dry_run = unpack_bool(unpack, "dry run");
+}
+
+void unpack_erase(struct unpack *unpack, struct request_erase *erase)
+{
+    erase->removal = envelope_unpack_event_id(unpack, "the removal's id");
+    erase->timeout_ms = (uint32_t)unpack_uint(unpack, UINT32_MAX, "timeout");
+}
+
+bool request_is_irreversible(const struct request *request)
+{
+    enum request_kind kind = request->kind;
+    if (kind == REQUEST_SUBSCRIPTIONS) {
+        return request->subscriptions.which == SUBSCRIPTIONS_RESET ||
+               request->subscriptions.which == SUBSCRIPTIONS_DELETE;
+    }
+    return kind == REQUEST_REMOVE ||
+           (kind == REQUEST_RETENTION && request->retention.which != RETENTION_LIST) ||
+           (kind == REQUEST_CLUSTER && request->cluster.which > CLUSTER_VERIFY) ||
+           (kind == REQUEST_ACCESS && request->access.which == ACCESS_REMOVE);
+}

@@ -1,0 +1,192 @@
+#!/usr/bin/env python3
+"""A request that cannot be undone refuses unclear parts, and says how it was read."""
+
+import os
+
+from cluster import Cluster
+from http_requests import ask
+from weir_test import Server, expect, expect_equal, main, test
+
+USAGE, NOT_FOUND, NOT_REACHED = 2, 5, 9
+AMBIGUOUS = ("2020-11", "2026.11", "1600000000.25", "11.2026", "21.11", "20261121-1030")
+DAY_MS = 86400_000
+
+
+def data(server):
+    return [event["data"] for event in server.events()]
+
+
+def as_json(server, *arguments, **how):
+    return server.weir(*arguments, "--output", "json", **how).json_lines()[0]
+
+
+def digits(text):
+    counter, actor = text.replace("-", ".").split(".")
+    return f"{int(counter):020}{int(actor):05}"
+
+
+def administrator(server):
+    token = server.weir("access", "add", "root", "--admin").stdout.strip()
+    return {"Authorization": f"Bearer {token}"}
+
+
+def holds_bytes(node, text):
+    for folder, _, names in os.walk(node.data):
+        for name in names:
+            try:
+                with open(os.path.join(folder, name), "rb") as file:
+                    if text.encode() in file.read():
+                        return True
+            except OSError:  # the socket, or a file that was deleted meanwhile
+                continue
+    return False
+
+
+@test
+def a_bound_that_could_be_a_time_or_an_id_removes_nothing(folder):
+    server = Server(folder)
+    root = administrator(server)
+    server.produce("/n", "today")
+    for text in (*AMBIGUOUS, "2026.1"):
+        result = server.weir("rm", "-n", "/n", "--before", text, "--yes", status=USAGE)
+        answer = ask(server, "DELETE", f"/events/n?before={text}", headers=root, status=400)
+        for said in (result.stderr, answer.json()["detail"]):
+            expect(digits(text) in said, "the id's digits are not offered", said)
+    expect_equal(data(server), ["today"])
+    for text in ("900.1", "5.1", "1042-1", digits("2020-11")):
+        answer = as_json(server, "rm", "-n", "/n", "--before", text, "--dry-run")
+        expect_equal(answer["before_id"], text if len(text) == 25 else digits(text))
+
+
+@test
+def reads_refuse_such_an_id_unless_its_actor_exists(folder):
+    server = Server(folder, "--actor-id", "7")
+    server.produce("/n", "today")
+    server.weir("subscriptions", "create", "s")
+    readers = ("consume --from", "consume -s", "consume --until", "last --before")
+    durable = ("subscriptions reset s --from", "subscriptions create t --from")
+    for command in (*readers, *durable, "consume --subscription u --from"):
+        result = server.weir(*command.split(), "2020-11", status=USAGE)
+        expect(digits("2020-11") in result.stderr, "the id's digits are not offered", result)
+    server.weir("exec", "--subscription", "u", "--from", "2020-11", "--", "true", status=USAGE)
+    for command in (*readers, *durable):
+        server.weir(*command.split(), "2020-7")
+    server.weir("consume", "--until", digits("2020-11"))
+    for name in ("from", "until", "before"):
+        for text in AMBIGUOUS:
+            ask(server, "GET", f"/events?{name}={text}", status=400)
+        ask(server, "GET", f"/events?{name}=2020-7")
+    ask(server, "POST", "/subscriptions/s/reset?from=2020-11", status=400)
+
+
+@test
+def unclear_parts_are_refused(folder):
+    server = Server(folder)
+    root = administrator(server)
+    (event,) = server.produce("/n", "kept")
+    server.weir("subscriptions", "create", "s")
+    for query in ("before=", "before", "dry-run=", "before=1d&before=2d", "until=1d", "wait-for="):
+        ask(server, "DELETE", f"/events/n?{query}", headers=root, status=400)
+    for target in ("/events/n", f"/event/{event}", "/subscriptions/s"):
+        ask(server, "DELETE", target, b'{"before":"30d"}', root, status=400)
+    server.weir("retention", "set", "/n", "--age", "365d", "--age", "1ms", "--yes", status=USAGE)
+    server.weir("rm", "--wait", event, "-n", "/n", "--yes", status=USAGE)
+    server.weir("subscriptions", "show", "s")
+    expect_equal(data(server), ["kept"])
+
+
+@test
+def the_answer_says_how_the_request_was_read(folder):
+    server = Server(folder)
+    root = administrator(server)
+    ids = server.produce("/n", "1", "2")
+    time = "2020-11-01T00:00:00.000Z"
+    read = {"namespace": "/n", "id": None, "before_id": None, "before_time": time, "now": False}
+    read.update(dry_run=True, removal=None)
+    for answer in (
+        as_json(server, "rm", "-n", "/n", "--before", time, "--dry-run"),
+        ask(server, "DELETE", f"/events/n?before={time}&dry-run", headers=root).json(),
+    ):
+        expect_equal({key: answer[key] for key in read}, read)
+    answer = ask(server, "DELETE", f"/event/{ids[0]}", headers=root).json()
+    expect_equal((answer["id"], answer["namespace"], answer["dry_run"]), (ids[0], None, False))
+    expect_equal([answer["removal"]], [e["id"] for e in server.events("-n", "/$weir/removals")])
+
+
+@test
+def waiting_for_an_erasure_removes_nothing_more(folder):
+    secret = "Zq8kT3vXw1LmP0aR7yNc"
+    with Cluster(folder, 3) as cluster:
+        root = administrator(cluster[1])
+        cluster[1].produce("/user", secret)
+        cluster.wait_equal()
+        cluster[3].stop()
+        removal = as_json(cluster[1], "rm", "-n", "/user", "--yes", status=NOT_REACHED)["removal"]
+        (newer,) = cluster[1].produce("/user", "newer")
+        ask(cluster[2], "POST", f"/erasures/{removal}", status=401)
+        ask(cluster[2], "POST", f"/erasures/{removal}", headers=root, status=204)
+        expect(not holds_bytes(cluster[2], secret), "the bytes are still at node 2")
+        cluster[1].weir("rm", "--wait", newer, status=NOT_FOUND)
+        cluster[1].stop()
+        cluster[2].stop()
+        cluster[3].start()
+        late = cluster[3].weir("rm", "--wait", removal, "--wait-timeout", "100ms", status=None)
+        expect(late.status != 0 and "has not reached" in late.stderr, "a false success", late)
+        expect(holds_bytes(cluster[3], secret), "the test cannot see the bytes")
+        waiting = cluster[3].weir_start("rm", "--wait", removal, "--wait-timeout", "10m")
+        cluster[1].start()
+        cluster[2].start()
+        expect_equal(waiting.wait(60), 0, "exit status of the wait")
+        expect(not holds_bytes(cluster[3], secret), "the bytes are still at node 3")
+        answer = as_json(cluster[1], "rm", "--wait", removal)
+        expect_equal(answer, {"removal": removal, "erased": True})
+        expect(not holds_bytes(cluster[1], secret), "the bytes are still at node 1")
+        expect_equal(data(cluster[1]), ["newer"])
+
+
+def related(answer):
+    return [[policy["pattern"] for policy in answer[key]] for key in ("cuts_short", "cut_short_by")]
+
+
+@test
+def a_policy_shows_what_it_replaces_and_cuts_short(folder):
+    server = Server(folder)
+    server.weir("retention", "set", "/logs/audit/**", "--age", "365d", "--yes")
+    server.weir("retention", "set", "/logs/debug/**", "--age", "1h", "--yes")
+    server.weir("retention", "set", "/other/**", "--age", "365d", "--yes")
+    server.weir("retention", "set", "/logs/**", "--age", "400d", "--bytes", "10G", "--yes")
+    command = ("retention", "set", "/logs/**", "--age", "1d")
+    answer = as_json(server, *command, "--dry-run")
+    expect_equal(related(answer), [["/logs/audit/**"], ["/logs/debug/**"]])
+    expect_equal((answer["policy"]["age_ms"], answer["replaces"]["bytes"]), (DAY_MS, 10 << 30))
+    expect_equal((answer["blobs"], answer["programs"]), (None, None))
+    for text in (
+        server.weir(*command, status=USAGE).stderr,
+        server.weir(*command, "--dry-run").stdout,
+        server.weir(*command, "--yes").stdout,
+    ):
+        for part in (
+            "events for 1 day\n",
+            "replaces the policy of /logs/** (keep events for 400 days, at most 10 GiB in all)",
+            "cuts short the policy of /logs/audit/** (keep events for 365 days)",
+            "cut short by the policy of /logs/debug/** (keep events for 1 hour)",
+        ):
+            expect(part in text and "/other" not in text, f"{part!r} is missing", text)
+    answer = as_json(server, "retention", "set", "/logs/app", "--age", "30d", "--yes")
+    expect_equal((related(answer), answer["replaces"]), ([[], ["/logs/**"]], None))
+
+
+@test
+def a_policy_names_blobs_and_programs(folder):
+    server = Server(folder)
+    server.weir("blob", "put", "-", stdin="content")
+    server.produce("/programs/resize", "a version")
+    command = ("retention", "set", "**", "--age", "1d", "--dry-run")
+    answer = as_json(server, *command)
+    expect_equal([answer["blobs"], answer["programs"]], [{"count": 1, "at_least": False}] * 2)
+    text = server.weir(*command).stdout
+    expect("blobs (1 stored now)" in text and "programs (1 stored now)" in text, "no lines", text)
+
+
+if __name__ == "__main__":
+    main()
