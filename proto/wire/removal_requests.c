@@ -4,8 +4,14 @@
 
 #include "proto/wire/envelope.h"
 
+enum { AFTER_ELEMENTS = 2 };
+
 void unpack_remove(struct unpack *unpack, struct request_remove *remove)
 {
+    struct unpack peek = *unpack;
+    if (!unpack_take_nil(&peek) && unpack_array(&peek, "after") > AFTER_ELEMENTS) {
+        unpack_fail(unpack, ERR_UNSUPPORTED, "after", "has unknown elements");
+    }
     envelope_unpack_after(unpack, &remove->after);
     remove->event = (struct event_id){0};
     if (!unpack_take_nil(unpack)) {
@@ -55,6 +61,7 @@ bool request_is_irreversible(const struct request *request)
                request->subscriptions.which == SUBSCRIPTIONS_DELETE;
     }
     return kind == REQUEST_REMOVE ||
+           (kind == REQUEST_NUMBERED && request->numbered.steps.length > 0) || // they may trim
            (kind == REQUEST_RETENTION && request->retention.which != RETENTION_LIST) ||
            (kind == REQUEST_CLUSTER && request->cluster.which > CLUSTER_VERIFY) ||
            (kind == REQUEST_ACCESS && request->access.which == ACCESS_REMOVE);
