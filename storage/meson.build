@@ -43,6 +43,7 @@ storage_sources = files(
   'reader.c',
   'recent.c',
   'records.c',
+  'remaining.c',
   'recovery.c',
   'recovery_families.c',
   'refusal.c',

@@ -5,7 +5,7 @@
 
 #include "proto/model/namespace_row.h"
 #include "storage/gone_records.h"
-#include "storage/source.h"
+#include "storage/remaining.h"
 #include "storage/store_state.h"
 
 enum { CHUNKS_PER_ROW_MAX = 256 }; // a row that needs more is kept
@@ -83,36 +83,11 @@ static int find_removals(struct store *store, struct checked_page *page)
 static bool is_empty(struct store *store, const struct read *read,
                      const struct checked_row *checked)
 {
-    const struct filter_entry name = {.text = checked->row.name, .is_exact = true};
-    struct filter *filter;
-    struct chunk_source *source = NULL;
-    struct reason ignored;
-    if (filter_new(&name, 1, &filter, &ignored)) {
-        return false;
-    }
-    struct filter_cache *cache = filter_cache_new(filter, store->config.seed);
-    struct buffer scratch = {0};
-    int result =
-        cache ? source_open(store, filter, &checked->removed, &read->upper, read->hides_by, &source)
-              : ERR_MEMORY;
-    for (unsigned i = 0; result == 0 && i < CHUNKS_PER_ROW_MAX; i++) {
-        struct source_chunk chunk;
-        struct bytes body;
-        result = source_current(source, &chunk, &ignored);
-        if (result == 0 && chunk.positions != 0 &&
-            (chunk.is_exact_match || chunk_body(&chunk.header, chunk.chunk, &scratch, &body) ||
-             (chunk.positions & filter_positions(cache, body, chunk.header.count)))) {
-            break;
-        }
-        if (result == 0) {
-            source_next(source);
-        }
-    }
-    source_close(source);
-    buffer_deinit(&scratch);
-    filter_cache_free(cache);
-    filter_unref(filter);
-    return result == SOURCE_END;
+    struct remaining remaining = {.store = store, .hides_by = read->hides_by};
+    bool lacks_events = remaining_lacks_name(&remaining, checked->row.name, &checked->removed,
+                                             &read->upper, CHUNKS_PER_ROW_MAX);
+    remaining_deinit(&remaining);
+    return lacks_events;
 }
 
 // Replaces the read's rows with those that have events left, and sets their flags.

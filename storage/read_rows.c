@@ -1,10 +1,11 @@
 // Reads of rows: READ_ROWS, and the versions of a page of namespaces. The leader decides by these
-// answers, so a read fails whenever a row could be missing.
+// answers, so a read fails whenever a row could be missing. Rows of removed events are checked
+// against the log, so that no decision depends on when the index was rebuilt.
 #include <assert.h>
 
 #include "storage/index/rows.h"
 #include "storage/read_trimmed.h"
-#include "storage/store_state.h"
+#include "storage/remaining.h"
 
 static int check_passed_chunks(struct store *store, struct reason *reason)
 {
@@ -38,17 +39,17 @@ static int check_coverage(struct store *store, const struct row_reader *reader, 
 }
 
 // Sets the reason only for errors that are not the index's.
-static int answer_lookup(struct store *store, struct row_reader *reader, struct row_lookup *lookup,
-                         struct reason *reason)
+static int answer_lookup(struct remaining *remaining, struct row_reader *reader,
+                         struct row_lookup *lookup, struct reason *reason)
 {
     int err = row_reader_find(reader, lookup);
     if (err == 0 && lookup->trimmed) {
-        struct version_vector removed = {0};
-        err = lookup_read_trimmed(store, lookup, &removed, reason);
+        struct other_removals others = {0};
+        err = lookup_read_trimmed(remaining->store, lookup, &others, reason);
         if (err == 0) {
-            err = lookup_pass_removed(reader, lookup, &removed);
+            err = lookup_pass_removed(reader, remaining, lookup, &others);
         }
-        version_vector_deinit(&removed);
+        version_vector_deinit(&others.prefix);
     }
     return err == 0 && lookup->runs ? lookup_read_runs(reader, lookup) : err;
 }
@@ -63,10 +64,17 @@ static bool must_wait_for_trim(const struct row_reader *reader, const struct row
            !version_vector_covers(&reader->watermark.vector, lookup->trim_id);
 }
 
-static int answer_lookups(struct store *store, struct row_reader *reader, struct read *read)
+static bool has_rows(void *context, struct event_id id)
 {
+    return remaining_has_rows(context, id);
+}
+
+static int answer_lookups(struct remaining *remaining, struct row_reader *reader, struct read *read)
+{
+    reader->has_rows = read->hides_by > 0 ? has_rows : NULL;
+    reader->context = remaining;
     for (uint32_t i = 0; i < read->lookups_count; i++) {
-        int err = answer_lookup(store, reader, &read->lookups[i], &read->reason);
+        int err = answer_lookup(remaining, reader, &read->lookups[i], &read->reason);
         if (err) {
             return err;
         }
@@ -103,8 +111,23 @@ static int answer_versions(struct row_reader *reader, struct read *read)
     return 0;
 }
 
+// A namespace whose plain events are all gone is like a new namespace.
+static void check_plain_names(struct remaining *remaining, struct read *read,
+                              const struct version_vector *indexed)
+{
+    const struct version_vector none = {0};
+    for (uint32_t i = 0; i < read->lookups_count; i++) {
+        struct row_lookup *lookup = &read->lookups[i];
+        if (lookup->tells_plain && lookup->is_known && !lookup->is_found) {
+            lookup->is_known =
+                !remaining_lacks_name(remaining, lookup->name, &none, indexed, UINT64_MAX);
+        }
+    }
+}
+
 int read_step_rows(struct store *store, struct read *read)
 {
+    struct remaining remaining = {.store = store, .hides_by = read->hides_by};
     struct row_reader reader;
     int result = row_reader_open(&reader, store->index);
     if (result == 0) {
@@ -112,7 +135,7 @@ int read_step_rows(struct store *store, struct read *read)
     }
     if (result == 0) {
         read->reason.text[0] = '\0';
-        result = read->kind == READ_ROWS ? answer_lookups(store, &reader, read)
+        result = read->kind == READ_ROWS ? answer_lookups(&remaining, &reader, read)
                                          : answer_versions(&reader, read);
         if (result != 0 && result != READ_AGAIN && result != ERR_MEMORY &&
             read->reason.text[0] == '\0') {
@@ -120,6 +143,13 @@ int read_step_rows(struct store *store, struct read *read)
             result = READ_AGAIN;
         }
     }
+    struct version_vector indexed = reader.watermark.vector;
+    reader.watermark.vector = (struct version_vector){0};
     row_reader_close(&reader);
+    if (result == 0 && read->kind == READ_ROWS && read->hides_by > 0) {
+        check_plain_names(&remaining, read, &indexed);
+    }
+    version_vector_deinit(&indexed);
+    remaining_deinit(&remaining);
     return result;
 }

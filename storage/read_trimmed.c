@@ -4,12 +4,12 @@
 #include "storage/read_trimmed.h"
 
 #include "storage/gone_records.h"
-#include "storage/store_state.h"
+#include "storage/remaining.h"
 
 struct removal_search {
     struct row_lookup *lookup;
-    struct version_vector *removed; // NULL if other removals do not matter
-    struct event_id newest;         // the removal that `trimmed` is from
+    struct other_removals *others; // NULL if they do not matter
+    struct event_id newest;        // the removal that `trimmed` is from
 };
 
 static int note_removal(void *context, const struct pending_removal *found)
@@ -17,9 +17,14 @@ static int note_removal(void *context, const struct pending_removal *found)
     struct removal_search *search = context;
     const struct removal *removal = &found->removal;
     if (removal->trimmed.length == 0) {
-        bool takes_prefix = search->removed && removal->due_ms == 0 &&
-                            removal_matches_name(removal, found->glob, search->lookup->name);
-        return takes_prefix ? version_vector_merge(search->removed, &removal->position.vector) : 0;
+        struct other_removals *others = search->others;
+        if (!others || !removal_matches_name(removal, found->glob, search->lookup->name)) {
+            return 0;
+        }
+        others->leave_holes |= removal->due_ms != 0 || removal->position.ranges_count > 0;
+        return removal->due_ms == 0
+                   ? version_vector_merge(&others->prefix, &removal->position.vector)
+                   : 0;
     }
     if (found->id.counter <= search->newest.counter) {
         return 0;
@@ -45,14 +50,14 @@ static int find_removals(struct store *store, struct removal_search *search)
         return 0;
     }
     int err = visit_removals(store, name, search);
-    return err == 0 && search->removed ? visit_removals(store, (struct filter_entry){0}, search)
-                                       : err;
+    return err == 0 && search->others ? visit_removals(store, (struct filter_entry){0}, search)
+                                      : err;
 }
 
 int lookup_read_trimmed(struct store *store, struct row_lookup *lookup,
-                        struct version_vector *removed, struct reason *reason)
+                        struct other_removals *others, struct reason *reason)
 {
-    struct removal_search search = {lookup, lookup->counts_removals ? removed : NULL};
+    struct removal_search search = {lookup, lookup->counts_removals ? others : NULL};
     struct trimmed *trimmed = lookup->trimmed;
     trimmed_deinit(trimmed);
     int err = lookup->is_found ? find_removals(store, &search) : 0;
@@ -93,19 +98,32 @@ static int find_first_kept(struct row_reader *reader, const struct row_lookup *v
     return 0;
 }
 
-int lookup_pass_removed(struct row_reader *reader, struct row_lookup *lookup,
-                        const struct version_vector *removed)
+static bool has_remaining_event(void *context, const struct row *run)
+{
+    return remaining_has_any(context, run->id, run->count);
+}
+
+int lookup_pass_removed(struct row_reader *reader, struct remaining *remaining,
+                        struct row_lookup *lookup, const struct other_removals *others)
 {
     struct trimmed *trimmed = lookup->trimmed;
-    uint64_t first;
-    if (removed->count == 0) {
-        return 0;
+    uint64_t first = trimmed->floor + 1;
+    bool has_events = true;
+    if (others->prefix.count > 0) {
+        int err = find_first_kept(reader, lookup, &others->prefix, &first);
+        if (err) {
+            return err;
+        }
     }
-    int err = find_first_kept(reader, lookup, removed, &first);
-    if (err) {
-        return err;
+    if (others->leave_holes) {
+        int err = row_reader_find_run(reader, lookup->name, first - 1, has_remaining_event,
+                                      remaining, &has_events);
+        if (err) {
+            return err;
+        }
     }
-    uint64_t count = trimmed_count_kept(trimmed, trimmed->floor, first - 1);
+    uint64_t last_gone = has_events ? first - 1 : lookup->row.number;
+    uint64_t count = trimmed_count_kept(trimmed, trimmed->floor, last_gone);
     if (count > 0) {
         trimmed_raise_floor(trimmed, trimmed_skip_kept(trimmed, trimmed->floor, count), 0);
     }

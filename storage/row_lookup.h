@@ -49,6 +49,7 @@ struct row_lookup {
 
     // VERSION may ask for more. The submitter owns both, and NULL asks for nothing.
     struct trimmed *trimmed; // its version is at least that of `row`
+    bool tells_plain;        // `is_known` must not count removed events, which may take long
     bool counts_removals;    // other removals raise the floor of `trimmed` too, but not its counter
     // The runs begin at `number`, but above the floor of `trimmed`. If they have a bound, they
     // begin no earlier than one number before it.

@@ -20,6 +20,7 @@ void leader_rows_reset(struct leader *leader)
     leader->covered = (struct coverage){
         .ordinal = IS_PLANTED(PLANTED_JUDGE_BEFORE_INDEX) ? 0 : env->ordinal(env->context),
     };
+    leader->cover_period = row_cache_period(env->slot_time_ms(env->context));
     leader->stored_events = 0;
     leader->confirmed_events = 0;
 }
@@ -52,7 +53,13 @@ static int hold_rows(struct leader *leader, struct leader_request *request)
         key.producer = bytes_of(hash, sizeof hash);
     }
     request->producer_row = row_cache_get(&leader->cache, &key);
-    return request->producer_row ? 0 : ERR_MEMORY;
+    if (!request->producer_row) {
+        return ERR_MEMORY;
+    }
+    const struct leader_env *env = &leader->config.env;
+    row_cache_refresh(&leader->cache, request->producer_row,
+                      row_cache_period(env->slot_time_ms(env->context)));
+    return 0;
 }
 
 // Waiting requests get at most half of the cache, so that the other half can take their changes.
@@ -217,6 +224,7 @@ static void begin_lookups(struct leader *leader)
             // No sequence is above the highest, so the index does not search for an older row.
             .sequence = row->key.kind == CACHED_PRODUCER ? SEQUENCE_MAX : row->key.sequence,
             .trimmed = row->trimming ? &row->trimming->trimmed : NULL,
+            .tells_plain = row->key.kind == CACHED_VERSION,
             .runs = row->trimming ? &row->trimming->runs : NULL,
         };
     }
@@ -238,6 +246,14 @@ static bool wants_cover(const struct leader *leader)
             lag_events(leader) > leader->config.lag_events_max / 4);
 }
 
+// A quiet leader unpins its rows too, or it would remember keys that the log has forgotten.
+static bool is_cover_due(const struct leader *leader)
+{
+    const struct leader_env *env = &leader->config.env;
+    return leader->confirmed_events > leader->covered.events &&
+           row_cache_period(env->slot_time_ms(env->context)) != leader->cover_period;
+}
+
 static void begin_cover(struct leader *leader)
 {
     const struct leader_env *env = &leader->config.env;
@@ -249,6 +265,7 @@ static void begin_cover(struct leader *leader)
     read_init(&leader->cover, READ_ROWS);
     leader->cover.ordinal_end = leader->covering.ordinal;
     leader->is_covering = true;
+    leader->cover_period = row_cache_period(env->slot_time_ms(env->context));
     env->read(env->context, &leader->cover);
 }
 
@@ -257,9 +274,9 @@ void leader_rows_read(struct leader *leader)
     if (!leader->is_looking_up && !list_is_empty(&leader->cache.wanted)) {
         begin_lookups(leader);
     }
-    // Only requests cause the read, so a broken index is not asked in a loop.
+    // Only requests and a new period cause the read, so a broken index is not asked in a loop.
     bool has_requests = !list_is_empty(&leader->prepared) || !list_is_empty(&leader->judged);
-    if (!leader->is_covering && has_requests && wants_cover(leader)) {
+    if (!leader->is_covering && ((has_requests && wants_cover(leader)) || is_cover_due(leader))) {
         begin_cover(leader);
     }
 }

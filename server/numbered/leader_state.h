@@ -87,6 +87,7 @@ struct leader {
     struct read cover;       // waits until the index has reached `covering`
     bool is_covering;
     struct coverage covering;
+    uint32_t cover_period; // in which the last cover began; see row_cache_period
     struct coverage covered;
     uint64_t pace_period; // the period of time in which `paced_removals` were planned
     uint32_t paced_removals;

@@ -212,6 +212,19 @@ void row_cache_unref(struct row_cache *cache, struct cached_row *row)
     }
 }
 
+void row_cache_refresh(struct row_cache *cache, struct cached_row *row, uint32_t period)
+{
+    assert(row->references > 0 && row->key.kind == CACHED_PRODUCER);
+    if (row->state != CACHED_KNOWN || row->pinned_at != 0) {
+        row->period = period;
+    } else if (row->period != period && row->references == 1) {
+        row->period = period;
+        row->state = CACHED_WANTED;
+        row->stored = (struct stored_request){0};
+        list_append(&cache->wanted, &row->link);
+    }
+}
+
 struct cached_row *row_cache_take_wanted(struct row_cache *cache)
 {
     struct list_node *link = list_first(&cache->wanted);

@@ -36,6 +36,7 @@ struct cached_row {
     uint32_t references;
     enum cached_state state;
     uint64_t pinned_at; // the counter that the index must cover; 0: the row is not pinned
+    uint32_t period;    // CACHED_PRODUCER: of row_cache_refresh
     union {
         struct last_number last;      // CACHED_VERSION
         struct stored_request stored; // the other kinds
@@ -70,6 +71,16 @@ void row_cache_clear(struct row_cache *cache);
 // Returns the row with a reference. A row that was not cached is CACHED_WANTED. NULL: no memory.
 struct cached_row *row_cache_get(struct row_cache *cache, const struct cached_key *key);
 void row_cache_unref(struct row_cache *cache, struct cached_row *row); // NULL is fine
+
+// Numbers the minutes.
+static inline uint32_t row_cache_period(uint64_t now_ms)
+{
+    return (uint32_t)(now_ms / 60000);
+}
+
+// The log forgets a producer whose events are gone, and the cache must forget it too. So an
+// unpinned row that only the caller references is looked up again in each period.
+void row_cache_refresh(struct row_cache *cache, struct cached_row *row, uint32_t period);
 
 // Returns the next row to look up, now CACHED_LOADING and referenced, or NULL if no row waits.
 struct cached_row *row_cache_take_wanted(struct row_cache *cache);

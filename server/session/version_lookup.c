@@ -29,7 +29,8 @@ int version_lookup_prepare(struct version_lookup *lookup, struct read *read,
     read->lookups = lookup->rows;
     struct trimmed *trimmed = request->tells_length ? &lookup->trimmed : NULL;
     add_row(lookup, read,
-            (struct row_lookup){ROW_VERSION, .trimmed = trimmed, .counts_removals = true});
+            (struct row_lookup){ROW_VERSION, .trimmed = trimmed,
+                                .tells_plain = request->tells_length, .counts_removals = true});
     if (request->producer.length > 0) {
         const struct row_lookup producer = {
             .kind = ROW_PRODUCER,

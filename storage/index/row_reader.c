@@ -180,15 +180,25 @@ static int find_older(struct row_reader *reader, const struct row_key *key,
     return 0;
 }
 
+static bool is_stale(const struct row_reader *reader, const struct row *row)
+{
+    return reader->has_rows && !reader->has_rows(reader->context, row->id);
+}
+
 static int find_producer(struct row_reader *reader, struct row_lookup *lookup)
 {
     struct row_key key;
     row_key_of_producer(&key, lookup->name, lookup->producer_kind, lookup->producer,
                         (struct event_id){0});
     if (lookup->producer_kind == PRODUCER_KEY) {
-        return find_key(reader, &key, &lookup->row);
+        int result = find_key(reader, &key, &lookup->row);
+        return result == 0 && is_stale(reader, &lookup->row) ? ROW_NONE : result;
     }
     int result = find_newest(reader, &key, &lookup->row);
+    while (result == 0 && is_stale(reader, &lookup->row)) {
+        disk_iterator_next(reader->iterator);
+        result = row_at(reader, &key, &lookup->row);
+    }
     return result != 0 ? result : find_older(reader, &key, lookup);
 }
 
@@ -256,6 +266,24 @@ int row_reader_runs(struct row_reader *reader, struct bytes name, struct number_
         disk_iterator_previous(reader->iterator);
     }
     return result < 0 ? result : 0;
+}
+
+int row_reader_find_run(struct row_reader *reader, struct bytes name, uint64_t floor,
+                        row_run_matches *matches, void *context, bool *is_found_out)
+{
+    struct row_key key;
+    struct row run;
+    row_key_of_number(&key, name, 0);
+    int result = find_newest(reader, &key, &run);
+    while (result == 0 && run.number > floor && !matches(context, &run)) {
+        disk_iterator_next(reader->iterator);
+        result = row_at(reader, &key, &run);
+    }
+    if (result < 0) {
+        return result;
+    }
+    *is_found_out = result == 0 && run.number > floor;
+    return 0;
 }
 
 int row_reader_version(struct row_reader *reader, struct bytes name, uint64_t *version_out)

@@ -39,6 +39,10 @@ struct row_reader {
     struct row_watermark watermark;
     struct disk_iterator *iterator; // opened by the first lookup that needs it
     struct buffer value;
+    // The caller may set these after opening. The rows of keys and producers are then ignored
+    // unless `has_rows` returns true for their event.
+    bool (*has_rows)(void *context, struct event_id id);
+    void *context;
 };
 
 // ERR_MEMORY. The reader must be closed after a failure too.
@@ -50,6 +54,11 @@ int row_reader_find(struct row_reader *reader, struct row_lookup *lookup) MUST_C
 // Appends the runs after `runs->last` and raises it, up to NUMBER_RUNS_MAX runs. The same errors.
 int row_reader_runs(struct row_reader *reader, struct bytes name,
                     struct number_runs *runs) MUST_CHECK;
+// Passes the runs that end above `floor` to `matches`, newest first, until it returns true. A run
+// is given as its last event and its count. The same errors.
+typedef bool row_run_matches(void *context, const struct row *run);
+int row_reader_find_run(struct row_reader *reader, struct bytes name, uint64_t floor,
+                        row_run_matches *matches, void *context, bool *is_found_out) MUST_CHECK;
 // The last number of the namespace, or 0. The same errors.
 int row_reader_version(struct row_reader *reader, struct bytes name,
                        uint64_t *version_out) MUST_CHECK;

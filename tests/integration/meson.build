@@ -110,6 +110,7 @@ integration_tests = {
   'session': 60,
   'slow': 240,
   'sse_clients': 180,
+  'stale_index': 180,
   'stalled_disk': 120,
   'subscriptions': 60,
   'supervision': 60,

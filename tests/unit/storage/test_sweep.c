@@ -416,6 +416,19 @@ static uint64_t stubs_after(uint64_t passed_ms)
     return count_disk().stubs;
 }
 
+static bool is_remembered(enum producer_kind kind)
+{
+    struct row_lookup lookup = {ROW_PRODUCER, bytes_of_text("/n"), .producer_kind = kind,
+                                .producer = bytes_of_text("sixteen bytes ok")};
+    struct read read;
+    read_init(&read, READ_ROWS);
+    read.lookups = &lookup;
+    read.lookups_count = 1;
+    fixture_read(&fixture, &read);
+    read_deinit(&read);
+    return lookup.is_found;
+}
+
 START_TEST(stubs_stay_as_long_as_their_rules_say)
 {
     const uint64_t week_ms = MINUTE_MS * 60 * 24 * 7;
@@ -430,10 +443,13 @@ START_TEST(stubs_stay_as_long_as_their_rules_say)
     ck_assert_uint_eq(stubs_after(10 * MINUTE_MS - 1), 4);
     store_hold_stubs(fixture.store);
     ck_assert_uint_eq(stubs_after(10 * MINUTE_MS), 4);
+    ck_assert(is_remembered(PRODUCER_KEY));
     store_release_stubs(fixture.store);
     ck_assert_uint_eq(stubs_after(10 * MINUTE_MS), 2);
     ck_assert_uint_eq(stubs_after(week_ms - 1), 2);
+    ck_assert(!is_remembered(PRODUCER_KEY) && is_remembered(PRODUCER_NAMED));
     ck_assert_uint_eq(stubs_after(week_ms), 1);
+    ck_assert(!is_remembered(PRODUCER_NAMED));
 
     append_numbered(6, PRODUCER_NONE);
     fixture_remove_held(&fixture, "/n");

@@ -142,6 +142,26 @@ START_TEST(a_new_term_waits_for_the_index_and_finds_a_repeated_pipeline)
 }
 END_TEST
 
+START_TEST(the_cache_forgets_keys_and_producers_that_the_log_has_forgotten)
+{
+    struct leader_fixture *fixture = fixture_new(generous);
+    struct test_request requests[4];
+    fixture_submit(fixture, &requests[0], "/a", 1, with_key("k"), NULL);
+    fixture_submit(fixture, &requests[1], "/a", 1, with_sequence(7, 0), NULL);
+    fixture_settle(fixture);
+    fixture->index_ordinal = fixture->ordinal;
+    fixture->wall_ms += 600000;
+    fixture_settle(fixture);
+    fixture->events[0].origin.kind = fixture->events[1].origin.kind = PRODUCER_NONE;
+    fixture_submit(fixture, &requests[2], "/a", 1, with_key("k"), NULL);
+    fixture_submit(fixture, &requests[3], "/a", 1, with_sequence(1, 0), NULL);
+    fixture_settle(fixture);
+    assert_outcome(&requests[2], OUTCOME_STORED);
+    assert_outcome(&requests[3], OUTCOME_STORED);
+    fixture_free(fixture);
+}
+END_TEST
+
 START_TEST(new_events_wait_while_the_index_is_too_far_behind)
 {
     static const struct leader_config limits[] = {{.cache_bytes_max = 1000}, {.lag_events_max = 3}};
@@ -331,6 +351,7 @@ int main(void)
     suite_add(suite, rows_are_fetched_in_one_read_while_a_round_is_open);
     suite_add(suite, retries_in_the_same_batch_get_their_first_answers);
     suite_add(suite, a_new_term_waits_for_the_index_and_finds_a_repeated_pipeline);
+    suite_add(suite, the_cache_forgets_keys_and_producers_that_the_log_has_forgotten);
     suite_add(suite, new_events_wait_while_the_index_is_too_far_behind);
     suite_add(suite, a_namespace_with_only_plain_events_gets_no_numbers);
     suite_add(suite, recent_plain_events_count_unless_the_index_is_far_behind);

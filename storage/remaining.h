@@ -1,0 +1,29 @@
+// Asks the log which events remain. The index keeps the names and rows of removed events until it
+// is rebuilt, so an answer that decides a request is checked here. Damage counts as "remains".
+// Call these functions only inside a step of a read.
+#pragma once
+
+#include "storage/store_state.h"
+
+// Zero-initialise it, and set the first two members.
+struct remaining {
+    struct store *store;
+    uint64_t hides_by;        // of the read
+    struct chunk_place place; // the record that was looked up last
+    struct buffer chunk;
+    struct buffer scratch;
+};
+
+void remaining_deinit(struct remaining *remaining);
+
+// Whether the log has the event or its stub, so that a rebuilt index would have its rows.
+bool remaining_has_rows(struct remaining *remaining, struct event_id id);
+
+// Whether readers see any of the `count` events that end with `last`. They are in one chunk.
+bool remaining_has_any(struct remaining *remaining, struct event_id last, uint32_t count);
+
+// Whether readers see no event of the namespace above `lower` and inside `upper`. Returns false if
+// the search needs more than `chunks_max` chunks. No row reader may be open.
+bool remaining_lacks_name(struct remaining *remaining, struct bytes name,
+                          const struct version_vector *lower, const struct version_vector *upper,
+                          uint64_t chunks_max);
