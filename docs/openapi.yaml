@@ -559,6 +559,12 @@ paths:
     get:
       operationId: listPolicies
       summary: List the retention policies
+      parameters:
+        - name: namespace
+          in: query
+          description: >-
+            Only the policies that match this namespace. The right to produce to it is enough.
+          schema: {type: string, examples: [/food/eggs]}
       responses:
         "200":
           description: One policy per line, or one document.

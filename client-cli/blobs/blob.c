@@ -39,27 +39,51 @@ static int find_version(struct blob *blob, uint64_t *version_out)
     return read_options_raise(blob->read, result);
 }
 
-static int find_last_part(struct blob *blob, struct blob_copy *copy)
+int blob_fetch_part(struct blob *blob, uint64_t number, const struct weir_event **event_out)
 {
     const struct weir_request_options request = read_options_request(blob->read);
     const struct weir_result *result;
     uint64_t ticket = 0;
-    int err = weir_page(blob->weir, blob->name, copy->version, 1, &request, &ticket);
+    int err = weir_page(blob->weir, blob->name, number, 1, &request, &ticket);
     int status = cli_result(blob->cli, blob->weir, err, ticket, &result);
     if (status != 0) {
         return status;
     }
     const struct weir_event *event;
-    struct blob_part part;
     int outcome = weir_result_event(result, &event);
     if (outcome < 0) {
-        cli_say("cannot read the last part of %s: %s", blob_hash(blob), weir_err_text(outcome));
+        cli_say("cannot read a part of %s: %s", blob_hash(blob), weir_err_text(outcome));
         return STATUS_FAILURE;
     }
-    if (outcome == 0 && event->number == copy->version && read_part(event, &part)) {
+    *event_out = outcome == 0 && event->number == number ? event : NULL;
+    return 0;
+}
+
+static int find_last_part(struct blob *blob, struct blob_copy *copy)
+{
+    const struct weir_event *event = NULL;
+    struct blob_part part;
+    int status = blob_fetch_part(blob, copy->version, &event);
+    if (event && read_part(event, &part)) {
         copy->start = part.start;
         copy->size = part.size;
         copy->stored = part.offset + event->data.length;
+    }
+    return status;
+}
+
+int blob_find_earlier(struct blob *blob, struct blob_copy *copy)
+{
+    struct blob_copy earlier = *copy;
+    while (earlier.start > 1 && earlier.stored < earlier.size) {
+        earlier = (struct blob_copy){.version = earlier.start - 1};
+        int status = find_last_part(blob, &earlier);
+        if (status != 0) {
+            return status;
+        }
+    }
+    if (earlier.start > 0 && earlier.stored == earlier.size) {
+        *copy = earlier;
     }
     return 0;
 }

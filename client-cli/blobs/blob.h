@@ -16,9 +16,9 @@ struct blob {
     char name[BLOB_NAME_SIZE]; // the namespace
 };
 
-// The last copy in a blob's namespace, as its last part describes it.
+// A copy in a blob's namespace, as its last part describes it.
 struct blob_copy {
-    uint64_t version; // of the namespace
+    uint64_t version; // the number of its last part; for the last copy, the namespace's version
     uint64_t start;   // the number of its first part; 0: there is no copy
     uint64_t size;    // of the whole blob
     uint64_t stored;  // bytes up to the end of the last part
@@ -41,6 +41,12 @@ int blob_open(struct blob *blob);
 
 // Finds the last copy. With `is_current`, first waits until the node has all acknowledged parts.
 int blob_find(struct blob *blob, bool is_current, struct blob_copy *copy_out);
+
+// If *copy is incomplete, replaces it with the last complete copy before it, if there is one.
+int blob_find_earlier(struct blob *blob, struct blob_copy *copy);
+
+// Reads the event with this number, which is valid until the next request. NULL: it is gone.
+int blob_fetch_part(struct blob *blob, uint64_t number, const struct weir_event **event_out);
 
 // Takes the data of the part at `offset`. Returns 0, BLOB_DAMAGED, or an exit status.
 typedef int blob_taker(void *context, uint64_t offset, struct bytes data);

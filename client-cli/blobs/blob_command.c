@@ -88,7 +88,8 @@ static const struct argp blob_argp = {
     .args_doc = "put FILE\nget HASH",
     .doc = "Store content of any size under its hash, or read it.\v"
            "put   store the file, or standard input for -, and print its hash. It stores\n"
-           "      only the missing parts, so it also continues an interrupted upload\n"
+           "      only the missing parts, so it also continues an interrupted upload.\n"
+           "      Under a retention policy it stores a fresh copy, whose age begins now\n"
            "get   write the blob to standard output, and check its hash. Use the output\n"
            "      only if the exit status is 0\n"
            "\n"
@@ -116,8 +117,14 @@ static int write_part(void *context, uint64_t offset, struct bytes data)
 static int find_complete(struct blob *blob, struct blob_copy *copy)
 {
     int status = blob_find(blob, false, copy);
+    if (status == 0) {
+        status = blob_find_earlier(blob, copy);
+    }
     if (status == 0 && (copy->start == 0 || copy->stored < copy->size)) {
         status = blob_find(blob, true, copy);
+    }
+    if (status == 0) {
+        status = blob_find_earlier(blob, copy);
     }
     if (status != 0) {
         return status;

@@ -2,12 +2,16 @@
 // the parts of the other writer are compared with the file, and the upload continues after them.
 // Several requests are under way. After a conflict, a later one might find its version after
 // another writer's parts of other sizes; the sequence of a producer makes it fail instead.
+//
+// A policy removes parts by their own age. So where one applies, a put relies only on a copy that
+// was begun after the put itself.
 
 #include "client-cli/blobs/blob_put.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/random.h>
 
 #include "client-cli/blobs/blob_source.h"
@@ -21,6 +25,8 @@ struct upload {
     struct blob *blob;
     struct blob_source source;
     const char *content_type;
+    char *stored_type;         // of the copy that is renewed; owned
+    uint64_t start_min;        // copies that begin before this number are too old
     uint64_t start;            // the number of the first part of the copy; 0: not chosen yet
     struct blob_position next; // the parts before it are stored, and equal the file
     uint64_t sent_bytes;
@@ -56,17 +62,75 @@ static int compare_part(void *context, uint64_t offset, struct bytes data)
     return bytes_equal(data, buffer_bytes(&source->data)) ? 0 : BLOB_DAMAGED;
 }
 
+// A node that does not tell, such as one of 0.3.0 to a token with few rights, may have a policy.
+static int ask_for_policy(struct blob *blob, bool *has_policy_out)
+{
+    const struct weir_retention_action action = {
+        .size = sizeof action, .kind = WEIR_RETENTION_LIST, .pattern = blob->name};
+    const struct weir_result *result;
+    const struct weir_policy *policy;
+    uint64_t ticket = 0;
+    int outcome = weir_retention(blob->weir, &action, NULL, &ticket);
+    if (outcome == 0) {
+        outcome = weir_wait_result(blob->weir, ticket, -1, &result);
+    }
+    if (outcome != 0) {
+        return outcome == WEIR_WOKEN ? cli_status_of_signal(blob->cli)
+                                     : cli_failed(blob->weir, outcome);
+    }
+    *has_policy_out = result->err != 0 || weir_result_policy(result, &policy) != WEIR_NOTHING;
+    return 0;
+}
+
+// The fresh copy outlives the stored copy, so it takes over its content type.
+static int keep_content_type(struct upload *upload, const struct blob_copy *copy)
+{
+    const struct weir_event *first = NULL;
+    struct weir_attribute attribute;
+    size_t position = 0;
+    int status = blob_fetch_part(upload->blob, copy->start, &first);
+    while (first && weir_event_attribute(first, &position, &attribute) == 0) {
+        if (!bytes_equal(bytes_from(attribute.key), bytes_of_text("content-type"))) {
+            continue;
+        }
+        upload->stored_type = strndup((const char *)attribute.value.data, attribute.value.length);
+        if (!upload->stored_type) {
+            cli_say("%s", err_text(ERR_MEMORY));
+            return STATUS_FAILURE;
+        }
+        upload->content_type = upload->stored_type;
+        break;
+    }
+    return status;
+}
+
+// Decides whether the copy that was there before this put may be used.
+static int judge_stored_copy(struct upload *upload, const struct blob_copy *copy)
+{
+    bool has_policy = false;
+    int status = ask_for_policy(upload->blob, &has_policy);
+    if (status != 0 || !has_policy) {
+        return status;
+    }
+    upload->start_min = copy->version + 1;
+    return upload->content_type ? 0 : keep_content_type(upload, copy);
+}
+
 // Continues the last copy if it equals the file so far, or else begins a fresh copy.
 static int find_place(struct upload *upload)
 {
     struct blob *blob = upload->blob;
     struct blob_copy copy;
     int status = blob_find(blob, true, &copy);
+    if (status == 0 && upload->start == 0 && copy.start > 0) {
+        status = judge_stored_copy(upload, &copy);
+    }
     if (status != 0) {
         return status;
     }
+    bool is_usable = copy.start > 0 && copy.start >= upload->start_min;
     status = BLOB_DAMAGED;
-    if (copy.start > 0 && copy.size == upload->source.size) {
+    if (is_usable && copy.size == upload->source.size) {
         if (copy.start != upload->start) {
             upload->start = copy.start;
             upload->next = (struct blob_position){.number = copy.start};
@@ -76,7 +140,7 @@ static int find_place(struct upload *upload)
     if (status != BLOB_DAMAGED) {
         return status;
     }
-    if (copy.start > 0) {
+    if (is_usable) {
         cli_remark(blob->cli, "the stored copy of %s is damaged; storing a fresh copy",
                    blob_hash(blob));
     }
@@ -229,5 +293,6 @@ int blob_put(struct blob *blob, const char *path, const char *content_type)
                         upload.source.size);
     }
     blob_source_close(&upload.source);
+    free(upload.stored_type);
     return status;
 }

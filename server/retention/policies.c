@@ -206,12 +206,13 @@ bool policies_have(const struct retention *retention, struct bytes glob)
     return entry && entry->enforcement;
 }
 
-int policies_list(const struct retention *retention, struct buffer *rows)
+int policies_list(const struct retention *retention, struct bytes name, struct buffer *rows)
 {
     LIST_FOR_EACH(&retention->policies.entries, link)
     {
         const struct enforcement *enforcement = entry_of(link)->enforcement;
-        if (enforcement && policy_encode(&enforcement->policy, rows)) {
+        bool is_listed = enforcement && (name.length == 0 || glob_matches(enforcement->glob, name));
+        if (is_listed && policy_encode(&enforcement->policy, rows)) {
             return ERR_MEMORY;
         }
     }

@@ -233,7 +233,7 @@ static void begin_request(struct retention *retention, struct letter *letter)
 
 static void answer_list(struct retention *retention, struct letter *letter)
 {
-    if (policies_list(retention, &letter->rows)) {
+    if (policies_list(retention, letter->request.retention.policy.glob, &letter->rows)) {
         retention_refuse(retention, letter, WIRE_BUSY, TEXT_NO_MEMORY);
     } else {
         send_reply(retention, letter);

@@ -126,7 +126,9 @@ int policies_take_removal(struct retention *retention, struct bytes data) MUST_C
 
 bool policies_have(const struct retention *retention, struct bytes glob);
 // Appends the policies in force, sorted by glob. ERR_MEMORY.
-int policies_list(const struct retention *retention, struct buffer *rows) MUST_CHECK;
+// With a name, only the policies that match this namespace.
+int policies_list(const struct retention *retention, struct bytes name,
+                  struct buffer *rows) MUST_CHECK;
 void policies_deinit(struct retention *retention);
 
 // --- policy_requests.c ---------------------------------------------------------------------------

@@ -244,6 +244,13 @@ bool session_has_url_token(const struct session *session)
     return session->rights && session->rights->is_for_url;
 }
 
+// A producer may learn which policies limit its namespace.
+static bool asks_for_own_policies(const struct session *session, const struct request *request)
+{
+    return request->kind == REQUEST_RETENTION && request->retention.policy.glob.length > 0 &&
+           rights_cover_name(&session->rights->produce, request->retention.policy.glob);
+}
+
 const struct denial *access_refuses(const struct session *session, const struct request *request)
 {
     static const struct denial NEEDS_ADMINISTRATOR = {
@@ -265,7 +272,9 @@ const struct denial *access_refuses(const struct session *session, const struct 
         return session->denied;
     }
     if (is_monitoring) {
-        return session_may_monitor(session) ? NULL : &NEEDS_MONITOR;
+        return session_may_monitor(session) || asks_for_own_policies(session, request)
+                   ? NULL
+                   : &NEEDS_MONITOR;
     }
     bool is_allowed = permission == PERMISSION_CLIENT || session->is_admin ||
                       (permission == PERMISSION_UNRESTRICTED && !session->rights);

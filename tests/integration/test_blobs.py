@@ -198,12 +198,48 @@ def put_replaces_removed_parts(folder):
             expect_cut(server, data)
         expect_equal(put(server, data), len(data), "bytes sent")
         get(server, data)
-        if removed == 0:
-            expect(ask(server, "GET", raw_target(data)).body == data, "the fresh copy")
+        expect(ask(server, "GET", raw_target(data)).body == data, "the fresh copy")
     server.weir("rm", "-n", f"/blobs/{hash_of(data)}", "--yes")
     get(server, data, NOT_FOUND)
     put(server, data)
     expect(ask(server, "GET", raw_target(data)).body == data, "the copy after a removal")
+
+
+@test
+def under_a_policy_a_second_put_outlives_the_first(folder):
+    server = Server(folder)
+    data = content(2 * MIB + 1)
+    name = f"/blobs/{hash_of(data)}"
+    rights = ("--produce", "/blobs/**", "--consume", "/blobs/**")
+    token = {"WEIR_TOKEN": server.weir("access", "add", "few", *rights).lines[0]}
+    put(server, data, "--content-type", "video/mp4")
+    server.weir("retention", "set", "/logs/**", "--age", "1h", "--yes")
+    server.weir("blob", "put", "-", stdin=data, env=token)
+    expect_equal(versions(server)[name], 3, "parts under the policy of other namespaces")
+    server.weir("retention", "set", "/blobs/**", "--age", "1h", "--yes")
+    server.weir("blob", "put", "-", stdin=data, env=token)
+    expect_equal(versions(server)[name], 6, "parts")
+    for part in server.events("-n", name)[2::-1]:  # a policy would begin with the first
+        server.weir("rm", part["id"], "--yes")
+        get(server, data)
+        expect(ask(server, "GET", raw_target(data)).body == data, "other bytes over HTTP")
+    answer = begin_raw(server, raw_target(data)).getresponse()
+    expect_equal(answer.getheader("Content-Type"), "video/mp4", "the type of the fresh copy")
+    header = {"Authorization": f"Bearer {token['WEIR_TOKEN']}"}
+    ask(server, "GET", "/retention?namespace=/logs/a", None, header, status=403)
+
+
+@test
+def unfinished_copies_do_not_hide_a_complete_copy(folder):
+    server = Server(folder)
+    data = content(3000)
+    post_part(server, data, data[:700], 0)
+    post_part(server, data, data[:1000], 0, start=2)
+    post_part(server, data, data[1000:], 1000, start=2)
+    post_part(server, data, data[:10], 0, start=4)
+    post_part(server, data, data[:20], 0, start=5)
+    get(server, data)
+    expect(ask(server, "GET", raw_target(data)).body == data, "other bytes over HTTP")
 
 
 @test

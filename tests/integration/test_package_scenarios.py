@@ -307,6 +307,26 @@ def stores_a_blob_once_and_repairs_it(folder, package):
 
 
 @scenario
+def renews_a_blob_under_a_policy(folder, package):
+    node = Server(folder)
+    path, content, name = blob_file(folder, MEBIBYTE + 5)
+    rights = ("--produce", "/blobs/**", "--consume", "/blobs/**")
+    client = Client(package, node, token=node.weir("access", "add", "few", *rights).lines[0])
+    node.weir("blob", "put", path, "--content-type", "video/mp4")
+    for pattern, count in (("/logs/**", 2), ("/blobs/**", 4)):
+        node.weir("retention", "set", pattern, "--age", "1h", "--yes")
+        client.ask("put_blob", path=path)
+        parts = node.events("-n", f"/blobs/{name}")
+        expect_equal(len(parts), count, f"parts under a policy of {pattern}")
+    expect_equal(parts[2]["attributes"]["content-type"], "video/mp4")
+    begun = [f"--attr={each}" for each in (f"size={len(content)}", "offset=0", "start=5")]
+    node.produce(f"/blobs/{name}", "x", options=("--expect", "4", *begun))
+    for part in parts[:2]:
+        remove(node, part["id"])
+        expect_blob(client, folder, name, content)
+
+
+@scenario
 def continues_an_upload_only_if_its_parts_are_right(folder, package):
     node = Server(folder)
     client = Client(package, node)

@@ -1,6 +1,6 @@
 // Blobs: content of any size, stored by its hash as the numbered events of /blobs/NAME. Each part
 // has the attributes `size` (of the blob), `offset` (of the part) and `start` (the number of the
-// first part of its copy). Only the last copy counts.
+// first part of its copy). The last complete copy counts.
 
 import { areEqual, bytesOfText } from "./bytes.js";
 import { newHash, randomKey } from "./crypto.js";
@@ -92,11 +92,13 @@ class Pass {
 }
 
 /**
- * Returns the namespace's version, and its last copy if the last part is usable.
- * @param {Nodes} nodes @param {string} name @param {AbortSignal} [signal]
+ * Returns the namespace's version, and its last copy if the last part is usable. With `last`, it
+ * reads the namespace as if it ended at that number.
+ * @param {Nodes} nodes @param {string} name @param {AbortSignal} [signal] @param {number} [last]
  */
-async function readHead(nodes, name, signal) {
-  const target = `/events/blobs/${name}?backwards&limit=1&on-gone=continue&linearizable`;
+async function readHead(nodes, name, signal, last) {
+  const from = last ? `&from-number=${last}` : "";
+  const target = `/events/blobs/${name}?backwards&limit=1&on-gone=continue&linearizable${from}`;
   const { json } = await nodes.call(target, { accept: "application/json", signal });
   const part = json.events[0] && new WeirEvent(json.events[0]);
   /** @type {number} */
@@ -106,7 +108,35 @@ async function readHead(nodes, name, signal) {
   }
   const [size, offset, start] = ["size", "offset", "start"].map((key) => +part.attributes[key]);
   const isValid = [size, offset, start].every(Number.isInteger) && start >= 1 && start <= version;
-  return { version, copy: isValid ? { size, start, end: offset + part.data.length } : undefined };
+  const copy = isValid ? { size, start, end: offset + part.data.length } : undefined;
+  return { version, copy, type: part.attributes["content-type"] };
+}
+
+/**
+ * Returns the last complete copy, or else the last copy.
+ * @param {Nodes} nodes @param {string} name @param {AbortSignal} [signal]
+ */
+async function findReadable(nodes, name, signal) {
+  const last = await readHead(nodes, name, signal);
+  let head = last;
+  while (head.copy && head.copy.start > 1 && head.copy.end < head.copy.size) {
+    head = await readHead(nodes, name, signal, head.copy.start - 1);
+  }
+  return head.copy && head.copy.end === head.copy.size ? head : last;
+}
+
+/** @param {Nodes} nodes @param {string} name @param {AbortSignal} [signal] */
+async function hasPolicy(nodes, name, signal) {
+  try {
+    const target = `/retention?namespace=/blobs/${name}`;
+    const { json } = await nodes.call(target, { accept: "application/json", signal });
+    return json.policies.length > 0;
+  } catch (error) {
+    if (error instanceof WeirError && (error.status === 400 || error.status === 403)) {
+      return true; // a node of 0.3.0 does not tell
+    }
+    throw error;
+  }
 }
 
 /**
@@ -122,6 +152,7 @@ function readParts(nodes, name, first, last, signal) {
 /** An upload. The parts from `start` to `version` equal the bytes that it has passed. */
 class Upload {
   start = 0;
+  startMin = 1; // copies that begin before this number are too old
   version = 0;
   partBytes = PART_BYTES;
 
@@ -136,6 +167,7 @@ class Upload {
     this.size = pass.offset;
     this.name = name;
     this.options = options;
+    this.type = options.type;
   }
 
   /** @param {number} start */
@@ -157,7 +189,12 @@ class Upload {
   async catchUp() {
     const { nodes, name, options: { signal } } = this;
     const { version, copy } = await readHead(nodes, name, signal);
-    if (copy?.size !== this.size) {
+    if (copy && this.start === 0 && (await hasPolicy(nodes, name, signal))) {
+      // A policy removes parts by their own age, so only a copy that begins now will do.
+      this.startMin = version + 1;
+      this.type ??= (await readHead(nodes, name, signal, copy.start)).type;
+    }
+    if (copy?.size !== this.size || copy.start < this.startMin) {
       return this.rewind(version + 1);
     }
     if (copy.start !== this.start) {
@@ -175,7 +212,7 @@ class Upload {
   }
 
   async sendPart() {
-    const { size, start, pass: { offset }, options: { type, signal } } = this;
+    const { size, start, type, pass: { offset }, options: { signal } } = this;
     const body = await this.pass.peek(Math.min(this.partBytes, size - offset));
     if (body.length === 0 && size > 0) {
       throw new BadBlob("the content was shorter when it was read again; put it again");
@@ -226,7 +263,7 @@ export async function* getBlob(nodes, name, options) {
   if (!/^sha256-[0-9a-f]{64}$/.test(name)) {
     throw new TypeError("a blob's name is sha256- and 64 lower-case hexadecimal digits");
   }
-  const { version, copy } = await readHead(nodes, name, options.signal);
+  const { version, copy } = await findReadable(nodes, name, options.signal);
   if (!copy) {
     throw new NotFound(`there is no blob ${name}`);
   }

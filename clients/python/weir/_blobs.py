@@ -4,10 +4,10 @@ import hashlib
 import os
 import re
 from dataclasses import dataclass
-from typing import BinaryIO
+from typing import Any, BinaryIO
 
 from ._cluster import Cluster
-from ._errors import BadBlob, BadRequest, NotFound, VersionConflict
+from ._errors import BadBlob, BadRequest, Denied, NotFound, VersionConflict
 from ._events import Event
 from ._http import Request
 from ._producing import store
@@ -18,7 +18,7 @@ PART_BYTES = 1024 * 1024
 
 @dataclass
 class _Copy:
-    """The last copy of a blob: the parts `start` to `version`. Without any, `start` is 0."""
+    """A copy of a blob: the parts `start` to `version`. Without any, `start` is 0."""
 
     version: int = 0
     start: int = 0
@@ -26,9 +26,16 @@ class _Copy:
     stored: int = 0
 
 
-async def _last_copy(cluster: Cluster, name: str) -> _Copy:
+async def _last_line(cluster: Cluster, name: str, last: int | None) -> Any:
+    """Returns the part with the number `last`, by default the version; or a mark if it is gone."""
     query = {"backwards": True, "limit": 1, "on-gone": "continue", "linearizable": True}
-    line = await cluster.call(Request("GET", f"/events/blobs/{name}", query))
+    if last:
+        query["from-number"] = last
+    return await cluster.call(Request("GET", f"/events/blobs/{name}", query))
+
+
+async def _last_copy(cluster: Cluster, name: str, last: int | None = None) -> _Copy:
+    line = await _last_line(cluster, name, last)
     if "mark" in line:
         return _Copy(line.get("last_number", 0))
     part = Event(line)
@@ -37,6 +44,23 @@ async def _last_copy(cluster: Cluster, name: str) -> _Copy:
     if not 0 < start <= version or size < 0 or offset < 0:
         return _Copy(version)
     return _Copy(version, start, size, offset + len(part.data))
+
+
+async def _readable_copy(cluster: Cluster, name: str) -> _Copy:
+    """Returns the last complete copy, or else the last copy."""
+    last = copy = await _last_copy(cluster, name)
+    while copy.start > 1 and copy.stored < copy.size:
+        copy = await _last_copy(cluster, name, copy.start - 1)
+    return copy if copy.start and copy.stored == copy.size else last
+
+
+async def _has_policy(cluster: Cluster, name: str) -> bool:
+    query, headers = {"namespace": f"/blobs/{name}"}, {"Accept": "application/json"}
+    try:
+        answer = await cluster.call(Request("GET", "/retention", query, headers=headers))
+    except (BadRequest, Denied):
+        return True  # a node of 0.3.0 does not tell
+    return bool(answer["policies"])
 
 
 def _number(part: Event, key: str) -> int:
@@ -63,7 +87,7 @@ class Download:
         """Returns the next piece, or None after the last piece if the hash is right."""
         name = self._name
         if not self._parts:
-            copy = await _last_copy(self._cluster, name)
+            copy = await _readable_copy(self._cluster, name)
             if not copy.start:
                 raise NotFound(f"there is no blob {name}")
             if copy.stored < copy.size:
@@ -95,6 +119,8 @@ class Upload:
         self._size = file.seek(0, os.SEEK_END) - self._origin
         self._name = ""
         self._part_bytes = PART_BYTES
+        self._start_min = 1  # copies that begin before this number are too old
+        self._type: Any = None
         self._begin(0)
 
     def _begin(self, start: int) -> None:
@@ -122,6 +148,8 @@ class Upload:
         self._begin(0)
         while True:
             copy = await _last_copy(self._cluster, self._name)
+            if copy.start and not self._start and await _has_policy(self._cluster, self._name):
+                await self._renew(copy)
             if not await self._matches(copy):
                 self._begin(copy.version + 1)
             try:
@@ -133,8 +161,15 @@ class Upload:
                 raise BadBlob("the file has changed during the upload; put it again")
             return self._name
 
+    async def _renew(self, copy: _Copy) -> None:
+        """A policy removes parts by their own age, so only a copy that begins now will do."""
+        self._start_min = copy.version + 1
+        line = await _last_line(self._cluster, self._name, copy.start)
+        if "mark" not in line:
+            self._type = Event(line).attributes.get("content-type")
+
     async def _matches(self, copy: _Copy) -> bool:
-        if not copy.start or copy.size != self._size:
+        if copy.start < self._start_min or copy.size != self._size:
             return False
         if copy.start != self._start:
             self._begin(copy.start)
@@ -150,6 +185,8 @@ class Upload:
     async def _append(self) -> None:
         piece = await self._read(self._part_bytes)
         attributes = {"size": self._size, "offset": self._offset, "start": self._start}
+        if self._type and self._offset == 0:
+            attributes["content-type"] = self._type
         namespace, version = f"/blobs/{self._name}", self._version
         try:
             await store(self._cluster, namespace, piece, attributes=attributes, expect=version)

@@ -97,8 +97,13 @@ void http_cluster_take(struct http *http, struct session_item *item)
 
 int http_retention(struct http *http, struct http_request *asked)
 {
+    const struct http_parameter *name = http_parameter_find(&asked->target, "namespace");
     const struct request request = {
-        .kind = REQUEST_RETENTION, .id = http->request_id, .retention.which = RETENTION_LIST};
+        .kind = REQUEST_RETENTION,
+        .id = http->request_id,
+        .retention = {.which = RETENTION_LIST,
+                      .policy.glob = name ? name->value : (struct bytes){0}},
+    };
     int err = http_parameters_end(http, &asked->target);
     http->note = http_accepts(&asked->head, "application/json");
     return err != 0 ? err : session_submit(http->session, &request, asked->now);

@@ -1,6 +1,7 @@
-// A blob is served from the first part with offset 0. A fresh copy after a damaged copy is not
-// looked for: the answer is cut off. The last bytes are held back if the hash is wrong, so that
-// even a client that ignores the missing end gets no file of the right size.
+// A blob is served from the first part with offset 0. If that copy breaks off, because its upload
+// was given up or its parts have expired, the answer goes on at the same byte in a later copy. The
+// last bytes are held back if the hash is wrong, so that even a client that ignores the missing end
+// gets no file of the right size.
 
 #include "server/frontend/http/raw.h"
 
@@ -30,9 +31,9 @@ static bool has_right_hash(const struct http_raw *raw)
 }
 
 // An empty blob has no last bytes to hold back, so its hash is checked before the answer begins.
-static bool is_next_part(const struct http_raw *raw, const struct blob_part *part)
+static bool is_next_part(const struct http_raw *raw, const struct blob_part *part, size_t length)
 {
-    if (part->offset != raw->offset) {
+    if (part->offset > raw->offset || (raw->has_events && part->offset + length <= raw->offset)) {
         return false;
     }
     return raw->has_events ? part->size == raw->size : part->size > 0 || has_right_hash(raw);
@@ -42,18 +43,21 @@ enum http_raw_state http_raw_accept(struct http_raw *raw, struct event_id id,
                                     const struct event *event)
 {
     assert(raw->rest.length == 0);
+    struct bytes data = event->data;
     if (raw->blob[0] != '\0') {
         struct blob_part part;
         uint64_t number = event_number_or_0(id, event);
-        if (!blob_part_read(event->attributes, number, event->data.length, &part) ||
-            !is_next_part(raw, &part)) {
-            return raw->has_events && number > 0 ? HTTP_RAW_DAMAGED : HTTP_RAW_WAITING;
+        if (!blob_part_read(event->attributes, number, data.length, &part) ||
+            !is_next_part(raw, &part, data.length)) {
+            return HTTP_RAW_WAITING;
         }
+        size_t sent = raw->offset - part.offset;
+        data = bytes_of(data.data + sent, data.length - sent);
         raw->size = part.size;
-        raw->offset += event->data.length;
+        raw->offset += data.length;
     }
     raw->has_events = true;
-    raw->rest = event->data;
+    raw->rest = data;
     return HTTP_RAW_WRITING;
 }
 

@@ -22,11 +22,11 @@ enum http_raw_state {
     HTTP_RAW_WAITING, // for the next event
     HTTP_RAW_WRITING, // call http_raw_write
     HTTP_RAW_WHOLE,   // the blob is written, and its hash is right
-    HTTP_RAW_DAMAGED, // the blob has a missing or wrong part
+    HTTP_RAW_DAMAGED, // the blob has a wrong hash
 };
 
-// Takes the next event, which must stay valid until it is written. Returns WRITING or DAMAGED; or
-// WAITING if it skips the event, because the first part of its copy was removed.
+// Takes the next event, which must stay valid until it is written. Returns WRITING, or WAITING if
+// it skips the event, because that does not have the next byte of the blob.
 enum http_raw_state http_raw_accept(struct http_raw *raw, struct event_id id,
                                     const struct event *event);
 

@@ -381,6 +381,11 @@ static int choose_format(struct reading *reading, const struct http_head *head)
     struct http_stream_options *options = &reading->options;
     if (options->format == HTTP_RAW) {
         options->blob = whole_blob(reading);
+        if (options->blob.length >
+            0) { // the hash shows a loss, and a later copy may make up for it
+            options->continues_on_gone = true;
+            session_set_features(reading->http->session, FEATURE_NUMBERS | FEATURE_GONE);
+        }
         return 0;
     }
     bool wants_json =
