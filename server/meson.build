@@ -157,6 +157,7 @@ node_sources = files(
   'session/block_run.c',
   'session/consumer.c',
   'session/filter_table.c',
+  'session/import_record_check.c',
   'session/letter.c',
   'session/live_blocks.c',
   'session/mailbox.c',

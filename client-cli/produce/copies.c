@@ -3,7 +3,7 @@
 //
 // An import skips the events whose identity the target has. A crowded event may have lost its
 // identity, so crowded events are also counted by content: as many as the target has are skipped,
-// as doubtful.
+// as doubtful. It also skips the events that its history lists, which the target has removed.
 
 #include "client-cli/produce/copies.h"
 
@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "client-cli/common/views.h"
+#include "proto/base/hash.h"
 #include "proto/base/list.h"
 #include "proto/model/ttl.h"
 #include "proto/text/calendar.h"
@@ -28,6 +29,13 @@ struct crowd {
     uint64_t stored;       // in the target
     uint64_t read;         // from the file so far
     bool is_sent;
+};
+
+// The copy with the highest number in a namespace of the target.
+struct last_numbered {
+    struct tree_node node; // by the hash of the namespace
+    uint64_t number;
+    uint64_t old_counter;
 };
 
 static struct crowd *crowd_of(struct tree_node *node)
@@ -52,6 +60,12 @@ void copies_deinit(struct copies *copies)
         tree_remove(&copies->crowded, &crowd->node);
         free(crowd);
     }
+    while (copies->last_numbered.first) {
+        struct tree_node *node = copies->last_numbered.first;
+        tree_remove(&copies->last_numbered, node);
+        free(container_of(node, struct last_numbered, node));
+    }
+    import_history_deinit(&copies->history);
     buffer_deinit(&copies->awaiting);
     identity_table_deinit(&copies->identities);
 }
@@ -62,6 +76,8 @@ void copies_restart(struct copies *copies)
     copies->settled = 0;
     copies->present = 0;
     copies->doubtful = 0;
+    copies->removed = 0;
+    copies->expired = 0;
     copies->is_whole = false;
     for (struct tree_node *node = copies->crowded.first; node; node = node->next) {
         crowd_of(node)->read = 0;
@@ -168,6 +184,31 @@ static int count_stored_crowded(struct copies *copies, uint64_t content, struct 
     return 0;
 }
 
+static struct last_numbered *find_last_numbered(struct copies *copies, struct bytes name)
+{
+    uint64_t hash = hash64(name);
+    struct tree_node *node = tree_at_or_below(&copies->last_numbered, 0, hash);
+    return node && node->low == hash ? container_of(node, struct last_numbered, node) : NULL;
+}
+
+static int note_numbered(struct copies *copies, const struct weir_event *event, struct weir_id old)
+{
+    struct last_numbered *last = find_last_numbered(copies, bytes_from(event->name));
+    if (!last) {
+        last = calloc(1, sizeof *last);
+        if (!last) {
+            return ERR_MEMORY;
+        }
+        last->node.low = hash64(bytes_from(event->name));
+        tree_insert(&copies->last_numbered, &last->node);
+    }
+    if (event->number > last->number) {
+        last->number = event->number;
+        last->old_counter = old.counter;
+    }
+    return 0;
+}
+
 int copies_note_stored(struct copies *copies, const struct weir_event *event,
                        bool *is_from_source_out, struct reason *reason)
 {
@@ -197,6 +238,7 @@ int copies_note_stored(struct copies *copies, const struct weir_event *event,
         return err;
     }
     if ((!id_is_none(old) && note_new_id(copies, old, event->id) != 0) ||
+        (!id_is_none(old) && event->number > 0 && note_numbered(copies, event, old) != 0) ||
         (identity.is_crowded &&
          count_stored_crowded(copies, identity.content, event->id, is_doubled) != 0)) {
         return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
@@ -223,7 +265,7 @@ static int identify_draft(struct copies *copies, struct weir_id old, struct weir
 }
 
 // For the event that was identified last. 0: it is to be stored; else as copies_prepare.
-static int skip_if_stored(struct copies *copies, struct weir_id old)
+static int skip_if_stored(struct copies *copies, struct weir_id old, bool is_recorded)
 {
     const struct event_identity *identity = &copies->identity;
     const struct identity_entry *entry = identity_table_find(&copies->identities, identity);
@@ -251,7 +293,40 @@ static int skip_if_stored(struct copies *copies, struct weir_id old)
     }
     copies->present += is_sure;
     copies->doubtful += !is_sure;
+    if (is_sure && !is_recorded && import_history_add(&copies->history, old) != 0) {
+        return ERR_MEMORY;
+    }
     return note_new_id(copies, old, new) != 0 ? ERR_MEMORY : COPIES_SKIP;
+}
+
+// Numbers are imported without gaps, so a later copy proves that this event was imported too. That
+// matters for the imports of 0.3.0, which left no records.
+static bool precedes_numbered_copy(struct copies *copies, struct weir_id old, const char *name)
+{
+    const struct last_numbered *last =
+        copies->number > 0 ? find_last_numbered(copies, bytes_of_text(name)) : NULL;
+    return last && copies->number < last->number && old.counter < last->old_counter;
+}
+
+// Returns as skip_if_stored. An expired event that keeps its number is stored once, because the
+// next event of its namespace could not get its own number otherwise.
+static int skip_unless_new(struct copies *copies, struct weir_id old, const char *name)
+{
+    bool is_recorded = import_history_has(&copies->history, name, old);
+    int outcome = skip_if_stored(copies, old, is_recorded);
+    if (outcome != 0) {
+        return outcome;
+    }
+    if (!copies->stores_removed && (is_recorded || precedes_numbered_copy(copies, old, name))) {
+        copies->removed++;
+        int err = is_recorded ? 0 : import_history_add(&copies->history, old);
+        return err != 0 ? err : COPIES_SKIP;
+    }
+    if (copies->is_expired && copies->number == 0) {
+        copies->expired++;
+        return COPIES_SKIP;
+    }
+    return 0;
 }
 
 // The place of the attribute, or that behind the last.
@@ -341,7 +416,7 @@ int copies_prepare(struct copies *copies, struct weir_id old, struct weir_bytes 
     assert(draft->attributes_count <= ATTRIBUTES_MAX);
     if (copies->cluster) {
         int err = identify_draft(copies, old, timestamp, draft, reason);
-        int outcome = err != 0 ? err : skip_if_stored(copies, old);
+        int outcome = err != 0 ? err : skip_unless_new(copies, old, draft->name);
         if (outcome != 0) {
             return outcome;
         }
@@ -396,6 +471,9 @@ int copies_stored(struct copies *copies, const struct weir_produced *produced)
         memcpy(&old, copies->awaiting.data + copies->settled, sizeof old);
         copies->settled += sizeof old;
         err = has_ids && !id_is_none(old) ? note_new_id(copies, old, new) : 0;
+        if (err == 0 && produced->err == 0 && copies->cluster) {
+            err = import_history_add(&copies->history, old);
+        }
     }
     if (has_ids && produced->count > 0 && new.counter > copies->highest) {
         copies->highest = new.counter - 1;

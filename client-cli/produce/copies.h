@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client-cli/produce/identity_table.h"
+#include "client-cli/produce/import_history.h"
 #include "proto/base/bytes.h"
 #include "proto/base/limits.h"
 #include "proto/base/tree.h"
@@ -20,6 +21,11 @@ struct copies {
     const char *cluster;              // where the events are from; NULL: this is not an import
     struct identity_table identities; // of the target's events, and of those that were sent
     struct tree crowded;              // counts of the crowded events among them, by content
+    struct tree last_numbered;        // the target's last numbered copy in each namespace
+    struct import_history history;    // of the events that were imported, also if they are gone
+    bool stores_removed;              // the history does not keep an event from being stored
+    uint64_t removed;                 // events that were skipped because of the history
+    uint64_t expired;                 // events that were skipped because they are due
     uint64_t present;                 // events that were skipped because the target has them
     uint64_t doubtful;                // events that were skipped because it may have them
     uint64_t doubled;                 // events that were sent, and that the target has twice
@@ -27,6 +33,8 @@ struct copies {
 
     // Of the last draft:
     bool is_for_leader; // set by the caller: the leader needs room for its attributes
+    uint64_t number;    // set by the caller: the number that the copy must get; 0: none or any
+    bool is_expired;    // set by the caller: its time to live has passed
     struct event_identity identity;
     bool is_incomplete;
     bool is_unmarked;

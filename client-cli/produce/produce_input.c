@@ -87,6 +87,13 @@ static struct weir_draft draft_of(const struct stream *stream, struct bytes line
     };
 }
 
+static bool is_expired(const struct event_json *json)
+{
+    uint64_t timestamp_ms;
+    return json->ttl_ms != 0 && timestamp_parse(json->timestamp, &timestamp_ms) &&
+           timestamp_ms + json->ttl_ms <= moment_now_ms();
+}
+
 static int add_copy(struct stream *stream, struct weir_draft *draft, struct reason *reason)
 {
     struct copies *copies = stream->input->copies;
@@ -94,6 +101,8 @@ static int add_copy(struct stream *stream, struct weir_draft *draft, struct reas
     const struct producer_options *options = stream->producer->options;
     uint64_t number = options->is_import ? stream->json.number : 0;
     copies->is_for_leader = number > 0 || producer_has_conditions(options);
+    copies->number = options->renumbers ? 0 : number;
+    copies->is_expired = is_expired(&stream->json);
     int outcome = copies_prepare(copies, old, bytes_to(stream->json.timestamp), draft, reason);
     if (outcome != 0) {
         return outcome == COPIES_WAIT ? ERR_BUSY : outcome == COPIES_SKIP ? 0 : outcome;
@@ -102,8 +111,7 @@ static int add_copy(struct stream *stream, struct weir_draft *draft, struct reas
     return err != 0 ? err : copies_sent(copies, old, reason);
 }
 
-// A copy expires together with its original. If that is due already, the copy is still stored, so
-// that later events keep their parents and numbers.
+// A copy expires together with its original. If that is due already, the copy expires at once.
 static uint64_t ttl_of_copy(const struct event_json *json)
 {
     uint64_t timestamp_ms;
@@ -316,8 +324,15 @@ static int run(struct stream *stream)
         stream->added = 0;
         bool wants_more = has_room(stream);
         stream->is_full = false;
-        int status = producer_turn(producer, wants_more ? &readable : &none,
-                                   !wants_more || !has_line(stream));
+        bool waits = !wants_more || !has_line(stream);
+        bool is_idle = wants_more && waits && weir_pending(producer->weir) == 0;
+        const struct produce_input *input = stream->input;
+        int status = input->before_turn
+                         ? input->before_turn(input->context, producer, is_idle ? readable.fd : -1)
+                         : 0;
+        if (status == 0) {
+            status = producer_turn(producer, wants_more ? &readable : &none, waits);
+        }
         if (status != 0) {
             return status;
         }

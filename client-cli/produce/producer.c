@@ -130,6 +130,10 @@ int producer_add(struct producer *producer, const struct weir_draft *drafts, siz
         .key = options->key,
         .timeout_ms = options->timeout_ms > 0 ? options->timeout_ms : WEIR_TIMEOUT_NEVER,
     };
+    if (number > 0 && options->renumbers) {
+        how.expect = WEIR_EXPECT_ANY;
+        how.version = 0;
+    }
     struct sequence *sequence = NULL;
     if (needs_sequence(options, number)) {
         struct weir_reason invalid;

@@ -22,6 +22,7 @@ struct producer_options {
     uint32_t replicas_timeout_ms;
     uint32_t batch_events_max; // per request; 0: as libweir likes
     bool is_import;            // ids are not printed, and it ends when the connection is lost
+    bool renumbers;            // an event that had a number gets the next, whichever that is
     bool is_stream;            // what a lost connection leaves without an answer is sent again
     uint64_t start_timeout_ms; // to wait for a node that is not up yet; 0: not at all
     uint64_t lost_timeout_ms;  // to wait for one later; 0: see below; UINT64_MAX: for ever

@@ -1,18 +1,23 @@
 // An import begins by reading the events of the target, so that it can skip those that are there:
 // what was interrupted goes on, and so does an import whose connection was lost. Nothing can lock
-// a cluster against a second import, so it ends by reading what was stored meanwhile.
+// a cluster against a second import, so it ends by reading what was stored meanwhile. It
+// records in the target what it has stored, so that removed events stay removed.
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/format_options.h"
 #include "client-cli/produce/produce_input.h"
 #include "client-cli/transfer/import_data.h"
+#include "client-cli/transfer/import_records.h"
 #include "client-cli/transfer/import_target.h"
 
 enum {
     OPTION_DATA_DIR = 0x200,
     OPTION_FORCE,
+    OPTION_RENUMBER,
+    OPTION_WITH_REMOVED,
     LINE_BYTES_MAX = 65536, // of the first
     IN_FLIGHT_MAX = 4096,
     START_TIMEOUT_MS = 60000,
@@ -22,16 +27,20 @@ struct options {
     struct format_options common;
     char *data_dir; // of a new node; NULL: into a cluster
     bool is_forced;
+    bool renumbers;
+    bool includes_removed;
 };
 
 struct import {
     const struct cli *cli;
     const char *path;
+    bool renumbers;
     struct line_source source;
     char cluster[EXPORT_CLUSTER_SIZE]; // that the events are from
     uint64_t imported;
     struct copies copies;
     struct import_target target;
+    struct import_records records;
 };
 
 static const struct argp_option option_table[] = {
@@ -43,6 +52,12 @@ static const struct argp_option option_table[] = {
      "Import although a member cannot be reached, or the token may not read all namespaces. Events "
      "that are there but cannot be seen are stored again",
      0},
+    {"renumber", OPTION_RENUMBER, NULL, 0,
+     "Give numbered events the next numbers of their namespaces, in the same order. Use it for "
+     "namespaces with gaps, and in every later import of them",
+     0},
+    {"with-removed", OPTION_WITH_REMOVED, NULL, 0,
+     "Also store the events that were imported earlier and have been removed from this cluster", 0},
     {0},
 };
 
@@ -56,6 +71,17 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_FORCE:
         options->is_forced = true;
         return 0;
+    case OPTION_RENUMBER:
+        options->renumbers = true;
+        return 0;
+    case OPTION_WITH_REMOVED:
+        options->includes_removed = true;
+        return 0;
+    case ARGP_KEY_END:
+        if (options->data_dir && options->renumbers) {
+            argp_error(state, "--renumber needs a running cluster: leave out --data-dir");
+        }
+        return format_options_parse(key, argument, state);
     default:
         return format_options_parse(key, argument, state);
     }
@@ -69,9 +95,12 @@ static const struct argp import_argp = {
            "Events get new ids and times, also as parents. The attributes original-cluster, "
            "original-id and original-time keep the old ones. Events that the cluster has already, "
            "from any import or restore, are not stored again, so the same command continues an "
-           "import that was interrupted. Exit status 8: events were skipped because the cluster "
+           "import that was interrupted. Expired events are skipped, and so are those that the "
+           "cluster has removed since an earlier import. Exit status 8: events were skipped "
+           "because the cluster "
            "may have them; 9: a member that did not answer may have copies too. Numbered events "
-           "keep their numbers, which needs a majority; 10: a namespace is at another version.\n"
+           "keep their numbers, which needs a majority; 10: a namespace is at another version; see "
+           "--renumber.\n"
            "\n"
            "Examples:\n"
            "  weir import events.json\n"
@@ -120,6 +149,18 @@ static int open_source(struct import *import)
     return 0;
 }
 
+static int check_name(void *context, const char *name, struct reason *reason)
+{
+    const struct import *import = context;
+    return import_target_check_name(&import->target, name, reason);
+}
+
+static int save_history(void *context, struct producer *producer, int idle_fd)
+{
+    struct import *import = context;
+    return import_records_turn(&import->records, producer, idle_fd);
+}
+
 static int send_lines(struct import *import, struct producer *producer)
 {
     struct buffer name = {0};
@@ -129,18 +170,26 @@ static int send_lines(struct import *import, struct producer *producer)
         .is_json = true,
         .copies = &import->copies,
         .in_flight_max = IN_FLIGHT_MAX,
-        .check_name = import_target_check_name,
-        .context = &import->target,
+        .check_name = check_name,
+        .before_turn = save_history,
+        .context = import,
     };
     int status = produce_input_run(&input, producer, &name, &names_several);
     buffer_deinit(&name);
-    return status;
+    if (producer->is_lost || (status != 0 && weir_pending(producer->weir) > 0)) {
+        return status;
+    }
+    int saved = import_records_finish(&import->records, producer);
+    return status != 0 ? status : saved;
 }
 
 static int store_events(struct import *import, struct producer *producer)
 {
     struct copies *copies = &import->copies;
     int status = import_target_read(&import->target, producer);
+    if (status == 0) {
+        status = import_records_load(&import->records, producer);
+    }
     if (status != 0) {
         return status;
     }
@@ -160,6 +209,7 @@ static int import_once(struct import *import, bool *is_lost_out)
 {
     const struct producer_options options = {
         .is_import = true,
+        .renumbers = import->renumbers,
         .is_quiet = import->cli->connection.is_quiet,
         .start_timeout_ms = START_TIMEOUT_MS,
         .lost_timeout_ms = UINT64_MAX,
@@ -177,13 +227,30 @@ static int import_once(struct import *import, bool *is_lost_out)
     return status;
 }
 
+static void say_counts(const struct import *import)
+{
+    const struct copies *copies = &import->copies;
+    char expired[48] = "";
+    char removed[112] = "";
+    if (copies->expired > 0) {
+        snprintf(expired, sizeof expired, ", %" PRIu64 " had expired", copies->expired);
+    }
+    if (copies->removed > 0) {
+        snprintf(removed, sizeof removed,
+                 ", %" PRIu64 " removed since an earlier import (see --with-removed)",
+                 copies->removed);
+    }
+    cli_remark(import->cli, "%" PRIu64 " event%s imported, %" PRIu64 " were there already%s%s",
+               import->imported, import->imported == 1 ? "" : "s", copies->present, expired,
+               removed);
+}
+
 // After the last line. Returns the exit status, that of the worst thing that is said.
 static int say_result(const struct import *import)
 {
     const struct copies *copies = &import->copies;
     int status = STATUS_OK;
-    cli_remark(import->cli, "%" PRIu64 " event%s imported, %" PRIu64 " were there already",
-               import->imported, import->imported == 1 ? "" : "s", copies->present);
+    say_counts(import);
     if (copies->doubtful > 0) {
         cli_say("%" PRIu64 " event%s skipped because the cluster may have them: it has events with "
                 "the same content and no room to say where they are from, or copies with the same "
@@ -196,6 +263,9 @@ static int say_result(const struct import *import)
                 "they are now stored twice. `weir cluster status' shows which is missing");
         status = STATUS_NOT_CURRENT;
     }
+    if (import_records_report(&import->records) != STATUS_OK) {
+        status = STATUS_FAILURE;
+    }
     if (!copies->is_whole) {
         cli_say("the export is not complete: it was interrupted. Continue it, and import it again");
         status = STATUS_FAILURE;
@@ -207,12 +277,14 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
 {
     bool is_lost = false;
     import->copies.cluster = import->cluster;
+    import->records.copies = &import->copies;
     import->target =
         (struct import_target){.cli = cli, .copies = &import->copies, .is_forced = is_forced};
     int status = import_once(import, &is_lost);
     while (is_lost && !*cli->signal && strcmp(import->path, "-") != 0) {
         cli_remark(cli, "connecting again");
         is_lost = false;
+        import->records.err = 0;
         status = import_once(import, &is_lost);
     }
     if (status == 0) {
@@ -225,8 +297,8 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
         cli_say(
             "numbered events keep their numbers, so a namespace must have exactly the events "
             "before them. If those are in earlier exports, import these first, one at a time. If "
-            "they were removed, only a backup keeps the numbers; `weir produce --json --copy "
-            "--expect any' stores the events under new numbers");
+            "they were removed, only a backup keeps the numbers; --renumber stores the "
+            "events under new numbers");
     }
     uint64_t doubled = import->copies.doubled;
     if (doubled > 0) {
@@ -255,7 +327,10 @@ static int run(struct cli *cli, int argc, char **argv)
                                          .missing = "file: FILE, or - for standard input",
                                          .only = "; import one file at a time"}};
     argp_parse(&import_argp, argc, argv, 0, NULL, &options);
-    struct import import = {.cli = cli, .path = options.common.argument};
+    struct import import = {.cli = cli,
+                            .path = options.common.argument,
+                            .renumbers = options.renumbers,
+                            .copies.stores_removed = options.includes_removed};
     return options.data_dir ? import_to_directory(cli, &import, options.data_dir)
                             : import_to_cluster(cli, &import, options.is_forced);
 }

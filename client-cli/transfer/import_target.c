@@ -10,6 +10,7 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/export_marks.h"
 #include "proto/model/glob.h"
+#include "proto/model/import_record.h"
 
 enum {
     // The events of an import that was killed a moment ago may still be on their way into the
@@ -100,9 +101,12 @@ static int check_same_reads(struct import_target *target, const char *reads, str
                       "the rights of the token have changed during the import: run it again");
 }
 
-int import_target_check_name(void *context, const char *name, struct reason *reason)
+int import_target_check_name(const struct import_target *target, const char *name,
+                             struct reason *reason)
 {
-    const struct import_target *target = context;
+    if (namespace_is_imports(bytes_of_text(name))) {
+        return reason_set(reason, ERR_INVALID, "%s is reserved for the system", name);
+    }
     if (!target->has_limited_reads || target->is_forced) {
         return 0;
     }

@@ -27,6 +27,6 @@ int import_target_read(struct import_target *target, struct producer *producer);
 // Returns as import_target_read.
 int import_target_read_rest(struct import_target *target, struct producer *producer);
 
-// ERR_INVALID with a reason if the events of this namespace could not be read. `context` is the
-// target.
-int import_target_check_name(void *context, const char *name, struct reason *reason) MUST_CHECK;
+// ERR_INVALID with a reason if the events of this namespace could not be read.
+int import_target_check_name(const struct import_target *target, const char *name,
+                             struct reason *reason) MUST_CHECK;

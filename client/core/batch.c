@@ -4,6 +4,7 @@
 #include "client/core/batch.h"
 
 #include "proto/base/limits.h"
+#include "proto/model/import_record.h"
 
 void batch_deinit(struct batch *batch)
 {
@@ -40,6 +41,6 @@ int batch_add(struct batch *batch, struct bytes name, struct bytes data, struct 
               uint64_t data_bytes_max, struct reason *reason)
 {
     struct event event = {.name = name, .data = data, .attributes = attributes};
-    int err = event_validate(&event, data_bytes_max, false, reason);
+    int err = event_validate(&event, data_bytes_max, namespace_is_imports(name), reason);
     return err != 0 ? err : batch_add_trusted(batch, name, data, attributes);
 }

@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "proto/model/import_record.h"
 #include "proto/model/namespace.h"
 #include "proto/model/request_type.h"
 #include "proto/model/subscription_event.h"
@@ -295,6 +296,9 @@ static bool covers(const struct session *session, const struct filter *filter,
     const struct rights_list *within = filter_within(filter); // of parked events
     if (is_exact && namespace_is_hidden(prefix)) {
         return false;
+    }
+    if (is_exact && namespace_is_imports(prefix) && session->rights) {
+        return session->rights->produce.count > 0 && session->rights->consume.count > 0;
     }
     return !session->rights || rights_cover_glob(&session->rights->consume, glob) ||
            (namespace_is_parked(prefix) && within &&

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "proto/model/chunk.h"
+#include "server/session/import_record_check.h"
 #include "server/session/node.h"
 #include "server/session/produce_check.h"
 #include "server/session/produce_queue.h"
@@ -55,11 +56,10 @@ static size_t copy_runs(struct service *service, struct append_run *runs, uint32
 
 // One allocation: the object, its runs, its bytes.
 static struct produce *produce_new(struct session *session, const struct request *request,
-                                   const struct produce_draft *draft)
+                                   struct bytes events, const struct produce_draft *draft)
 {
     uint32_t runs_count = draft->runs_count;
     struct service *service = session->service;
-    struct bytes events = request->produce.events;
     size_t runs_length = runs_count * sizeof(struct append_run);
     struct produce *produce = malloc(sizeof *produce + runs_length + events.length);
     if (!produce) {
@@ -72,7 +72,7 @@ static struct produce *produce_new(struct session *session, const struct request
     *produce = (struct produce){
         .append =
             {
-                .kind = APPEND_PRODUCE,
+                .kind = draft->is_system ? APPEND_SYSTEM : APPEND_PRODUCE,
                 .bytes = bytes_of(bytes, length),
                 .runs = (const struct append_run *)(const void *)runs,
                 .runs_count = runs_count,
@@ -272,8 +272,13 @@ void produce_submit(struct session *session, const struct request *request)
     };
     struct produce_draft draft;
     struct reason reason;
+    struct buffer record = {0};
     enum wire_error error = produce_check(service, &input, &draft, &reason);
+    if (error == WIRE_INVALID_NAMESPACE && produce_is_import_record(&input)) {
+        error = import_record_check(service, &input, &record, &draft, &reason);
+    }
     if (error) {
+        buffer_deinit(&record);
         session_answer_error(session, request->id, error, "%s", reason.text);
         return;
     }
@@ -283,7 +288,9 @@ void produce_submit(struct session *session, const struct request *request)
             "nothing was stored: a time to live needs format 2; run `weir cluster upgrade`");
         return;
     }
-    struct produce *produce = produce_new(session, request, &draft);
+    struct bytes events = draft.is_system ? buffer_bytes(&record) : input.events;
+    struct produce *produce = produce_new(session, request, events, &draft);
+    buffer_deinit(&record);
     if (!produce) {
         session_answer_error(session, request->id, WIRE_BUSY, "out of memory: nothing was stored");
         return;

@@ -14,6 +14,7 @@ struct produce_draft {
     bool has_parents;     // some that are not here; in service->parents
     bool has_orphans;     // parents that cannot be awaited
     bool has_ttl;         // some events have a time to live
+    bool is_system;       // the event is an import record
     struct bytes name;    // of a numbered produce: the namespace of its events
     uint32_t steps_count; // if it is not 0, `name` is empty
 };

@@ -47,6 +47,7 @@ integration_tests = {
   'http_workers': 180,
   'identity': 240,
   'import_once': 180,
+  'import_removed': 180,
   'index_damage': 180,
   'inspection': 60,
   'install': 120,

@@ -79,7 +79,7 @@ TABLE = {
     "client-cli/admin": COMMAND + ["proto/model/glob.h"],  # which policies overlap
     "client-cli/bench": COMMAND,
     "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
-    "client-cli/produce": COPYING_COMMAND,
+    "client-cli/produce": COPYING_COMMAND + ["proto/model/import_record.h"],
     "client-cli/subscriptions": COPYING_COMMAND
     + ["proto/model/glob.h"],  # exec must not receive its own replies
     "client-cli/run": COMMAND
@@ -93,6 +93,7 @@ TABLE = {
     "client-cli/transfer": COPYING_COMMAND
     + ["client-cli/produce/", "client-cli/consume/", "client-cli/admin/cluster_print.h"]
     + ["proto/model/chunk.h", "proto/model/version_vector.h"]  # what backups are made of
+    + ["proto/model/import_record.h"]
     + ["proto/model/thin_chunk.h"]  # a backup may end inside an empty range
     + ["proto/model/glob.h"],  # an import checks that its token may read what it stores
     "examples": [],  # they use the library as it is installed: <weir.h>

@@ -1,0 +1,190 @@
+// The history has exact ids, not a cursor. A file may hold any selection of the source's events,
+// and a cursor would make a later import skip those that an earlier selection left out.
+
+#include "client-cli/produce/import_history.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "client-cli/common/views.h"
+#include "proto/base/hash.h"
+#include "proto/base/limits.h"
+#include "proto/base/list.h"
+#include "proto/model/import_record.h"
+
+enum { PAIR_TEXT_SIZE = 2 * 21 + 1 };
+
+struct id_run {
+    struct tree_node node; // by a key and the first counter
+    uint64_t end;          // after the last counter
+};
+
+static struct id_run *run_of(struct tree_node *node, uint64_t key)
+{
+    return node && node->high == key ? container_of(node, struct id_run, node) : NULL;
+}
+
+static void remove_run(struct tree *runs, struct tree_node *node)
+{
+    tree_remove(runs, node);
+    free(container_of(node, struct id_run, node));
+}
+
+void import_history_deinit(struct import_history *history)
+{
+    while (history->recorded.first) {
+        remove_run(&history->recorded, history->recorded.first);
+    }
+    while (history->unsaved.first) {
+        remove_run(&history->unsaved, history->unsaved.first);
+    }
+}
+
+// Merges the run with those that it overlaps or touches.
+static int add_run(struct tree *runs, uint64_t key, uint64_t first, uint64_t end)
+{
+    struct id_run *run = run_of(tree_at_or_below(runs, key, first), key);
+    if (!run || run->end < first) {
+        run = malloc(sizeof *run);
+        if (!run) {
+            return ERR_MEMORY;
+        }
+        *run = (struct id_run){.node = {.high = key, .low = first}, .end = end};
+        tree_insert(runs, &run->node);
+    }
+    run->end = end > run->end ? end : run->end;
+    struct id_run *next;
+    while ((next = run_of(run->node.next, key)) != NULL && next->node.low <= run->end) {
+        run->end = next->end > run->end ? next->end : run->end;
+        remove_run(runs, &next->node);
+    }
+    return 0;
+}
+
+static uint64_t key_of(uint64_t scope, uint64_t actor)
+{
+    return hash64_keyed(bytes_of(&actor, sizeof actor), scope);
+}
+
+// --- Reading -----------------------------------------------------------------------------------
+
+// Takes a number and the space after it off the front of *rest.
+static bool take_number(struct bytes *rest, uint64_t *number_out)
+{
+    uint64_t number = 0;
+    size_t i = 0;
+    for (; i < rest->length && rest->data[i] >= '0' && rest->data[i] <= '9'; i++) {
+        if (__builtin_mul_overflow(number, 10, &number) ||
+            __builtin_add_overflow(number, rest->data[i] - '0', &number)) {
+            return false;
+        }
+    }
+    if (i == 0 || i == rest->length || rest->data[i] != ' ') {
+        return false;
+    }
+    *rest = bytes_of(rest->data + i + 1, rest->length - i - 1);
+    *number_out = number;
+    return true;
+}
+
+static int read_runs(struct tree *runs, uint64_t key, struct bytes rest)
+{
+    uint64_t end = 0;
+    uint64_t distance;
+    uint64_t length;
+    while (take_number(&rest, &distance) && take_number(&rest, &length)) {
+        uint64_t first;
+        if (__builtin_add_overflow(end, distance, &first) ||
+            __builtin_add_overflow(first, length, &end)) {
+            return 0;
+        }
+        int err = add_run(runs, key, first, end);
+        if (err) {
+            return err;
+        }
+    }
+    return 0;
+}
+
+int import_history_read(struct import_history *history, const char *cluster,
+                        const struct weir_event *record)
+{
+    struct bytes rest = bytes_from(record->data);
+    struct weir_attribute scope;
+    size_t position = 0;
+    uint64_t source;
+    uint64_t actor;
+    if (!take_number(&rest, &source) || source != hash64(bytes_of_text(cluster)) ||
+        !take_number(&rest, &actor) || weir_event_attribute(record, &position, &scope) != 0) {
+        return 0;
+    }
+    struct bytes hashes = bytes_from(scope.value);
+    for (size_t at = 0; at + IMPORT_SCOPE_LENGTH <= hashes.length; at += IMPORT_SCOPE_LENGTH) {
+        int err = read_runs(&history->recorded, key_of(load_be64(hashes.data + at), actor), rest);
+        if (err) {
+            return err;
+        }
+    }
+    return 0;
+}
+
+static bool has_in_scope(struct import_history *history, struct bytes right, struct weir_id id)
+{
+    uint64_t key = key_of(hash64(right), id.actor);
+    const struct id_run *run = run_of(tree_at_or_below(&history->recorded, key, id.counter), key);
+    return run && id.counter < run->end;
+}
+
+bool import_history_has(struct import_history *history, const char *name, struct weir_id id)
+{
+    if (!history->recorded.first) {
+        return false;
+    }
+    if (has_in_scope(history, bytes_of_text(IMPORT_SCOPE_ALL), id) ||
+        has_in_scope(history, bytes_of_text(name), id)) {
+        return true;
+    }
+    char subtree[NAMESPACE_BYTES_MAX + 2];
+    for (size_t i = 0; name[i] != '\0' && i < NAMESPACE_BYTES_MAX; i++) {
+        subtree[i] = name[i];
+        subtree[i + 1] = subtree[i + 2] = '*';
+        if (name[i] == '/' && has_in_scope(history, bytes_of(subtree, i + 3), id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// --- Writing -----------------------------------------------------------------------------------
+
+int import_history_add(struct import_history *history, struct weir_id id)
+{
+    assert(!id_is_none(id));
+    return add_run(&history->unsaved, id.actor, id.counter, id.counter + 1);
+}
+
+static int append_pair(struct buffer *out, uint64_t first, uint64_t second)
+{
+    char text[PAIR_TEXT_SIZE];
+    snprintf(text, sizeof text, "%" PRIu64 " %" PRIu64 " ", first, second);
+    return buffer_append(out, bytes_of_text(text));
+}
+
+int import_history_write(struct import_history *history, const char *cluster, size_t length_max,
+                         struct buffer *out)
+{
+    assert(!import_history_is_saved(history) && out->length == 0);
+    uint64_t actor = history->unsaved.first->high;
+    uint64_t end = 0;
+    struct id_run *run;
+    int err = append_pair(out, hash64(bytes_of_text(cluster)), actor);
+    while (err == 0 && (run = run_of(history->unsaved.first, actor)) != NULL &&
+           (end == 0 || out->length + PAIR_TEXT_SIZE <= length_max)) {
+        err = append_pair(out, run->node.low - end, run->end - run->node.low);
+        end = run->end;
+        remove_run(&history->unsaved, &run->node);
+    }
+    return err;
+}

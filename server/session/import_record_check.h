@@ -1,0 +1,12 @@
+// Turns a client's produce of an import record (proto/model/import_record.h) into a system event.
+#pragma once
+
+#include "server/session/produce_check.h"
+
+// Whether the produce consists of one event of IMPORTS_NAMESPACE.
+bool produce_is_import_record(const struct produce_input *input);
+
+// As produce_check. Appends the event to store, which has the scope of the token, to `out`.
+enum wire_error import_record_check(struct service *service, const struct produce_input *input,
+                                    struct buffer *out, struct produce_draft *draft_out,
+                                    struct reason *reason) MUST_CHECK;

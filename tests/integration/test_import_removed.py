@@ -1,0 +1,186 @@
+#!/usr/bin/env python3
+"""A repeated import does not bring back events that have expired or were removed."""
+
+import json
+import os
+import subprocess
+
+from cluster import Cluster
+from http_requests import ask
+from released import Programs
+from weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
+
+FAILED, USAGE, CONFLICT = 1, 2, 10
+RECORDS = ("-n", "/$weir/imports")
+
+
+def exported(*events, cluster=1):
+    """An export of events given as (id, namespace, data, other keys)."""
+    lines = [
+        {"mark": "export", "cluster": f"00000000-0000-0000-0000-00000000000{cluster}"},
+        *(
+            {"id": own, "namespace": name, "data": data, "timestamp": "2020-01-01T00:00:00.000Z"}
+            | dict(*more)
+            for own, name, data, *more in events
+        ),
+        {"mark": "end", "cursor": "@9.1"},
+    ]
+    return "".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines)
+
+
+def imported(server, text, *options, **more):
+    return server.weir("import", "-", *options, stdin=text, **more).stderr
+
+
+def data_of(server):
+    return [event["data"] for event in server.events()]
+
+
+def numbers_of(server):
+    return [(event["number"], event["data"]) for event in server.events()]
+
+
+def remove(server, name):
+    server.weir("rm", "-n", name, "--yes")
+
+
+A, B, C = ("1.1", "/a", "a"), ("2.1", "/b", "b"), ("3.2", "/a", "c")
+
+
+@test
+def expired_events_are_skipped(folder):
+    target = Server(folder)
+    text = exported(("1.1", "/a", "due", {"ttl_ms": 1000}), B)
+    said = imported(target, text)
+    expect_equal(said, "weir: 1 event imported, 0 were there already, 1 had expired\n")
+    expect("0 events imported" in imported(target, text), "stored at the second run")
+
+
+@test
+def erased_events_stay_erased_until_they_are_asked_for(folder):
+    target = Server(folder)
+    imported(target, exported(A, B))
+    remove(target, "/a")
+    target.restart()
+    said = imported(target, exported(A, B, C))
+    expect("1 event imported, 1 were there already, 1 removed since" in said, "counts", said)
+    expect_equal(data_of(target), ["b", "c"])
+    records = len(target.events(*RECORDS))
+    imported(target, exported(A, B, C))
+    expect_equal(len(target.events(*RECORDS)), records, "records after an import of nothing")
+    imported(target, exported(A, B, C), "--with-removed")
+    expect_equal(data_of(target), ["b", "c", "a"])
+
+
+@test
+def every_member_remembers_under_a_policy_for_everything(folder):
+    text = exported(A, B, C)
+    with Cluster(folder, 2) as cluster:
+        imported(cluster[1], text)
+        cluster[1].weir("retention", "set", "**", "--age", "1s", "--yes")
+        wait_until(lambda: not cluster[2].events(), "the events expire", 30)
+        said = imported(cluster[2], text)
+        expect("0 events imported, 0 were there already, 3 removed" in said, "counts", said)
+
+
+@test
+def other_sources_and_other_selections_are_not_skipped(folder):
+    target = Server(folder)
+    imported(target, exported(A, ("3.1", "/a", "later")))
+    remove(target, "/a")
+    imported(target, exported(A, B, ("3.1", "/a", "later")))
+    imported(target, exported(A, cluster=2))
+    expect_equal(data_of(target), ["b", "a"])
+
+
+@test
+def many_scattered_ids_are_remembered(folder):
+    target = Server(folder)
+    events = [(f"{1000 * n}.{1 + n % 2}", "/a", "x") for n in range(1, 6001)]
+    imported(target, exported(*events))
+    remove(target, "/a")
+    said = imported(target, exported(*events, ("1001.2", "/a", "new")))
+    expect("1 event imported, 0 were there already, 6000 removed" in said, "counts", said)
+
+
+@test
+def a_killed_import_has_recorded_its_events(folder):
+    target = Server(folder)
+    text = exported(A, B)
+    killed = target.weir_start("import", "-", stdin=subprocess.PIPE)
+    killed.popen.stdin.write("".join(text.splitlines(keepends=True)[:2]).encode())
+    wait_until(lambda: target.events(*RECORDS), "the record")
+    killed.kill()
+    remove(target, "/a")
+    imported(target, text)
+    expect_equal(data_of(target), ["b"])
+
+
+@test
+def a_token_records_only_for_its_own_namespaces(folder):
+    target = Server(folder)
+    rights = ("--produce", "/a/**", "--produce", "/one", "--consume", "/a/**", "--consume", "/one")
+    token = {"WEIR_TOKEN": target.weir("access", "add", "few", *rights).lines[0]}
+    hook = target.weir("access", "add", "hook", "--produce", "/a").lines[0]
+    writer = {"Authorization": f"Bearer {hook}"}
+    text = exported(("1.1", "/a/x/1", "a"), ("2.1", "/one", "one"), ("3.1", "/a/x/1", "b"))
+    imported(target, text, env=token)
+    remove(target, "/a/x/1")
+    remove(target, "/one")
+    for env in (token, None):
+        expect("3 removed" in imported(target, text, env=env), "stored again")
+    imported(target, exported(("3.1", "/b", "of another token")))
+    expect_equal(data_of(target), ["of another token"])
+    ask(target, "POST", "/events/$weir/imports", "1 1 1 1 ", writer, status=403)
+    ask(target, "GET", "/events/$weir/imports", None, writer, status=403)
+    ask(target, "POST", "/events/$weir/imports", "text", status=400)
+    imported(target, exported(("9.1", RECORDS[1], "1 1 1 1 ")), status=FAILED)
+
+
+@test
+def renumbering_closes_gaps_and_stores_nothing_twice(folder):
+    target = Server(folder)
+    events = [(f"{n}.1", "/n", str(n), {"number": n}) for n in (3, 4, 7, 9)]
+    due = ("8.1", "/n", "due", {"number": 8, "ttl_ms": 1})
+    refusal = imported(target, exported(*events), status=CONFLICT)
+    expect("--renumber" in refusal, "no remedy", refusal)
+    imported(target, exported(*events[:3]), "--renumber")
+    imported(target, exported(*events[:3], due, events[3]), "--renumber")
+    expect_equal(numbers_of(target), [(1, "3"), (2, "4"), (3, "7"), (4, "9")])
+    remove(target, "/n")
+    expect("4 removed" in imported(target, exported(*events), "--renumber"), "stored again")
+    imported(target, "", "--renumber", "--data-dir", os.path.join(folder, "new"), status=USAGE)
+
+
+@test
+def numbers_go_on_after_expired_and_removed_events(folder):
+    target = Server(folder)
+    events = [(f"{n}.1", "/n", str(n), {"number": n, "ttl_ms": None}) for n in (1, 2, 3)]
+    events[0][3]["ttl_ms"] = 1
+    imported(target, exported(*events[:2]))
+    remove(target, "/n")
+    imported(target, exported(*events))
+    expect_equal(numbers_of(target), [(3, "3")])
+
+
+@slow_test
+def the_imports_of_a_released_version_are_taken_over(folder):
+    old = Programs("3ccab51")
+    target = Server(folder, start=False)
+    target.program = old.server
+    target.start()
+    text = exported(A, B, *((f"{n + 5}.1", "/n", str(n), {"number": n}) for n in (1, 2)))
+    imported(target, text, program=old.weir)
+    target.weir("rm", target.events("-n", "/n")[0]["id"], "--yes")
+    expect("too old to remember" in imported(target, text), "no warning")
+    target.stop()
+    target.program = Server.program
+    target.start()
+    imported(target, text)
+    remove(target, "/a")
+    remove(target, "/n")
+    imported(target, text)
+    expect_equal(data_of(target), ["b"])
+
+
+main()
