@@ -162,6 +162,10 @@ static const struct argp retention_argp = {
            "An event goes as soon as any limit of any matching policy says so. Limits are "
            "approximate: events go somewhat late, never early.\n\n" PATTERNS_HELP
            "\n\n" ADMINISTRATOR_HELP "\n\n"
+           "Copies that a subscription has parked outlive the policy of their old namespace, and "
+           "`weir subscriptions replay' brings them back: give '/$weir/parked/*' a policy too. "
+           "When the newest event of a namespace expires, `consume --latest' shows the older "
+           "value again, unless --last 1 has removed that.\n\n"
            "Examples:\n"
            "  weir retention set '/metrics/**' --age 7d\n"
            "  weir retention set '/state/*' --last 1 --yes\n"
