@@ -468,6 +468,12 @@ size_t store_removals_pending(struct store *store);
 // time is not known, as after a start. The sweep then drops no stub.
 void store_set_keeper_time(struct store *store, uint64_t now_ms);
 
+enum { REQUEST_KEPT_MS = 10 * 60 * 1000 }; // a request's key or sequence is remembered this long
+
+// Says that the chunks from this ordinal on may have arrived within REQUEST_KEPT_MS. The sweep
+// keeps the stubs of their requests, whatever their timestamps. Call it before setting a time.
+void store_set_first_recent(struct store *store, uint64_t ordinal);
+
 // The sweep keeps a stub of every numbered or keyed event while there are more holds than releases.
 void store_hold_stubs(struct store *store);
 void store_release_stubs(struct store *store);

@@ -70,6 +70,12 @@ void store_set_keeper_time(struct store *store, uint64_t now_ms)
     atomic_store(&store->sweep->keeper_ms, now_ms);
 }
 
+void store_set_first_recent(struct store *store, uint64_t ordinal)
+{
+    assert(ordinal > 0);
+    atomic_store(&store->sweep->first_recent, ordinal);
+}
+
 void store_hold_stubs(struct store *store)
 {
     atomic_fetch_add(&store->sweep->stub_holds, 1);

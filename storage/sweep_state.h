@@ -156,6 +156,7 @@ struct sweep {
     unsigned turn;
 
     atomic_uint_fast64_t keeper_ms;
+    atomic_uint_fast64_t first_recent; // an ordinal; 0: only timestamps count
     atomic_uint stub_holds;
     atomic_uint repairs;                // commits that repaired chunks or gave them up
     atomic_uint_fast64_t system_chunks; // stored since the start

@@ -9,7 +9,6 @@
 #include "storage/sweep_state.h"
 
 #define META_STUB "stub/"
-#define REQUEST_KEPT_MS ((uint64_t)10 * 60 * 1000)
 #define PRODUCER_KEPT_MS ((uint64_t)7 * 24 * 3600 * 1000)
 #define DAMAGE_RETRY_MS ((uint64_t)3600 * 1000)
 
@@ -23,6 +22,7 @@ struct judge {
     struct store *store;
     struct sweep_edit *edit;
     const struct chunk_header *header;
+    bool is_recent; // see store_set_first_recent
     uint64_t now_ms;
     uint64_t revisit_ms;
     struct bytes name; // of the last numbered event that was judged
@@ -101,9 +101,8 @@ static int judge_number(struct judge *judge, const struct event *event, bool *ke
     return is_new_name || is_last ? replace_record(judge, event->name, number.number, is_last) : 0;
 }
 
-static bool keep_for(struct judge *judge, uint64_t kept_ms)
+static bool keep_for(struct judge *judge, uint64_t since_ms, uint64_t kept_ms)
 {
-    uint64_t since_ms = judge->header->timestamp_ms;
     uint64_t until_ms = since_ms < UINT64_MAX - kept_ms ? since_ms + kept_ms : UINT64_MAX;
     if (until_ms <= judge->now_ms) {
         return false;
@@ -119,7 +118,9 @@ static int judge_request(struct judge *judge, const struct event *event, struct 
     if (!event_origin_of(event, &origin)) {
         return 0;
     }
-    if (keep_for(judge, REQUEST_KEPT_MS)) {
+    uint64_t stored_ms = judge->header->timestamp_ms;
+    if (keep_for(judge, stored_ms, REQUEST_KEPT_MS) ||
+        (judge->is_recent && keep_for(judge, judge->now_ms, REQUEST_KEPT_MS))) {
         *keeps = true;
         return 0;
     }
@@ -136,7 +137,7 @@ static int judge_request(struct judge *judge, const struct event *event, struct 
         return rows_failed(judge->store, err);
     }
     if (!lookup.is_found || event_id_compare(lookup.row.id, id) <= 0) {
-        *keeps |= keep_for(judge, PRODUCER_KEPT_MS);
+        *keeps |= keep_for(judge, stored_ms, PRODUCER_KEPT_MS);
     }
     return 0;
 }
@@ -201,6 +202,8 @@ int sweep_choose_stubs(struct store *store, const struct chunk_header *header, s
                           .header = header,
                           .now_ms = time_for_stubs(store->sweep),
                           .revisit_ms = UINT64_MAX};
+    uint64_t first_recent = atomic_load(&store->sweep->first_recent);
+    judge.is_recent = first_recent != 0 && ordinal >= first_recent;
     result = judge.now_ms == 0 ? SWEEP_AGAIN : judge_chunk(&judge, body, ordinal, stubs_out);
     if (result == SWEEP_AGAIN) {
         judge.revisit_ms = judge.now_ms + SWEEP_RETRY_MS;

@@ -373,7 +373,7 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     buffer_deinit(&peer->own_hello);
     buffer_deinit(&peer->other_hello);
     peer->state = PEER_LINKED;
-    peer->clock_due = instant_add(peer->cluster->service->now, duration_ms(PEER_CLOCK_MS));
+    peer->clock_due = instant_add(peer->cluster->service->now, duration_ms(PEER_FIRST_CLOCK_MS));
     peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor);
     peer->is_up = true;
     if (cluster_tell(peer->cluster, &event)) {

@@ -17,9 +17,10 @@ enum {
     PEERS_MAX = 64, // connections, those that have not proved themselves too
     PEER_QUEUE_BYTES_MAX = 8 * 1024 * 1024, // messages that wait: a link that is slower ends
     PEER_HANDSHAKE_MS = 5000,
-    PEER_HEARD_MS = 500,   // at this pace a message on its way counts as a sign of life
-    PEER_CLOCK_MS = 1000,  // a link that is too busy for heartbeats gets the clock at this pace
-    PEER_DURABLE_MAX = 16, // actors whose durable counters are told in one turn
+    PEER_HEARD_MS = 500,     // at this pace a message on its way counts as a sign of life
+    PEER_CLOCK_MS = 1000,    // a link that is too busy for heartbeats gets the clock at this pace
+    PEER_FIRST_CLOCK_MS = 1, // a new link gets it after the first note, in case it ends soon
+    PEER_DURABLE_MAX = 16,   // actors whose durable counters are told in one turn
     PEER_NAME_BYTES_MAX = 127,
 };
 

@@ -1,6 +1,7 @@
 // The keeper's time is the lowest clock among this node and its linked members, so a single clock
-// that is ahead removes nothing early. A node without links compares its clock with the time that
-// it expects from the monotonic clock, or after a start from the log's timestamps.
+// that is ahead removes nothing early. A node that loses its links carries that time forward with
+// its monotonic clock. Only a node that has had no link since its start relies on its own clock. It
+// compares that with the time that it expects from the monotonic clock and the log's timestamps.
 
 #include "proto/base/planted.h"
 #include "server/retention/retention_state.h"
@@ -8,7 +9,9 @@
 enum {
     JUMP_MS = 24 * 3600 * 1000,
     PAUSE_MS = 3600 * 1000,
-    LOOK_MS = 500, // between looks at the clock; they use turns that happen anyway
+    AHEAD_MS = 60 * 1000,      // a smaller lead over the expected time is not suspicious
+    FIRST_LINK_MS = 60 * 1000, // a suspicious clock waits this long after a start for a member
+    LOOK_MS = 500,             // between looks at the clock; they use turns that happen anyway
 };
 
 static uint64_t reading_at(struct clock_reading reading, struct instant now)
@@ -17,11 +20,57 @@ static uint64_t reading_at(struct clock_reading reading, struct instant now)
     return reading.wall_ms > UINT64_MAX - elapsed_ms ? UINT64_MAX : reading.wall_ms + elapsed_ms;
 }
 
-static bool has_jumped(struct clock_reading expected, struct clock_reading seen)
+static uint64_t lead_ms(struct clock_reading expected, struct clock_reading seen)
 {
     uint64_t expected_ms = reading_at(expected, seen.at);
-    return expected.wall_ms != 0 && seen.wall_ms > expected_ms &&
-           seen.wall_ms - expected_ms > JUMP_MS;
+    return expected.wall_ms != 0 && seen.wall_ms > expected_ms ? seen.wall_ms - expected_ms : 0;
+}
+
+static bool has_jumped(struct clock_reading expected, struct clock_reading seen)
+{
+    return lead_ms(expected, seen) > JUMP_MS;
+}
+
+// Returns 0 if the member has not told its clock.
+static uint64_t member_time(const struct retention *retention, link_id link)
+{
+    for (size_t i = 0; i < LINK_CLOCKS_MAX; i++) {
+        if (retention->clock.links[i].link == link) {
+            return reading_at(retention->clock.links[i].reading, retention->service->now);
+        }
+    }
+    return 0;
+}
+
+static struct clock_reading own_reading(const struct service *service)
+{
+    return (struct clock_reading){service->env.wall_ms(service->env.context), service->now};
+}
+
+enum linked_clocks { CLOCKS_NO_LINK, CLOCKS_INCOMPLETE, CLOCKS_COMPLETE };
+
+// Updates the members' time, if a linked member has told its clock.
+static enum linked_clocks read_linked_clocks(struct retention *retention)
+{
+    struct replica_link links[LINKS_MAX];
+    uint32_t count = replica_links(retention->replica, links);
+    if (count == 0) {
+        return CLOCKS_NO_LINK;
+    }
+    struct clock_reading lowest = own_reading(retention->service);
+    uint32_t told = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t member_ms = member_time(retention, links[i].id);
+        if (member_ms != 0) {
+            lowest.wall_ms = member_ms < lowest.wall_ms ? member_ms : lowest.wall_ms;
+            told++;
+        }
+    }
+    retention->clock.has_had_link = true;
+    if (told > 0) {
+        retention->clock.members = lowest;
+    }
+    return told == count ? CLOCKS_COMPLETE : CLOCKS_INCOMPLETE;
 }
 
 void retention_take_clock(struct retention *retention, uint64_t link, uint64_t wall_ms)
@@ -37,17 +86,7 @@ void retention_take_clock(struct retention *retention, uint64_t link, uint64_t w
         }
     }
     *slot = (struct link_clock){link, {wall_ms, retention->service->now}};
-}
-
-// Returns 0 if the member has not told its clock.
-static uint64_t member_time(const struct retention *retention, link_id link)
-{
-    for (size_t i = 0; i < LINK_CLOCKS_MAX; i++) {
-        if (retention->clock.links[i].link == link) {
-            return reading_at(retention->clock.links[i].reading, retention->service->now);
-        }
-    }
-    return 0;
+    (void)read_linked_clocks(retention); // the link may end before the next look
 }
 
 // Returns true when the clock has kept its new course for an hour.
@@ -59,27 +98,65 @@ static bool has_waited_out(struct keeper_clock *clock, struct clock_reading seen
     return instant_reached(instant_add(clock->doubted.at, duration_ms(PAUSE_MS)), seen.at);
 }
 
+static bool awaits_first_link(const struct retention *retention)
+{
+    struct instant until = instant_add(retention->clock.started, duration_ms(FIRST_LINK_MS));
+    if (instant_reached(until, retention->service->now)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
+        struct replica_member member;
+        replica_member_at(retention->replica, i, &member);
+        if (!member.is_self && !member.is_series && member.state != MEMBER_GONE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static uint64_t time_before_first_link(struct retention *retention, struct clock_reading own)
+{
+    struct keeper_clock *clock = &retention->clock;
+    if (own.wall_ms == 0 ||
+        (lead_ms(clock->trusted, own) > AHEAD_MS && awaits_first_link(retention))) {
+        return 0;
+    }
+    if (has_jumped(clock->trusted, own) && !has_waited_out(clock, own)) {
+        clock->trouble = CLOCK_JUMPED;
+        return 0;
+    }
+    clock->trusted = own;
+    clock->doubted = (struct clock_reading){0};
+    return own.wall_ms;
+}
+
+static uint64_t time_after_last_link(struct keeper_clock *clock, struct clock_reading own)
+{
+    if (clock->members.wall_ms == 0) {
+        clock->trouble = CLOCK_UNTOLD;
+        return 0;
+    }
+    uint64_t ahead_ms = lead_ms(clock->members, own);
+    if (ahead_ms > AHEAD_MS) {
+        clock->trouble = CLOCK_AHEAD;
+    }
+    return own.wall_ms - ahead_ms;
+}
+
 uint64_t keeper_clock_now(struct retention *retention)
 {
     struct keeper_clock *clock = &retention->clock;
-    const struct service *service = retention->service;
-    struct clock_reading lowest = {service->env.wall_ms(service->env.context), service->now};
-    struct replica_link links[LINKS_MAX];
+    struct clock_reading own = own_reading(retention->service);
     if (IS_PLANTED(PLANTED_OWN_CLOCK_TRUSTED)) {
-        return lowest.wall_ms;
+        return own.wall_ms;
     }
-    uint32_t count = replica_links(retention->replica, links);
-    for (uint32_t i = 0; i < count; i++) {
-        uint64_t member_ms = member_time(retention, links[i].id);
-        lowest.wall_ms = member_ms < lowest.wall_ms ? member_ms : lowest.wall_ms;
+    clock->trouble = CLOCK_FINE;
+    enum linked_clocks linked = read_linked_clocks(retention);
+    if (linked != CLOCKS_NO_LINK) {
+        return linked == CLOCKS_COMPLETE ? clock->members.wall_ms : 0;
     }
-    if (lowest.wall_ms == 0 ||
-        (count == 0 && has_jumped(clock->trusted, lowest) && !has_waited_out(clock, lowest))) {
-        return 0;
-    }
-    clock->trusted = lowest;
-    clock->doubted = (struct clock_reading){0};
-    return lowest.wall_ms;
+    return clock->has_had_link ? time_after_last_link(clock, own)
+                               : time_before_first_link(retention, own);
 }
 
 // Takes the lowest of the members' last timestamps, because any one of them may be far ahead.
@@ -87,6 +164,7 @@ void retention_start_clock(struct retention *retention)
 {
     struct clock_reading *trusted = &retention->clock.trusted;
     struct node *node = retention->service->node;
+    retention->clock.started = retention->service->now;
     // A node that has always been alone may not be among the members.
     *trusted = (struct clock_reading){store_last_timestamp(node->store, node_actor(node)),
                                       retention->service->now};
@@ -101,13 +179,32 @@ void retention_start_clock(struct retention *retention)
     }
 }
 
+// A timestamp may come from a clock that was behind. So the memory of requests also goes by the
+// monotonic clock: a chunk is recent until a mark that covers it is old enough.
+static void mark_arrivals(struct retention *retention)
+{
+    struct keeper_clock *clock = &retention->clock;
+    struct service *service = retention->service;
+    if (clock->first_recent != 0 && !instant_reached(clock->mark_due, service->now)) {
+        return;
+    }
+    clock->first_recent = clock->marked_ordinal + 1;
+    clock->marked_ordinal = store_port_ordinal(service->port);
+    clock->mark_due = instant_add(service->now, duration_ms(REQUEST_KEPT_MS));
+    store_set_first_recent(service->node->store, clock->first_recent);
+}
+
 void keeper_clock_turn(struct retention *retention)
 {
     struct service *service = retention->service;
+    if (!retention->clock.has_had_link) {
+        (void)read_linked_clocks(retention);
+    }
     if (!instant_reached(retention->clock.next_look, service->now)) {
         return;
     }
     retention->clock.next_look = instant_add(service->now, duration_ms(LOOK_MS));
+    mark_arrivals(retention);
     uint64_t now_ms = keeper_clock_now(retention);
     if (store_port_gone_serial(service->port) > 0) {
         store_set_keeper_time(service->node->store, now_ms);
@@ -116,10 +213,28 @@ void keeper_clock_turn(struct retention *retention)
 
 void retention_raise_alarms(const struct retention *retention, struct alarm_set *set)
 {
-    if (retention->clock.doubted.wall_ms != 0 && keeper_needs_clock(retention)) {
+    if (retention->clock.trouble == CLOCK_FINE || !keeper_needs_clock(retention)) {
+        return;
+    }
+    switch (retention->clock.trouble) {
+    case CLOCK_FINE:
+        break;
+    case CLOCK_JUMPED:
         alarm_raise(set, ALARM_CLOCK_JUMP, 0,
                     "the clock is more than a day ahead of the last known time, and no member "
                     "confirms it: no events expire for an hour. Check this machine's clock; if it "
                     "is wrong, correct it now");
+        break;
+    case CLOCK_AHEAD:
+        alarm_raise(set, ALARM_CLOCK_JUMP, 0,
+                    "the clock is more than a minute ahead of the members' time, and no member is "
+                    "linked: events expire by the members' time. Correct this machine's clock; if "
+                    "it is right, link a member or restart this node");
+        break;
+    case CLOCK_UNTOLD:
+        alarm_raise(set, ALARM_CLOCK_JUMP, 0,
+                    "the links ended before a member had told its clock, so no events expire. Link "
+                    "a member, or check this machine's clock and restart this node");
+        break;
     }
 }

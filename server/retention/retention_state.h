@@ -78,9 +78,16 @@ struct keeper_clock {
         link_id link;
         struct clock_reading reading;
     } links[LINK_CLOCKS_MAX];
-    struct clock_reading trusted; // the keeper's last time
+    struct instant started;
+    bool has_had_link;            // to a member, since the start
+    struct clock_reading members; // the keeper's time when it last knew a linked member's clock
+    struct clock_reading trusted; // the keeper's last time before the first link
     struct clock_reading doubted; // the first after a jump that nobody has confirmed
+    enum { CLOCK_FINE, CLOCK_JUMPED, CLOCK_AHEAD, CLOCK_UNTOLD } trouble;
     struct instant next_look;
+    uint64_t first_recent;   // see store_set_first_recent; 0 before the first look
+    uint64_t marked_ordinal; // the chunks up to it are no longer recent at `mark_due`
+    struct instant mark_due;
 };
 
 struct retention {

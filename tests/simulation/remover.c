@@ -1,8 +1,5 @@
 // One request is under way at a time. The answers are not judged, except that the bytes must be
 // gone after an erasure; removal_causes.c judges the removals that the requests cause.
-//
-// Keys and producers are remembered for some minutes only, and a wrong clock can skip these. So a
-// run with wrong clocks removes no numbered or keyed events.
 #include "tests/simulation/remover.h"
 
 #include <stdio.h>
@@ -15,9 +12,9 @@
 
 #define HOUR_MS ((int64_t)3600000)
 
-enum { RANDOM_SALT = 0x4e307e, REQUEST_ID = 2, PATIENCE_MS = 4000, PLAIN_GLOBS = 4 };
+enum { RANDOM_SALT = 0x4e307e, REQUEST_ID = 2, PATIENCE_MS = 4000 };
 
-// No two of these match the same names. The first PLAIN_GLOBS match no numbered or keyed name.
+// No two of these match the same names.
 static const char *const GLOBS[] = {"/metrics/**", "/orders/*/[12]", "/users/[123]", "/a/**",
                                     "/orders/**",  "/users/*",       "**",           "/log"};
 
@@ -35,17 +32,6 @@ struct remover {
 static uint64_t below(struct remover *remover, uint64_t bound)
 {
     return random_below(&remover->random, bound);
-}
-
-static bool spares_numbered(const struct world *world)
-{
-    return world->numbered_count > 0 && (world->options.clock_jumps || world->options.wrong_clock);
-}
-
-static bool may_remove(const struct world *world, unsigned name)
-{
-    return name < NAMES_COUNT &&
-           (!spares_numbered(world) || (name < NAMES_PLAIN && name != NAME_KEYED));
 }
 
 // Returns an event that the machine holds, often a parked one's original; or the none id.
@@ -70,7 +56,7 @@ static struct event_id choose_event(struct remover *remover, const struct machin
         }
     }
     const struct history_event *event = history_find(history, id);
-    return event && may_remove(machine->world, event->name) ? id : (struct event_id){0};
+    return event && event->name < NAMES_COUNT ? id : (struct event_id){0};
 }
 
 static struct request choose_remove(struct remover *remover, const struct machine *machine)
@@ -85,7 +71,7 @@ static struct request choose_remove(struct remover *remover, const struct machin
         request.remove.event = id;
         return request;
     }
-    request.remove.name = bytes_of_text(HISTORY_NAMES[may_remove(world, name) ? name : 0]);
+    request.remove.name = bytes_of_text(HISTORY_NAMES[name]);
     if (kind == 4) {
         request.remove.before_id = id;
     } else if (kind == 5) {
@@ -134,12 +120,10 @@ static struct request choose_steps(struct remover *remover)
 
 static struct request choose_retention(struct remover *remover)
 {
-    size_t globs =
-        spares_numbered(remover->client.world) ? PLAIN_GLOBS : sizeof GLOBS / sizeof *GLOBS;
     struct request request = {.kind = REQUEST_RETENTION};
     struct policy *policy = &request.retention.policy;
     uint64_t kind = below(remover, 8);
-    policy->glob = bytes_of_text(GLOBS[below(remover, globs)]);
+    policy->glob = bytes_of_text(GLOBS[below(remover, sizeof GLOBS / sizeof *GLOBS)]);
     policy->age_ms = kind <= 2 ? 300 + below(remover, 4000) : 0;
     policy->events = kind == 2 || kind == 3 ? 1 + below(remover, 100) : 0;
     policy->bytes = kind == 4 ? 1 + below(remover, 5000) : 0;
@@ -152,7 +136,7 @@ static struct request choose_retention(struct remover *remover)
 static struct request choose_request(struct remover *remover, const struct machine *machine)
 {
     const struct world *world = machine->world;
-    if (world->numbered_count > 0 && !spares_numbered(world) && below(remover, 3) == 0) {
+    if (world->numbered_count > 0 && below(remover, 3) == 0) {
         return choose_steps(remover);
     }
     return world->options.policies && below(remover, 4) == 0 ? choose_retention(remover)

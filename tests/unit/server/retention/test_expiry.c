@@ -90,6 +90,20 @@ START_TEST(a_clock_that_is_years_ahead_removes_nothing_early)
 }
 END_TEST
 
+START_TEST(a_fast_clock_without_links_ends_no_time_to_live_early)
+{
+    keeper_cluster_open(2);
+    produce(0, "/a/1", 1, HOUR_MS);
+    cluster.nodes[1].clock_ahead_ms += 2 * HOUR_MS;
+    cluster_pass_ms(&cluster, LATE_MS);
+    cluster_part(&cluster, 0, 1, true);
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert_uint_eq(count_of(1, "**"), 1);
+    ck_assert(has_clock_alarm(1));
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(a_folder_gets_one_removal_a_second_and_none_twice_while_the_sweep_lags)
 {
     keeper_cluster_open(1);
@@ -140,6 +154,7 @@ int main(void)
     suite_add(suite, events_go_from_all_members_after_their_time_and_the_keepers_rest_again);
     suite_add(suite, a_member_removes_the_events_of_one_that_is_away_also_after_a_restart);
     suite_add_loop(suite, a_clock_that_is_years_ahead_removes_nothing_early, 0, 2);
+    suite_add(suite, a_fast_clock_without_links_ends_no_time_to_live_early);
     suite_add(suite, a_folder_gets_one_removal_a_second_and_none_twice_while_the_sweep_lags);
     suite_add(suite, names_of_every_form_expire_also_if_one_pass_cannot_list_them);
     suite_add(suite, a_time_to_live_out_of_range_is_refused);

@@ -226,6 +226,52 @@ START_TEST(a_member_whose_clock_is_years_ahead_removes_nothing_early)
 }
 END_TEST
 
+// The clock goes wrong before or after the links end.
+START_TEST(a_node_without_links_keeps_the_time_of_the_members)
+{
+    keeper_cluster_open(2);
+    set_policy(0, "**", (struct policy){.age_ms = HOUR_MS});
+    produce_to(0, "/a", 1, 10);
+    cluster.nodes[1].clock_ahead_ms += _i == 0 ? 2 * HOUR_MS : 0;
+    cluster_pass_ms(&cluster, 2000);
+    cluster_part(&cluster, 0, 1, true);
+    cluster.nodes[1].clock_ahead_ms += _i == 1 ? 2 * HOUR_MS : 0;
+    cluster_pass_ms(&cluster, 10000);
+    skip_ms(HOUR_MS - 20000);
+    cluster_pass_ms(&cluster, ROUNDS_MS);
+    ck_assert_uint_eq(count_of(1, "/a"), 10);
+    ck_assert(has_clock_alarm(1));
+    ck_assert(!has_clock_alarm(0));
+    skip_ms(60000);
+    cluster_pass_ms(&cluster, ROUNDS_MS);
+    ck_assert_uint_eq(count_of(1, "/a"), 0);
+    keeper_cluster_close();
+}
+END_TEST
+
+// With a link for a moment, or without any: then it trusts its clock after a minute.
+START_TEST(a_member_that_starts_with_a_fast_clock_waits_for_the_others)
+{
+    keeper_cluster_open(2);
+    set_policy(0, "**", (struct policy){.age_ms = HOUR_MS});
+    produce_to(0, "/a", 1, 10);
+    cluster_node_close(&cluster, 1);
+    cluster.nodes[1].clock_ahead_ms += 2 * HOUR_MS;
+    cluster_part(&cluster, 0, 1, _i == 0);
+    keeper_node_open(1);
+    for (unsigned waited = 0; !atomic_load(&cluster.nodes[1].node->view.may_produce); waited++) {
+        ck_assert_uint_lt(waited, 2000);
+        cluster_pass_ms(&cluster, 10);
+    }
+    cluster_part(&cluster, 0, 1, true);
+    cluster_pass_ms(&cluster, 30000);
+    ck_assert_uint_eq(count_of(1, "/a"), 10);
+    cluster_pass_ms(&cluster, 32000);
+    ck_assert_uint_eq(count_of(1, "/a"), _i == 0 ? 0 : 10);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(a_busy_link_carries_the_clock_too)
 {
     keeper_cluster_open(2);
@@ -348,6 +394,8 @@ int main(void)
     suite_add(suite, a_timestamp_from_the_future_holds_up_only_its_own_events);
     suite_add(suite, old_events_that_arrive_late_expire_too);
     suite_add(suite, a_member_whose_clock_is_years_ahead_removes_nothing_early);
+    suite_add_loop(suite, a_node_without_links_keeps_the_time_of_the_members, 0, 2);
+    suite_add_loop(suite, a_member_that_starts_with_a_fast_clock_waits_for_the_others, 0, 2);
     suite_add(suite, a_busy_link_carries_the_clock_too);
     suite_add_loop(suite, a_single_node_waits_an_hour_after_a_jump_or_a_week_of_rest, 0, 2);
     suite_add(suite, a_jump_raises_no_alarm_without_a_limit_of_age);
