@@ -12,12 +12,14 @@ enum { IS_ERASED = 1 };
 struct original {
     struct bytes name;
     struct event_id id;
+    uint64_t parked_ms; // the timestamp of the copy, which stands in for that of the original
 };
 
 // The node writes these two attributes in front of those that the event had.
-static bool find_original(const struct event *event, struct original *original_out)
+static bool find_original(const struct event *event, uint64_t timestamp_ms,
+                          struct original *original_out)
 {
-    struct original original = {0};
+    struct original original = {.parked_ms = timestamp_ms};
     struct bytes rest = event->attributes;
     struct attribute attribute;
     size_t left = 0;
@@ -42,7 +44,9 @@ static bool find_original(const struct event *event, struct original *original_o
 static int check_removal(void *context, const struct pending_removal *removal)
 {
     const struct original *original = context;
+    uint64_t before_ms = removal->removal.due_ms;
     bool erases = removal->removal.is_erasure &&
+                  (before_ms == 0 || original->parked_ms < before_ms) &&
                   position_is_done(&removal->removal.position, original->id) &&
                   removal_matches_name(&removal->removal, removal->glob, original->name);
     return erases ? IS_ERASED : 0;
@@ -72,7 +76,9 @@ static int check_slice(struct store *store, struct slice slice, struct buffer *r
         struct event event;
         struct original original;
         event_next_trusted(&slice.events, &event);
-        result = find_original(&event, &original) ? check_original(store, &original) : 0;
+        result = find_original(&event, slice.timestamp_ms, &original)
+                     ? check_original(store, &original)
+                     : 0;
         if (result == IS_ERASED) {
             const struct done_range copy = {
                 .actor = slice.actor, .first = counter, .last = counter};

@@ -82,7 +82,8 @@ static int include_earlier(void *context, const struct pending_removal *earlier)
 {
     struct removal *removal = context;
     const struct filter_entry *names = &earlier->removal.names;
-    if (earlier->removal.due_ms == 0 || names->is_exact != removal->names.is_exact ||
+    if (earlier->removal.due_ms == 0 || earlier->removal.is_behind_seals ||
+        names->is_exact != removal->names.is_exact ||
         !bytes_equal(names->text, removal->names.text)) {
         return 0;
     }

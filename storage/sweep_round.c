@@ -98,7 +98,7 @@ enum member_kind { MEMBER_EXACT, MEMBER_PATTERN, MEMBER_DUE };
 
 static enum member_kind kind_of(const struct pending_removal *pending)
 {
-    if (pending->removal.due_ms != 0) {
+    if (pending->removal.due_ms != 0 && !pending->removal.is_behind_seals) {
         return MEMBER_DUE;
     }
     return pending->removal.names.is_exact ? MEMBER_EXACT : MEMBER_PATTERN;
@@ -232,7 +232,7 @@ static int skip_settled(struct gone *gone, struct pending_removal *pending,
     uint64_t due_ms = settled->removal.due_ms;
     bool is_trim = settled->removal.trimmed.length > 0;
     if (settled->removal.is_behind_seals || (is_trim && pending->removal.trimmed.length == 0) ||
-        (due_ms != 0 && (pending->removal.due_ms == 0 || pending->removal.due_ms > due_ms))) {
+        (due_ms != 0 && (kind_of(pending) != MEMBER_DUE || pending->removal.due_ms > due_ms))) {
         return 0;
     }
     pthread_rwlock_wrlock(&gone->lock);

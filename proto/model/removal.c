@@ -152,6 +152,9 @@ bool removal_matches(const struct removal *removal, const struct glob *glob,
     if (removal->due_ms == 0) {
         return true;
     }
+    if (removal->is_behind_seals) {
+        return timestamp_ms < removal->due_ms;
+    }
     uint64_t due_ms = event_due_ms(event, timestamp_ms);
     return due_ms != 0 && due_ms <= removal->due_ms;
 }
@@ -182,6 +185,29 @@ bool removal_covers(const struct removal *later, const struct removal *earlier)
         }
     }
     return version_vector_includes(&later->position.vector, &earlier->position.vector);
+}
+
+bool removal_cut(struct removal *removal, struct event_id last)
+{
+    struct position *position = &removal->position;
+    bool is_cut = version_vector_get(&position->vector, last.actor) > last.counter;
+    if (is_cut) {
+        int err = version_vector_set(&position->vector, last.actor, last.counter);
+        assert(err == 0); // the entry exists
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < position->ranges_count; i++) {
+        struct done_range range = position->ranges[i];
+        if (range.actor == last.actor && range.last > last.counter) {
+            range.last = last.counter;
+            is_cut = true;
+        }
+        if (range.first <= range.last) {
+            position->ranges[kept++] = range;
+        }
+    }
+    position->ranges_count = kept;
+    return is_cut;
 }
 
 int removal_raise_bound(const struct removal *removal, struct version_vector *bound)

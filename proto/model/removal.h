@@ -19,6 +19,8 @@ struct removal {
     uint64_t due_ms;           // if not 0, only events whose time to live had ended by then
     // The position lies behind the seals of retired actors. Only a node that kept such events must
     // remove them; the others never get them, so they neither wait for them nor tell consumers.
+    // Its `due_ms` takes every event with a lower timestamp. Version 0.3.0 reads that as a due
+    // time, and so takes a subset of these events.
     bool is_behind_seals;
     bool is_erasure; // from `weir rm`: the bytes must leave the files soon
     // A view. If it is not empty, the removal is a trim by the leader: it has an exact name, and
@@ -57,6 +59,9 @@ bool removal_matches(const struct removal *removal, const struct glob *glob,
 
 // Whether `later` takes every event that `earlier` takes. Both must have the same name or pattern.
 bool removal_covers(const struct removal *later, const struct removal *earlier);
+
+// Lowers the position until it has no event of that actor above `last`. Returns whether it had one.
+bool removal_cut(struct removal *removal, struct event_id last);
 
 // Raises `bound` until it includes every event of the removal's position. ERR_MEMORY.
 int removal_raise_bound(const struct removal *removal, struct version_vector *bound) MUST_CHECK;

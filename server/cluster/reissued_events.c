@@ -93,25 +93,6 @@ static int add_event(struct reissue *reissue, const struct event *event, struct 
     return err ? err : count_event(reissue, before);
 }
 
-// Lowers the position until it has no event of the actor above the counter.
-static int position_cut(struct position *position, uint16_t actor, uint64_t counter)
-{
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < position->ranges_count; i++) {
-        struct done_range range = position->ranges[i];
-        if (range.actor == actor && range.last > counter) {
-            range.last = counter;
-        }
-        if (range.first <= range.last) {
-            position->ranges[kept++] = range;
-        }
-    }
-    position->ranges_count = kept;
-    return version_vector_get(&position->vector, actor) > counter
-               ? version_vector_set(&position->vector, actor, counter)
-               : 0;
-}
-
 // On the other nodes the ids of a branch name other events, so the removal must not keep them.
 static int append_removal_of_branch(struct reissue *reissue, const struct event *event)
 {
@@ -121,10 +102,8 @@ static int append_removal_of_branch(struct reissue *reissue, const struct event 
     if (err) {
         return err == ERR_MEMORY ? err : 0; // every node ignores a malformed removal
     }
-    err = position_cut(&removal.position, reissue->actor, reissue->above);
-    if (err == 0) {
-        err = removal_encode(&removal, &data);
-    }
+    (void)removal_cut(&removal, (struct event_id){reissue->above, reissue->actor});
+    err = removal_encode(&removal, &data);
     if (err == 0) {
         err = event_append_plain(&reissue->events, event->name, buffer_bytes(&data));
     }

@@ -11,6 +11,9 @@
 enum {
     REMOVES_MAX = 256,
     COUNTED_EVENTS_MAX = 1000000,
+    TIME_RANGES_MAX = 1024,
+    TIME_STEP_CHUNKS = 1024,
+    TIME_STEP_BYTES = 256 * KIB,
 };
 
 enum remove_stage {
@@ -29,6 +32,7 @@ struct removing {
     struct buffer name;
     struct removal removal;
     struct removal behind_seals;
+    struct version_vector judged; // by their timestamps: the next range begins after these events
     struct version_vector newest; // the counted events, and those that were gone before
     uint64_t serial;              // of the store, once the removal is durable
     struct timer timer;           // is set while the answer waits for the members
@@ -44,6 +48,7 @@ static void removing_free(struct removing *removing)
     buffer_deinit(&removing->name);
     removal_deinit(&removing->removal);
     removal_deinit(&removing->behind_seals);
+    version_vector_deinit(&removing->judged);
     version_vector_deinit(&removing->newest);
     free(removing);
 }
@@ -375,22 +380,99 @@ static void count_events(struct removing *removing)
     }
 }
 
-static void time_found(struct retention_read *reading)
+// Adds the matching events of a chunk to the position, if their timestamp is before the time.
+static int judge_tally(struct removing *removing, const struct tally *tally)
+{
+    struct position *position = &removing->removal.position;
+    uint64_t first = version_vector_get(&removing->judged, tally->actor) + 1;
+    uint64_t last = tally->first + 63 - (unsigned)__builtin_clzll(tally->positions);
+    if (version_vector_set(&removing->judged, tally->actor, last)) {
+        return ERR_MEMORY;
+    }
+    if (tally->timestamp_ms >= removing->letter->request.remove.before_time_ms) {
+        return 0;
+    }
+    if (position_add(position, tally->actor, first, last)) {
+        return ERR_MEMORY;
+    }
+    if (version_vector_get(&position->vector, tally->actor) < last) { // count_events omits ranges
+        removing->letter->removed.count.events += (unsigned)__builtin_popcountll(tally->positions);
+        removing->letter->removed.count.bytes += tally->bytes;
+    }
+    return 0;
+}
+
+static void time_step_done(struct retention_read *reading)
 {
     struct removing *removing = container_of(reading, struct removing, reading);
-    const struct version_vector *before = &reading->read.vector;
+    struct read *read = &reading->read;
     if (!may_go_on(removing)) {
         return;
     }
-    uint64_t last = 0;
-    for (uint32_t i = 0; i < before->count; i++) {
-        last = before->entries[i].counter > last ? before->entries[i].counter : last;
+    int err = version_vector_copy(&read->lower, &read->vector);
+    for (size_t at = 0; err == 0 && at < read->names.length; at += sizeof(struct tally)) {
+        struct tally tally;
+        memcpy(&tally, read->names.data + at, sizeof tally);
+        err = judge_tally(removing, &tally);
     }
-    if (position_cover(&removing->removal.position, before) ||
-        add_behind_seals(removing, 0, 1, last)) {
+    if (err) {
+        refuse_without_memory(removing);
+    } else if (removing->removal.position.ranges_count > TIME_RANGES_MAX) {
+        refuse_request(removing, WIRE_INVALID_ARGUMENT,
+                       "nothing was removed: the timestamps of this namespace cross that time too "
+                       "often, because a clock was wrong; name an id in place of the time");
+    } else if (read->done) {
+        count_events(removing);
+    } else {
+        retention_read_step(removing->retention, reading);
+    }
+}
+
+// Lowers the entries of retired actors to their seals.
+static int cut_at_seals(const struct retention *retention, struct version_vector *vector)
+{
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < replica_members_count(retention->replica); i++) {
+        struct replica_member member;
+        replica_member_at(retention->replica, i, &member);
+        if (member.state == MEMBER_GONE && version_vector_get(vector, member.actor) > member.seal) {
+            err = version_vector_set(vector, member.actor, member.seal);
+        }
+    }
+    return err;
+}
+
+// The read has found where each strand first reaches the time. Older timestamps follow if a clock
+// was ahead, so the later events of the name are judged one chunk at a time. Only the holder of
+// events behind a seal knows their timestamps, so that removal carries the time itself.
+static void time_found(struct retention_read *reading)
+{
+    struct removing *removing = container_of(reading, struct removing, reading);
+    struct retention *retention = removing->retention;
+    struct read *read = &reading->read;
+    if (!may_go_on(removing)) {
+        return;
+    }
+    removing->behind_seals.due_ms = removing->letter->request.remove.before_time_ms;
+    if (version_vector_copy(&removing->judged, &read->vector) ||
+        cut_at_seals(retention, &removing->judged) ||
+        position_cover(&removing->removal.position, &removing->judged) ||
+        add_behind_seals(removing, 0, 1, COUNTER_MAX)) {
+        refuse_without_memory(removing);
+        return;
+    }
+    read_deinit(read);
+    read_init(read, READ_TALLY);
+    read->chunks_max = TIME_STEP_CHUNKS;
+    read->bytes_max = TIME_STEP_BYTES;
+    reading->done = time_step_done;
+    if (filter_new(&removing->removal.names, 1, &read->filter, &read->reason) ||
+        version_vector_copy(&read->lower, &removing->judged) ||
+        version_vector_copy(&read->upper, store_port_vector(retention->service->port)) ||
+        cut_at_seals(retention, &read->upper)) {
         refuse_without_memory(removing);
     } else {
-        count_events(removing);
+        retention_read_step(retention, reading);
     }
 }
 
@@ -404,13 +486,7 @@ static int find_held(const struct retention *retention, struct version_vector *v
         replica_member_at(retention->replica, i, &member);
         err = member.holds ? version_vector_merge(vector, member.holds) : 0;
     }
-    for (uint32_t i = 0; err == 0 && i < count; i++) {
-        replica_member_at(retention->replica, i, &member);
-        if (member.state == MEMBER_GONE && version_vector_get(vector, member.actor) > member.seal) {
-            err = version_vector_set(vector, member.actor, member.seal);
-        }
-    }
-    return err;
+    return err ? err : cut_at_seals(retention, vector);
 }
 
 // Takes the events that are held anywhere and have an id below `before`, if that is set.

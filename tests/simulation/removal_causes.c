@@ -27,7 +27,7 @@ struct judging {
     struct survivors survivors;
 };
 
-// A clock that is ahead may be believed only while no linked member has a right one.
+// A clock that is ahead may be believed only at the times that sweeping_look notes.
 static uint64_t highest_time_ms(const struct machine *writer)
 {
     const struct world *world = writer->world;
@@ -70,14 +70,6 @@ static struct survivors count_survivors(const struct judging *judging, struct ev
     return survivors;
 }
 
-// No member knows the timestamps behind a seal, so the counters of that time stand in for them.
-static bool is_before_time(const struct judging *judging, const struct request_remove *request,
-                           const struct history_event *event)
-{
-    return request->before_time_ms == 0 || event->timestamp_ms < request->before_time_ms ||
-           judging->known->removal.is_behind_seals;
-}
-
 static bool is_requested(const struct judging *judging, struct event_id id,
                          const struct history_event *event)
 {
@@ -93,7 +85,8 @@ static bool is_requested(const struct judging *judging, struct event_id id,
         } else if (bytes_equal(request->name, bytes_of_text(HISTORY_NAMES[event->name])) &&
                    (event_id_is_none(request->before_id) ||
                     event_id_compare(id, request->before_id) < 0) &&
-                   is_before_time(judging, request, event)) {
+                   (request->before_time_ms == 0 ||
+                    event->timestamp_ms < request->before_time_ms)) {
             return true;
         }
     }
@@ -161,7 +154,7 @@ static bool has_cause(const struct judging *judging, struct event_id id,
                       const struct history_event *event)
 {
     const struct removal_book *book = judging->book;
-    if (judging->known->removal.due_ms != 0) {
+    if (judging->known->removal.due_ms != 0 && !judging->known->removal.is_behind_seals) {
         world_note(book->world, RARE_TTL_ENDED);
         return event->due_ms <= judging->now_ms;
     }

@@ -212,7 +212,7 @@ unit_tests += {
   },
   'server/retention': {
     'dependencies': [frontend, node, storage, replication, wire, model, base],
-    'names': ['expiry', 'histogram', 'keeper', 'policies'],
+    'names': ['expiry', 'histogram', 'keeper', 'policies', 'timestamps'],
     'sources': files('server/cluster_fixture.c', 'server/retention/keeper_fixture.c'),
   },
   'server/cluster/failing': {

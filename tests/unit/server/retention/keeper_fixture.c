@@ -75,6 +75,8 @@ struct retention_answer ask(unsigned index, struct request request)
         answer.error = item.head.error.code;
     } else if (item.head.kind == REPLY_RETENTION) {
         copy_policies(&item.head.retention, &answer);
+    } else if (item.head.kind == REPLY_REMOVED) {
+        answer.count = item.head.removed.count;
     }
     block_unref(item.block);
     session_close(session);
