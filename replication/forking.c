@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/model/spare_record.h"
 #include "replication/replica_state.h"
 
 #define FORK_KEY "quarantine/"
@@ -68,6 +69,8 @@ void forking_record(struct replica *replica, struct bytes key, struct bytes valu
     uint16_t actor = record_actor(key, FORK_KEY);
     if (bytes_equal(key, bytes_of_text(RESCUE_KEY))) {
         rescuing_record(replica, value);
+    } else if (bytes_equal(key, bytes_of_text(SPARE_RECORD_KEY))) {
+        unconfirmed_record(replica, value);
     } else if (actor != 0 && value.length == FORK_VALUE_BYTES &&
                strand_limit_set(replica, actor, LIMIT_FORKED, load_be64(value.data))) {
         say_forked(replica, actor);
@@ -185,18 +188,21 @@ void forking_ask(struct replica *replica, struct link *link, const struct peer_a
 }
 
 // Whether the other side's strand goes on where this node's own ends: it has a chunk that ends
-// there, and it is this one.
+// there, and it is this one. An empty range does not confirm events that were never passed on.
 static void own_answered(struct replica *replica, struct link *link,
                          const struct peer_answer *answer)
 {
     const struct note_entry *noted = &link->own_noted;
-    bool is_same = forking_fits_end(noted, answer->counter, &answer->hash);
+    bool is_same = forking_fits_end(noted, answer->counter, &answer->hash) &&
+                   !(is_swept(answer->counter, &answer->hash) &&
+                     unconfirmed_includes(replica, noted->counter));
     link->own_asked = 0;
     if (answer->result != ANSWER_OK || noted->actor != replica->actor) {
         return; // its next note is looked at
     }
-    link->holds_our_branch |= is_same;
-    if (!is_same) {
+    if (is_same) {
+        unconfirmed_confirm(replica, link, noted->counter);
+    } else {
         forking_suspect(replica, link, noted->actor, noted->counter);
     }
 }
@@ -259,7 +265,9 @@ void forking_noted_own(struct replica *replica, struct link *link, const struct 
     const struct hash128 unknown = {0};
     uint64_t held = version_vector_get(&replica->held, replica->actor);
     struct hash128 head = head_hash(replica, replica->actor);
-    if (link->holds_our_branch || entry->counter == 0 || hash128_equal(&entry->hash, &unknown)) {
+    bool is_compared = link->holds_our_branch && !unconfirmed_includes(replica, entry->counter);
+    unconfirmed_review(replica);
+    if (is_compared || entry->counter == 0 || hash128_equal(&entry->hash, &unknown)) {
         return;
     }
     if (entry->counter > held) {
@@ -267,7 +275,9 @@ void forking_noted_own(struct replica *replica, struct link *link, const struct 
             ask_own(replica, link, held);
         }
     } else if (entry->counter == held) {
-        link->holds_our_branch = hash128_equal(&entry->hash, &head);
+        if (hash128_equal(&entry->hash, &head)) {
+            unconfirmed_confirm(replica, link, held);
+        }
     } else if (link->own_looked_up == 0 && link->own_asked == 0 && has_room(replica)) {
         link->own_looked_up = forking_look_up(replica, entry->actor, entry->counter);
         link->own_noted = *entry;
@@ -282,8 +292,9 @@ static void found_own(struct replica *replica, struct link *link, const struct r
     if (link->is_ended || found->is_unknown || noted->actor != replica->actor) {
         return; // its next note is looked at
     }
-    link->holds_our_branch |= is_same;
-    if (!is_same && !link->is_newcomer) {
+    if (is_same) {
+        unconfirmed_confirm(replica, link, noted->counter);
+    } else if (!link->is_newcomer) {
         forking_suspect(replica, link, noted->actor, noted->counter);
     }
 }
@@ -386,6 +397,7 @@ void forking_suspect(struct replica *replica, struct link *link, uint16_t actor,
         };
     }
     replica->forking.due = replica->now;
+    unconfirmed_review(replica);
     say_forked(replica, actor);
 }
 
@@ -424,6 +436,9 @@ void forking_became(struct replica *replica)
 {
     for (uint32_t i = 0; i < replica->links_count; i++) {
         replica->links[i].holds_our_branch = false; // that was another strand
+    }
+    if (replica->forking.rescue.phase == RESCUE_NOT) {
+        unconfirmed_end(replica);
     }
     replica->forking.due = replica->now;
 }

@@ -4,6 +4,8 @@
 
 #include "replication/replica.h"
 
+struct link;
+
 enum {
     SEARCHES_MAX = 64,
     FOUND_MAX = 32, // look-ups under way
@@ -52,11 +54,19 @@ struct rescue {
     struct instant next;
 };
 
+// The events that this node has issued since a start at which a member did not answer.
+struct unconfirmed {
+    struct event_id above; // the end of its strand at that start; without an actor: there are none
+    bool is_confirmed;     // a member holds some of them
+    bool is_spared;        // the log has the record
+};
+
 struct forking_state {
     struct fork_search searches[SEARCHES_MAX];
     struct look_up look_ups[FOUND_MAX];
     uint64_t look_up_next;
     struct rescue rescue;
+    struct unconfirmed unconfirmed;
     struct instant due;
 };
 
@@ -71,3 +81,18 @@ void fork_forget(struct replica *replica, uint16_t actor);
 void rescuing_record(struct replica *replica, struct bytes value);
 void rescuing_member_event(struct replica *replica, const struct member_event *event);
 void rescuing_tick(struct replica *replica);
+
+// --- unconfirmed.c -----------------------------------------------------------------------------
+
+void unconfirmed_record(struct replica *replica, struct bytes value);
+void unconfirmed_start(struct replica *replica); // after the records and heads
+void unconfirmed_begin(struct replica *replica); // before the first event of a run
+void unconfirmed_end(struct replica *replica);   // the strand is given up, and its events are saved
+// Whether this node may have issued that counter, and no member is known to hold any such event.
+bool unconfirmed_includes(const struct replica *replica, uint64_t counter);
+// Whether the link holds the ids of all unconfirmed events and more, and no fork is known yet.
+bool unconfirmed_awaits(const struct replica *replica, const struct link *link);
+// Notes that the link holds this node's own history up to the counter.
+void unconfirmed_confirm(struct replica *replica, struct link *link, uint64_t counter);
+// Call it when a note or a fork may have changed the doubt.
+void unconfirmed_review(struct replica *replica);

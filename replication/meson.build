@@ -35,6 +35,7 @@ replication_sources = files(
   'starting.c',
   'starting_runs.c',
   'strand_limits.c',
+  'unconfirmed.c',
   'verifying.c',
   'voting.c',
 )

@@ -114,10 +114,15 @@ static void look_ahead(struct replica *replica)
     for (uint32_t i = 0; i < replica->links_count && replica->actor != 0; i++) {
         struct link *link = &replica->links[i];
         uint64_t theirs = version_vector_get(&link->held, replica->actor);
-        if (link->is_ended || link->is_newcomer || starting_pulls_own(replica)) {
+        // A node that would fetch its strand back must first compare its unconfirmed events.
+        bool must_ask = starting_pulls_own(replica) && unconfirmed_awaits(replica, link);
+        if (link->is_ended || link->is_newcomer || (starting_pulls_own(replica) && !must_ask)) {
             continue;
         }
-        if (theirs <= own) { // by now
+        if (must_ask) {
+            state->ahead_since = replica->now;
+        }
+        if (theirs <= own || must_ask) {
             struct note_entry noted = {
                 .actor = replica->actor,
                 .counter = theirs,
@@ -285,7 +290,9 @@ void notes_credit(struct replica *replica, struct link *link, const struct peer_
         return;
     }
     link->credited = replica->now;
-    link->holds_our_branch |= credit->actor == replica->actor; // we sent it what it holds
+    if (credit->actor == replica->actor) {
+        unconfirmed_confirm(replica, link, credit->counter); // we sent it what it holds
+    }
     if (credit->counter <= version_vector_get(&link->held, credit->actor)) {
         return;
     }

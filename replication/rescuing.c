@@ -80,7 +80,7 @@ static bool is_comparing(struct replica *replica)
     bool is_open = false;
     for (uint32_t i = 0; i < replica->links_count; i++) {
         const struct link *link = &replica->links[i];
-        is_open |= ask_find(replica, link->own_asked) != NULL;
+        is_open |= ask_find(replica, link->own_asked) != NULL || unconfirmed_awaits(replica, link);
     }
     return is_open;
 }
@@ -139,6 +139,8 @@ void forking_reissued(struct replica *replica)
     if (!rescue_save(replica)) {
         rescue->phase = RESCUE_REISSUING; // the next tick saves
         replica->is_unfinished = true;
+    } else {
+        unconfirmed_end(replica);
     }
     replica->forking.due = replica->now;
 }

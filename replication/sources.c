@@ -32,7 +32,10 @@ static uint64_t open_up_to(const struct replica *replica, uint16_t actor)
         return 0;
     }
     bool is_own = actor == replica->actor;
-    bool is_closed = is_own && (!starting_pulls_own(replica) || !joining_owns_strand(replica));
+    // An empty range would fit after any unconfirmed event, so the strands are compared first.
+    bool is_closed =
+        is_own && (!starting_pulls_own(replica) || !joining_owns_strand(replica) ||
+                   unconfirmed_includes(replica, version_vector_get(&replica->held, actor)));
     return is_closed ? 0 : strand_limit(replica, actor, ~0U);
 }
 

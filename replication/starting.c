@@ -72,6 +72,9 @@ static void starting_end(struct replica *replica)
     struct starting_state *state = &replica->starting;
     state->phase = STARTING_DONE;
     replica->limits_changed = true;
+    if (state->lacks_answers) {
+        unconfirmed_begin(replica);
+    }
     promises_clock_raised(replica); // none was made before
 }
 
@@ -112,6 +115,7 @@ void starting_start(struct replica *replica)
     struct starting_state *state = &replica->starting;
     state->unheard = replica->config.clock_unheard;
     runs_start(replica);
+    unconfirmed_start(replica);
     const struct member *self = membership_of_actor(&replica->members, replica->actor);
     bool is_retired = self && self->is_retired;
     // One that is being admitted has a strand too, if the disk has lost that it was done.
@@ -289,6 +293,7 @@ void starting_tick(struct replica *replica)
         return;
     }
     if (!is_enough) {
+        state->lacks_answers = true;
         struct reason missing = {0};
         say_missing(replica, &missing);
         push_report(replica, SEVERITY_INFO,

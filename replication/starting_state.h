@@ -40,6 +40,7 @@ struct starting_state {
     uint64_t wanted; // of this node's own strand, which somebody holds
     uint16_t holder; // who said so
     bool has_answer;
+    bool lacks_answers; // start_wait ended before all members had answered
     uint64_t unheard;   // above all that this node can have issued until now; 0: nothing
     uint64_t forgotten; // up to here others may have issued what a restored cluster has forgotten
     struct instant since;

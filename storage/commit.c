@@ -177,7 +177,7 @@ static void commit_look(struct store *store, uint64_t now_ms)
 static int commit_build(struct store *store, uint64_t now_ms)
 {
     struct builder builder = {.store = store, .now_ms = now_ms, .bytes_left = commit_bytes(store)};
-    int result = 0;
+    int result = commit_update_spared(store);
     uint64_t seen = atomic_load(&store->clock_seen);
     if (seen > store->commit.clock) {
         assert(seen - store->commit.clock <= COUNTER_JUMP_MAX && seen <= COUNTER_MAX);
@@ -211,6 +211,7 @@ static void commit_begin(struct store *store)
     undo->ordinal = store->commit.ordinal;
     undo->actor = store->config.actor;
     undo->totals = store->commit.totals;
+    undo->spared = store->commit.spared;
     undo->heads_count = 0;
     store->commit.must_write = false;
     store->commit.has_thin_chunk = false;
@@ -229,6 +230,7 @@ static void commit_undo(struct store *store)
     store->commit.clock = undo->clock;
     store->commit.ordinal = undo->ordinal;
     store->commit.totals = undo->totals;
+    store->commit.spared = undo->spared;
     actor_set(store, undo->actor);
     commit_undo_gone(store);
     for (size_t i = 0; i < store->commit.blocks_count; i++) {

@@ -11,6 +11,7 @@ struct commit_undo {
     uint64_t ordinal;
     uint16_t actor;
     struct totals totals;
+    struct event_id spared;
     struct head *heads; // as they were before this commit touched them
     size_t heads_count;
     size_t heads_capacity;
@@ -69,6 +70,8 @@ int builder_add_yield(struct builder *builder, struct append *append) MUST_CHECK
 
 // Returns the state that this commit will publish, or NULL if there is no memory.
 struct gone_state *commit_change_gone(struct store *store);
+// Records a removal from the data of its event, unless that is malformed.
+int commit_add_removal(struct store *store, struct event_id id, struct bytes data) MUST_CHECK;
 // Records the removals among the events of a system chunk.
 int commit_add_removals(struct store *store, const struct chunk_header *header,
                         struct bytes chunk) MUST_CHECK;
@@ -87,6 +90,15 @@ bool commit_has_urgent_removals(struct store *store);
 void commit_publish_gone(struct store *store);
 // False if the block has a chunk that is thin, or that a pending removal may touch.
 bool commit_may_cache(struct store *store, const struct block *block);
+
+// --- commit_spare.c: events that the removals of other actors must not take yet ------------------
+
+int commit_load_spared(struct store *store) MUST_CHECK; // at a start; ERR_*
+// Obeys the records among the commit's appends. Call it before any append is added. ERR_*.
+int commit_update_spared(struct store *store) MUST_CHECK;
+// Cuts the spared events out of a new removal, and keeps its data for later. Returns false if
+// that has left the removal without events.
+bool commit_spare_events(struct store *store, struct pending_removal *pending, struct bytes data);
 
 // --- commit_repair.c ---------------------------------------------------------------------------
 

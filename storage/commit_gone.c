@@ -20,7 +20,7 @@ struct gone_state *commit_change_gone(struct store *store)
     return &store->commit.gone;
 }
 
-static int add_removal(struct store *store, struct event_id id, struct bytes data)
+int commit_add_removal(struct store *store, struct event_id id, struct bytes data)
 {
     struct pending_removal *pending;
     struct gone_state *state = commit_change_gone(store);
@@ -30,6 +30,10 @@ static int add_removal(struct store *store, struct event_id id, struct bytes dat
     int err = pending_removal_new(state->serial + 1, id, data, &pending);
     if (err) {
         return err == ERR_MEMORY ? err : 0; // every node ignores a malformed removal
+    }
+    if (!commit_spare_events(store, pending, data)) {
+        pending_removal_free(pending);
+        return version_vector_raise(&state->ids, id.actor, id.counter);
     }
     state->serial++;
     list_append(&store->commit.removals, &pending->link);
@@ -51,7 +55,7 @@ int commit_add_removals(struct store *store, const struct chunk_header *header, 
         event_next_trusted(&body, &event);
         if (bytes_equal(event.name, bytes_of_text(REMOVALS_NAMESPACE))) {
             struct event_id id = {.counter = header->first + i, .actor = header->actor};
-            err = add_removal(store, id, event.data);
+            err = commit_add_removal(store, id, event.data);
         }
     }
     buffer_deinit(&scratch);

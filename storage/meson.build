@@ -9,6 +9,7 @@ storage_sources = files(
   'commit_cluster.c',
   'commit_gone.c',
   'commit_repair.c',
+  'commit_spare.c',
   'commit_turn.c',
   'damage.c',
   'due_list.c',

@@ -3,9 +3,8 @@
 #include "proto/model/chunk.h"
 #include "storage/store_state.h"
 
-// Calls `found` for each key that has this prefix, and passes the key without the prefix.
-static int visit_meta(struct store *store, struct bytes prefix, store_record_found *found,
-                      void *context)
+int store_visit_meta(struct store *store, struct bytes prefix, store_record_found *found,
+                     void *context)
 {
     struct disk_iterator *iterator;
     int result = disk_iterator_open(store->log, LOG_META, DISK_READ_POINT, &iterator);
@@ -31,7 +30,7 @@ static int visit_meta(struct store *store, struct bytes prefix, store_record_fou
 
 int store_records(struct store *store, store_record_found *found, void *context)
 {
-    return visit_meta(store, bytes_of(META_RECORD, RECORD_PREFIX_LENGTH), found, context);
+    return store_visit_meta(store, bytes_of(META_RECORD, RECORD_PREFIX_LENGTH), found, context);
 }
 
 // Whether an event's namespace is that one, or begins with it, if it ends in a slash.
@@ -149,8 +148,8 @@ int store_count_system_events(struct store *store)
     struct system_count count = {0};
     int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &count.strands);
     if (result == 0) {
-        result = visit_meta(store, bytes_of(META_SYSTEM, SYSTEM_PREFIX_LENGTH), count_system_chunk,
-                            &count);
+        result = store_visit_meta(store, bytes_of(META_SYSTEM, SYSTEM_PREFIX_LENGTH),
+                                  count_system_chunk, &count);
         disk_iterator_close(count.strands);
     }
     store->commit.totals.system_events = count.events;

@@ -130,6 +130,9 @@ int store_open(const struct store_config *config, struct disk *log, struct disk 
     if (result == 0) {
         result = commit_record_old_losses(store);
         if (result == 0) {
+            result = commit_load_spared(store);
+        }
+        if (result == 0) {
             result = sweep_open(store);
         }
         if (result != 0) {

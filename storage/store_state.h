@@ -190,6 +190,7 @@ struct store {
         bool has_changed_gone;
         struct gone_state gone;    // valid if has_changed_gone
         struct list_node removals; // struct pending_removal, of the commit being built
+        struct event_id spared;    // see spare_record.h; without an actor if there is no record
     } commit;
 
     struct {
@@ -495,3 +496,7 @@ int block_of_event(const struct chunk_header *header, struct bytes chunk, uint64
 // Completes a read towards its port and wakes it.
 void store_complete_read(struct store *store, struct read *read);
 void store_wake_ports(struct store *store);
+
+// Calls `found` for each key of `meta` with this prefix, and passes the key without the prefix.
+int store_visit_meta(struct store *store, struct bytes prefix, store_record_found *found,
+                     void *context) MUST_CHECK;

@@ -97,6 +97,7 @@ integration_tests = {
   'removal_copies': 120,
   'removal_cli': 120,
   'removal_guards': 120,
+  'removal_unseen': 120,
   'renewal': 120,
   'replication': 300,
   'replies': 120,

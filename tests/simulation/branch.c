@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "replication/replica_state.h"
+#include "server/cluster/cluster_state.h"
 #include "tests/simulation/memory.h"
 
 struct history_strand *branch_strand(const struct machine *machine, uint16_t actor)
@@ -49,6 +51,14 @@ bool branch_lacks(const struct machine *machine, struct event_id id)
     }
     uint32_t common = machine->branch_common;
     return common == 0 || id.counter > machine->branch->chunks[common - 1].last;
+}
+
+bool branch_is_saved(const struct machine *machine)
+{
+    const struct replica *replica = machine->service->cluster->replica;
+    enum rescue_phase phase = replica->forking.rescue.phase;
+    return replica->actor != machine->branch_actor &&
+           (phase == RESCUE_NOT || phase == RESCUE_RETIRING);
 }
 
 bool branch_is_over(const struct machine *machine)

@@ -20,3 +20,6 @@ bool branch_lacks(const struct machine *machine, struct event_id id);
 bool branch_is_over(const struct machine *machine);
 
 void branch_drop(struct machine *machine); // with its disk, or when it is over
+
+// Whether the running machine's rescue has stored all events of its branch again.
+bool branch_is_saved(const struct machine *machine);

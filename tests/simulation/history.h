@@ -71,6 +71,7 @@ struct history_strand {
     uint32_t events_capacity;
     bool is_lossy;  // its owner's disk is lost, or went back: what nobody holds is gone
     bool is_branch; // of one machine alone (branch.h)
+    bool is_saved;  // a branch whose events a rescue has stored again
     bool is_sealed; // its owner is retired, and a backup may have more, behind the seal
     uint64_t seal;
     bool is_series;

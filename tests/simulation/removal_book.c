@@ -71,10 +71,12 @@ bool known_removal_takes(const struct known_removal *known, uint16_t actor,
                          const struct history_event *event)
 {
     uint64_t due_ms = known->removal.due_ms;
+    bool is_due = known->removal.is_behind_seals ? event->timestamp_ms < due_ms
+                                                 : event->due_ms != 0 && event->due_ms <= due_ms;
     return (known->names >> event->name & 1) &&
            (event->name != NAME_SYSTEM || event->kind == KIND_PARKED) &&
            (known->removal.trimmed.length == 0 || event->number.number > 0) &&
-           (due_ms == 0 || (event->due_ms != 0 && event->due_ms <= due_ms)) &&
+           (due_ms == 0 || is_due) &&
            position_is_done(&known->removal.position, (struct event_id){event->counter, actor});
 }
 
@@ -85,7 +87,7 @@ const struct known_removal *removal_book_find_held(const struct machine *machine
     const struct removal_book *book = &machine->world->removals;
     for (uint32_t i = 0; event->removed_ns > 0 && i < book->removals_count; i++) {
         int64_t held_ns = book->removals[i].held_ns[machine->index];
-        if (held_ns > 0 && held_ns < before_ns &&
+        if (held_ns > 0 && held_ns < before_ns && event->removed_ns < before_ns &&
             known_removal_takes(&book->removals[i], actor, event)) {
             return &book->removals[i];
         }
@@ -109,11 +111,31 @@ static void mark_event(struct world *world, const struct known_removal *known, u
     }
 }
 
-static void mark_strand(struct world *world, const struct known_removal *known,
-                        struct history_strand *strand, uint16_t actor)
+// The removals of the other history must not take the events of a branch before its rescue.
+static bool is_spared(const struct machine *owner, const struct known_removal *known,
+                      struct event_id id)
 {
+    return branch_lacks(owner, id) && !owner->branch->is_saved && !known->is_on_branch;
+}
+
+static void mark_branch(const struct machine *owner, const struct known_removal *known)
+{
+    struct history_strand *strand = owner->branch;
     for (uint32_t i = 0; strand && i < strand->events_count; i++) {
-        mark_event(world, known, actor, &strand->events[i]);
+        struct event_id id = {strand->events[i].counter, owner->branch_actor};
+        if (!is_spared(owner, known, id)) {
+            mark_event(owner->world, known, id.actor, &strand->events[i]);
+        }
+    }
+}
+
+void removal_book_release_branch(struct removal_book *book, const struct machine *owner)
+{
+    owner->branch->is_saved = true;
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        struct known_removal known = book->removals[i];
+        known.at_ns = book->world->schedule.now.ns;
+        mark_branch(owner, &known);
     }
 }
 
@@ -131,7 +153,7 @@ static void mark_events(struct world *world, const struct known_removal *known,
         }
     }
     for (unsigned i = 0; i < world->machines_count; i++) {
-        mark_strand(world, known, world->machines[i]->branch, world->machines[i]->branch_actor);
+        mark_branch(world->machines[i], known);
     }
 }
 
@@ -247,7 +269,9 @@ void removal_book_take(struct removal_book *book, const struct machine *writer,
         check_reissued(writer, added);
     }
     for (uint32_t i = 0; i < book->removals_count; i++) {
-        mark_event(book->world, &book->removals[i], actor, added);
+        if (!strand->is_branch || !is_spared(writer, &book->removals[i], id)) {
+            mark_event(book->world, &book->removals[i], actor, added);
+        }
     }
 }
 

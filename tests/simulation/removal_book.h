@@ -56,6 +56,9 @@ void removal_book_note_step(struct removal_book *book, const struct step *step);
 void removal_book_take(struct removal_book *book, const struct machine *writer,
                        struct history_strand *strand, uint16_t actor, const struct event *event);
 
+// Lets the removals of the other history take the events of a branch that a rescue has saved.
+void removal_book_release_branch(struct removal_book *book, const struct machine *owner);
+
 // Notes that the machine holds a chunk from now on, without the events in `gone`, and checks that
 // these events may be missing.
 void removal_book_hold(struct removal_book *book, const struct machine *machine,

@@ -4,6 +4,8 @@
 
 #include "server/cluster/cluster_state.h"
 #include "storage/sweep_state.h"
+#include "tests/simulation/branch.h"
+#include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
 
 enum { STEP_NS_MAX = 3000000, IDLE_MS = 500, CENSUS_MS = 1000 };
@@ -60,25 +62,58 @@ void sweeping_start(struct machine *machine)
         world_note(machine->world, RARE_START_WITH_PENDING);
     }
     machine->sweeping.is_rebuilding = false;
+    machine->sweeping.has_met_right_clock = false;
     machine->sweeping.step.happen = on_step;
     step_soon(machine);
 }
 
-static bool has_link_to_right_clock(const struct machine *machine)
+// A clone has the same uuid as its original, and a link may lead to either.
+static bool was_ever_ahead(const struct world *world, const struct uuid *node)
 {
-    const struct world *world = machine->world;
-    struct replica_link links[LINKS_MAX];
-    uint32_t count = replica_links(machine->service->cluster->replica, links);
-    for (uint32_t i = 0; i < count; i++) {
-        for (unsigned k = 0; k < world->machines_count; k++) {
-            const struct machine *other = world->machines[k];
-            if (other->sweeping.ahead_ms == 0 &&
-                uuid_equal(&other->identity.node, &links[i].node)) {
-                return true;
-            }
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        const struct machine *machine = world->machines[i];
+        if (machine->sweeping.ahead_ms > 0 && uuid_equal(&machine->identity.node, node)) {
+            return true;
         }
     }
     return false;
+}
+
+static bool has_link_to_right_clock(const struct machine *machine)
+{
+    struct replica_link links[LINKS_MAX];
+    uint32_t count = replica_links(machine->service->cluster->replica, links);
+    for (uint32_t i = 0; i < count; i++) {
+        if (!was_ever_ahead(machine->world, &links[i].node)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_other_fast_clock(const struct machine *machine)
+{
+    const struct world *world = machine->world;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        if (i != machine->index && world->machines[i]->sweeping.ahead_ms > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// With one fast clock, a single link since the start is enough. Two fast clocks confirm each other.
+static void look_at_clock(struct machine *machine)
+{
+    struct sweeping *sweeping = &machine->sweeping;
+    if (sweeping->has_met_right_clock && !has_other_fast_clock(machine)) {
+        return;
+    }
+    if (has_link_to_right_clock(machine)) {
+        sweeping->has_met_right_clock = true;
+    } else if (sweeping->ahead_ms > 0) {
+        sweeping->unconfirmed_ns = machine->world->schedule.now.ns;
+    }
 }
 
 void sweeping_look(struct machine *machine)
@@ -96,8 +131,10 @@ void sweeping_look(struct machine *machine)
         world_note(machine->world, RARE_INDEX_SWAPPED);
     }
     sweeping->is_rebuilding = store->rebuild.index;
-    if (sweeping->ahead_ms > 0 && !has_link_to_right_clock(machine)) {
-        sweeping->unconfirmed_ns = machine->world->schedule.now.ns;
+    look_at_clock(machine);
+    if (machine->branch && !machine->branch->is_saved && branch_is_saved(machine)) {
+        check_rescue_of(machine);
+        removal_book_release_branch(&machine->world->removals, machine);
     }
 }
 

@@ -13,11 +13,12 @@ struct sweeping {
     struct happening step;
     struct instant rests_until; // the thread gets no processor before
     struct instant census_due;
-    uint64_t skipped_ms;    // is added to the sweep's monotonic clock
-    bool is_rebuilding;     // the index, at the last look
-    int64_t ahead_ms;       // the most that the wall clock has ever been ahead
-    uint32_t ahead_life;    // of the machine, when its clock first went ahead
-    int64_t unconfirmed_ns; // when it last had no link to a member whose clock was never ahead
+    uint64_t skipped_ms;      // is added to the sweep's monotonic clock
+    bool is_rebuilding;       // the index, at the last look
+    int64_t ahead_ms;         // the most that the wall clock has ever been ahead
+    uint32_t ahead_life;      // of the machine, when its clock first went ahead
+    bool has_met_right_clock; // since its start: a linked member whose clock was never ahead
+    int64_t unconfirmed_ns;   // when it last had no way to know that its clock is ahead
 };
 
 // Starts the thread with the machine's process.
