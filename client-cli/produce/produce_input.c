@@ -87,11 +87,21 @@ static struct weir_draft draft_of(const struct stream *stream, struct bytes line
     };
 }
 
-static bool is_expired(const struct event_json *json)
+// An import must not guess: with a time that it cannot read, it would store an expired event.
+static int check_expiry(const struct event_json *json, bool *is_expired_out, struct reason *reason)
 {
     uint64_t timestamp_ms;
-    return json->ttl_ms != 0 && timestamp_parse(json->timestamp, &timestamp_ms) &&
-           timestamp_ms + json->ttl_ms <= moment_now_ms();
+    if (json->ttl_ms == 0 || json->timestamp.length == 0) {
+        *is_expired_out = false;
+        return 0;
+    }
+    if (!timestamp_parse(json->timestamp, &timestamp_ms)) {
+        return reason_set(reason, ERR_INVALID,
+                          "cannot tell whether the event has expired: write its timestamp as weir "
+                          "does, like 2026-01-31T12:00:00.000Z");
+    }
+    *is_expired_out = timestamp_ms + json->ttl_ms <= moment_now_ms();
+    return 0;
 }
 
 static int add_copy(struct stream *stream, struct weir_draft *draft, struct reason *reason)
@@ -102,7 +112,9 @@ static int add_copy(struct stream *stream, struct weir_draft *draft, struct reas
     uint64_t number = options->is_import ? stream->json.number : 0;
     copies->is_for_leader = number > 0 || producer_has_conditions(options);
     copies->number = options->renumbers ? 0 : number;
-    copies->is_expired = is_expired(&stream->json);
+    if (options->is_import && check_expiry(&stream->json, &copies->is_expired, reason) != 0) {
+        return ERR_INVALID;
+    }
     int outcome = copies_prepare(copies, old, bytes_to(stream->json.timestamp), draft, reason);
     if (outcome != 0) {
         return outcome == COPIES_WAIT ? ERR_BUSY : outcome == COPIES_SKIP ? 0 : outcome;

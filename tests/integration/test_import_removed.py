@@ -54,6 +54,9 @@ def expired_events_are_skipped(folder):
     said = imported(target, text)
     expect_equal(said, "weir: 1 event imported, 0 were there already, 1 had expired\n")
     expect("0 events imported" in imported(target, text), "stored at the second run")
+    edited = exported(("1.1", "/a", "due", {"ttl_ms": 1000, "timestamp": "2020-01-01 00:00:00"}))
+    said = imported(target, edited, status=FAILED)
+    expect("line 2: cannot tell whether the event has expired" in said, "no cause", said)
 
 
 @test
