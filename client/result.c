@@ -309,6 +309,8 @@ int result_view_gone(const struct gone_notice *notice, struct buffer *text,
         .is_partial = notice->flags & GONE_PARTLY,
         .is_lost = notice->flags & GONE_LOST,
         .has_others = notice->flags & GONE_SEVERAL,
+        .first_number = notice->numbers.first,
+        .last_number = notice->numbers.last,
     };
     return 0;
 }

@@ -824,8 +824,11 @@ components:
         partial: &boolean {type: boolean}
         lost: *boolean
         others: *boolean
-        first_number: *integer
+        first_number: &first_number
+          type: [integer, "null"]
+          description: The first missing number of a read by number; null if it is not known.
         last_number: *integer
+        first_remaining_number: *integer
     Gone:
       description: A notice of removed or lost events.
       type: object
@@ -836,7 +839,7 @@ components:
         partial: *boolean
         lost: *boolean
         others: *boolean
-        first_number: *integer
+        first_number: *first_number
         last_number: *integer
     Produced:
       type: object
@@ -1025,6 +1028,9 @@ components:
         id: {type: [string, "null"], description: "With no_reply, the stored request."}
         version: {type: integer, description: "With version_conflict, the namespace's version."}
         expectation: {type: string, enum: [too_low, too_high]}
+        first_number: *first_number
+        last_number: *integer
+        first_remaining_number: {type: integer, description: "With gone, where a read by number can go on."}
         failed: {$ref: "#/components/schemas/FailedLeases"}
         settled: *integer
         replayed: *integer

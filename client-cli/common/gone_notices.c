@@ -8,6 +8,7 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/status_text.h"
 #include "proto/base/hash.h"
+#include "proto/model/number_range.h"
 
 enum { OPTION_ON_GONE = 0x390 };
 
@@ -36,13 +37,23 @@ static error_t parse_on_gone(int key, char *argument, struct argp_state *state)
 
 const struct argp gone_options_argp = {.options = option_table, .parser = parse_on_gone};
 
+static int append_extent(struct buffer *out, const struct weir_gone *gone)
+{
+    if (gone->last_number == 0) {
+        return status_append_labelled(out, " up to ", weir_text(gone->up_to));
+    }
+    char text[NUMBER_RANGE_TEXT_SIZE];
+    number_range_describe((struct number_range){gone->first_number, gone->last_number}, text);
+    return status_append_labelled(out, " ", weir_text(text));
+}
+
 int gone_append_text(struct buffer *out, const struct weir_gone *gone)
 {
     const char *before = gone->is_partial ? "some events of " : "events of ";
     if (status_append_labelled(out, before, gone->names) != 0 ||
         buffer_append(out, bytes_of_text(gone->has_others ? " and of other namespaces" : "")) !=
             0 ||
-        status_append_labelled(out, " up to ", weir_text(gone->up_to)) != 0) {
+        append_extent(out, gone) != 0) {
         return ERR_MEMORY;
     }
     return buffer_append(

@@ -1,11 +1,12 @@
 // The version is read first. Every page then waits for the cursor of that answer, so a node that
-// takes over cannot leave numbers out. The node cuts a page of large events down to its size limit,
-// but only after reading all of it; so each page asks for twice as many events as the last brought.
+// takes over cannot leave numbers out. The native protocol carries only a page's events, so the
+// rest of the page is worked out here, as the node does for its own front ends.
 
 #include "client-cli/consume/backwards.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
+
+#include "proto/model/number_page.h"
 
 enum { PAGE_EVENTS_FIRST = 64, PAGE_EVENTS_MAX = 8192 };
 
@@ -15,10 +16,10 @@ struct backwards {
     struct weir *weir;
     struct output output;
     struct weir_event *events; // room for PAGE_EVENTS_MAX; views of the current page
-    uint64_t next;             // the highest number that is not printed yet; 0: the end
-    uint64_t expected;         // one below the last printed number; above `next` after empty pages
-    uint64_t left;             // events until the limit
-    uint32_t page_events;
+    uint64_t version;
+    struct request_page request; // the numbers of the next page
+    bool has_pages;
+    uint64_t left;   // events until the limit
     bool has_failed; // at a gap, with --on-gone fail
 };
 
@@ -33,83 +34,87 @@ static int find_first(struct backwards *backwards)
     if (status != 0) {
         return status;
     }
-    uint64_t version = result->version;
-    backwards->next = options->from > 0 && options->from < version ? options->from : version;
-    backwards->expected = backwards->next;
+    uint64_t version = backwards->version = result->version;
+    backwards->request = (struct request_page){
+        .last = options->from > 0 && options->from < version ? options->from : version,
+        .events_max =
+            backwards->left < PAGE_EVENTS_FIRST ? (uint32_t)backwards->left : PAGE_EVENTS_FIRST,
+    };
+    backwards->has_pages = version > 0;
     return read_options_raise(options->read, result);
 }
 
-// Takes at most `asked` events of the page.
-static int take_events(struct backwards *backwards, const struct weir_result *page, uint32_t asked,
-                       uint32_t *count_out)
+// Keeps the events of the result, and describes their page.
+static int take_page(struct backwards *backwards, const struct weir_result *result,
+                     struct number_page *page_out, uint32_t *count_out)
 {
+    const struct request_page *request = &backwards->request;
     const struct weir_event *event;
     uint32_t count = 0;
+    size_t bytes = 0;
     int outcome;
-    while ((outcome = weir_result_event(page, &event)) == 0) {
-        if (count == asked || event->number == 0 || event->number > backwards->next) {
+    while ((outcome = weir_result_event(result, &event)) == 0) {
+        if (count == request->events_max || event->number == 0 || event->number > request->last) {
             return ERR_CORRUPT;
         }
         backwards->events[count++] = *event;
+        bytes += event->data.length;
     }
+    *page_out =
+        number_page_of(request, backwards->version, backwards->events[0].number, count, bytes);
     *count_out = count;
     return outcome == WEIR_NOTHING ? 0 : outcome;
 }
 
-// Numbers have no gaps, so the events between `number` and the last printed number were removed or
-// lost. Returns whether to go on.
-static bool pass_gap(struct backwards *backwards, uint64_t number)
+// Returns whether to go on.
+static bool pass_gap(struct backwards *backwards, struct number_range gap)
 {
-    if (number >= backwards->expected) {
+    if (gap.last == 0) {
         return true;
     }
-    cli_say("events of %s with the numbers %" PRIu64 " to %" PRIu64 " are gone",
-            backwards->options->name, number + 1, backwards->expected);
+    char numbers[NUMBER_RANGE_TEXT_SIZE];
+    number_range_describe(gap, numbers);
+    cli_say("events of %s %s are gone", backwards->options->name, numbers);
     backwards->has_failed = backwards->cli->connection.fails_on_gone;
     return !backwards->has_failed;
 }
 
-static int print_page(struct backwards *backwards, const struct weir_result *page, uint32_t asked)
+static int print_page(struct backwards *backwards, const struct weir_result *result)
 {
+    struct number_page page;
     uint32_t count = 0;
-    int err = take_events(backwards, page, asked, &count);
+    int err = take_page(backwards, result, &page, &count);
     for (uint32_t i = count; err == 0 && i > 0; i--) {
         const struct weir_event *event = &backwards->events[i - 1];
-        if (!pass_gap(backwards, event->number)) {
+        if (!pass_gap(backwards, number_page_pass(&page, event->number))) {
             return 0;
         }
-        backwards->expected = event->number - 1;
         err = print_event(&backwards->output, backwards->options->format, event);
     }
     if (err != 0) {
         return err;
     }
-    backwards->next = count > 0 ? backwards->expected : 0; // a page skips numbers that are gone
+    (void)pass_gap(backwards, number_page_pass(&page, 0));
     backwards->left -= count;
-    uint32_t more = 2 * count;
-    backwards->page_events = more < PAGE_EVENTS_MAX ? more : PAGE_EVENTS_MAX;
-    if (backwards->next == 0) {
-        (void)pass_gap(backwards, 0);
-    }
+    uint64_t most = backwards->left < PAGE_EVENTS_MAX ? backwards->left : PAGE_EVENTS_MAX;
+    backwards->has_pages = number_page_continue(&page, most, &backwards->request);
     return 0;
 }
 
 static int print_pages(struct backwards *backwards)
 {
-    const struct weir_request_options request = read_options_request(backwards->options->read);
+    const struct weir_request_options options = read_options_request(backwards->options->read);
     int status = STATUS_OK;
     // Output stays in the buffer only if its reader has gone.
-    while (status == STATUS_OK && backwards->output.buffer.length == 0 && backwards->next > 0 &&
-           backwards->left > 0 && !backwards->has_failed) {
-        uint64_t most = backwards->next < backwards->left ? backwards->next : backwards->left;
-        uint32_t asked = most < backwards->page_events ? (uint32_t)most : backwards->page_events;
+    while (status == STATUS_OK && backwards->output.buffer.length == 0 && backwards->has_pages &&
+           !backwards->has_failed) {
         const struct weir_result *page;
         uint64_t ticket = 0;
-        int err = weir_page(backwards->weir, backwards->options->name, backwards->next, asked,
-                            &request, &ticket);
+        int err = weir_page(backwards->weir, backwards->options->name, backwards->request.last,
+                            backwards->request.events_max, &options, &ticket);
         status = cli_result(backwards->cli, backwards->weir, err, ticket, &page);
         if (status == STATUS_OK) {
-            status = output_end(&backwards->output, print_page(backwards, page, asked));
+            status = output_end(&backwards->output, print_page(backwards, page));
         }
     }
     return status == STATUS_OK && backwards->has_failed ? STATUS_GONE : status;
@@ -139,7 +144,6 @@ int backwards_run(const struct cli *cli, const struct backwards_options *options
         .options = options,
         .events = calloc(PAGE_EVENTS_MAX, sizeof(struct weir_event)),
         .left = options->limit > 0 ? options->limit : UINT64_MAX,
-        .page_events = PAGE_EVENTS_FIRST,
     };
     output_init(&backwards.output, cli->signal);
     int status =

@@ -88,6 +88,10 @@ struct weir_gone {
     bool is_partial;         // only some of these events: single ids, or those with a time to live
     bool is_lost;            // they were given up with `weir cluster lost`
     bool has_others;         // other names or patterns lost events too
+    // With `number_min`: the numbers that are gone, or with `is_partial` some of them. The first is
+    // 0 if the node does not know it. Both are 0 for other subscriptions, and from older nodes.
+    uint64_t first_number;
+    uint64_t last_number;
 };
 
 // Begins a subscription. `options` may be NULL: all events from the beginning, without end. No

@@ -30,7 +30,9 @@ int kept_notice_set(struct kept_notice *kept, const struct gone_notice *notice)
         buffer_deinit(&storage);
         return ERR_MEMORY;
     }
+    const struct number_range numbers = notice->numbers; // `notice` may be the kept one
     take_storage(kept, storage, notice->names.length, notice->flags);
+    kept->notice.numbers = numbers;
     return 0;
 }
 
@@ -57,6 +59,20 @@ static int merge_encoded(struct version_vector *vector, struct bytes encoded)
     return err;
 }
 
+// Returns the range around both. It is empty unless both notices name numbers.
+static struct number_range merge_numbers(struct number_range a, struct number_range b,
+                                         uint32_t *flags)
+{
+    if (a.last == 0 || b.last == 0) {
+        return (struct number_range){0};
+    }
+    if (a.last + 1 < b.first || b.last + 1 < a.first) {
+        *flags |= GONE_PARTLY;
+    }
+    return (struct number_range){a.first < b.first ? a.first : b.first,
+                                 a.last > b.last ? a.last : b.last};
+}
+
 int kept_notice_merge(struct kept_notice *kept, const struct gone_notice *other)
 {
     if (kept->notice.names.length == 0) {
@@ -66,6 +82,7 @@ int kept_notice_merge(struct kept_notice *kept, const struct gone_notice *other)
     if (!bytes_equal(kept->notice.names, other->names)) {
         flags |= GONE_SEVERAL | GONE_PARTLY;
     }
+    const struct number_range numbers = merge_numbers(kept->notice.numbers, other->numbers, &flags);
     struct version_vector up_to = {0};
     int err = merge_encoded(&up_to, kept->notice.up_to);
     if (err == 0) {
@@ -73,6 +90,9 @@ int kept_notice_merge(struct kept_notice *kept, const struct gone_notice *other)
     }
     if (err == 0) {
         err = kept_notice_make(kept, kept->notice.names, &up_to, flags);
+    }
+    if (err == 0) {
+        kept->notice.numbers = numbers;
     }
     version_vector_deinit(&up_to);
     return err;

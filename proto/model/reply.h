@@ -301,6 +301,7 @@ struct reply {
         struct {
             uint32_t code; // enum wire_error
             struct bytes text;
+            struct number_range numbers; // GONE: as in gone_notice; not on the wire
         } error;
         struct {
             uint32_t kind;           // enum mark_kind

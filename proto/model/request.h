@@ -101,15 +101,17 @@ struct request_version {
     struct event_number until; // exclusive
 };
 
-// The last `events_max` numbers up to `last`. Paging with it reads a namespace backwards.
+// A page of a range of numbers: its last events, or with `is_forward` its first. Large or removed
+// events make the page shorter, but it is empty only if the range has no event. See number_page.h.
 struct request_page {
     struct request_after after;
     struct bytes name;   // of the namespace; to be checked
     uint64_t last;       // 0, or a number above the version: the version
     uint32_t events_max; // 1 .. LAST_EVENTS_MAX
-    // Only front ends set this. If it is not 0, the page has the first events from this number on.
-    // Large or removed events make it shorter, but it is empty only if the range has no event.
-    uint64_t first;
+    // The native protocol does not carry the following fields.
+    uint64_t first;     // 0 means 1
+    uint32_t bytes_max; // about; the page has at least one event; 0: PAGE_BYTES_MAX
+    bool is_forward;
 };
 
 enum start_kind {

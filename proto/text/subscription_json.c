@@ -148,6 +148,14 @@ void gone_json_write_keys(struct json_writer *to, struct bytes names, struct byt
                       truth_text(flags & GONE_SEVERAL));
 }
 
+void gone_json_write_numbers(struct json_writer *to, struct number_range numbers)
+{
+    if (numbers.last > 0) {
+        write_number(to, "first_number", numbers.first, numbers.first > 0);
+        write_number(to, "last_number", numbers.last, true);
+    }
+}
+
 void policy_json_write(struct json_writer *to, const struct policy *policy)
 {
     json_write_field(to, "{\"pattern\":", policy->glob);

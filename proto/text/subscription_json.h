@@ -20,4 +20,8 @@ void subscription_json_write_consumer(struct json_writer *to,
 void gone_json_write_keys(struct json_writer *to, struct bytes names, struct bytes up_to_text,
                           uint32_t flags);
 
+// Writes the keys that name the missing numbers of a notice, each after a comma. Writes nothing for
+// an empty range.
+void gone_json_write_numbers(struct json_writer *to, struct number_range numbers);
+
 void policy_json_write(struct json_writer *to, const struct policy *policy);

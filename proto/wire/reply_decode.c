@@ -207,6 +207,12 @@ static void unpack_gone(struct unpack *unpack, struct gone_notice *gone)
         gone->up_to = unpack_map_encoded(unpack, "cursor of the removal");
     }
     gone->flags = unpack_u32(unpack, "flags of the removal");
+    gone->numbers = (struct number_range){0};
+    if (more >= 2) {
+        gone->numbers.first = unpack_u64(unpack, "first number");
+        gone->numbers.last = unpack_u64(unpack, "last number");
+        more -= 2;
+    }
     unpack_skip(unpack, more, "gone");
 }
 
@@ -240,6 +246,13 @@ static void unpack_namespaces(struct unpack *unpack, struct reply *reply)
     reply->namespaces.rows = unpack_bin(unpack, "rows");
     reply->namespaces.versions = (struct bytes){0};
     reply->namespaces.flags = (struct bytes){0};
+}
+
+static void unpack_error(struct unpack *unpack, struct reply *reply)
+{
+    reply->error.code = unpack_u32(unpack, "code");
+    reply->error.text = unpack_text(unpack, "text");
+    reply->error.numbers = (struct number_range){0};
 }
 
 static void unpack_mark(struct unpack *unpack, struct reply *reply)
@@ -355,8 +368,7 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
         reply->assigned.slices = unpack_bin(unpack, "events");
         return;
     case REPLY_ERROR:
-        reply->error.code = unpack_u32(unpack, "code");
-        reply->error.text = unpack_text(unpack, "text");
+        unpack_error(unpack, reply);
         return;
     case DELIVERY_MARK:
         unpack_mark(unpack, reply);

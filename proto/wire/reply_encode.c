@@ -142,7 +142,7 @@ static void pack_cluster(struct pack *pack, const struct reply_cluster *cluster)
 
 static void pack_gone(struct pack *pack, const struct gone_notice *gone)
 {
-    pack_array(pack, 3);
+    pack_array(pack, gone->numbers.last > 0 ? 5 : 3);
     pack_text(pack, gone->names);
     if (gone->up_to.length == 0) {
         pack_nil(pack);
@@ -150,6 +150,10 @@ static void pack_gone(struct pack *pack, const struct gone_notice *gone)
         pack_raw(pack, gone->up_to);
     }
     pack_uint(pack, gone->flags);
+    if (gone->numbers.last > 0) {
+        pack_uint(pack, gone->numbers.first);
+        pack_uint(pack, gone->numbers.last);
+    }
 }
 
 static void pack_mark(struct pack *pack, const struct reply *reply, struct buffer *out)

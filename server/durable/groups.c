@@ -401,6 +401,43 @@ static void find_start(struct change *change, const struct request_start *start)
     }
 }
 
+// The index has forgotten the id of the removed event. The subscription must still start before
+// that event to be told of it, so it starts after the numbered event that precedes the gap.
+static void find_before_gap(struct change *change)
+{
+    struct service *service = change->groups->service;
+    const struct filter_entry entry = {.text = change->number_rows.rows[0].name, .is_exact = true};
+    const struct filter_conditions numbered = {.number_min = 1};
+    struct read *read = &change->read;
+    struct reason reason;
+    read_deinit(read);
+    read_init(read, READ_NEIGHBOR);
+    read->direction = -1;
+    read->position = number_lookup_id(&change->number_rows);
+    if (filter_new_with(&entry, 1, &numbered, &read->filter, &reason) ||
+        version_vector_copy(&read->upper, store_port_vector(service->port))) {
+        change_end(change, ERR_MEMORY, TEXT_NO_MEMORY);
+        return;
+    }
+    change->is_in_store = true;
+    service_read(service, read, READ_OF_CHANGE);
+}
+
+static void found_before_gap(struct change *change)
+{
+    struct read *read = &change->read;
+    if (read->result == 0 && !read->done) {
+        change->is_in_store = true;
+        service_read(change->groups->service, read, READ_OF_CHANGE);
+        return;
+    }
+    // A start at the very beginning would ignore earlier removals. Counter 1 is the system's.
+    const struct event_id first = {.counter = 1, .actor = ACTORS_MAX};
+    const struct request_start start = {.kind = START_AT_AFTER_ID,
+                                        .id = read->result == 0 ? read->found : first};
+    find_start(change, &start);
+}
+
 // The next number does not exist yet, so that start is after the last numbered event. The node's
 // end would not do: the next number may have arrived since the rows were read.
 static void number_found(struct change *change)
@@ -413,6 +450,10 @@ static void number_found(struct change *change)
                    " on this node, so use a number up to %" PRIu64,
                    change->number, version, version + 1);
         change_end(change, ERR_INVALID, reason.text);
+        return;
+    }
+    if (number_lookup_is_gone(&change->number_rows)) {
+        find_before_gap(change);
         return;
     }
     struct request_start start = {.kind = START_AT_ID,
@@ -430,6 +471,8 @@ void groups_change_read(struct read *read)
     change->is_in_store = false;
     if (!change->done) {
         change_free(change);
+    } else if (read->kind == READ_NEIGHBOR && read->result >= 0) {
+        found_before_gap(change);
     } else if (read->result) {
         change_end(change, ERR_BUSY, read->reason.text);
     } else if (read->kind == READ_ROWS) {

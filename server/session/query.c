@@ -3,8 +3,7 @@
 // memory is bounded however many are asked for.
 //
 // The last N are found from the end, then read forward from the first of them. Where they are more
-// than a reply holds, the oldest are left out. A page of numbers is read the same way, but the
-// index's rows say where it begins and ends.
+// than a reply holds, the oldest are left out.
 
 #include "server/session/query.h"
 
@@ -17,8 +16,10 @@
 #include "proto/model/request_type.h"
 #include "proto/model/slice.h"
 #include "server/session/access.h"
+#include "server/session/newest_slices.h"
 #include "server/session/node.h"
 #include "server/session/number_lookup.h"
+#include "server/session/page_read.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/stripping.h"
@@ -28,9 +29,7 @@
 enum {
     LAST_BYTES_MAX = 16 * MIB, // of the reply to LAST, or one larger event
     LAST_RESTARTS_MAX = 3,     // after removals; then the reply may have fewer events
-    // A page is read without the index if its ids span at most so many counters for each number.
-    PAGE_DENSE_COUNTERS = 32,
-    STRAND_BYTES = 1 * MIB, // about, of a reply to STRAND, or one larger produce
+    STRAND_BYTES = 1 * MIB,    // about, of a reply to STRAND, or one larger produce
 };
 
 struct query {
@@ -43,23 +42,14 @@ struct query {
     bool is_running;
     struct waiter waiter;
     struct read read;
-    struct filter *filter;        // NULL for GET, STRAND and VERSION
-    struct buffer gathered;       // LAST: slices
-    size_t gathered_start;        // LAST: what is before it was left out
-    uint64_t gone_serial;         // when the bounds were set
-    uint32_t events_max;          // LAST
-    uint32_t restarts;            // LAST
-    struct version_vector before; // PAGE: everything before its first number
-    struct buffer name;           // PAGE: the namespace
+    struct filter *filter;         // NULL for GET, STRAND and VERSION
+    struct newest_slices gathered; // LAST
+    uint64_t gone_serial;          // when the bounds were set
+    uint32_t events_max;           // LAST
+    uint32_t restarts;             // LAST
     union {
         struct version_lookup version;
-        struct {
-            struct number_lookup first;
-            uint64_t from; // 0: the page has the last numbers up to `last`
-            uint64_t last; // 0: not known yet
-            uint32_t events_max;
-            bool has_skipped; // it looks beyond its numbers, because they are all gone
-        } page;
+        struct page_read page;
     };
 };
 
@@ -70,11 +60,11 @@ static void query_free(struct query *query)
     waiter_deinit(&query->waiter);
     read_deinit(&query->read);
     filter_unref(query->filter);
-    buffer_deinit(&query->gathered);
-    version_vector_deinit(&query->before);
-    buffer_deinit(&query->name);
+    newest_slices_deinit(&query->gathered);
     if (query->kind == REQUEST_VERSION) {
         version_lookup_deinit(&query->version);
+    } else if (query->kind == REQUEST_PAGE) {
+        page_read_deinit(&query->page);
     }
     free(query);
 }
@@ -248,131 +238,6 @@ static int last_begin_reading(struct query *query, struct event_id found)
     return 0;
 }
 
-static uint64_t page_first_number(const struct query *query)
-{
-    if (query->page.from > 0) {
-        return query->page.from;
-    }
-    uint64_t last = query->page.last;
-    return last > query->page.events_max ? last - query->page.events_max + 1 : 1;
-}
-
-static uint64_t page_end_number(const struct query *query)
-{
-    uint64_t last = query->page.last > 0 ? query->page.last : UINT64_MAX;
-    uint64_t first = page_first_number(query);
-    bool is_cut = query->page.from > 0 && !query->page.has_skipped && first <= last &&
-                  last - first >= query->page.events_max;
-    return is_cut ? first + query->page.events_max - 1 : last;
-}
-
-static void page_prepare_lookup(struct query *query)
-{
-    number_lookup_prepare(&query->page.first, &query->read, query->session->service,
-                          buffer_bytes(&query->name), page_first_number(query));
-    number_lookup_add_end(&query->page.first, &query->read, page_end_number(query));
-}
-
-// Makes the filter select the numbers from `first` to the page's last. ERR_MEMORY.
-static int page_set_filter(struct query *query, uint64_t first)
-{
-    const struct filter_entry entry = {.text = buffer_bytes(&query->name), .is_exact = true};
-    const struct filter_conditions numbers = {.number_min = first, .number_max = query->page.last};
-    struct filter *filter;
-    struct reason reason;
-    int err = filter_new_with(&entry, 1, &numbers, &filter, &reason);
-    if (err) {
-        return err;
-    }
-    filter_unref(query->filter);
-    query->filter = filter;
-    return 0;
-}
-
-// All numbers of the page are gone, so it takes the last events before them. ERR_MEMORY.
-static int page_skip_gone(struct query *query)
-{
-    int err = page_set_filter(query, 1);
-    if (err) {
-        return err;
-    }
-    query->page.has_skipped = true;
-    read_deinit(&query->read);
-    read_init(&query->read, READ_LAST);
-    query->read.filter = filter_ref(query->filter);
-    query->read.events_max = query->page.events_max;
-    return version_vector_copy(&query->read.upper, &query->before);
-}
-
-// Sets `out` to the series' events in `held` up to an id, which need not exist. ERR_MEMORY.
-static int vector_through(const struct version_vector *held, struct event_id id,
-                          struct version_vector *out)
-{
-    version_vector_clear(out);
-    int err = 0;
-    for (uint32_t i = 0; err == 0 && i < held->count; i++) {
-        struct version_entry entry = held->entries[i];
-        uint64_t counter = id.counter - (entry.actor > id.actor);
-        counter = counter < entry.counter ? counter : entry.counter;
-        err = entry.actor >= SERIES_ACTOR_MIN ? version_vector_set(out, entry.actor, counter) : 0;
-    }
-    return err;
-}
-
-// The rows have answered. Positive: the page is empty. ERR_MEMORY.
-static int page_begin_reading(struct query *query)
-{
-    uint64_t version = number_lookup_version(&query->page.first);
-    bool is_lowered = query->page.last == 0 || query->page.last > version;
-    query->page.last = is_lowered ? version : query->page.last;
-    if (page_first_number(query) > query->page.last) {
-        return 1;
-    }
-    if (is_lowered && query->page.from == 0) {
-        page_prepare_lookup(query);
-        return 0;
-    }
-    const struct version_vector *held = store_port_vector(query->session->service->port);
-    struct event_id before = number_lookup_id(&query->page.first);
-    before.actor--;
-    struct event_id end = number_lookup_end_id(&query->page.first);
-    struct read *read = &query->read;
-    read_deinit(read);
-    read_init(read, READ_CANONICAL);
-    if (page_set_filter(query, page_first_number(query)) ||
-        vector_through(held, before, &query->before) ||
-        version_vector_copy(&read->lower, &query->before) ||
-        vector_through(held, end, &read->upper)) {
-        return ERR_MEMORY;
-    }
-    uint64_t numbers = page_end_number(query) - page_first_number(query) + 1;
-    read->skips_index = numbers <= query->page.events_max &&
-                        end.counter - before.counter <= numbers * PAGE_DENSE_COUNTERS;
-    read->events_max = query->page.events_max;
-    read->filter = filter_ref(query->filter);
-    read->slices_only = true;
-    return 0;
-}
-
-static bool is_forward_page(const struct query *query)
-{
-    return query->kind == REQUEST_PAGE && query->page.from > 0;
-}
-
-// All numbers of a forward page are gone, so it takes the first events after them. Returns 1 if the
-// range has no further numbers.
-static int page_look_further(struct query *query)
-{
-    uint64_t end = page_end_number(query);
-    if (end == query->page.last) {
-        return 1;
-    }
-    query->page.from = end + 1;
-    query->page.has_skipped = true;
-    page_prepare_lookup(query);
-    return 0;
-}
-
 static int last_begin_gathering(struct query *query)
 {
     struct version_vector upper = query->read.upper;
@@ -383,73 +248,23 @@ static int last_begin_gathering(struct query *query)
     read_init(&query->read, READ_CANONICAL);
     query->read.upper = upper;
     query->read.lower = lower;
-    if (query->kind == REQUEST_PAGE) {
-        query->read.events_max = query->page.events_max;
-    }
     query->read.filter = filter_ref(query->filter);
     query->read.slices_only = true;
     return 0;
 }
 
-// Leaves out the oldest slices while there is too much; the newest stays, however large.
-static void last_trim(struct query *query)
-{
-    if (query->gathered.data == NULL) {
-        return;
-    }
-    struct bytes rest = bytes_of(query->gathered.data + query->gathered_start,
-                                 query->gathered.length - query->gathered_start);
-    while (rest.length > LAST_BYTES_MAX) {
-        struct bytes behind = rest;
-        struct slice slice;
-        int err = slice_next(&behind, &slice);
-        assert(err == 0);
-        if (behind.length == 0) {
-            break;
-        }
-        rest = behind;
-    }
-    query->gathered_start = query->gathered.length - rest.length;
-    if (query->gathered_start > LAST_BYTES_MAX) {
-        buffer_consume(&query->gathered, query->gathered_start);
-        query->gathered_start = 0;
-    }
-}
-
-static int last_gather(struct query *query)
-{
-    struct block *block = query->read.block;
-    if (!block) {
-        return 0;
-    }
-    assert(block->kind == BLOCK_SLICES);
-    int err = buffer_append(&query->gathered, block_bytes(block));
-    block_unref(block);
-    query->read.block = NULL;
-    return err;
-}
-
 // A removal between the steps may have taken events that the search had counted.
 static bool last_may_be_short(const struct query *query)
 {
-    if (query->kind != REQUEST_LAST || query->restarts == LAST_RESTARTS_MAX ||
-        query->gone_serial == store_port_gone_serial(query->session->service->port)) {
-        return false;
-    }
-    struct bytes rest = buffer_bytes(&query->gathered);
-    struct slice slice;
-    uint64_t events = 0;
-    while (rest.length > 0 && slice_next(&rest, &slice) == 0) {
-        events += slice.count;
-    }
-    return events < query->events_max;
+    return query->restarts < LAST_RESTARTS_MAX &&
+           query->gone_serial != store_port_gone_serial(query->session->service->port) &&
+           newest_slices_count(&query->gathered) < query->events_max;
 }
 
 static int last_restart(struct query *query)
 {
     query->restarts++;
-    query->gathered_start = 0;
-    buffer_clear(&query->gathered);
+    newest_slices_deinit(&query->gathered);
     read_deinit(&query->read);
     read_init(&query->read, READ_LAST);
     query->read.events_max = query->events_max;
@@ -462,50 +277,50 @@ static int last_advance(struct query *query)
     if (query->read.kind == READ_LAST) {
         return query->read.done ? last_begin_reading(query, query->read.found) : 0;
     }
-    if (query->read.kind == READ_ROWS) {
-        return page_begin_reading(query);
-    }
     if (query->read.kind == READ_START) {
         return last_begin_gathering(query);
     }
     assert(query->read.kind == READ_CANONICAL);
-    int err = last_gather(query);
-    if (err) {
+    struct block *block = query->read.block;
+    query->read.block = NULL;
+    int err = newest_slices_take(&query->gathered, block, LAST_BYTES_MAX);
+    if (err || !query->read.done) {
         return err;
     }
-    last_trim(query);
-    if (!query->read.done) {
-        return 0;
-    }
-    if (is_forward_page(query)) {
-        return page_look_further(query);
-    }
-    if (last_may_be_short(query)) {
-        return last_restart(query);
-    }
-    bool is_all_gone = query->kind == REQUEST_PAGE && query->gathered.length == 0 &&
-                       !query->page.has_skipped && page_first_number(query) > 1;
-    return is_all_gone ? page_skip_gone(query) : 1;
+    return last_may_be_short(query) ? last_restart(query) : 1;
 }
 
 static void last_completed(struct query *query)
 {
+    struct block *block;
     int outcome = last_advance(query);
+    if (outcome == 0) {
+        query_launch(query);
+    } else if (outcome < 0 || newest_slices_copy(&query->gathered, &block)) {
+        query_refuse(query, WIRE_BUSY, "out of memory: ask for fewer events");
+    } else {
+        answer_events(query, block);
+    }
+}
+
+static void page_completed(struct query *query)
+{
+    int outcome = page_read_advance(&query->page, &query->read, query->session->service);
     if (outcome == 0) {
         query_launch(query);
         return;
     }
-    size_t length = query->gathered.length - query->gathered_start;
-    struct block *block = outcome > 0 && length > 0 ? block_new(BLOCK_SLICES, length) : NULL;
-    if (outcome < 0 || (length > 0 && !block)) {
+    struct number_page *page = outcome > 0 ? malloc(sizeof *page) : NULL;
+    if (!page) {
         query_refuse(query, WIRE_BUSY, "out of memory: ask for fewer events");
         return;
     }
-    if (block) {
-        memcpy(block->data, query->gathered.data + query->gathered_start, length);
-        block->length = length;
-    }
-    answer_events(query, block);
+    *page = query->page.page;
+    struct answer answer = {
+        .id = query->id, .kind = REPLY_EVENTS, .block = query->page.block, .page = page};
+    query->page.block = NULL;
+    session_answer(query->session, &answer);
+    query_end(query);
 }
 
 static bool has_thin_chunk(const struct block *block)
@@ -521,10 +336,10 @@ static bool has_thin_chunk(const struct block *block)
 static void query_succeeded(struct query *query)
 {
     struct block *block = query->read.block;
-    // A forward page is the first block of its read.
-    bool is_page_read = is_forward_page(query) && block;
-    if (query->kind == REQUEST_LAST || (query->kind == REQUEST_PAGE && !is_page_read)) {
+    if (query->kind == REQUEST_LAST) {
         last_completed(query);
+    } else if (query->kind == REQUEST_PAGE) {
+        page_completed(query);
     } else if (query->kind == REQUEST_VERSION) {
         answer_version(query);
     } else if (query->kind == REQUEST_NEIGHBOR && !query->read.done) {
@@ -617,14 +432,7 @@ static int fill_page(struct query *query, const struct request_page *page, struc
     if (err) {
         return err;
     }
-    if (buffer_append(&query->name, page->name)) {
-        return ERR_MEMORY;
-    }
-    query->page.from = page->first;
-    query->page.last = page->last;
-    query->page.events_max = page->events_max;
-    page_prepare_lookup(query);
-    return 0;
+    return page_read_begin(&query->page, &query->read, query->session->service, page);
 }
 
 // Fills the filter and the read of a request of that kind. ERR_INVALID, ERR_LIMIT: the filter is

@@ -19,6 +19,7 @@
 
 enum protocol { PROTOCOL_NATIVE, PROTOCOL_HTTP, PROTOCOL_PEER, PROTOCOL_RESP, PROTOCOLS_COUNT };
 
+struct number_page;
 struct node_env;
 struct service;
 struct session;
@@ -140,6 +141,7 @@ struct session_item {
     size_t offset;
     size_t length;
     uint64_t *end_out; // gets where the item ends, in bytes of the whole output; NULL: need not
+    const struct number_page *page; // of the EVENTS that answer a PAGE; otherwise NULL
 };
 
 // The next item; false: nothing now. Call only while less than SESSION_OUT_BYTES_MAX taken bytes

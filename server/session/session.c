@@ -64,6 +64,7 @@ static void answer_release(struct answer *answer)
     case REPLY_EVENTS:
     case REPLY_STRAND:
         block_unref(answer->block);
+        free(answer->page);
         break;
     case REPLY_NAMESPACES:
         buffer_deinit(&answer->rows);

@@ -32,9 +32,12 @@ struct answer {
     uint32_t versions_length; // NAMESPACES: `rows` ends with their versions, then their flags
     uint32_t flags_length;
     union {
-        struct event_id first;           // PRODUCED
-        char *text;                      // ERROR; may be NULL
-        struct block *block;             // EVENTS, STRAND
+        struct event_id first; // PRODUCED
+        char *text;            // ERROR; may be NULL
+        struct {
+            struct block *block;      // EVENTS, STRAND
+            struct number_page *page; // EVENTS that answer a PAGE; otherwise NULL
+        };
         struct buffer rows;              // NAMESPACES
         struct reply_version *version;   // VERSION
         struct produce_verdict *verdict; // NUMBERED; `code` bytes of results follow it

@@ -54,6 +54,7 @@ static void fill_head(struct session *session, struct session_item *item)
     case REPLY_STRAND:
         item->block = answer->block ? block_ref(answer->block) : NULL;
         item->length = answer->block ? answer->block->length : 0;
+        item->page = answer->page;
         return;
     case REPLY_NAMESPACES:
         fill_namespaces(answer, head);

@@ -38,6 +38,7 @@ void subscription_free(struct subscription *subscription)
     block_unref(subscription->step.block);
     version_vector_deinit(&subscription->step.passed);
     read_deinit(&subscription->read);
+    subscription_numbers_deinit(&subscription->numbers);
     latest_free(subscription->latest);
     kept_notice_deinit(&subscription->notice);
     shared_filter_put(subscription->filter);
@@ -260,6 +261,9 @@ void subscription_deliver(struct subscription *subscription, struct block *block
     item_out->head.kind = block->kind == BLOCK_CHUNKS ? DELIVERY_CHUNKS : DELIVERY_SLICES;
     subscription->credit -= (int64_t)item_out->length;
     subscription->delivered += events;
+    if (subscription->number_min > 0) {
+        subscription_note_numbers(subscription, block);
+    }
     note_sent(subscription);
 }
 
@@ -332,6 +336,7 @@ static void fill_last(struct subscription *subscription, struct session_item *it
         head->cursor = encode_cursor(subscription);
     }
     head->error.code = subscription->error;
+    head->error.numbers = subscription->numbers.missing;
     buffer_clear(&session->item_text);
     if (buffer_append(&session->item_text, bytes_of_text(subscription->error_text.text)) == 0) {
         head->error.text = buffer_bytes(&session->item_text);
@@ -498,6 +503,8 @@ static struct subscription *subscription_new(struct session *session, uint64_t i
     subscription->start_time_ms = subscribe->start_time_ms;
     subscription->start_last = subscribe->start_last;
     subscription->number_min = subscribe->number_min;
+    subscription->skips_numbers =
+        subscribe->attributes_count > 0 || subscribe->timestamp_min_ms > 0 || subscribe->is_latest;
     subscription->end = subscribe->end;
     subscription->before_id = subscribe->before_id;
     subscription->limit = subscribe->limit;

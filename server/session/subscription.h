@@ -10,6 +10,7 @@
 #include "proto/model/request.h"
 #include "server/session/number_lookup.h"
 #include "server/session/service_state.h"
+#include "server/session/subscription_numbers.h"
 #include "server/session/waiter.h"
 
 struct session;
@@ -52,6 +53,7 @@ struct subscription {
     uint64_t start_time_ms;
     uint64_t start_last;
     uint64_t number_min; // 0: plain events too
+    bool skips_numbers;  // conditions, or `latest`, leave some numbered events out
     struct number_lookup start_rows;
     enum end_kind end;
     struct version_vector end_cursor;
@@ -71,6 +73,9 @@ struct subscription {
     uint64_t passed;
     uint64_t passed_told;
     int64_t credit;
+    struct subscription_numbers numbers;
+    bool
+        has_untold_loss; // a removal up to `gone_serial` may take an event beyond the cursor untold
 
     // the frontier (subscription_stable.c)
     struct list_node frontier_link; // of the service's that read it
@@ -206,8 +211,8 @@ void subscription_started(struct subscription *subscription); // a read of the s
 // removed events
 // Returns true if it has launched a check that must come back before the replay begins.
 bool subscription_check_gone_first(struct subscription *subscription);
-// Takes the report of a read that is back. Returns true if it says that events are gone: then the
-// mark is due, or the subscription has failed.
+// Takes the report of a read that is back. Returns true if the caller must not go on: a mark is
+// due, the subscription has failed, or its numbers are being checked.
 bool subscription_note_gone(struct subscription *subscription);
 // Fills the notice of a MARK_GONE. ERR_MEMORY.
 int subscription_fill_gone(struct subscription *subscription,
@@ -220,6 +225,8 @@ void subscription_begin_replay(struct subscription *subscription);
 void subscription_replay(struct subscription *subscription); // what REPLAY can do now
 void subscription_read_next(struct subscription *subscription);
 void subscription_read_completed(struct read *read);
+// Drops what was read and not taken. The next step begins again where the cursor is.
+void subscription_rewind(struct subscription *subscription);
 void subscription_launch(struct subscription *subscription);
 bool subscription_take_step(struct subscription *subscription, struct session_item *item_out);
 void subscription_drop_step(struct subscription *subscription);

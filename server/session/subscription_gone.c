@@ -3,6 +3,8 @@
 // A client with FEATURE_GONE then gets a mark. Other clients would ignore the mark, so they get an
 // error.
 
+#include <inttypes.h>
+
 #include "proto/base/planted.h"
 #include "proto/base/utf8.h"
 #include "server/session/session.h"
@@ -62,6 +64,22 @@ static void describe_report(const struct gone_report *report, struct reason *tex
     buffer_deinit(&cursor);
 }
 
+static void describe_gap(const struct subscription *subscription, struct reason *text_out)
+{
+    const struct gone_report *report = &subscription->read.gone;
+    const struct number_range missing = subscription->numbers.missing;
+    bool is_cut = report->names.length > NAMES_SHOWN_MAX;
+    char numbers[NUMBER_RANGE_TEXT_SIZE];
+    number_range_describe(missing, numbers);
+    reason_set(text_out, 0,
+               "events of %.*s%s %s %s gone: to read the remaining events, use on-gone=continue or "
+               "start at number %" PRIu64,
+               is_cut ? NAMES_SHOWN_MAX : (int)report->names.length,
+               (const char *)report->names.data, is_cut ? "..." : "", numbers,
+               report->flags & GONE_MAYBE ? "may be" : "are", missing.last + 1);
+    utf8_clean(text_out->text);
+}
+
 // The error's cursor passes the removal only if that skips no surviving event.
 static void fail_with_gone(struct subscription *subscription)
 {
@@ -70,6 +88,11 @@ static void fail_with_gone(struct subscription *subscription)
     struct reason text;
     if (report->covers_filter) {
         subscription_pass(subscription, &report->up_to);
+    }
+    if (subscription->numbers.missing.last > 0) {
+        describe_gap(subscription, &text);
+        subscription_fail(subscription, WIRE_GONE, text.text);
+        return;
     }
     describe_report(report, &events);
     reason_set(&text, 0, "%s: to read the remaining events, use on-gone=continue%s", events.text,
@@ -101,12 +124,8 @@ static void begin_again(struct subscription *subscription)
     }
 }
 
-bool subscription_note_gone(struct subscription *subscription)
+static void tell(struct subscription *subscription)
 {
-    subscription->gone_serial = subscription->read.gone_serial;
-    if (subscription->read.gone.names.length == 0) {
-        return false;
-    }
     if (takes_marks(subscription)) {
         subscription->is_gone_due = true;
         subscription_advance(subscription);
@@ -115,6 +134,37 @@ bool subscription_note_gone(struct subscription *subscription)
     } else {
         fail_with_gone(subscription);
     }
+}
+
+// Acts on the outcome of a check of numbers. Returns false if the subscription may go on.
+static bool follow_check(struct subscription *subscription, int outcome)
+{
+    if (outcome == NUMBERS_MISSING && takes_marks(subscription)) {
+        subscription_rewind(subscription);
+    }
+    if (outcome < 0) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else if (outcome == NUMBERS_READ) {
+        subscription_launch(subscription);
+    } else if (outcome == NUMBERS_MISSING && subscription->state != SUBSCRIPTION_OVER) {
+        tell(subscription);
+    }
+    return outcome != NUMBERS_SOUND;
+}
+
+bool subscription_note_gone(struct subscription *subscription)
+{
+    if (subscription->numbers.check) {
+        return follow_check(subscription, subscription_continue_check(subscription));
+    }
+    subscription->gone_serial = subscription->read.gone_serial;
+    if (subscription->read.gone.names.length > 0) {
+        subscription_doubt_report(subscription);
+    }
+    if (subscription->read.gone.names.length == 0) {
+        return follow_check(subscription, subscription_check_numbers(subscription));
+    }
+    tell(subscription);
     return true;
 }
 
@@ -125,6 +175,7 @@ int subscription_fill_gone(struct subscription *subscription, struct gone_notice
     int err = kept_notice_make(&subscription->notice, buffer_bytes(&report->names), &report->up_to,
                                report->flags);
     *notice_out = subscription->notice.notice;
+    notice_out->numbers = subscription->numbers.missing;
     return err;
 }
 

@@ -80,16 +80,19 @@ static enum outlook look_ahead(struct subscription *subscription)
         if (!next) {
             return is_whole && !subscription->is_recent_missing ? OUTLOOK_EVENTS : OUTLOOK_READ;
         }
+        enum outlook with_events = subscription_numbers_are_in_doubt(&subscription->numbers)
+                                       ? OUTLOOK_READ
+                                       : OUTLOOK_EVENTS;
         if (is_whole || subscription_must_cut(subscription, 0) ||
             next->ordinal_first != subscription->ordinal_next) {
-            return OUTLOOK_EVENTS;
+            return with_events;
         }
         struct block *block;
         int err = live_block_filtered(next, subscription->filter, &service->selection, &block);
         if (err) {
             subscription_fail(subscription, wire_error_of(err), err_text(err));
         } else if (block) {
-            return OUTLOOK_EVENTS;
+            return with_events;
         } else {
             pass_block(subscription, next->ordinal_last, &next->last);
         }

@@ -97,8 +97,7 @@ static void rest(struct subscription *subscription)
     subscription_return_place(subscription);
 }
 
-// Drops what was read and not taken. The next step begins again where the cursor is.
-static void rewind_step(struct subscription *subscription)
+void subscription_rewind(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
     if (!IS_PLANTED(PLANTED_REWIND_SKIPS) &&
@@ -110,6 +109,8 @@ static void rewind_step(struct subscription *subscription)
         read->events_max = subscription->limit - subscription->delivered;
     }
     read->ordinal = subscription->ordinal_next;
+    block_unref(read->block);
+    read->block = NULL;
     subscription_drop_step(subscription);
     subscription->is_read_done = false;
     subscription->is_rewound = true;
@@ -136,7 +137,7 @@ void subscription_idle_expired(struct timer *timer)
     }
     struct instant due = instant_add(subscription->step.since, duration_ms(IDLE_MS));
     if (instant_reached(due, service->now)) {
-        rewind_step(subscription);
+        subscription_rewind(subscription);
     } else {
         watch_idle(subscription);
     }
@@ -264,7 +265,7 @@ static void pass_before_cut(struct subscription *subscription, const struct bloc
 bool subscription_take_step(struct subscription *subscription, struct session_item *item_out)
 {
     if (subscription_step_is_stale(subscription)) {
-        rewind_step(subscription);
+        subscription_rewind(subscription);
         subscription->is_rewound = false; // the session is asking now, so it is read again at once
         return false;
     }

@@ -160,7 +160,7 @@ void subscription_begin(struct subscription *subscription)
 void subscription_started(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
-    if (read->kind == READ_ROWS) {
+    if (read->kind == READ_ROWS && !subscription->numbers.check) {
         number_found(subscription);
         return;
     }
@@ -168,7 +168,7 @@ void subscription_started(struct subscription *subscription)
         subscription_fail(subscription, wire_error_of(read->result), read->reason.text);
         return;
     }
-    if (read->is_gone_check) {
+    if (read->is_gone_check || subscription->numbers.check) {
         if (!subscription_note_gone(subscription)) {
             subscription_begin_replay(subscription);
         }

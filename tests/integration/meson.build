@@ -34,6 +34,7 @@ integration_tests = {
   'group_kills': 240,
   'groups_cluster': 240,
   'gone': 120,
+  'gone_numbers': 120,
   'hand_over': 120,
   'http_bad_days': 180,
   'http_bodies': 120,

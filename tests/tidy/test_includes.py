@@ -75,8 +75,8 @@ TABLE = {
     "client/core": PROTO + ["client/weir.h", "client/weir/"],
     "client/blocking": PROTO + ["proto/tls/", "client/"],
     "client-cli": PROGRAM + ["client-cli/"],
-    "client-cli/common": PROGRAM,
     "client-cli/admin": COMMAND + ["proto/model/glob.h"],  # which policies overlap
+    "client-cli/common": PROGRAM + ["proto/model/number_range.h"],  # notices name numbers
     "client-cli/bench": COMMAND,
     "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
     "client-cli/produce": COPYING_COMMAND + ["proto/model/import_record.h"],
@@ -88,6 +88,7 @@ TABLE = {
     "client-cli/consume": COMMAND
     + ["client-cli/subscriptions/"]
     + ["proto/model/glob.h"]  # numbers need a pattern that is one name
+    + ["proto/model/number_page.h"]  # --backwards pages as the node's front ends do
     + ["proto/model/event_id.h"]  # --until stops before the next id
     + ["proto/model/numbered.h", "proto/model/version_vector.h"],  # the cursor of a barrier
     "client-cli/transfer": COPYING_COMMAND

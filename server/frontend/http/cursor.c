@@ -185,6 +185,7 @@ void http_notice_write(uint32_t mark, const struct gone_notice *notice, struct j
         to->err = cursor_format(mark, &up_to, &text);
     }
     gone_json_write_keys(to, notice->names, buffer_bytes(&text), notice->flags);
+    gone_json_write_numbers(to, notice->numbers);
     buffer_deinit(&text);
     version_vector_deinit(&up_to);
 }

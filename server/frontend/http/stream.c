@@ -11,6 +11,7 @@
 #include "proto/model/kept_notice.h"
 #include "proto/model/slice.h"
 #include "proto/text/event_text.h"
+#include "proto/text/subscription_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/backwards.h"
 #include "server/frontend/http/cursor.h"
@@ -42,7 +43,8 @@ struct http_stream {
     struct http_raw raw;
     struct kept_notice gone;          // a JSON document tells all its notices as one, at its end
     struct http_backwards *backwards; // NULL: the events come from a subscription
-    struct number_gap gaps; // backwards, in a JSON document: from the lowest gap to the highest
+    struct number_range gaps; // backwards, in a JSON document: from the lowest gap to the highest
+    struct number_range missing; // the numbers that a failed subscription has named
 
     // What is being written.
     struct block *block; // NULL: nothing
@@ -80,13 +82,14 @@ int http_stream_ask_backwards(struct http *http, struct bytes name, uint64_t fro
                               const struct request_after *after, struct instant now)
 {
     struct http_stream *stream = http->kept;
-    const struct request request = {
-        .kind = REQUEST_VERSION,
-        .id = http->request_id,
-        .version = {.after = *after, .name = name},
-    };
     stream->backwards = http_backwards_new(name, from, stream->options.limit);
-    return stream->backwards != NULL ? session_submit(http->session, &request, now) : ERR_MEMORY;
+    if (stream->backwards == NULL) {
+        return ERR_MEMORY;
+    }
+    struct request request = {
+        .kind = REQUEST_PAGE, .id = http->request_id, .page = stream->backwards->request};
+    request.page.after = *after;
+    return session_submit(http->session, &request, now);
 }
 
 void http_stream_end(struct http *http)
@@ -215,9 +218,12 @@ static bool next_event(struct http_stream *stream, int *err)
 {
     struct slice *slice = &stream->slice;
     if (stream->backwards != NULL) {
-        if (!http_backwards_next(stream->backwards, slice)) {
+        struct page_walk *walk = &stream->backwards->walk;
+        struct page_event next;
+        if (page_walk_gap(walk).last > 0 || !page_walk_next(walk, &next)) {
             return false;
         }
+        *slice = next.slice;
     } else if (slice->events.length == 0) {
         if (stream->slices.length == 0) {
             return false;
@@ -317,10 +323,19 @@ static void ask_page(struct http *http)
     const struct request request = {
         .kind = REQUEST_PAGE,
         .id = http->request_id,
-        .page = http_backwards_request(stream->backwards),
+        .page = stream->backwards->request,
     };
     if (session_submit(http->session, &request, service_now(http->config.service)) != 0) {
         http_cut(http);
+    }
+}
+
+// Writes the keys that tell a read by number where to go on, each after a comma.
+static void put_missing_keys(struct number_range missing, struct json_writer *to)
+{
+    gone_json_write_numbers(to, missing);
+    if (missing.last > 0) {
+        json_write_format(to, ",\"first_remaining_number\":%" PRIu64, missing.last + 1);
     }
 }
 
@@ -338,6 +353,7 @@ static void end_badly(struct http *http, enum wire_error code, struct bytes text
         json_write_format(
             &to, "{\"mark\":\"error\",\"type\":\"%s\",\"detail\":", http_problem_of(code).type);
         json_write_string(&to, text);
+        put_missing_keys(stream->missing, &to);
         json_write(&to, stream->backwards == NULL ? "," : "}\n");
         if (stream->backwards == NULL) {
             put_cursor_key(stream, &to);
@@ -352,18 +368,17 @@ static void end_badly(struct http *http, enum wire_error code, struct bytes text
 }
 
 // Writes the keys of a notice about numbers, without braces.
-static void put_gap_keys(const struct http_stream *stream, struct number_gap gap,
+static void put_gap_keys(const struct http_stream *stream, struct number_range gap,
                          struct json_writer *to)
 {
-    json_write_field(to, "\"names\":", http_backwards_name(stream->backwards));
-    json_write_format(to, ",\"first_number\":%" PRIu64 ",\"last_number\":%" PRIu64, gap.first,
-                      gap.last);
+    json_write_field(to, "\"names\":", stream->backwards->request.name);
+    gone_json_write_numbers(to, gap);
 }
 
 static void put_gap(struct http_stream *stream, struct json_writer *to)
 {
-    struct number_gap gap = http_backwards_gap(stream->backwards);
-    http_backwards_pass_gap(stream->backwards);
+    struct number_range gap = page_walk_gap(&stream->backwards->walk);
+    page_walk_pass_gap(&stream->backwards->walk);
     stream->gaps.first = gap.first;
     stream->gaps.last = stream->gaps.last > 0 ? stream->gaps.last : gap.last;
     if (stream->options.format == HTTP_NDJSON) {
@@ -386,13 +401,13 @@ static void put_pages_end(const struct http_stream *stream, struct json_writer *
 
 static bool is_at_gap(const struct http_stream *stream)
 {
-    return !stream->is_within && http_backwards_gap(stream->backwards).last > 0;
+    return !stream->is_within && page_walk_gap(&stream->backwards->walk).last > 0;
 }
 
 static void fail_at_gap(struct http *http)
 {
     const struct http_stream *stream = http->kept;
-    struct number_gap gap = http_backwards_gap(stream->backwards);
+    struct number_range gap = page_walk_gap(&stream->backwards->walk);
     struct reason text;
     reason_set(&text, 0,
                "the events with the numbers %" PRIu64 " to %" PRIu64
@@ -415,8 +430,8 @@ static void continue_page(struct http *http)
     if (is_at_gap(stream)) {
         put_gap(stream, &to);
     }
-    bool is_written = !stream->is_within && !http_backwards_has_events(stream->backwards);
-    bool is_last = is_written && !http_backwards_has_pages(stream->backwards);
+    bool is_written = !stream->is_within && !stream->backwards->walk.has_next;
+    bool is_last = is_written && !stream->backwards->has_pages;
     if (is_last) {
         put_pages_end(stream, &to);
     }
@@ -564,14 +579,19 @@ static void take_mark(struct http *http, const struct reply *reply)
     http_piece_end(http, &to);
 }
 
-// Answers 410, with the cursor that is past the removed events.
+// Answers 410, with the cursor that is past the removed events if there is one.
 static void answer_gone(struct http *http, const struct reply *error)
 {
     struct buffer member = {0};
+    struct json_writer to = {.out = &member};
     struct http_problem problem = http_problem_of(WIRE_GONE);
-    if (buffer_append(&member, bytes_of_text(",\"cursor\":\"")) == 0 &&
-        http_cursor_append(http, error->cursor, &member) == 0 &&
-        buffer_append(&member, bytes_of("\"", sizeof "\"")) == 0) {
+    put_missing_keys(error->error.numbers, &to);
+    if (error->cursor.length > 0) {
+        json_write(&to, ",\"cursor\":\"");
+        to.err = to.err != 0 ? to.err : http_cursor_append(http, error->cursor, &member);
+        json_write(&to, "\"");
+    }
+    if (to.err == 0 && buffer_append(&member, bytes_of("", 1)) == 0) {
         problem.members = (const char *)member.data;
     }
     http_answer_problem(http, &problem, "%.*s", (int)error->error.text.length,
@@ -613,14 +633,12 @@ static void take_end(struct http *http, const struct reply *end)
     http_end(http);
 }
 
-static void take_page(struct http *http, struct block *block)
+static void take_page(struct http *http, const struct session_item *item)
 {
     struct http_stream *stream = http->kept;
-    stream->block = block;
-    struct bytes slices = block != NULL ? block_bytes(block) : (struct bytes){0};
-    if (http_backwards_take_page(stream->backwards, slices) != 0) {
-        end_badly(http, WIRE_CORRUPT,
-                  bytes_of_text("this node cannot read the events: use another one"));
+    stream->block = item->block;
+    if (http_backwards_take_page(stream->backwards, item->page, item->block) != 0) {
+        end_badly(http, WIRE_BUSY, bytes_of_text("out of memory"));
         return;
     }
     if (is_at_gap(stream) && !stream->options.continues_on_gone) {
@@ -645,18 +663,16 @@ void http_stream_take(struct http *http, struct session_item *item)
         stream->slices = bytes_of(item->block->data + item->offset, item->length);
     } else if (head->kind == REPLY_SUBSCRIBED) {
         take_start(http, head->cursor);
-    } else if (head->kind == REPLY_VERSION) {
-        http_backwards_set_version(stream->backwards, head->version.version);
-        ask_page(http);
     } else if (head->kind == REPLY_EVENTS) {
-        take_page(http, item->block);
+        take_page(http, item);
     } else if (head->kind == DELIVERY_MARK) {
         take_mark(http, head);
     } else if (head->kind == DELIVERY_END) {
         take_end(http, head);
-    } else if (head->error.code == WIRE_GONE && head->cursor.length > 0 && !http->has_begun) {
+    } else if (head->error.code == WIRE_GONE && !http->has_begun) {
         answer_gone(http, head);
     } else {
+        stream->missing = head->error.numbers;
         end_badly(http, (enum wire_error)head->error.code, head->error.text);
     }
 }

@@ -1,5 +1,6 @@
 #include "server/frontend/resp/range_reader.h"
 
+#include "proto/model/page_walk.h"
 #include "server/frontend/resp/entry.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/key_state.h"
@@ -14,29 +15,29 @@ static uint64_t smaller_of(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+// Returns how many events the next page may have.
+static uint64_t events_wanted(const struct range_reader *reader)
+{
+    const struct range_query *query = &reader->query;
+    return smaller_of(query->count - reader->count,
+                      query->is_reverse ? BACKWARD_PAGE_EVENTS : LAST_EVENTS_MAX);
+}
+
 int range_reader_submit(struct range_reader *reader, struct resp_call *call)
 {
     const struct range_query *query = &reader->query;
     if (!reader->has_state) {
         return key_state_submit(call, 0, query->key, query->start, query->end);
     }
-    uint64_t wanted = smaller_of(query->count - reader->count, reader->last - reader->first + 1);
-    uint64_t page_max = query->is_reverse ? BACKWARD_PAGE_EVENTS : LAST_EVENTS_MAX;
-    bool is_backward = query->is_reverse && reader->first < reader->last; // forward is cheaper
-    struct request request = {
-        .kind = REQUEST_PAGE,
-        .page = {.name = query->key,
-                 .first = is_backward ? 0 : reader->first,
-                 .last = reader->last,
-                 .events_max = (uint32_t)smaller_of(wanted, page_max)},
-    };
+    struct request request = {.kind = REQUEST_PAGE, .page = reader->page};
+    request.page.name = query->key;
     return resp_submit(call, 0, &request);
 }
 
-static bool is_complete(const struct range_reader *reader, const struct resp_reply *reply)
+static bool is_full(const struct range_reader *reader, const struct resp_reply *reply)
 {
     const struct range_query *query = &reader->query;
-    return reader->first > reader->last || reader->count == query->count || reply->failure != 0 ||
+    return reader->count == query->count || reply->failure != 0 ||
            (query->bytes_max > 0 && reader->bytes >= query->bytes_max);
 }
 
@@ -51,35 +52,23 @@ static void write_entry(struct range_reader *reader, struct resp_reply *reply,
     }
 }
 
-static void write_forward(struct range_reader *reader, struct resp_reply *reply,
-                          struct entry_walk walk)
+static int write_page(struct range_reader *reader, struct resp_reply *reply,
+                      const struct session_item *item)
 {
-    struct entry entry;
-    while (!is_complete(reader, reply) && entry_next(&walk, &entry)) {
+    struct page_walk walk = {0};
+    struct page_event next;
+    int err = page_walk_begin(&walk, item->page,
+                              item->block ? block_bytes(item->block) : (struct bytes){0});
+    while (err == 0 && !is_full(reader, reply) && page_walk_next(&walk, &next)) {
+        const struct entry entry = {
+            .id = next.number,
+            .event_id = {.counter = next.slice.first, .actor = next.slice.actor},
+            .event = next.event,
+        };
         write_entry(reader, reply, &entry);
-        reader->first = entry.id.number + 1;
     }
-}
-
-// A page whose numbers are all removed has older events instead, which may lie before the range.
-static int write_backward(struct range_reader *reader, struct resp_reply *reply,
-                          struct entry_walk walk)
-{
-    struct buffer entries = {0};
-    struct entry entry;
-    int err = 0;
-    while (err == 0 && entry_next(&walk, &entry)) {
-        err = buffer_append(&entries, bytes_of(&entry, sizeof entry));
-    }
-    while (err == 0 && entries.length > 0 && !is_complete(reader, reply)) {
-        entries.length -= sizeof entry;
-        memcpy(&entry, entries.data + entries.length, sizeof entry);
-        if (entry.id.number >= reader->first) {
-            write_entry(reader, reply, &entry);
-        }
-        reader->last = entry.id.number - 1;
-    }
-    buffer_deinit(&entries);
+    page_walk_deinit(&walk);
+    reader->has_pages = number_page_continue(item->page, events_wanted(reader), &reader->page);
     return err;
 }
 
@@ -92,8 +81,13 @@ static void set_state(struct range_reader *reader, const struct reply_version *s
     }
     reader->has_state = true;
     reader->state = *state;
-    reader->first = state->from_number > state->first ? state->from_number : state->first;
-    reader->last = state->length > 0 ? state->until_number - 1 : 0;
+    reader->page = (struct request_page){
+        .first = state->from_number > state->first ? state->from_number : state->first,
+        .last = state->length > 0 ? state->until_number - 1 : 0,
+        .events_max = (uint32_t)events_wanted(reader),
+        .is_forward = !reader->query.is_reverse,
+    };
+    reader->has_pages = reader->page.first <= reader->page.last && reader->page.last > 0;
 }
 
 // XADD with MAXLEN may have replaced all entries of the range since its numbers were looked up. The
@@ -117,17 +111,13 @@ int range_reader_take(struct range_reader *reader, struct resp_call *call,
         set_state(reader, state);
     } else if (item->head.kind == REPLY_ERROR) {
         return resp_fail_with(call, &item->head);
-    } else if (item->length == 0) {
-        reader->last = 0;
-    } else if (!reader->query.is_reverse) {
-        write_forward(reader, &call->reply, entry_walk_of(item));
-    } else if (write_backward(reader, &call->reply, entry_walk_of(item))) {
+    } else if (write_page(reader, &call->reply, item)) {
         return ERR_MEMORY;
     }
     if (call->reply.failure != 0) {
         return call->reply.failure;
     }
-    if (is_complete(reader, &call->reply)) {
+    if (!reader->has_pages || is_full(reader, &call->reply)) {
         if (!may_be_replaced(reader)) {
             return RANGE_READY;
         }

@@ -17,8 +17,8 @@ struct range_query {
 struct range_reader {
     struct range_query query;
     bool has_state;
-    uint64_t first; // the numbers that are left to read
-    uint64_t last;
+    bool has_pages;
+    struct request_page page; // the next one, without its name
     uint32_t restarts;
     size_t bytes; // written so far
 

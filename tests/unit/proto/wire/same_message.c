@@ -543,6 +543,8 @@ static void assert_same_gone(const struct gone_notice *a, const struct gone_noti
 {
     assert_same_bytes(a->names, b->names);
     assert_same_bytes(a->up_to, b->up_to);
+    ck_assert_uint_eq(a->numbers.first, b->numbers.first);
+    ck_assert_uint_eq(a->numbers.last, b->numbers.last);
     ck_assert_uint_eq(a->flags, b->flags);
 }
 

@@ -625,6 +625,8 @@ static struct gone_notice sample_gone(struct sample *sample)
         .names = keep(sample, 1 + random_below(&sample->random, 300)),
         .up_to = toss(sample) ? cursor(sample) : (struct bytes){0},
         .flags = number32(sample),
+        .numbers = toss(sample) ? (struct number_range){number(sample, 64), number(sample, 64) | 1}
+                                : (struct number_range){0},
     };
 }
 

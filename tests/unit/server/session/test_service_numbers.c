@@ -3,6 +3,7 @@
 
 #include "proto/base/compress.h"
 #include "proto/model/namespace_row.h"
+#include "proto/model/number_page.h"
 #include "server/session/block_run.h"
 #include "server/session/session.h"
 #include "server/session/subscription.h"
@@ -26,6 +27,8 @@ static struct {
     uint64_t bytes;
     uint64_t start; // the first series' entry in the cursor of SUBSCRIBED
     unsigned gone_marks;
+    struct number_range gone; // of the last mark
+    struct number_page page;
     struct reply last;
 } seen;
 
@@ -140,6 +143,10 @@ static void receive(void)
     for (node_settle(&fixture); session_take(session, &item); node_settle(&fixture)) {
         seen.last = item.head;
         seen.gone_marks += item.head.kind == DELIVERY_MARK && item.head.mark.kind == MARK_GONE;
+        if (item.head.kind == DELIVERY_MARK && item.head.mark.kind == MARK_GONE) {
+            seen.gone = item.head.mark.gone.numbers;
+        }
+        seen.page = item.page ? *item.page : seen.page;
         if (item.block) {
             note_events(&item);
         } else if (item.head.kind == REPLY_SUBSCRIBED) {
@@ -349,8 +356,9 @@ END_TEST
 
 static void ask_forward(uint64_t first, uint64_t last, uint32_t events_max)
 {
-    ask((struct request){REQUEST_PAGE,
-                         .page = {.name = bytes_of_text("/a"), last, events_max, first}});
+    ask((struct request){
+        REQUEST_PAGE,
+        .page = {.name = bytes_of_text("/a"), last, events_max, first, .is_forward = true}});
 }
 
 START_TEST(a_forward_page_is_empty_only_without_events)
@@ -376,6 +384,76 @@ START_TEST(a_forward_page_is_empty_only_without_events)
     expect_numbers(9, 10);
     ask_forward(11, 40, 5);
     expect_numbers(1, 0);
+    end();
+}
+END_TEST
+
+static void expect_range(struct number_range range, uint64_t first, uint64_t last)
+{
+    ck_assert_uint_eq(range.first, first);
+    ck_assert_uint_eq(range.last, last);
+}
+
+// Reads the range page by page. Each number must be covered once, and come unless it is removed.
+static void read_in_pages(struct request_page page)
+{
+    const uint64_t last = page.last < 60 ? page.last : 60;
+    uint64_t covered = 0;
+    uint64_t events = 0;
+    uint64_t expected = 0;
+    for (uint64_t number = page.first; number <= last; number++) {
+        expected += number <= 10 || number > 40;
+    }
+    const uint64_t numbers = last + 1 - page.first;
+    do {
+        ask((struct request){REQUEST_PAGE, .page = page});
+        ck_assert_uint_eq(seen.page.version, 60);
+        covered += seen.page.covered.last + 1 - seen.page.covered.first;
+        events += seen.count;
+        ck_assert(page.bytes_max == 0 || seen.count <= 10); // a chunk has ten numbers
+    } while (number_page_continue(&seen.page, 12, &page));
+    ck_assert_uint_eq(covered, numbers);
+    ck_assert_uint_eq(events, expected);
+}
+
+START_TEST(pages_cover_their_range_once_in_both_directions)
+{
+    begin(FEATURE_NUMBERS);
+    fill();
+    remove_11_to_40();
+    struct request_page page = {.name = bytes_of_text("/a"), .events_max = 3};
+    for (page.first = 1; page.first <= 60; page.first += 5) {
+        for (page.last = page.first; page.last <= 66; page.last += 7) {
+            for (unsigned way = 0; way < 4; way++) {
+                page.is_forward = way & 1;
+                page.bytes_max = way & 2 ? 1 : 0;
+                read_in_pages(page);
+            }
+        }
+    }
+    end();
+}
+END_TEST
+
+START_TEST(a_tail_that_falls_behind_a_removal_is_told_its_numbers_once)
+{
+    begin(FEATURE_NUMBERS | FEATURE_GONE);
+    append_numbers(FIRST_SERIES, 10);
+    struct request request = from_number("/a", 1, END_NEVER);
+    request.subscribe.credit_bytes = 1;
+    ask(request);
+    expect_numbers(1, 10);
+    for (unsigned i = 0; i < 3; i++) {
+        append_numbers(FIRST_SERIES, 10);
+    }
+    remove_11_to_40();
+    ask((struct request){REQUEST_CREDIT, .credit.bytes = MIB});
+    expect_range(seen.gone, 11, 40);
+    append_numbers(SECOND_SERIES, 10);
+    receive();
+    expect_numbers(41, 50);
+    ck_assert_uint_eq(seen.gone_marks, 1);
+    ck_assert(!session_subscription(session, ID)->has_untold_loss);
     end();
 }
 END_TEST
@@ -466,6 +544,8 @@ int main(void)
     suite_add(suite, version_tells_the_last_number_and_the_producer);
     suite_add(suite, version_finds_the_numbers_of_a_range_of_times);
     suite_add(suite, a_forward_page_is_empty_only_without_events);
+    suite_add(suite, pages_cover_their_range_once_in_both_directions);
+    suite_add(suite, a_tail_that_falls_behind_a_removal_is_told_its_numbers_once);
     suite_add(suite, namespaces_come_with_their_versions);
     suite_add(suite, attribute_filters_do_not_see_numbers);
     suite_add(suite, an_old_client_gets_no_system_attributes_except_in_strands);

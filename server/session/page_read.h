@@ -1,0 +1,34 @@
+// Reads one page of a namespace's numbered events, forwards or backwards. Its owner submits the
+// reads of the store that it prepares.
+#pragma once
+
+#include "proto/model/number_page.h"
+#include "server/session/newest_slices.h"
+#include "server/session/number_lookup.h"
+
+// Zero-initialised, it may be begun or deinitialised.
+struct page_read {
+    struct request_page request; // its name points into `name`
+    struct buffer name;
+    struct number_lookup rows;
+    struct number_range window;   // the numbers that are being read
+    struct version_vector before; // the numbered events before the window
+    struct newest_slices gathered;
+    uint64_t gone_serial; // backwards: when the search for older events began
+
+    // results
+    struct number_page page;
+    struct block *block;        // the slices, in ascending order; NULL if there are none
+    struct event_id version_id; // of the event that had the last number
+};
+
+// Prepares the first read. A page_read may be begun again. ERR_MEMORY.
+int page_read_begin(struct page_read *page, struct read *read, const struct service *service,
+                    const struct request_page *request) MUST_CHECK;
+void page_read_deinit(struct page_read *page);
+
+// Takes a read that has succeeded. Returns 0 if `read` must be submitted again, PAGE_READ_DONE if
+// the results are set, or ERR_MEMORY.
+enum { PAGE_READ_DONE = 1 };
+int page_read_advance(struct page_read *page, struct read *read,
+                      const struct service *service) MUST_CHECK;
