@@ -58,6 +58,11 @@ export interface GoneNotice {
   partial?: boolean;
   lost?: boolean;
   others?: boolean;
+  /** The node cannot tell whether this reader has lost an event. */
+  maybe?: boolean;
+  /** The missing numbers of a read by number, as far as the node knows them. */
+  first_number?: number | null;
+  last_number?: number;
 }
 
 export interface ReadOptions extends Abortable {
@@ -128,7 +133,7 @@ export interface WorkOptions {
   idle?: number;
   /** Ends the loop after the current job, without an error. */
   signal?: AbortSignal;
-  /** Called if events were removed before any worker got them. */
+  /** Called if events were removed before any worker got them. Default: console.warn. */
   onGone?: (notice: GoneNotice) => void;
 }
 
@@ -213,11 +218,13 @@ export class Weir {
   /**
    * Appends the events that `decide` returns for the namespace's numbered events. If another
    * writer was faster, it calls `decide` again. Resolves to undefined if there is nothing to store.
+   * If one of the numbers was removed, it throws Gone, unless `onGone` takes the notice: then
+   * `decide` gets the remaining events.
    */
   update(
     namespace: string,
     decide: (events: WeirEvent[]) => (Data | NewEvent)[] | Promise<(Data | NewEvent)[]>,
-    options?: Abortable & { key?: string; fromNumber?: number },
+    options?: Abortable & { key?: string; fromNumber?: number } & Pick<ConsumeOptions, "onGone">,
   ): Promise<Produced | undefined>;
 
   /** Reads the events of the namespaces that match the glob patterns. */
@@ -262,7 +269,12 @@ export class BadRequest extends WeirError {}
 export class Denied extends WeirError {}
 export class NotFound extends WeirError {}
 /** Events were removed before they were read. */
-export class Gone extends WeirError {}
+export class Gone extends WeirError {
+  /** The node cannot tell whether this reader has lost an event. */
+  readonly maybe: boolean;
+  /** Where a read by number can go on. */
+  readonly firstRemainingNumber: number | undefined;
+}
 export class Conflict extends WeirError {}
 export class VersionConflict extends Conflict {
   /** The namespace's actual version. */

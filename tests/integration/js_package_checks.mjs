@@ -1,7 +1,8 @@
 // Checks of the JavaScript package that the shared scenarios do not make. test_js_package.py runs
-// each against a node of its own: node js_package_checks.mjs NAME URL
+// each against a node of its own: node js_package_checks.mjs NAME URL WEIR SOCKET
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import net from "node:net";
@@ -9,8 +10,10 @@ import { inspect } from "node:util";
 import * as client from "../../clients/js/src/index.js";
 
 const { NewEvent, Weir } = client;
-const [check, url] = process.argv.slice(2);
+const [check, url, program, socketPath] = process.argv.slice(2);
 const weir = new Weir(url);
+const remove = (id) =>
+  execFileSync(program, ["rm", "--yes", id, "--socket", socketPath], { stdio: "pipe" });
 const texts = async (reader) => (await reader.toArray()).map((item) => item.text);
 const numbers = (count) => Array.from({ length: count }, (_, i) => String(i));
 const pattern = (length) => new Uint8Array(length).map((_, i) => i * 7 + (i >> 9));
@@ -128,6 +131,50 @@ const checks = {
     await weir.unsubscribe("s");
     await weir.unsubscribe("s");
     assert.deepEqual(await texts(weir.consume("/a")), []);
+  },
+
+  async update_fails_after_a_real_loss_unless_it_has_on_gone() {
+    const ids = [];
+    for (const text of numbers(3)) {
+      ids.push((await weir.update("/n", () => [text])).id);
+    }
+    remove(ids[0]);
+    remove(ids[2]);
+    const message = /onGone.*fromNumber: 2/;
+    const gone = { name: "Gone", message, firstRemainingNumber: 2, maybe: false };
+    await assert.rejects(weir.update("/n", () => ["x"]), gone);
+    const seen = [];
+    const decide = (events) => seen.push(events.map((item) => item.number)) && ["x"];
+    const onGone = (notice) => seen.push(`${notice.first_number} to ${notice.last_number}`);
+    assert.equal((await weir.update("/n", decide, { onGone })).number, 4);
+    assert.deepEqual(seen, ["1 to 3", [2]]);
+  },
+
+  async a_read_by_number_resumes_by_number_and_is_told_once() {
+    await weir.produceBatch("/n", numbers(100), { expect: "none" });
+    remove((await weir.consume("/n", { fromNumber: 90, limit: 1 }).toArray())[0].id);
+    const requests = new Set(), told = [];
+    const cut = new Weir(await proxy((request, _, sent) => {
+      requests.add(request);
+      return Math.max(0, 7001 - sent);
+    }));
+    const onGone = (notice) => told.push(notice.last_number);
+    const read = await texts(cut.consume("/n", { fromNumber: 1, onGone }));
+    assert.deepEqual([read, told], [numbers(100).filter((text) => text !== "89"), [90]]);
+    assert.ok(requests.size > 1 && ![...requests].some((request) => request.includes("from=")));
+  },
+
+  async a_worker_warns_of_removed_jobs() {
+    await weir.subscribe("s", "/jobs");
+    remove((await weir.produce("/jobs", "removed")).id);
+    await weir.produce("/jobs", "kept");
+    const warnings = [];
+    console.warn = (...parts) => warnings.push(parts.join(" "));
+    for await (const job of weir.work("s")) {
+      assert.equal(job.text, "kept");
+      break;
+    }
+    assert.deepEqual(warnings, ["weir: s has missed removed events of /jobs"]);
   },
 
   async reads_that_are_cut_off_deliver_each_event_once() {

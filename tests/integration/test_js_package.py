@@ -9,7 +9,7 @@ import shutil
 import sys
 
 from browser import Browser
-from weir_test import ROOT, Process, Server, Skip
+from weir_test import CLI, ROOT, Process, Server, Skip
 from weir_test import expect, expect_equal, free_port, main, slow_test, test
 
 PACKAGE = os.path.join(ROOT, "clients", "js")
@@ -112,8 +112,9 @@ def blobs_and_replies_are_shared_with_the_command_line(folder):
 
 def add_check(name):
     def check(folder):
-        url = f"http://127.0.0.1:{Server(folder).port}"
-        expect_equal(run(folder, "node", CHECKS, name, url), ["passed"], "output")
+        server = Server(folder)
+        node = (f"http://127.0.0.1:{server.port}", CLI, os.path.join(server.data, "socket"))
+        expect_equal(run(folder, "node", CHECKS, name, *node), ["passed"], "output")
 
     check.__name__ = name
     test(check)

@@ -112,6 +112,45 @@ def installs_from_a_git_url(folder):
 
 
 @test
+def update_fails_only_after_a_real_loss_and_on_gone_lets_it_go_on(folder):
+    node = Server(folder)
+    client = weir.Weir(url_of(node))
+    ids = [client.update("/acc/1", lambda _: ["x"]).id for _ in range(3)]
+    lock = client.produce("/acc/lock", "x", ttl=0.001)
+    wait_until(lambda: node.weir("get", lock.id, status=None).status != 0, "the lock's end")
+    expect_equal(client.update("/acc/2", lambda _: ["x"]).number, 1, "number")
+    for removed in (ids[0], ids[2]):
+        node.weir("rm", "--yes", removed)
+    gone = raises(weir.Gone, client.update, "/acc/1", lambda _: ["x"])
+    expect_equal((gone.first_remaining_number, gone.maybe), (2, False))
+    expect("on_gone" in gone.detail and "from_number=2" in gone.detail, "no remedy", gone)
+    notices, histories = [], []
+
+    def decide(history):
+        histories.append([event.number for event in history])
+        return ["x"]
+
+    expect_equal(client.update("/acc/1", decide, on_gone=notices.append).number, 4, "number")
+    expect_equal(histories, [[2]])
+    expect_equal(notices, [weir.Removal("/acc/1", False, False, 1, 3)])
+
+
+@test
+def a_read_by_number_resumes_by_number(folder):
+    node = Server(folder)
+    client = weir.Weir(url_of(node))
+    ids = [client.produce("/n", "x", expect="any").id for _ in range(3)]
+    with client.consume("/n", from_number=1, follow=True, limit=4) as read:
+        expect_equal([next(read).number for _ in ids], [1, 2, 3])
+        node.stop()
+        node.start()
+        client.produce("/n", "x", ttl=0.001)
+        node.weir("rm", "--yes", "--namespace", "/n")  # reaches beyond the read's cursor
+        client.produce("/n", "x", expect=3)
+        expect_equal(next(read).number, 4)
+
+
+@test
 def data_names_and_attributes_come_back_unchanged(folder):
     client = weir.Weir(url_of(Server(folder)))
     values = ["é\u2028\x00\"\n", b"\xff\x00", None, {"a": [1.5, "é"]}, 10**30, "null"]

@@ -28,6 +28,15 @@ export class NotFound extends WeirError {
 
 export class Gone extends WeirError {
   name = "Gone";
+
+  /** @param {string} message @param {any} [details] */
+  constructor(message, details = {}) {
+    super(message, details);
+    /** @type {boolean} */
+    this.maybe = details.maybe ?? false;
+    /** @type {number | undefined} */
+    this.firstRemainingNumber = details.first_remaining_number;
+  }
 }
 
 export class Conflict extends WeirError {
@@ -131,6 +140,17 @@ export function errorOfProblem(problem, status) {
   const fallback = status === undefined || status >= 500 ? Unavailable : WeirError;
   const Class = CLASS_OF_TYPE.get(type) ?? CLASS_OF_STATUS.get(status ?? 0) ?? fallback;
   return new Class(problem.detail, { ...problem, status, type });
+}
+
+/**
+ * Rewrites the node's advice, which names the parameters of HTTP, for `update`.
+ * @param {string} namespace @param {Gone} cause
+ */
+export function goneInUpdate(namespace, { maybe, firstRemainingNumber: number, status, type }) {
+  const message = `events of ${namespace} ${maybe ? "may be" : "are"} gone, so its history is ` +
+    "incomplete: pass onGone to decide on the remaining events" +
+    (number === undefined ? "" : `, or fromNumber: ${number}, the first remaining number`);
+  return new Gone(message, { maybe, first_remaining_number: number, status, type });
 }
 
 /**

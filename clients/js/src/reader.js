@@ -1,5 +1,6 @@
 // A read that survives its connection. Each event comes with a cursor, and the next request starts
-// at the latest cursor. An answer is complete only if it ends with the mark "end".
+// at the latest cursor. A read by number starts at its next number instead, which tells the node
+// exactly what was read. An answer is complete only if it ends with the mark "end".
 
 import { Unavailable, errorOfProblem } from "./errors.js";
 import { WeirEvent } from "./event.js";
@@ -38,6 +39,12 @@ export class Reader {
   #isCaughtUp = false;
   /** @type {Retries | undefined} The attempts since the read last made progress. */
   #retries;
+  #counts;
+  /** @type {number | undefined} Where a read by number resumes. */
+  #nextNumber;
+  /** The numbers of the last notice. */
+  #told = { first: 1, last: 0 };
+  #keepsCursor = false;
 
   /**
    * @param {import("./nodes.js").Nodes} nodes @param {string} target
@@ -52,6 +59,10 @@ export class Reader {
     const last = options.follow ? undefined : options.last;
     this.#left = Math.min(options.limit ?? Infinity, last || Infinity);
     this.cursor = options.start?.startsWith("c") ? options.start : undefined;
+    const isFiltered = options.latest || options.attributes || options.parent;
+    this.#counts = options.fromNumber !== undefined && !isFiltered;
+    const hasStart = options.start || options.since || options.last;
+    this.#nextNumber = this.#counts && !hasStart ? options.fromNumber : undefined;
   }
 
   async *[Symbol.asyncIterator]() {
@@ -85,9 +96,13 @@ export class Reader {
   #nextTarget() {
     const { start, since, last, latest, follow, ...options } = this.#options;
     const isAtStart = this.cursor === undefined || this.cursor === start;
+    const place = isAtStart ? { from: start, since, last } : { from: this.cursor };
+    const number = this.#nextNumber;
+    // The new answer's marks may lie before the events that were already yielded.
+    this.#keepsCursor = number !== undefined && number !== options.fromNumber;
     return withParameters(this.#target, {
-      ...(isAtStart ? { from: start, since, last } : { from: this.cursor }),
-      "from-number": options.fromNumber,
+      ...(number === undefined ? place : {}),
+      "from-number": number ?? options.fromNumber,
       limit: this.#left === Infinity ? undefined : this.#left,
       until: options.until,
       before: options.before,
@@ -142,6 +157,8 @@ export class Reader {
         if (line.mark === undefined) {
           this.#left--;
           this.#retries = undefined;
+          this.#keepsCursor = false;
+          this.#nextNumber = this.#counts ? line.number + 1 : undefined;
           events.push(new WeirEvent(line));
           continue;
         }
@@ -161,19 +178,31 @@ export class Reader {
     }
   }
 
+  /** @param {import("../index.js").GoneNotice} notice */
+  #tell(notice) {
+    const { first_number: first, last_number: last } = notice;
+    if (last !== undefined) {
+      if ((first ?? last) >= this.#told.first && last <= this.#told.last) {
+        return; // a resumed read has met the same gap
+      }
+      this.#told = { first: first ?? 1, last };
+    }
+    this.#options.onGone?.(notice);
+  }
+
   /** @param {any} line */
   #takeMark(line) {
     if (line.mark === "error") {
       throw errorOfProblem(line);
     }
     if (line.mark === "gone") {
-      this.#options.onGone?.(line);
+      this.#tell(line);
     }
     if (line.cursor !== undefined) {
       if (line.cursor !== this.cursor || line.mark === "heartbeat") {
         this.#retries = undefined;
       }
-      this.cursor = line.cursor;
+      this.cursor = this.#keepsCursor ? this.cursor : line.cursor;
     }
     if (line.mark === "caught-up" && !this.#isCaughtUp) {
       this.#isCaughtUp = true;

@@ -1,7 +1,7 @@
 // The client. index.d.ts describes its methods.
 
 import { getBlob, putBlob } from "./blobs.js";
-import { ErrorReply, NoReply, NotFound, VersionConflict } from "./errors.js";
+import { ErrorReply, Gone, NoReply, NotFound, VersionConflict, goneInUpdate } from "./errors.js";
 import { WeirEvent } from "./event.js";
 import { Nodes, pause } from "./nodes.js";
 import {
@@ -38,18 +38,29 @@ export class Weir {
 
   /** @type {Declared["update"]} */
   async update(namespace, decide, options = {}) {
-    checkOptions(options, "key fromNumber signal");
+    checkOptions(options, "key fromNumber onGone signal");
     const { key, signal } = options;
     const target = namespaceTarget(namespace);
     /** @type {WeirEvent[]} */
     const events = [];
     let version = (options.fromNumber ?? 1) - 1;
     let reported = 0;
+    /** @param {import("../index.js").GoneNotice} notice */
+    const noteGone = (notice) => {
+      reported = Math.max(reported, notice.last_number ?? 0);
+      options.onGone?.(notice);
+    };
+    const onGone = options.onGone && noteGone;
     for (let conflicts = 1; ; conflicts++) {
-      const read = { fromNumber: version + 1, linearizable: true, signal };
-      for await (const item of new Reader(this.#nodes, target, read)) {
-        events.push(item);
-        version = item.number ?? version;
+      const read = { fromNumber: version + 1, linearizable: true, onGone, signal };
+      try {
+        for await (const item of new Reader(this.#nodes, target, read)) {
+          events.push(item);
+          version = item.number ?? version;
+        }
+      } catch (error) {
+        // An error of `onGone` itself is passed on unchanged.
+        throw error instanceof Gone && !onGone ? goneInUpdate(namespace, error) : error;
       }
       // The version is above the last event's number if the newest events were removed.
       version = Math.max(version, reported);

@@ -144,6 +144,12 @@ class Job extends WeirEvent {
   }
 }
 
+/** @param {string} subscription @param {import("../index.js").GoneNotice} notice */
+function warnOfGone(subscription, { names, maybe }) {
+  const text = `weir: ${subscription} ${maybe ? "may have" : "has"} missed removed events of`;
+  console.warn(text, names); // eslint-disable-line no-console
+}
+
 /**
  * Returns the next batch, or undefined if the worker is idle or told to stop.
  * @param {Leases} leases @param {import("../index.js").WorkOptions} options
@@ -158,8 +164,10 @@ async function fetchBatch(leases, { batch = 1, idle = Infinity, signal, onGone }
       const options = { limit: batch, wait: duration(wait), request: await randomKey() };
       const call = { signal, timeout, patience: wait + leases.nodes.patience };
       const { json } = await leases.send("next", options, call);
-      if (json.gone) {
-        onGone?.(json.gone);
+      if (json.gone && onGone) {
+        onGone(json.gone);
+      } else if (json.gone) {
+        warnOfGone(leases.subscription, json.gone);
       }
       if (json.events.length > 0) {
         return json;

@@ -12,13 +12,14 @@ from urllib.parse import quote
 
 from ._blobs import Download, Upload
 from ._cluster import Cluster
-from ._errors import ErrorReply, NoReply, Unavailable, VersionConflict
+from ._errors import ErrorReply, Gone, NoReply, Unavailable, VersionConflict, gone_in_update
 from ._events import (
     Attributes,
     Duration,
     Event,
     Expect,
     Produced,
+    Removal,
     attribute_parameters,
     duration_text,
     encode_batch,
@@ -215,21 +216,22 @@ class AsyncWeir:
         *,
         from_number: int = 1,
         key: str | None = None,
+        on_gone: OnGone | None = None,
     ) -> Produced | None:
         """Appends the events that `decide` returns for the namespace's numbered events.
 
         If another client appends first, `decide` is called again, with those events too.
-        Returns None if `decide` returns no events.
+        Returns None if `decide` returns no events. If one of the numbers was removed, it raises
+        Gone, unless `on_gone` takes the notice: then `decide` gets the remaining events.
         """
         history: list[Event] = []
         version = from_number - 1
+        reported = 0
         deadline = time.monotonic() + self._cluster.timeout
         pause = 0.002
         while True:
-            read = self.consume(pattern_of(namespace), from_number=version + 1, linearizable=True)
-            async for event in read:
-                history.append(event)
-                version = event.number or version
+            version = await self._read_history(namespace, history, version, on_gone)
+            version = max(version, reported)  # older nodes do not name the missing numbers
             if not (body := encode_batch(decide(tuple(history)))):
                 return None
             try:
@@ -239,8 +241,37 @@ class AsyncWeir:
             except VersionConflict as conflict:
                 if conflict.version < version or time.monotonic() >= deadline:
                     raise
+                reported = conflict.version
             await self._runtime.sleep(random.uniform(0, pause))
             pause = min(2 * pause, 0.1)
+
+    async def _read_history(
+        self, namespace: str, history: list[Event], version: int, on_gone: OnGone | None
+    ) -> int:
+        """Appends the events after `version` to `history`, and returns the version after them."""
+        removed = 0
+
+        def note(removal: Removal) -> None:
+            nonlocal removed
+            removed = max(removed, removal.last_number or 0)
+            if on_gone:
+                on_gone(removal)
+
+        read = self.consume(
+            pattern_of(namespace),
+            from_number=version + 1,
+            linearizable=True,
+            on_gone=note if on_gone else None,
+        )
+        try:
+            async for event in read:
+                history.append(event)
+                version = event.number or version
+        except Gone as gone:
+            if on_gone:  # it has raised the error itself
+                raise
+            raise gone_in_update(namespace, gone) from None
+        return max(version, removed)
 
     async def request(
         self,

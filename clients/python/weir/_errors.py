@@ -29,7 +29,14 @@ class NotFound(WeirError):
 
 
 class Gone(WeirError):
-    """Events were removed before they were read. Pass `on_gone` to read on without them."""
+    """Events were removed before they were read. Pass `on_gone` to read on without them.
+
+    With `maybe`, the node cannot tell whether this reader has lost an event. A read by number can
+    go on at `first_remaining_number`.
+    """
+
+    maybe: bool = False
+    first_remaining_number: int | None = None
 
 
 class Conflict(WeirError):
@@ -94,6 +101,26 @@ _CLASSES: dict[int, type[WeirError]] = {
 }
 
 
+def gone_of(problem: dict[str, Any]) -> Gone:
+    """Converts a problem document, or the error mark of a stream."""
+    gone = Gone(problem["detail"], 410, "gone")
+    gone.maybe = problem.get("maybe", False)
+    gone.first_remaining_number = problem.get("first_remaining_number")
+    return gone
+
+
+def gone_in_update(namespace: str, cause: Gone) -> Gone:
+    """Rewrites the node's advice, which names the parameters of HTTP, for `update`."""
+    number = cause.first_remaining_number
+    detail = (
+        f"events of {namespace} {'may be' if cause.maybe else 'are'} gone, so its history is "
+        "incomplete: pass on_gone to decide on the remaining events"
+    )
+    if number is not None:
+        detail += f", or from_number={number}, the first remaining number"
+    return gone_of({"detail": detail, "maybe": cause.maybe, "first_remaining_number": number})
+
+
 def error_of_answer(status: int, body: bytes) -> WeirError:
     """Converts an error answer, which may also be the page of a proxy."""
     try:
@@ -105,6 +132,8 @@ def error_of_answer(status: int, body: bytes) -> WeirError:
         conflict = VersionConflict(detail, status, kind)
         conflict.version, conflict.expectation = problem["version"], problem["expectation"]
         return conflict
+    if kind == "gone":
+        return gone_of(problem)
     if kind == "lease_lost":
         lost = LeaseLost(problem["failed"][0]["detail"], status, kind)
         lost.leases = [failure["lease"] for failure in problem["failed"]]

@@ -109,14 +109,27 @@ class Produced:
 
 @dataclass(frozen=True, slots=True)
 class Removal:
-    """A notice that events of `names`, a namespace or pattern, were removed or `lost`."""
+    """A notice that events of `names`, a namespace or pattern, were removed or `lost`.
+
+    With `maybe`, the node cannot tell whether this reader has lost an event. A read by number also
+    learns the first and the last missing number, as far as the node knows them.
+    """
 
     names: str
     lost: bool
+    maybe: bool = False
+    first_number: int | None = None
+    last_number: int | None = None
 
 
 def removal_of(notice: dict[str, Any]) -> Removal:
-    return Removal(name_of(notice["names"]), notice.get("lost", False))
+    return Removal(
+        name_of(notice["names"]),
+        notice.get("lost", False),
+        notice.get("maybe", False),
+        notice.get("first_number"),
+        notice.get("last_number"),
+    )
 
 
 def _decode(value: str | dict[str, str]) -> str | bytes:

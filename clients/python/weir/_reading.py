@@ -1,4 +1,4 @@
-"""A read that continues from its cursor when an answer is cut off."""
+"""A read that continues from its cursor, or from its next number, when an answer is cut off."""
 
 import math
 import time
@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any, Self
 
 from ._cluster import Attempts, Cluster, parse_json
-from ._errors import Gone, Unavailable, WeirError
+from ._errors import Gone, Unavailable, WeirError, gone_of
 from ._events import Event, Removal, duration_text, removal_of
 from ._http import Exchange, Request
 
@@ -49,6 +49,14 @@ class AsyncEvents:
         self._lines: deque[dict[str, Any]] = deque()
         self._has_advanced = True
         self._is_done = False
+        # A number tells a node exactly what was read, so it is the better place to resume from.
+        self._counts = bool(query.get("from-number")) and not any(
+            query.get(name) for name in ("latest", "attr", "parent")
+        )
+        has_start = any(query.get(name) for name in ("from", "since", "last"))
+        self._next_number = query["from-number"] if self._counts and not has_start else None
+        self._told = range(0)  # the numbers of the last notice
+        self._keeps_cursor = False
 
     def __aiter__(self) -> Self:
         return self
@@ -90,22 +98,39 @@ class AsyncEvents:
                 self._left -= 1
             self.cursor = line.get("cursor", self.cursor)
             self._has_advanced = True
+            self._keeps_cursor = False
+            if self._counts:
+                self._next_number = line["number"] + 1
             return Event(self._lines.popleft())
         return None
 
+    def _tell(self, removal: Removal) -> None:
+        if removal.last_number is not None:
+            first = removal.first_number or removal.last_number
+            if first in self._told and removal.last_number in self._told:
+                return  # a resumed read has met the same gap
+            self._told = range(removal.first_number or 1, removal.last_number + 1)
+        if self._on_gone:
+            self._on_gone(removal)
+
     def _note(self, mark: dict[str, Any]) -> None:
-        if mark["mark"] == "gone" and self._on_gone:
-            self._on_gone(removal_of(mark))
+        if mark["mark"] == "gone":
+            self._tell(removal_of(mark))
         cursor = mark.get("cursor", self.cursor)
         self._has_advanced |= cursor != self.cursor
-        self.cursor = cursor
+        if not self._keeps_cursor:
+            self.cursor = cursor
         self._is_done |= mark["mark"] == "end"
         if mark["mark"] == "caught-up" or (mark["mark"] == "end" and self._left != 0):
             self.caught_up = True
 
     def _request(self) -> Request:
         query = self._query | {"limit": self._left}
-        if self.cursor and self.cursor != query.get("from"):
+        if self._next_number is not None:
+            query |= {"from-number": self._next_number, "from": None, "since": None, "last": None}
+            # The new answer's marks may lie before the events that were already yielded.
+            self._keeps_cursor = self._next_number != self._query["from-number"]
+        elif self.cursor and self.cursor != query.get("from"):
             query |= {"from": self.cursor, "since": None, "last": None}
         return Request("GET", "/events", query)
 
@@ -141,7 +166,7 @@ class AsyncEvents:
             self._lines.clear()
             kind = mark["type"].removeprefix("urn:weir:")
             if kind == "gone":
-                raise Gone(mark["detail"], 410, kind)
+                raise gone_of(mark)
             raise WeirError(mark["detail"], None, kind)
         piece = await exchange.read()
         if not piece:

@@ -172,7 +172,8 @@ class Worker:
             if self._on_gone:
                 self._on_gone(removal)
             else:
-                log.warning("%s has missed removed events of %s", self.name, removal.names)
+                verb = "may have" if removal.maybe else "has"
+                log.warning("%s %s missed removed events of %s", self.name, verb, removal.names)
 
     async def _extend(self) -> None:
         if not (leases := list(self._held)):
