@@ -65,6 +65,7 @@ simulation = executable(
     'narration.c',
     'narration_peers.c',
     'network.c',
+    'number_reader.c',
     'numbered_client.c',
     'observer.c',
     'operations.c',

@@ -364,6 +364,7 @@ const char *check_meaning(const char *check)
         {"skipped", "every event that a group wants is acknowledged in the end"},
         {"start", "a subscription begins where it was asked to"},
         {"subscription", "a subscription gets each event that it wants, once, and no other"},
+        {"numbers", "a read by number is told of exactly the numbers that it does not get"},
         {"trial", "a cluster notices nothing of a backup of it that is tried"},
         {"transient", "a transient subscription writes no position"},
     };

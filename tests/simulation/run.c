@@ -22,6 +22,7 @@
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/narration.h"
+#include "tests/simulation/number_reader.h"
 #include "tests/simulation/numbered_client.h"
 #include "tests/simulation/pauses.h"
 #include "tests/simulation/producer.h"
@@ -67,6 +68,7 @@ static void start_producers(struct world *world)
     for (unsigned i = 0; i < world->numbered_count; i++) {
         numbered_client_start(world->numbered[i]);
     }
+    number_reader_start(world->number_reader);
 }
 
 static void start_all(struct world *world)
@@ -99,6 +101,7 @@ static void stop_producers(struct world *world)
     for (unsigned i = 0; i < world->numbered_count; i++) {
         numbered_client_stop(world->numbered[i]);
     }
+    number_reader_stop(world->number_reader);
 }
 
 static bool is_operated(struct world *world)

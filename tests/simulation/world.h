@@ -21,6 +21,7 @@ struct upkeep;
 struct admin;
 struct tokens;
 struct access_book;
+struct number_reader;
 struct numbered_client;
 struct ambush;
 struct remover;
@@ -52,6 +53,7 @@ struct world {
     unsigned consumers_count;
     struct numbered_client **numbered;
     unsigned numbered_count;
+    struct number_reader *number_reader;
     struct operations operations; // of the numbered clients
     struct series_book series;
     struct voting_watch voting;

@@ -11,6 +11,7 @@
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
+#include "tests/simulation/number_reader.h"
 #include "tests/simulation/numbered_client.h"
 #include "tests/simulation/producer.h"
 #include "tests/simulation/reader.h"
@@ -53,6 +54,7 @@ struct world *world_new(const struct options *options, bool is_traced)
     for (unsigned i = 0; i < options->numbered; i++) {
         world->numbered[i] = numbered_client_new(world, i);
     }
+    world->number_reader = number_reader_new(world);
     world->reader = reader_new(world);
     world->upkeep = upkeep_new(world);
     world->ledgers = memory_new(options->ledgers, sizeof *world->ledgers);
@@ -74,6 +76,7 @@ void world_free(struct world *world)
     for (unsigned i = 0; i < world->numbered_count; i++) {
         numbered_client_free(world->numbered[i]);
     }
+    number_reader_free(world->number_reader);
     reader_free(world->reader);
     remover_free(world->remover);
     tokens_free(world->tokens);
