@@ -40,6 +40,11 @@ def remove(server, *arguments):
     server.weir("rm", *arguments, "--yes")
 
 
+def append(server, name, query=""):
+    """Stores a numbered event without a key, whose stub would stay for ten minutes."""
+    return ask(server, "POST", f"/events{name}?expect=any{query}", "x", status=201).json()["id"]
+
+
 def wait_until_gone(server, pattern):
     wait_until(lambda: not server.events("-n", pattern), "the events expire", 20)
 
@@ -75,13 +80,12 @@ def a_namespace_without_its_plain_events_is_like_a_new_one(server, rebuild):
 
 @before_and_after_a_rebuild
 def a_key_of_redis_exists_while_an_entry_remains(server, rebuild):
-    numbered = ("--expect", "any")
-    server.produce("/ttl", "1", "2", options=(*numbered, "--ttl", "1ms"))
-    server.produce("/some", "stays", options=numbered)
-    server.produce("/some", "expires", options=(*numbered, "--ttl", "1ms"))
-    server.produce("/mixed", "1", options=numbered)
+    append(server, "/some")
+    for name in ("/ttl", "/ttl", "/some"):
+        append(server, name, "&ttl=1ms")
+    append(server, "/mixed")
     remove(server, "-n", "/mixed")
-    second = server.produce("/mixed", "2", options=numbered)[0].split()[0]
+    second = append(server, "/mixed")
     with Resp(server.port) as redis:
         expect_equal(redis.call("XDEL", "/mixed", redis.call("XADD", "/mixed", "*", "a", "b")), 1)
     remove(server, second)
