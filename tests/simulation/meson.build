@@ -165,7 +165,7 @@ test(
   timeout: 900,
 )
 
-# Each of these bugs is found by at least one seed in 50, and such a seed takes about 70 ms.
+# One seed in 200 finds REISSUE_KEEPS_GONE, and one in 50 each other bug. A seed takes about 70 ms.
 removal_bugs = [
   'REPAIR_IGNORES_MASK',
   'SENDER_KEEPS_GONE',
