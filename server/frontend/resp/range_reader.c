@@ -1,6 +1,6 @@
 #include "server/frontend/resp/range_reader.h"
 
-#include "proto/model/page_walk.h"
+#include "proto/model/number_page.h"
 #include "server/frontend/resp/entry.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/key_state.h"
@@ -52,24 +52,38 @@ static void write_entry(struct range_reader *reader, struct resp_reply *reply,
     }
 }
 
+static int write_backward(struct range_reader *reader, struct resp_reply *reply,
+                          struct entry_walk walk)
+{
+    struct buffer entries = {0};
+    struct entry entry;
+    int err = 0;
+    while (err == 0 && entry_next(&walk, &entry)) {
+        err = buffer_append(&entries, bytes_of(&entry, sizeof entry));
+    }
+    while (err == 0 && entries.length > 0 && !is_full(reader, reply)) {
+        entries.length -= sizeof entry;
+        memcpy(&entry, entries.data + entries.length, sizeof entry);
+        write_entry(reader, reply, &entry);
+    }
+    buffer_deinit(&entries);
+    return err;
+}
+
+// Redis clients are not told of gaps, so the cheaper entry_walk does instead of a page_walk.
 static int write_page(struct range_reader *reader, struct resp_reply *reply,
                       const struct session_item *item)
 {
-    struct page_walk walk = {0};
-    struct page_event next;
-    int err = page_walk_begin(&walk, item->page,
-                              item->block ? block_bytes(item->block) : (struct bytes){0});
-    while (err == 0 && !is_full(reader, reply) && page_walk_next(&walk, &next)) {
-        const struct entry entry = {
-            .id = next.number,
-            .event_id = {.counter = next.slice.first, .actor = next.slice.actor},
-            .event = next.event,
-        };
+    struct entry_walk walk = entry_walk_of(item);
+    struct entry entry;
+    if (reader->query.is_reverse && write_backward(reader, reply, walk)) {
+        return ERR_MEMORY;
+    }
+    while (!reader->query.is_reverse && !is_full(reader, reply) && entry_next(&walk, &entry)) {
         write_entry(reader, reply, &entry);
     }
-    page_walk_deinit(&walk);
     reader->has_pages = number_page_continue(item->page, events_wanted(reader), &reader->page);
-    return err;
+    return 0;
 }
 
 static void set_state(struct range_reader *reader, const struct reply_version *state)
