@@ -16,6 +16,7 @@ the same if
 """
 
 import json
+import math
 import os
 import re
 import subprocess
@@ -43,8 +44,13 @@ class Names:
     def __init__(self):
         self.ids, self.cursor, self.http_cursor = {}, "@0.1", "beginning"
 
-    def hide(self, text):
-        """The text without what differs each time."""
+    def name_id(self, id, ids_max):
+        if id not in self.ids and len(self.ids) < ids_max:
+            self.ids[id] = f"ID{len(self.ids) + 1}"
+        return self.ids.get(id, "ADDED_ID")
+
+    def hide(self, text, ids_max):
+        """The text without what differs each time. At most `ids_max` ids have a number."""
         for pattern, name in KNOWN:
             text = pattern.sub(name, text)
         for cursor in re.findall(CURSOR, text):
@@ -53,15 +59,24 @@ class Names:
         for cursor in re.findall(HTTP_CURSOR, text, re.MULTILINE):
             self.http_cursor = cursor
         text = re.sub(HTTP_CURSOR, "RESUME", text, flags=re.MULTILINE)
-        return re.sub(
-            r"\b\d{25}\b", lambda m: self.ids.setdefault(m[0], f"ID{len(self.ids) + 1}"), text
-        )
+        return re.sub(r"\b\d{25}\b", lambda m: self.name_id(m[0], ids_max), text)
 
     def show(self, text):
         """The line with what they stand for."""
         ids = {name: value for value, name in self.ids.items()}
         text = text.replace("CURSOR", self.cursor).replace("RESUME", self.http_cursor)
         return re.sub(r"\bID\d+\b", lambda m: ids[m[0]], text)
+
+
+def recorded_ids_max(step):
+    """The highest number of an id in the step's recorded answer; no limit if it has no answer.
+
+    An id that a later version adds to an answer must not shift the numbers of the following ids.
+    """
+    if "stdout" not in step:
+        return math.inf
+    text = "\n".join(step["stdout"] + step["stderr"])
+    return max(map(int, re.findall(r"\bID(\d+)\b", text)), default=0)
 
 
 def play(steps, port, weir, server, folder):
@@ -83,12 +98,13 @@ def play(steps, port, weir, server, folder):
             stdin=subprocess.DEVNULL, text=True, errors="replace", timeout=30 * SLOWNESS,
             check=False,
         )  # fmt: skip
+        ids_max = recorded_ids_max(step)
         answers.append({
             "run": step["run"],
             **({"text": step["text"]} if "text" in step else {}),
             "status": ended.returncode,
-            "stdout": names.hide(ended.stdout).splitlines(),
-            "stderr": names.hide(ended.stderr).splitlines(),
+            "stdout": names.hide(ended.stdout, ids_max).splitlines(),
+            "stderr": names.hide(ended.stderr, ids_max).splitlines(),
         })  # fmt: skip
     return answers
 
