@@ -108,7 +108,8 @@ static bool is_compact_date(uint64_t number)
 
 bool moment_resembles_id(struct bytes text, struct event_id *id_out)
 {
-    enum { UNIX_SECONDS_MIN = 100000000 }; // 1973; milliseconds are above it too
+    enum { UNIX_SECONDS_MIN = 100000000 };            // 1973; milliseconds are above it too
+    const uint64_t unix_ns_max = 5000000000000000000; // 2128; higher counters stand for "no end"
     struct event_id id;
     if (event_id_parse(text, &id, NULL) != 0) {
         return false;
@@ -123,8 +124,9 @@ bool moment_resembles_id(struct bytes text, struct event_id *id_out)
     size_t actor_digits = text.length - separator - 1;
     bool is_day_or_clock = id.counter <= 31 && actor_digits == 2 && id.actor < 60;
     bool is_month_and_year = id.counter <= 12 && is_year(id.actor);
-    if (!is_year(id.counter) && !is_compact_date(id.counter) && id.counter < UNIX_SECONDS_MIN &&
-        !is_day_or_clock && !is_month_and_year) {
+    bool is_unix_time = id.counter >= UNIX_SECONDS_MIN && id.counter <= unix_ns_max;
+    if (!is_year(id.counter) && !is_compact_date(id.counter) && !is_unix_time && !is_day_or_clock &&
+        !is_month_and_year) {
         return false;
     }
     *id_out = id;
