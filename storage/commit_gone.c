@@ -88,6 +88,7 @@ int commit_add_lost(struct store *store, struct done_range range)
         return ERR_MEMORY;
     }
     gone_put_lost(store->commit.batch, range, ++state->serial);
+    state->losses += lost_range_digest(range);
     return 0;
 }
 

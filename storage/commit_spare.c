@@ -13,6 +13,13 @@ enum {
     KEY_LENGTH = PREFIX_LENGTH + EVENT_ID_KEY_LENGTH
 };
 
+static int note_postponed(void *context, struct bytes id, struct bytes data)
+{
+    struct store *store = context;
+    store->gone.state.has_postponed = true;
+    return 0;
+}
+
 int commit_load_spared(struct store *store)
 {
     struct buffer value = {0};
@@ -20,6 +27,7 @@ int commit_load_spared(struct store *store)
         disk_get(store->log, LOG_META, bytes_of_text(META_RECORD SPARE_RECORD_KEY), &value);
     if (result == 0) {
         store->commit.spared = spare_record_decode(buffer_bytes(&value));
+        result = store_visit_meta(store, bytes_of_text(META_POSTPONED), note_postponed, store);
     }
     buffer_deinit(&value);
     return result == DISK_NOT_FOUND ? 0 : result;
@@ -32,6 +40,8 @@ bool commit_spare_events(struct store *store, struct pending_removal *pending, s
         !removal_cut(&pending->removal, spared)) {
         return true;
     }
+    assert(store->commit.has_changed_gone);
+    store->commit.gone.has_postponed = true;
     uint8_t key[KEY_LENGTH] = META_POSTPONED;
     event_id_encode_key(pending->id, key + PREFIX_LENGTH);
     disk_batch_put(store->commit.batch, LOG_META, bytes_of(key, sizeof key), data);
@@ -47,7 +57,9 @@ static int add_postponed(void *context, struct bytes id, struct bytes data)
     }
     memcpy(key + PREFIX_LENGTH, id.data, id.length);
     disk_batch_delete(store->commit.batch, LOG_META, bytes_of(key, sizeof key));
-    return commit_add_removal(store, event_id_decode_key(id.data), data);
+    int err = commit_add_removal(store, event_id_decode_key(id.data), data);
+    store->commit.gone.has_postponed = false;
+    return err;
 }
 
 // The record takes effect for the whole commit, so no postponed removal is only in the batch when

@@ -6,6 +6,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/base/hash.h"
+
 enum {
     BUCKETS_FIRST = 16,
     FEW_REMOVALS = 16, // up to so many are asked one by one whether they reach a chunk
@@ -21,8 +23,8 @@ int pending_removal_new(uint64_t serial, struct event_id id, struct bytes data,
         return err;
     }
     struct bytes name = removal.names.text;
-    struct pending_removal *pending =
-        malloc(sizeof *pending + name.length + removal.trimmed.length);
+    struct bytes rest = removal.trimmed.length > 0 ? removal.trimmed : removal.details;
+    struct pending_removal *pending = malloc(sizeof *pending + name.length + rest.length);
     if (!pending) {
         removal_deinit(&removal);
         return ERR_MEMORY;
@@ -31,9 +33,10 @@ int pending_removal_new(uint64_t serial, struct event_id id, struct bytes data,
     list_init(&pending->link);
     memcpy(pending->name, name.data, name.length);
     pending->removal.names.text = bytes_of(pending->name, name.length);
-    if (removal.trimmed.length > 0) {
-        pending->removal.trimmed.data =
-            memcpy(pending->name + name.length, removal.trimmed.data, removal.trimmed.length);
+    if (rest.length > 0) {
+        struct bytes *view =
+            removal.trimmed.length > 0 ? &pending->removal.trimmed : &pending->removal.details;
+        view->data = memcpy(pending->name + name.length, rest.data, rest.length);
     }
     err = removal.names.is_exact ? 0 : glob_compile(name, &pending->glob, &ignored);
     if (err) {
@@ -70,6 +73,8 @@ int gone_state_copy(struct gone_state *to, const struct gone_state *from)
 {
     to->serial = from->serial;
     to->unexplained_serial = from->unexplained_serial;
+    to->losses = from->losses;
+    to->has_postponed = from->has_postponed;
     bool has_failed = version_vector_copy(&to->ids, &from->ids) ||
                       version_vector_copy(&to->bound, &from->bound) ||
                       version_vector_copy(&to->unexplained, &from->unexplained) ||
@@ -85,13 +90,22 @@ void gone_state_deinit(struct gone_state *state)
     version_vector_deinit(&state->needed);
 }
 
+uint32_t lost_range_digest(struct done_range range)
+{
+    uint8_t bytes[16];
+    store_be64(bytes, range.first);
+    store_be64(bytes + 8, range.last);
+    return (uint32_t)hash64_keyed(bytes_of(bytes, sizeof bytes), range.actor) | 1;
+}
+
 int gone_init(struct gone *gone, uint64_t seed)
 {
     *gone = (struct gone){.buckets_count = BUCKETS_FIRST, .seed = seed};
     rwlock_init_writer_first(&gone->lock);
     list_init(&gone->pending);
     gone->buckets = calloc(gone->buckets_count, sizeof(struct pending_removal *));
-    return gone->buckets ? 0 : ERR_MEMORY;
+    gone->recent = calloc(GONE_RECENT_MAX, sizeof *gone->recent);
+    return gone->buckets && gone->recent ? 0 : ERR_MEMORY;
 }
 
 void gone_deinit(struct gone *gone)
@@ -99,6 +113,9 @@ void gone_deinit(struct gone *gone)
     pending_removals_free(&gone->pending);
     gone_state_deinit(&gone->state);
     version_vector_deinit(&gone->reach);
+    version_vector_deinit(&gone->older_ids);
+    version_vector_deinit(&gone->seals);
+    free(gone->recent);
     free(gone->buckets);
     pthread_rwlock_destroy(&gone->lock);
 }
@@ -147,9 +164,72 @@ static void link_all(struct gone *gone)
     }
 }
 
+// Makes room for the serials up to `newest`, and gives them zero ids. ERR_MEMORY.
+static int recent_advance(struct gone *gone, uint64_t newest)
+{
+    for (uint64_t serial = gone->state.serial + 1; serial <= newest; serial++) {
+        struct event_id *id = &gone->recent[serial % GONE_RECENT_MAX];
+        if (serial - gone->recent_after > GONE_RECENT_MAX) {
+            if (id->actor != 0 && version_vector_raise(&gone->older_ids, id->actor, id->counter)) {
+                return ERR_MEMORY;
+            }
+            gone->recent_after++;
+        }
+        *id = (struct event_id){0};
+    }
+    return 0;
+}
+
+// At a start, and after very many new removals, all of them count as older ones. Without memory no
+// serial is known any more, and searches take longer.
+static void recent_add(struct gone *gone, struct list_node *removals,
+                       const struct gone_state *state)
+{
+    if (!gone->recent) {
+        return;
+    }
+    bool is_reset = gone->state.serial == 0 || state->serial - gone->state.serial > GONE_RECENT_MAX;
+    if (is_reset ? version_vector_copy(&gone->older_ids, &state->ids)
+                 : recent_advance(gone, state->serial)) {
+        free(gone->recent);
+        gone->recent = NULL;
+        return;
+    }
+    if (is_reset) {
+        gone->recent_after = state->serial;
+        return;
+    }
+    LIST_FOR_EACH(removals, link)
+    {
+        gone->recent[pending_of(link)->serial % GONE_RECENT_MAX] = pending_of(link)->id;
+    }
+}
+
+uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *accounted)
+{
+    const struct gone_state *state = &gone->state;
+    if (accounted->losses != state->losses) {
+        return 0;
+    }
+    if (version_vector_includes(&accounted->removals, &state->ids)) {
+        return state->serial;
+    }
+    if (!gone->recent || !version_vector_includes(&accounted->removals, &gone->older_ids)) {
+        return 0;
+    }
+    uint64_t serial = gone->recent_after;
+    while (
+        serial < state->serial &&
+        version_vector_covers(&accounted->removals, gone->recent[(serial + 1) % GONE_RECENT_MAX])) {
+        serial++;
+    }
+    return serial;
+}
+
 void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *state)
 {
     pthread_rwlock_wrlock(&gone->lock);
+    recent_add(gone, removals, state);
     LIST_FOR_EACH(removals, link)
     {
         link_removal(gone, pending_of(link));

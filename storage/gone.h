@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 
 #include "proto/base/list.h"
+#include "proto/model/accounted.h"
 #include "proto/model/chunk.h"
 #include "proto/model/removal.h"
 
@@ -20,7 +21,7 @@ struct pending_removal {
     struct removal removal;
     struct glob *glob;           // NULL for an exact name
     struct version_vector swept; // the sweep has taken its events up to here; under gone.lock
-    uint8_t name[];              // followed by the bytes of removal.trimmed
+    uint8_t name[];              // followed by the bytes of removal.trimmed or removal.details
 };
 
 // Copies a removal from the data of its event. ERR_INVALID, ERR_VERSION, ERR_MEMORY.
@@ -39,7 +40,15 @@ struct gone_state {
     struct version_vector unexplained;
     struct version_vector needed;
     uint64_t unexplained_serial;
+    // These two are not written to `meta`.
+    bool has_postponed; // a removal will take effect once more, under the same id
+    uint32_t losses;    // the digest of the ranges that were given up
 };
+
+// Returns the digest of one lost range. That of several ranges is the sum of theirs.
+uint32_t lost_range_digest(struct done_range range);
+
+enum { GONE_RECENT_MAX = 4096 };
 
 int gone_state_copy(struct gone_state *to, const struct gone_state *from) MUST_CHECK;
 void gone_state_deinit(struct gone_state *state);
@@ -57,6 +66,14 @@ struct gone {
     struct pending_removal **buckets; // exact names
     size_t buckets_count;             // a power of two
     uint64_t seed;
+    // The ids of the removals with a serial above `recent_after`, each at its serial's remainder.
+    // The serial of a loss or of holes has a zero id.
+    struct event_id *recent;
+    uint64_t recent_after;
+    struct version_vector older_ids; // includes the removals up to `recent_after`
+    // The highest serial of a removal with sources that the sweep has begun to settle.
+    atomic_uint_fast64_t replacing_serial;
+    struct version_vector seals; // of retired actors, plus one
 };
 
 // Initialises a lock that is not recursive, and lets no new reader pass a waiting writer.
@@ -72,6 +89,9 @@ void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *
 void gone_drop(struct gone *gone, struct pending_removal *const *settled, size_t count);
 
 uint64_t gone_serial(struct gone *gone);
+
+// Returns a serial up to which the reader has accounted for everything. The caller holds the lock.
+uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *accounted);
 
 // A result other than 0 ends the walk, which returns it. The removal lives during the call.
 typedef int removal_found(void *context, const struct pending_removal *removal);

@@ -11,11 +11,16 @@
 #define META_SETTLED "removal/"
 #define META_BY_SERIAL "settled/"
 #define META_LOST "lost/"
+#define META_EXPIRED "expired/"
 
 enum {
     PREFIX_LENGTH = 8,
     SERIAL_LENGTH = 8,
-    KEY_BYTES_MAX = PREFIX_LENGTH + 1 + NAMESPACE_BYTES_MAX + 1 + SERIAL_LENGTH,
+    KEY_BYTES_MAX =
+        PREFIX_LENGTH + 1 + NAMESPACE_BYTES_MAX + 1 + EVENT_ID_KEY_LENGTH + SERIAL_LENGTH,
+    EXPIRED_TAIL_LENGTH = 1 + EVENT_ID_KEY_LENGTH + SERIAL_LENGTH, // of a key, after the name
+    EXPIRED_VALUE_LENGTH = EVENT_ID_KEY_LENGTH + 8,
+    LIST_MARK = 1, // no name or pattern contains this byte
     BATCH_BYTES = 256 * KIB,
 };
 static_assert(PATTERN_BYTES_MAX <= NAMESPACE_BYTES_MAX, "a key holds any pattern");
@@ -75,10 +80,44 @@ static struct bytes settled_prefix(struct key *key, const struct filter_entry *n
     return bytes_of(key->bytes, key->length);
 }
 
+static struct bytes lists_prefix(struct key *key, struct bytes pattern)
+{
+    const uint8_t mark = LIST_MARK;
+    (void)settled_prefix(key, &(struct filter_entry){.text = pattern}, false);
+    key_add(key, bytes_of(&mark, 1));
+    return bytes_of(key->bytes, key->length);
+}
+
 static struct bytes settled_key(struct key *key, const struct pending_removal *settled)
 {
-    (void)settled_prefix(key, &settled->removal.names, true);
+    const struct filter_entry *names = &settled->removal.names;
+    (void)(removal_has_list(&settled->removal) ? lists_prefix(key, names->text)
+                                               : settled_prefix(key, names, true));
     return key_end(key, settled->serial);
+}
+
+static struct bytes expired_prefix(struct key *key, struct bytes name, bool is_whole_name)
+{
+    key->length = 0;
+    key_add(key, bytes_of_text(META_EXPIRED));
+    key_add(key, name);
+    key_add(key, bytes_of("", is_whole_name ? 1 : 0));
+    return bytes_of(key->bytes, key->length);
+}
+
+static struct bytes expired_key(struct key *key, const struct detail *detail, uint64_t serial)
+{
+    uint8_t id[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key(
+        (struct event_id){.counter = detail->range.last, .actor = detail->range.actor}, id);
+    (void)expired_prefix(key, detail->name, true);
+    key_add(key, bytes_of(id, sizeof id));
+    return key_end(key, serial);
+}
+
+static struct bytes list_entries(const struct removal *removal)
+{
+    return removal_has_list(removal) ? details_entries(removal->details) : bytes_of(NULL, 0);
 }
 
 // --- Writing -------------------------------------------------------------------------------------
@@ -124,6 +163,20 @@ int gone_put_pending(struct disk_batch *batch, const struct pending_removal *pen
     return put_removal(batch, pending_key(&key, pending->serial), pending);
 }
 
+static void put_list(struct disk_batch *batch, const struct pending_removal *settled)
+{
+    struct bytes entries = list_entries(&settled->removal);
+    struct detail detail;
+    struct key key;
+    uint8_t value[EXPIRED_VALUE_LENGTH];
+    event_id_encode_key(settled->id, value);
+    while (details_next(&entries, &detail)) {
+        store_be64(value + EVENT_ID_KEY_LENGTH, detail.range.first);
+        disk_batch_put(batch, LOG_META, expired_key(&key, &detail, settled->serial),
+                       bytes_of(value, sizeof value));
+    }
+}
+
 int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pending)
 {
     struct key key;
@@ -132,6 +185,7 @@ int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pen
         err = put_removal(batch, serial_key(&key, META_BY_SERIAL, pending->serial), pending);
     }
     if (err == 0) {
+        put_list(batch, pending);
         gone_delete_pending(batch, pending);
     }
     return err;
@@ -148,6 +202,11 @@ void gone_delete_settled(struct disk_batch *batch, const struct pending_removal 
     struct key key;
     disk_batch_delete(batch, LOG_META, settled_key(&key, settled));
     disk_batch_delete(batch, LOG_META, serial_key(&key, META_BY_SERIAL, settled->serial));
+    struct bytes entries = list_entries(&settled->removal);
+    struct detail detail;
+    while (details_next(&entries, &detail)) {
+        disk_batch_delete(batch, LOG_META, expired_key(&key, &detail, settled->serial));
+    }
 }
 
 void gone_put_lost(struct disk_batch *batch, struct done_range range, uint64_t serial)
@@ -184,6 +243,8 @@ static int reader_seek(struct record_reader *reader, struct disk *log, struct by
         disk_iterator_seek(reader->iterator, from);
     }
     reader->has_passed = false;
+    reader->skips_lists = false;
+    reader->is_entry_taken = false;
     buffer_clear(&reader->prefix);
     return buffer_append(&reader->prefix, prefix);
 }
@@ -209,35 +270,141 @@ int record_reader_seek_name(struct record_reader *reader, struct disk *log,
     struct bytes prefix = settled_prefix(&key, names, is_whole_name);
     reader->has_passed &= is_whole_name && reader->is_whole_name;
     reader->is_whole_name = is_whole_name;
-    return reader_seek(reader, log, prefix, prefix);
+    int err = reader_seek(reader, log, prefix, prefix);
+    reader->skips_lists = true;
+    return err;
+}
+
+// Seeks in any case, because the reader may have passed keys with this prefix.
+static int reader_seek_anew(struct record_reader *reader, struct disk *log, struct bytes prefix,
+                            struct bytes from)
+{
+    reader->has_passed = false;
+    reader->is_whole_name = false;
+    return reader_seek(reader, log, prefix, from);
+}
+
+int record_reader_seek_lists(struct record_reader *reader, struct disk *log, struct bytes pattern)
+{
+    struct key key;
+    struct bytes prefix = lists_prefix(&key, pattern);
+    return reader_seek_anew(reader, log, prefix, prefix);
 }
 
 int record_reader_seek_serial(struct record_reader *reader, struct disk *log, uint64_t after)
 {
     struct key key;
-    reader->has_passed = false;
-    reader->is_whole_name = false;
-    return reader_seek(reader, log, bytes_of_text(META_BY_SERIAL),
-                       serial_key(&key, META_BY_SERIAL, after + 1));
+    return reader_seek_anew(reader, log, bytes_of_text(META_BY_SERIAL),
+                            serial_key(&key, META_BY_SERIAL, after + 1));
+}
+
+// Returns 0 if the reader stands at the record of a selected removal, RECORDS_END, or an error.
+static int reader_find_removal(struct record_reader *reader)
+{
+    int result;
+    while ((result = reader_settle(reader)) == 0) {
+        struct bytes found = disk_iterator_key(reader->iterator);
+        if (found.length < PREFIX_LENGTH + SERIAL_LENGTH || found.length > KEY_BYTES_MAX ||
+            disk_iterator_value(reader->iterator).length < EVENT_ID_KEY_LENGTH) {
+            return ERR_CORRUPT;
+        }
+        size_t mark_at = found.length - SERIAL_LENGTH - 1;
+        if (!reader->skips_lists || found.data[mark_at] != LIST_MARK) {
+            return 0;
+        }
+        struct key after = {0};
+        key_add(&after, bytes_of(found.data, mark_at + 1));
+        after.bytes[mark_at]++;
+        disk_iterator_seek(reader->iterator, bytes_of(after.bytes, after.length));
+    }
+    return result;
+}
+
+int record_reader_measure_next(struct record_reader *reader, struct event_id *id_out,
+                               size_t *length_out)
+{
+    int result = reader_find_removal(reader);
+    if (result != 0) {
+        return result;
+    }
+    struct bytes value = disk_iterator_value(reader->iterator);
+    *id_out = event_id_decode_key(value.data);
+    *length_out = value.length;
+    disk_iterator_next(reader->iterator);
+    return 0;
 }
 
 int record_reader_next(struct record_reader *reader, struct pending_removal **removal_out)
 {
-    int result = reader_settle(reader);
+    int result = reader_find_removal(reader);
     if (result != 0) {
         return result;
     }
     struct bytes key = disk_iterator_key(reader->iterator);
     struct bytes value = disk_iterator_value(reader->iterator);
-    if (key.length < PREFIX_LENGTH + SERIAL_LENGTH || value.length < EVENT_ID_KEY_LENGTH) {
-        return ERR_CORRUPT;
-    }
     struct bytes data =
         bytes_of(value.data + EVENT_ID_KEY_LENGTH, value.length - EVENT_ID_KEY_LENGTH);
     result = pending_removal_new(load_be64(key.data + key.length - SERIAL_LENGTH),
                                  event_id_decode_key(value.data), data, removal_out);
     disk_iterator_next(reader->iterator);
     return result == ERR_INVALID ? ERR_CORRUPT : result;
+}
+
+static int expired_decode(struct bytes key, struct bytes value, struct expired_entry *entry_out)
+{
+    if (key.length <= PREFIX_LENGTH + EXPIRED_TAIL_LENGTH || value.length != EXPIRED_VALUE_LENGTH) {
+        return ERR_CORRUPT;
+    }
+    const uint8_t *tail = key.data + key.length - EXPIRED_TAIL_LENGTH;
+    struct event_id last = event_id_decode_key(tail + 1);
+    *entry_out = (struct expired_entry){
+        .serial = load_be64(tail + 1 + EVENT_ID_KEY_LENGTH),
+        .removal = event_id_decode_key(value.data),
+        .detail =
+            {
+                .kind = DETAIL_TAKEN,
+                .range = {last.actor, load_be64(value.data + EVENT_ID_KEY_LENGTH), last.counter},
+                .name = bytes_of(key.data + PREFIX_LENGTH,
+                                 key.length - PREFIX_LENGTH - EXPIRED_TAIL_LENGTH),
+            },
+    };
+    return 0;
+}
+
+int record_reader_seek_expired(struct record_reader *reader, struct disk *log, struct bytes name,
+                               bool is_whole_name)
+{
+    struct key key;
+    struct bytes prefix = expired_prefix(&key, name, is_whole_name);
+    return reader_seek_anew(reader, log, prefix, prefix);
+}
+
+int record_reader_next_expired(struct record_reader *reader, struct expired_entry *entry_out)
+{
+    if (reader->is_entry_taken) {
+        disk_iterator_next(reader->iterator);
+    }
+    int result = reader_settle(reader);
+    reader->is_entry_taken = result == 0;
+    return result != 0 ? result
+                       : expired_decode(disk_iterator_key(reader->iterator),
+                                        disk_iterator_value(reader->iterator), entry_out);
+}
+
+int record_reader_find_expired(struct record_reader *reader, struct disk *log, struct bytes name,
+                               uint64_t counter, bool *is_found_out)
+{
+    struct key key;
+    struct expired_entry entry;
+    const struct detail from = {.range.last = counter, .name = name};
+    struct bytes from_key = expired_key(&key, &from, 0);
+    int result = reader_seek_anew(reader, log, bytes_of(key.bytes, PREFIX_LENGTH + name.length + 1),
+                                  from_key);
+    if (result == 0) {
+        result = record_reader_next_expired(reader, &entry);
+    }
+    *is_found_out = result == 0;
+    return result == RECORDS_END ? 0 : result;
 }
 
 int gone_find_lost(struct store *store, struct done_range range)
@@ -337,6 +504,23 @@ static int load_pending(struct disk *log, struct list_node *removals)
     return result == RECORDS_END ? 0 : result;
 }
 
+static int add_to_digest(void *context, uint64_t serial, struct done_range range)
+{
+    struct gone_state *state = context;
+    state->losses += lost_range_digest(range);
+    return 0;
+}
+
+// A damaged table must not prevent a start. No reader has that digest, so each meets the damage.
+static int load_digest(struct store *store, struct gone_state *state)
+{
+    int result = gone_each_lost(store, add_to_digest, state);
+    if (result == ERR_CORRUPT) {
+        state->losses = UINT32_MAX;
+    }
+    return result == ERR_CORRUPT ? 0 : result;
+}
+
 int gone_load(struct store *store)
 {
     struct buffer value = {0};
@@ -349,6 +533,9 @@ int gone_load(struct store *store)
     }
     if (result == 0) {
         result = load_pending(store->log, &removals);
+    }
+    if (result == 0) {
+        result = load_digest(store, &state);
     }
     if (result == 0) {
         store->published.gone_serial = state.serial;

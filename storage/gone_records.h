@@ -4,7 +4,10 @@
 //   "removal/", kind, name, a zero byte, serial -> the same, for a settled removal
 //   "settled/", serial                         -> the same once more, in order of serials
 //   "lost/", actor, first, last                -> the serial of a range that was given up
-// The kind is 'n' for an exact name and 'p' for a pattern.
+//   "expired/", name, a zero byte, id, serial  -> the removal's id, and the entry's first counter
+// The kind is 'n' for an exact name and 'p' for a pattern. A settled removal that lists namespaces
+// has the byte 1 in place of the zero byte, so that searches can skip the many records of that
+// kind. Each entry of its list has a record in "expired/" instead, with the entry's last id.
 #pragma once
 
 #include "storage/disk/disk.h"
@@ -27,15 +30,22 @@ struct record_reader {
     struct disk_iterator *iterator;
     struct buffer prefix;
     bool is_whole_name;
-    bool has_passed; // the iterator stands at the first key after those with the prefix
+    bool skips_lists;
+    bool is_entry_taken; // the iterator still stands at the last expired_entry
+    bool has_passed;     // the iterator stands at the first key after those with the prefix
 };
 
 void record_reader_deinit(struct record_reader *reader);
 
 // Selects the removals of one kind whose name begins with `names->text`, or equals it if
-// `is_whole_name`. Those of one name come in order of their serials. ERR_*.
+// `is_whole_name`. Those of one name come in order of their serials. Removals that list namespaces
+// are left out. ERR_*.
 int record_reader_seek_name(struct record_reader *reader, struct disk *log,
                             const struct filter_entry *names, bool is_whole_name) MUST_CHECK;
+
+// Selects the removals of this pattern that list namespaces, in order of their serials. ERR_*.
+int record_reader_seek_lists(struct record_reader *reader, struct disk *log,
+                             struct bytes pattern) MUST_CHECK;
 
 // Selects the removals with a serial above `after`, in order. ERR_*.
 int record_reader_seek_serial(struct record_reader *reader, struct disk *log,
@@ -45,6 +55,29 @@ int record_reader_seek_serial(struct record_reader *reader, struct disk *log,
 enum { RECORDS_END = 1 };
 int record_reader_next(struct record_reader *reader,
                        struct pending_removal **removal_out) MUST_CHECK;
+
+// Passes the next record without decoding its removal. Returns as record_reader_next does.
+int record_reader_measure_next(struct record_reader *reader, struct event_id *id_out,
+                               size_t *length_out) MUST_CHECK;
+
+// An entry of a settled removal's list.
+struct expired_entry {
+    uint64_t serial;
+    struct event_id removal;
+    struct detail detail;
+};
+
+// Selects the entries whose name begins with `name`, or equals it if `is_whole_name`. ERR_*.
+int record_reader_seek_expired(struct record_reader *reader, struct disk *log, struct bytes name,
+                               bool is_whole_name) MUST_CHECK;
+
+// Returns 0 and an entry whose name lives until the next call, RECORDS_END, or an error.
+int record_reader_next_expired(struct record_reader *reader,
+                               struct expired_entry *entry_out) MUST_CHECK;
+
+// Finds out whether a settled list has an event of this name from the counter on. ERR_*.
+int record_reader_find_expired(struct record_reader *reader, struct disk *log, struct bytes name,
+                               uint64_t counter, bool *is_found_out) MUST_CHECK;
 
 // Visits the selected removals.
 static inline MUST_CHECK int record_reader_visit(struct record_reader *reader, removal_found *found,

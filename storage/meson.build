@@ -13,6 +13,7 @@ storage_sources = files(
   'commit_turn.c',
   'damage.c',
   'due_list.c',
+  'expired_summary.c',
   'gone.c',
   'gone_notice.c',
   'gone_records.c',

@@ -26,6 +26,10 @@ void read_deinit(struct read *read)
     version_vector_deinit(&read->vector);
     version_vector_deinit(&read->removals);
     version_vector_deinit(&read->gone.up_to);
+    version_vector_deinit(&read->gone.certain);
+    version_vector_deinit(&read->gone.sources);
+    version_vector_deinit(&read->gone.awaited);
+    accounted_deinit(&read->accounted);
     buffer_deinit(&read->gone.names);
     buffer_deinit(&read->after_name);
     buffer_deinit(&read->names);

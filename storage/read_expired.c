@@ -1,11 +1,18 @@
-// Finds the events that are due and not removed yet, through the list DUE_TTL. A removal reaches
-// only as far as the newest of its events, because every consumer below its position is told of it.
+// Finds the events that are due and not removed yet, through the list DUE_TTL. The removal of a
+// folder has exactly their ids as its position. So it takes no event that its list does not name,
+// whichever other removals a node holds.
 
+#include "proto/base/hash.h"
 #include "storage/expired.h"
-#include "storage/gone_records.h"
 #include "storage/store_state.h"
 
-enum { STEP_CHUNKS = 256, STEP_BYTES = 8 * MIB };
+enum {
+    STEP_CHUNKS = 256,
+    STEP_BYTES = 8 * MIB,
+    LIST_BYTES_MAX = 512 * KIB, // with RANGES_MAX, a removal fits into one event
+    RANGES_MAX = 16384,
+    SLOTS_TRIED = 8,
+};
 
 struct due_walk {
     struct store *store;
@@ -21,6 +28,9 @@ static void folder_deinit(struct expired_folder *folder)
     removal_deinit(&folder->removal);
     buffer_deinit(&folder->text);
     glob_free(folder->glob);
+    buffer_deinit(&folder->list);
+    removal_deinit(&folder->summary);
+    buffer_deinit(&folder->summary_details);
     *folder = (struct expired_folder){0};
 }
 
@@ -31,6 +41,8 @@ void expired_clear(struct expired *expired)
     }
     expired->count = 0;
     expired->recent = 0;
+    expired->lists_bytes = 0;
+    memset(expired->slots, 0, sizeof expired->slots);
 }
 
 // --- Folders -------------------------------------------------------------------------------------
@@ -78,39 +90,70 @@ static int folder_set_names(struct expired_folder *folder, struct bytes name)
     return err;
 }
 
-static int include_earlier(void *context, const struct pending_removal *earlier)
-{
-    struct removal *removal = context;
-    const struct filter_entry *names = &earlier->removal.names;
-    if (earlier->removal.due_ms == 0 || earlier->removal.is_behind_seals ||
-        names->is_exact != removal->names.is_exact ||
-        !bytes_equal(names->text, removal->names.text)) {
-        return 0;
-    }
-    return version_vector_merge(&removal->position.vector, &earlier->removal.position.vector);
-}
-
-static int include_pending(struct gone *gone, struct removal *removal)
-{
-    struct bytes name = removal->names.is_exact ? removal->names.text : bytes_of_text("");
-    return gone_each_pending(gone, name, include_earlier, removal);
-}
-
 static int folder_init(struct due_walk *walk, struct expired_folder *folder, struct bytes name)
 {
-    struct removal *removal = &folder->removal;
-    removal->due_ms = walk->read->time_ms;
+    folder->removal.due_ms = walk->read->time_ms;
     int err = folder_set_names(folder, name);
-    if (err == 0) {
-        err = include_pending(&walk->store->gone, removal);
-    }
-    if (err == 0) {
-        err = gone_each_settled(walk->store->log, &removal->names, true, include_earlier, removal);
+    if (err == 0 && folder->glob) {
+        err = details_begin(&folder->list, DETAILS_COMPLETE | DETAILS_NAMED);
     }
     if (err) {
         folder_deinit(folder);
     }
     return err;
+}
+
+static int drop_list(struct expired_folder *folder)
+{
+    struct version_vector bound = {0};
+    int err = removal_raise_bound(&folder->removal, &bound);
+    position_deinit(&folder->removal.position);
+    folder->removal.position = (struct position){.vector = bound};
+    folder->removal.details = (struct bytes){0};
+    buffer_deinit(&folder->list);
+    return err;
+}
+
+// Widens the entry of this name and actor, or adds one.
+static int list_name(struct expired *expired, uint32_t at, const struct detail *detail,
+                     uint64_t seed)
+{
+    struct buffer *list = &expired->folders[at].list;
+    uint64_t hash = hash64_keyed(detail->name, seed + detail->range.actor);
+    struct expired_slot *slot = NULL;
+    for (unsigned i = 0; i < SLOTS_TRIED && (!slot || slot->offset != 0); i++) {
+        slot = &expired->slots[(hash + i) % EXPIRED_SLOTS];
+        if (slot->offset != 0 && slot->folder == at && details_widen(list, slot->offset, detail)) {
+            return 0;
+        }
+    }
+    size_t offset = list->length;
+    if (details_add(list, detail)) {
+        return ERR_MEMORY;
+    }
+    *slot = (struct expired_slot){.folder = at, .offset = (uint32_t)offset};
+    expired->lists_bytes += list->length - offset;
+    return 0;
+}
+
+static int folder_add(struct due_walk *walk, uint32_t at, struct bytes name, struct event_id id)
+{
+    struct expired *expired = walk->read->expired;
+    struct expired_folder *folder = &expired->folders[at];
+    struct position *position = &folder->removal.position;
+    if (folder->list.length == 0) {
+        return version_vector_raise(&position->vector, id.actor, id.counter);
+    }
+    const struct detail detail = {DETAIL_TAKEN, {id.actor, id.counter, id.counter}, name};
+    uint32_t ranges_before = position->ranges_count;
+    if (position_add(position, id.actor, id.counter, id.counter) ||
+        list_name(expired, at, &detail, walk->store->config.seed)) {
+        return ERR_MEMORY;
+    }
+    expired->lists_bytes += position->ranges_count > ranges_before ? sizeof(struct done_range) : 0;
+    folder->removal.details = buffer_bytes(&folder->list);
+    bool is_too_long = folder->list.length > LIST_BYTES_MAX || position->ranges_count > RANGES_MAX;
+    return is_too_long ? drop_list(folder) : 0;
 }
 
 static bool folder_matches(const struct expired_folder *folder, struct bytes name)
@@ -136,8 +179,7 @@ static int add_event(struct due_walk *walk, struct bytes name, struct event_id i
         expired->count++;
     }
     expired->recent = at;
-    return version_vector_raise(&expired->folders[at].removal.position.vector, id.actor,
-                                id.counter);
+    return folder_add(walk, at, name, id);
 }
 
 // --- Chunks --------------------------------------------------------------------------------------
@@ -176,6 +218,7 @@ static int add_chunk(struct due_walk *walk, struct event_id id)
     }
     int result = strand_find_from(walk->strands, id.actor, id.counter, &place);
     if (result != 0 || place.first != id.counter || place.record.is_hollow) {
+        walk->read->expired->has_damage |= result == ERR_CORRUPT;
         return result < 0 && result != ERR_CORRUPT ? result : 0;
     }
     buffer_clear(&walk->chunk);
@@ -185,6 +228,7 @@ static int add_chunk(struct due_walk *walk, struct event_id id)
         walk->bytes += header.plain_length;
         result = add_events(walk, &header);
     }
+    walk->read->expired->has_damage |= result == ERR_CORRUPT;
     return result == ERR_CORRUPT ? 0 : result;
 }
 
@@ -203,6 +247,22 @@ static int walk_entries(struct due_walk *walk, const struct due_entry *entries, 
     }
     read->done = count < STEP_CHUNKS || entries[count - 1].time_ms > read->time_ms;
     return 0;
+}
+
+// A summary would take the due events of a damaged chunk, of which no list has told.
+static int summarise_folders(struct store *store, const struct read *read)
+{
+    struct expired *expired = read->expired;
+    if (expired->actor == 0 || expired->has_damage) {
+        return 0;
+    }
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < expired->count; i++) {
+        if (expired->folders[i].glob) {
+            err = expired_summarise(store, &expired->folders[i], expired->actor, &read->upper);
+        }
+    }
+    return err;
 }
 
 int read_step_expired(struct store *store, struct read *read)
@@ -231,5 +291,5 @@ int read_step_expired(struct store *store, struct read *read)
     disk_iterator_close(walk.strands);
     buffer_deinit(&walk.chunk);
     buffer_deinit(&walk.plain);
-    return err;
+    return err == 0 && read->done ? summarise_folders(store, read) : err;
 }

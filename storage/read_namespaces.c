@@ -62,6 +62,22 @@ static int check_rows(void *context, const struct pending_removal *found)
     return err;
 }
 
+// The lists of pending removals need no search, because their patterns count.
+static int find_expired(struct store *store, struct checked_page *page)
+{
+    struct record_reader reader = {0};
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < page->count; i++) {
+        struct checked_row *checked = &page->rows[i];
+        if (!checked->is_touched) {
+            err = record_reader_find_expired(&reader, store->log, checked->row.name,
+                                             checked->row.first.counter, &checked->is_touched);
+        }
+    }
+    record_reader_deinit(&reader);
+    return err;
+}
+
 static int find_removals(struct store *store, struct checked_page *page)
 {
     const struct filter_entry patterns = {0};
@@ -76,7 +92,7 @@ static int find_removals(struct store *store, struct checked_page *page)
             err = gone_each_pending(&store->gone, name.text, check_row, &page->rows[i]);
         }
     }
-    return err;
+    return err ? err : find_expired(store, page);
 }
 
 // True only if the search ends without an event. Damage and long searches leave that open.

@@ -43,6 +43,16 @@ static int visit_removals(struct store *store, struct filter_entry names,
     return err ? err : gone_each_settled(store->log, &names, names.is_exact, note_removal, search);
 }
 
+static int find_expired(struct store *store, struct removal_search *search)
+{
+    struct record_reader reader = {0};
+    bool is_found;
+    int err = record_reader_find_expired(&reader, store->log, search->lookup->name, 1, &is_found);
+    record_reader_deinit(&reader);
+    search->others->leave_holes |= is_found;
+    return err;
+}
+
 static int find_removals(struct store *store, struct removal_search *search)
 {
     const struct filter_entry name = {.text = search->lookup->name, .is_exact = true};
@@ -50,8 +60,11 @@ static int find_removals(struct store *store, struct removal_search *search)
         return 0;
     }
     int err = visit_removals(store, name, search);
-    return err == 0 && search->others ? visit_removals(store, (struct filter_entry){0}, search)
-                                      : err;
+    if (err || !search->others) {
+        return err;
+    }
+    err = visit_removals(store, (struct filter_entry){0}, search);
+    return err ? err : find_expired(store, search);
 }
 
 int lookup_read_trimmed(struct store *store, struct row_lookup *lookup,

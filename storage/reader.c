@@ -96,11 +96,12 @@ static int read_check_gone(struct store *store, struct read *read)
         return 0;
     }
     int err = gone_notice_find(store, read);
-    if (err || (read->gone.names.length == 0 && !read->is_gone_check)) {
+    bool waits = read->gone.awaited.count > 0;
+    if (err || (read->gone.names.length == 0 && !waits && !read->is_gone_check)) {
         return err;
     }
     version_vector_clear(&read->vector);
-    read->done = read->is_gone_check;
+    read->done = read->is_gone_check && !waits;
     return READ_REPORTED;
 }
 

@@ -10,6 +10,7 @@
 #include "proto/base/bytes.h"
 #include "proto/base/hash.h"
 #include "proto/base/latency.h"
+#include "proto/model/accounted.h"
 #include "proto/model/block.h"
 #include "proto/model/event_id.h"
 #include "proto/model/filter.h"
@@ -40,6 +41,7 @@ struct store_config {
     uint64_t index_bytes_max;  // memory of the indexer
     uint64_t latest_bytes_max; // of all `struct latest` together; 0: 16 MiB
     uint64_t index_stale_min;  // fewer swept events cause no rebuild of the index; 0: the default
+    uint64_t list_bytes_max;   // of the lists of expired namespaces in one folder; 0: the default
     uint64_t reserve_bytes;    // free disk space below which produce is refused; read-only: twice
                                // what the index leaves free where it is
     struct data_dir *dir;      // produce is refused once it was removed; NULL if there is none
@@ -103,6 +105,17 @@ uint64_t store_port_gone_serial(const struct store_port *port);
 bool store_port_may_be_gone(struct store_port *port, const struct filter *filter,
                             const struct version_vector *lower, const struct version_vector *upper,
                             uint64_t *serial);
+
+// Accounts for all removals and losses so far, also for those that are on their way, as a reader
+// may that begins afresh. Sets the serial up to which it needs no report. ERR_MEMORY.
+int store_port_account_all(struct store_port *port, struct accounted *accounted,
+                           uint64_t *serial_out) MUST_CHECK;
+
+// Returns a serial up to which a reader that has accounted for these removals needs no report.
+uint64_t store_port_accounted_serial(struct store_port *port, const struct accounted *accounted);
+
+// Whether the cursor includes every event that is gone.
+bool store_port_is_past_gone(struct store_port *port, const struct version_vector *cursor);
 
 // Returns the newest serial if the event of every removal has a lower counter, and otherwise 0.
 uint64_t store_port_gone_before(struct store_port *port, uint64_t counter);
@@ -314,12 +327,23 @@ enum read_start {
     START_STABLE,   // -> as START_AFTER_ID, lowered until no produce is cut in two
 };
 
-// Says that events which a read has not passed yet may be removed or lost.
+// Says that events which a read has not passed yet are removed or lost, or may be.
 struct gone_report {
     struct buffer names; // a name or pattern; empty if there is nothing to report
     struct version_vector up_to;
-    uint32_t flags;     // enum gone_flag
-    bool covers_filter; // every event up to `up_to` that the filter matches is gone
+    uint32_t flags;                // enum gone_flag
+    bool covers_filter;            // every event up to `up_to` that the filter matches is gone
+    struct version_vector certain; // the newest matching events that were certainly removed
+    struct version_vector sources; // includes the ids of the reported removals
+    // In place of a report: the step has read nothing. Submit it again once the log holds this.
+    struct version_vector awaited;
+};
+
+// What a read with `tells_gone` does about holes whose removals have not arrived.
+enum read_holes {
+    HOLES_IGNORED, // a read has this value after it has reported them
+    HOLES_AWAITED, // it fills `awaited`, or reports them if their removals will never arrive
+    HOLES_REPORTED,
 };
 
 // One read, or a sequence of reads that go on from where the last one ended. The submitter owns
@@ -372,6 +396,8 @@ struct read {
     bool tells_gone;            // CANONICAL, ARRIVAL: report events above `lower` that may be gone
     bool is_gone_check;         // with tells_gone: the step ends after the report, and is done
     uint64_t gone_serial; // with tells_gone: those up to it need no report (advanced by reads)
+    struct accounted accounted; // with tells_gone: these need no report either (advanced by reads)
+    enum read_holes holes;
 
     // results
     int result;           // 0, STORE_NOT_FOUND (EVENT, NEIGHBOR); ERR_*; ERR_CORRUPT names the
@@ -473,6 +499,9 @@ enum { REQUEST_KEPT_MS = 10 * 60 * 1000 }; // a request's key or sequence is rem
 // Says that the chunks from this ordinal on may have arrived within REQUEST_KEPT_MS. The sweep
 // keeps the stubs of their requests, whatever their timestamps. Call it before setting a time.
 void store_set_first_recent(struct store *store, uint64_t ordinal);
+
+// Notes that the actor is retired, so that no read waits for a removal after its seal. ERR_MEMORY.
+int store_note_seal(struct store *store, uint16_t actor, uint64_t seal) MUST_CHECK;
 
 // The sweep keeps a stub of every numbered or keyed event while there are more holds than releases.
 void store_hold_stubs(struct store *store);

@@ -435,6 +435,31 @@ static int drop_superseded(void *context, const struct pending_removal *settled)
     return 0;
 }
 
+static void note_replacing(struct gone *gone, const struct pending_removal *pending)
+{
+    if (pending && pending->serial > atomic_load(&gone->replacing_serial) &&
+        details_have_sources(pending->removal.details)) {
+        atomic_store(&gone->replacing_serial, pending->serial);
+    }
+}
+
+// A removal that lists namespaces takes only new events, so it supersedes no other. Any other
+// removal of a pattern may supersede such lists.
+static int drop_all_superseded(struct store *store, struct settling *settling)
+{
+    const struct removal *removal = &settling->pending->removal;
+    struct record_reader *reader = &settling->reader;
+    if (removal_has_list(removal)) {
+        return 0;
+    }
+    int result = visit_settled(reader, store->log, &removal->names, drop_superseded, settling);
+    if (result != 0 || removal->names.is_exact) {
+        return result;
+    }
+    result = record_reader_seek_lists(reader, store->log, removal->names.text);
+    return result != 0 ? result : record_reader_visit(reader, drop_superseded, settling);
+}
+
 // Reads do not see the batch, so the next member would not find this one's record. Returns 0,
 // SWEEP_AGAIN if the batch is full, or ERR_*.
 static int settle_member(struct store *store, struct settling *settling, size_t at)
@@ -443,9 +468,10 @@ static int settle_member(struct store *store, struct settling *settling, size_t 
     const struct pending_removal *pending = round->members[at];
     const struct pending_removal *next = at + 1 < round->group_end ? round->members[at + 1] : NULL;
     settling->pending = pending;
+    note_replacing(&store->gone, pending);
+    note_replacing(&store->gone, next);
     if (!next || names_compare(pending, next) != 0 || !is_superseded(pending, next)) {
-        int result = visit_settled(&settling->reader, store->log, &pending->removal.names,
-                                   drop_superseded, settling);
+        int result = drop_all_superseded(store, settling);
         return result != 0 ? result : gone_put_settled(settling->batch, pending);
     }
     if (settling->targets.count == SWEEP_STEP_CHUNKS) {

@@ -14,6 +14,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "proto/base/hash.h"
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
 #include "proto/model/event.h"
@@ -37,6 +38,7 @@ struct filter {
     struct rights *rights;      // its list `consume` covers all that matches; NULL: no bound
     struct buffer rights_bytes; // what it points into
     struct buffer key;
+    size_t key_names_length; // of the entries, at the front of the key
 };
 
 struct draft_entry {
@@ -282,6 +284,7 @@ static int filter_build(struct draft *draft, struct filter **filter_out)
     for (size_t i = 0; i < draft->count && err == 0; i++) {
         err = key_append(&filter->key, &draft->entries[i]);
     }
+    filter->key_names_length = filter->key.length;
     err = err ? err : filter_set_conditions(filter, draft);
     if (err) {
         filter_free(filter);
@@ -427,6 +430,12 @@ const struct rights_list *filter_within(const struct filter *filter)
 struct bytes filter_key(const struct filter *filter)
 {
     return buffer_bytes(&filter->key);
+}
+
+uint32_t filter_names_hash(const struct filter *filter)
+{
+    uint64_t seed = hash64_keyed(buffer_bytes(&filter->rights_bytes), filter->number_min > 0);
+    return (uint32_t)hash64_keyed(bytes_of(filter->key.data, filter->key_names_length), seed);
 }
 
 #define HASH_FACTOR 0x9e3779b97f4a7c15u

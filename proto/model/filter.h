@@ -68,6 +68,10 @@ const struct rights_list *filter_within(const struct filter *filter);
 // Two filters with equal keys match the same events (the sorted entries as text, the conditions).
 struct bytes filter_key(const struct filter *filter);
 
+// A hash of its names, patterns and rights, and of whether it takes only numbered events. It is
+// the same on every node and in every version, because cursors contain it.
+uint32_t filter_names_hash(const struct filter *filter);
+
 // A memory of verdicts for one filter and one thread: names seen before cost a hash and a compare.
 // Bounded (a few hundred KiB), allocated at its first use.
 struct filter_cache;

@@ -78,7 +78,11 @@ int kept_notice_merge(struct kept_notice *kept, const struct gone_notice *other)
     if (kept->notice.names.length == 0) {
         return kept_notice_set(kept, other);
     }
-    uint32_t flags = kept->notice.flags | other->flags;
+    // The merged notice is certain if either part is, and then has the names of that part.
+    uint32_t maybe = kept->notice.flags & other->flags & GONE_MAYBE;
+    uint32_t flags = ((kept->notice.flags | other->flags) & ~(uint32_t)GONE_MAYBE) | maybe;
+    struct bytes names =
+        (kept->notice.flags & GONE_MAYBE) > maybe ? other->names : kept->notice.names;
     if (!bytes_equal(kept->notice.names, other->names)) {
         flags |= GONE_SEVERAL | GONE_PARTLY;
     }
@@ -89,7 +93,7 @@ int kept_notice_merge(struct kept_notice *kept, const struct gone_notice *other)
         err = merge_encoded(&up_to, other->up_to);
     }
     if (err == 0) {
-        err = kept_notice_make(kept, kept->notice.names, &up_to, flags);
+        err = kept_notice_make(kept, names, &up_to, flags);
     }
     if (err == 0) {
         kept->notice.numbers = numbers;

@@ -53,7 +53,8 @@ enum peer_ability {
     // Says LOST and understands it, and takes chunks that end within a produce in front of it; of
     // each link alone, too.
     PEER_TELLS_LOST = 1 << 5,
-    PEER_READS_FORMAT_2 = 1 << 6, // format.h; the gate decides, so not among PEER_ABILITIES
+    PEER_READS_FORMAT_2 = 1 << 6,  // format.h; the gate decides, so not among PEER_ABILITIES
+    PEER_READS_ACCOUNTED = 1 << 7, // in HTTP cursors; cursor_gate.c decides
 };
 #define PEER_ABILITIES ((uint32_t)(PEER_READS_CHUNK_1 | PEER_READS_LZ4 | PEER_COORDINATES))
 

@@ -61,16 +61,24 @@ int removal_encode(const struct removal *removal, struct buffer *out)
             (removal->trimmed.length > 0 ? FLAG_TRIM : 0),
     };
     assert(removal->names.text.length <= UINT16_MAX);
+    assert(removal->trimmed.length == 0 || removal->details.length == 0);
     store_be16(head + 2, (uint16_t)removal->names.text.length);
     store_be64(head + 4, removal->due_ms);
     size_t before = out->length;
     if (buffer_append(out, bytes_of(head, sizeof head)) ||
         buffer_append(out, removal->names.text) || position_encode(position, out) ||
-        buffer_append(out, removal->trimmed)) {
+        buffer_append(out, removal->trimmed) || buffer_append(out, removal->details)) {
         out->length = before;
         return ERR_MEMORY;
     }
     return 0;
+}
+
+// Only a removal of a pattern with a due time may list namespaces.
+static bool accepts_details(const struct removal *removal, struct bytes details)
+{
+    return details_are_valid(details) && (!details_have_flag(details, DETAILS_NAMED) ||
+                                          (removal->due_ms != 0 && !removal->names.is_exact));
 }
 
 int removal_decode(struct bytes data, struct removal *removal_out)
@@ -98,6 +106,7 @@ int removal_decode(struct bytes data, struct removal *removal_out)
     err = position_decode(&rest, &removal.position);
     bool is_trim = data.data[1] & FLAG_TRIM;
     removal.trimmed = is_trim ? rest : bytes_of(NULL, 0);
+    removal.details = !is_trim && accepts_details(&removal, rest) ? rest : bytes_of(NULL, 0);
     if (err == 0 && (is_too_large(&removal.position) ||
                      (is_trim && (rest.length == 0 || !removal.names.is_exact)))) {
         err = ERR_INVALID;
@@ -207,6 +216,9 @@ bool removal_cut(struct removal *removal, struct event_id last)
         }
     }
     position->ranges_count = kept;
+    if (is_cut) {
+        removal->details = (struct bytes){0}; // they may name events that are cut off
+    }
     return is_cut;
 }
 

@@ -3,12 +3,14 @@
 //
 // Its data, big-endian: u8 version (1), u8 flags, u16 length of the name, u64 due time, the name,
 // the position (position_encode). A trim continues with its trimmed numbers
-// (trimmed_encode); other removals ignore the bytes after the position.
+// (trimmed_encode). Other removals may continue with details (removal_details.h), and ignore any
+// other bytes after the position.
 #pragma once
 
 #include "proto/model/event.h"
 #include "proto/model/filter.h"
 #include "proto/model/position.h"
+#include "proto/model/removal_details.h"
 #include "proto/model/ttl.h"
 
 #define REMOVALS_NAMESPACE "/$weir/removals"
@@ -26,6 +28,7 @@ struct removal {
     // A view. If it is not empty, the removal is a trim by the leader: it has an exact name, and
     // takes only numbered events.
     struct bytes trimmed;
+    struct bytes details; // a view; valid or empty, and empty in a trim
 };
 
 void removal_deinit(struct removal *removal);
@@ -38,12 +41,18 @@ int removal_names_check(const struct filter_entry *names, struct reason *reason)
 // ranges for one event; that and ERR_MEMORY leave `out` as it was.
 int removal_encode(const struct removal *removal, struct buffer *out) MUST_CHECK;
 
-// The name and `trimmed` point into `data`. ERR_INVALID, ERR_VERSION and ERR_MEMORY leave nothing
-// to release.
+// The name, `trimmed` and `details` point into `data`. ERR_INVALID, ERR_VERSION and ERR_MEMORY
+// leave nothing to release.
 int removal_decode(struct bytes data, struct removal *removal_out) MUST_CHECK;
 
 // Reads `is_erasure` from the data, without decoding or checking the rest.
 bool removal_is_erasure(struct bytes data);
+
+// Whether it is a removal for a time to live that lists the namespaces of its events.
+static inline bool removal_has_list(const struct removal *removal)
+{
+    return details_have_flag(removal->details, DETAILS_NAMED);
+}
 
 // Returns the bits of those of `count` events from `first` on that lie inside the position.
 uint64_t removal_positions(const struct removal *removal, struct event_id first, unsigned count);

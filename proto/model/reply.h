@@ -257,6 +257,9 @@ struct reply {
     uint64_t id;         // of the request or subscription
     struct bytes cursor; // the node's, or the subscription's (MARK, END, SUBSCRIBED, ATTACHED),
                          // encoded; empty on deliveries of events
+    // SUBSCRIBED, MARK, END: belongs to the cursor, and to all later ones (accounted.h). It is
+    // empty if the cursor needs none. An error WIRE_GONE has it too, but not on the wire.
+    struct bytes accounted;
     union {
         struct reply_hello hello;
         struct reply_produced produced;
@@ -283,6 +286,9 @@ struct reply {
         struct {
             struct bytes entries; // the request named none: what its token may read, one a line;
                                   // empty: everything
+            // A cursor, encoded, or empty. These events come in canonical order, so a client that
+            // gets an event has passed all of them with a lower counter.
+            struct bytes replayed;
         } subscribed;
         struct {
             uint64_t count; // events that are done by it, or will come again
@@ -302,6 +308,9 @@ struct reply {
             uint32_t code; // enum wire_error
             struct bytes text;
             struct number_range numbers; // GONE: as in gone_notice; not on the wire
+            // WIRE_GONE: with `accounted`, it is past the removed events. It may be empty, and the
+            // native protocol does not carry it.
+            struct bytes resume_cursor;
         } error;
         struct {
             uint32_t kind;           // enum mark_kind

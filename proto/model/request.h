@@ -48,11 +48,12 @@ enum request_kind {
 
 // Features that a client announces in hello; bits.
 enum feature {
-    FEATURE_LZ4 = 1 << 0,     // reads LZ4 bodies: may be sent whole chunks as they are stored
-    FEATURE_CHUNKS = 1 << 1,  // reads whole chunks; without it everything comes as slices
-    FEATURE_EXTEND = 1 << 2,  // says by EXTEND what it works on, and has read when it leaves
-    FEATURE_NUMBERS = 1 << 3, // understands "$n" and "$by"; without it events come without them
-    FEATURE_GONE = 1 << 4,    // reads MARK_GONE; without it WIRE_GONE ends the subscription
+    FEATURE_LZ4 = 1 << 0,       // reads LZ4 bodies: may be sent whole chunks as they are stored
+    FEATURE_CHUNKS = 1 << 1,    // reads whole chunks; without it everything comes as slices
+    FEATURE_EXTEND = 1 << 2,    // says by EXTEND what it works on, and has read when it leaves
+    FEATURE_NUMBERS = 1 << 3,   // understands "$n" and "$by"; without it events come without them
+    FEATURE_GONE = 1 << 4,      // reads MARK_GONE; without it WIRE_GONE ends the subscription
+    FEATURE_ACCOUNTED = 1 << 5, // gets `accounted` and `replayed` in a subscription's messages
 };
 
 enum { TOKEN_LENGTH = 32 };
@@ -156,6 +157,7 @@ struct request_subscribe {
         number_min; // only numbered events from this number on, of one namespace; 0: all events
     bool is_latest; // skips events whose namespace has a matching event with a higher id
     struct event_id before_id; // only events with a lower id; needs an end; none: no bound
+    struct bytes accounted;    // as it came with `start_cursor` (accounted.h); may be empty
 };
 
 struct request_credit {

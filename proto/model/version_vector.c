@@ -159,6 +159,18 @@ int version_vector_merge(struct version_vector *to, const struct version_vector 
     return 0;
 }
 
+int version_vector_merge_up_to(struct version_vector *to, const struct version_vector *from,
+                               uint64_t counter)
+{
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && counter > 0 && i < from->count; i++) {
+        const struct version_entry *entry = &from->entries[i];
+        err = version_vector_raise(to, entry->actor,
+                                   entry->counter < counter ? entry->counter : counter);
+    }
+    return err;
+}
+
 bool version_vector_includes(const struct version_vector *a, const struct version_vector *b)
 {
     uint32_t at = 0;

@@ -45,6 +45,10 @@ int version_vector_copy(struct version_vector *to, const struct version_vector *
 // Pointwise maximum into `to`.
 int version_vector_merge(struct version_vector *to, const struct version_vector *from) MUST_CHECK;
 
+// Raises `to` by the events of `from` whose counter is at most `counter`. ERR_MEMORY.
+int version_vector_merge_up_to(struct version_vector *to, const struct version_vector *from,
+                               uint64_t counter) MUST_CHECK;
+
 // Whether `id` is in the set.
 static inline bool version_vector_covers(const struct version_vector *vector, struct event_id id)
 {

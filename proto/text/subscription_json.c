@@ -146,6 +146,7 @@ void gone_json_write_keys(struct json_writer *to, struct bytes names, struct byt
     json_write_format(to, ",\"partial\":%s,\"lost\":%s,\"others\":%s",
                       truth_text(flags & GONE_PARTLY), truth_text(flags & GONE_LOST),
                       truth_text(flags & GONE_SEVERAL));
+    json_write(to, flags & GONE_MAYBE ? ",\"maybe\":true" : "");
 }
 
 void gone_json_write_numbers(struct json_writer *to, struct number_range numbers)

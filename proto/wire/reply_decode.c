@@ -253,6 +253,7 @@ static void unpack_error(struct unpack *unpack, struct reply *reply)
     reply->error.code = unpack_u32(unpack, "code");
     reply->error.text = unpack_text(unpack, "text");
     reply->error.numbers = (struct number_range){0};
+    reply->error.resume_cursor = (struct bytes){0};
 }
 
 static void unpack_mark(struct unpack *unpack, struct reply *reply)
@@ -326,6 +327,7 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
         return;
     case REPLY_SUBSCRIBED:
         reply->subscribed.entries = (struct bytes){0};
+        reply->subscribed.replayed = (struct bytes){0};
         return;
     case REPLY_PRODUCED:
         unpack_produced(unpack, &reply->produced);
@@ -401,6 +403,8 @@ static uint32_t unpack_tail(struct unpack *unpack, struct reply *reply)
         reply->removed.id = envelope_unpack_event_id(unpack, "the removal's id");
     } else if (reply->kind == REPLY_SUBSCRIBED) {
         reply->subscribed.entries = unpack_text(unpack, "what the token may read");
+    } else if (reply->kind == DELIVERY_END) {
+        reply->accounted = unpack_bin(unpack, "accounted");
     } else {
         return 0;
     }
@@ -412,12 +416,29 @@ static uint32_t unpack_second_tail(struct unpack *unpack, struct reply *reply)
 {
     if (reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_GONE) {
         unpack_gone(unpack, &reply->mark.gone);
+    } else if (reply->kind == DELIVERY_MARK) {
+        unpack_skip(unpack, 1, "gone");
+    } else if (reply->kind == REPLY_SUBSCRIBED) {
+        reply->accounted = unpack_bin(unpack, "accounted");
     } else if (reply->kind == REPLY_SUBSCRIPTIONS) {
         unpack_gone(unpack, &reply->subscriptions.gone);
     } else if (reply->kind == REPLY_NAMESPACES) {
         reply->namespaces.flags = unpack_bin(unpack, "flags");
     } else if (reply->kind == REPLY_STATUS) {
         unpack_status_tail(unpack, &reply->status);
+    } else {
+        return 0;
+    }
+    return 1;
+}
+
+// The same for the element after that of unpack_second_tail.
+static uint32_t unpack_third_tail(struct unpack *unpack, struct reply *reply)
+{
+    if (reply->kind == DELIVERY_MARK) {
+        reply->accounted = unpack_bin(unpack, "accounted");
+    } else if (reply->kind == REPLY_SUBSCRIBED) {
+        reply->subscribed.replayed = unpack_map_encoded(unpack, "the end of the replay");
     } else {
         return 0;
     }
@@ -443,6 +464,7 @@ int reply_decode(struct bytes message, struct reply *reply_out, struct reason *r
     reply_out->kind = (uint32_t)envelope.kind;
     envelope_require(&envelope, elements);
     reply_out->cursor = (struct bytes){0};
+    reply_out->accounted = (struct bytes){0};
     if (!unpack_take_nil(&envelope.unpack)) {
         reply_out->cursor = unpack_map_encoded(&envelope.unpack, "cursor");
     }
@@ -452,6 +474,9 @@ int reply_decode(struct bytes message, struct reply *reply_out, struct reason *r
     }
     if (!envelope.unpack.err && envelope.elements > elements) {
         elements += unpack_second_tail(&envelope.unpack, reply_out);
+    }
+    if (!envelope.unpack.err && envelope.elements > elements) {
+        elements += unpack_third_tail(&envelope.unpack, reply_out);
     }
     return envelope_close(&envelope, elements, name, reason);
 }

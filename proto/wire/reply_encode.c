@@ -158,16 +158,50 @@ static void pack_gone(struct pack *pack, const struct gone_notice *gone)
 
 static void pack_mark(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
-    bool has_gone = reply->mark.kind == MARK_GONE;
+    bool has_accounted = reply->accounted.length > 0;
+    bool has_gone = has_accounted || reply->mark.kind == MARK_GONE;
     bool has_id = has_gone || !event_id_is_none(reply->mark.at);
-    pack_front(pack, reply, 2 + has_id + has_gone, out);
+    pack_front(pack, reply, 2 + has_id + has_gone + has_accounted, out);
     pack_uint(pack, reply->mark.kind);
     pack_uint(pack, reply->mark.passed);
     if (has_id) {
         envelope_pack_event_id(pack, reply->mark.at);
     }
-    if (has_gone) {
+    if (reply->mark.kind == MARK_GONE) {
         pack_gone(pack, &reply->mark.gone);
+    } else if (has_gone) {
+        pack_nil(pack);
+    }
+    if (has_accounted) {
+        pack_bin(pack, reply->accounted);
+    }
+}
+
+static void pack_subscribed(struct pack *pack, const struct reply *reply, struct buffer *out)
+{
+    bool has_replayed = reply->subscribed.replayed.length > 0;
+    bool has_accounted = has_replayed || reply->accounted.length > 0;
+    bool has_entries = has_accounted || reply->subscribed.entries.length > 0;
+    pack_front(pack, reply, has_entries + has_accounted + has_replayed, out);
+    if (has_entries) {
+        pack_text(pack, reply->subscribed.entries);
+    }
+    if (has_accounted) {
+        pack_bin(pack, reply->accounted);
+    }
+    if (has_replayed) {
+        pack_raw(pack, reply->subscribed.replayed);
+    }
+}
+
+static void pack_subscription_end(struct pack *pack, const struct reply *reply, struct buffer *out)
+{
+    bool has_accounted = reply->accounted.length > 0;
+    pack_front(pack, reply, 2 + has_accounted, out);
+    pack_uint(pack, reply->end.reason);
+    pack_uint(pack, reply->end.delivered);
+    if (has_accounted) {
+        pack_bin(pack, reply->accounted);
     }
 }
 
@@ -259,10 +293,7 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
         pack_version(pack, &reply->version);
         return;
     case REPLY_SUBSCRIBED:
-        pack_front(pack, reply, reply->subscribed.entries.length > 0 ? 1 : 0, out);
-        if (reply->subscribed.entries.length > 0) {
-            pack_text(pack, reply->subscribed.entries);
-        }
+        pack_subscribed(pack, reply, out);
         return;
     case REPLY_ERROR:
         pack_front(pack, reply, 2, out);
@@ -273,9 +304,7 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
         pack_mark(pack, reply, out);
         return;
     case DELIVERY_END:
-        pack_front(pack, reply, 2, out);
-        pack_uint(pack, reply->end.reason);
-        pack_uint(pack, reply->end.delivered);
+        pack_subscription_end(pack, reply, out);
         return;
     case REPLY_ACKED:
         pack_front(pack, reply, 1, out);

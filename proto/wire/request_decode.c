@@ -245,6 +245,7 @@ static void unpack_subscribe(struct unpack *unpack, struct request_subscribe *su
     subscribe->number_min = 0;
     subscribe->is_latest = false;
     subscribe->before_id = (struct event_id){0};
+    subscribe->accounted = (struct bytes){0};
     uint32_t seen = 0;
     enum subscribe_option option;
     for (uint32_t left = unpack_map(unpack, "options"); left > 0 && !unpack->err; left--) {
@@ -702,6 +703,9 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
             request->attach.rights = unpack_bin(unpack, "the client's rights");
         }
         taken = more < 2 ? more : 2;
+    } else if (request->kind == REQUEST_SUBSCRIBE && more >= 1) {
+        request->subscribe.accounted = unpack_bin(unpack, "accounted");
+        taken = 1;
     } else if (request->kind == REQUEST_NUMBERED && more >= 1) {
         request->numbered.steps = unpack_bin(unpack, "steps");
         taken = 1;

@@ -249,9 +249,13 @@ static void pack_page(struct pack *pack, const struct request *request, struct b
 
 static void pack_subscribe(struct pack *pack, const struct request *request, struct buffer *out)
 {
-    pack_envelope(pack, request, out, 0);
+    bool has_accounted = request->subscribe.accounted.length > 0;
+    pack_envelope(pack, request, out, has_accounted);
     pack_after(pack, &request->subscribe.after);
     pack_options(pack, &request->subscribe);
+    if (has_accounted) {
+        pack_bin(pack, request->subscribe.accounted); // older nodes would refuse it as an option
+    }
 }
 
 static void pack_hello(struct pack *pack, const struct request *request, struct buffer *out)

@@ -129,6 +129,18 @@ static void publish_catching_up(struct cluster *cluster)
     }
 }
 
+// Without memory, the next look tries again.
+static void publish_seals(struct cluster *cluster)
+{
+    struct replica_member member;
+    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
+        replica_member_at(cluster->replica, i, &member);
+        if (member.state == MEMBER_GONE) {
+            (void)!store_note_seal(cluster->node->store, member.actor, member.seal);
+        }
+    }
+}
+
 // Members change rarely: counted again when their number does, or some time has passed.
 static uint32_t members_now(struct cluster *cluster)
 {
@@ -139,6 +151,8 @@ static uint32_t members_now(struct cluster *cluster)
         cluster->members_due = instant_add(cluster->service->now, duration_ms(MEMBERS_COUNTED_MS));
         atomic_store(&cluster->node->view.members, active_members(cluster));
         cluster_publish_alarms(cluster);
+        cursor_gate_look(cluster);
+        publish_seals(cluster);
     }
     return atomic_load(&cluster->node->view.members);
 }

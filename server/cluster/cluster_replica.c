@@ -302,6 +302,7 @@ static int record_found(void *context, struct bytes key, struct bytes value)
         .kind = REPLICA_RECORD_FOUND,
         .record = {.key = key, .value = value},
     };
+    cursor_gate_take_record(context, key);
     return cluster_tell(context, &event);
 }
 
@@ -697,6 +698,13 @@ static int defer(struct cluster *cluster, const struct replica_action *action)
     }
     list_append(&cluster->deferred, &deferred->link);
     return 0;
+}
+
+int cluster_defer_record(struct cluster *cluster, struct replica_record record)
+{
+    int err = defer(cluster, &(struct replica_action){.kind = REPLICA_RECORD, .record = record});
+    cluster_drain(cluster);
+    return err;
 }
 
 void cluster_drain(struct cluster *cluster)

@@ -191,6 +191,7 @@ struct cluster {
     } complaints[COMPLAINTS_MAX];
     uint32_t complaints_next;
     uint32_t members_counted;
+    bool has_cursor_record; // cursor_gate.c
     struct instant members_due;
     struct buffer alarms; // scratch
 };
@@ -236,6 +237,8 @@ uint32_t format_gate_choose(const struct cluster *cluster, const struct replica_
 // --- cluster_replica.c -------------------------------------------------------------------------
 
 void cluster_do(struct cluster *cluster, const struct replica_actions *actions);
+// Stores a record of the driver's own, after the actions that wait. ERR_MEMORY.
+int cluster_defer_record(struct cluster *cluster, struct replica_record record) MUST_CHECK;
 void cluster_drain(struct cluster *cluster); // goes on where it stopped
 void cluster_actions_clear(struct cluster *cluster);
 
@@ -403,3 +406,8 @@ static inline void peer_mark_ready(struct peer *peer)
         service_wake(peer->cluster->service); // net asks behind each turn
     }
 }
+
+// --- cursor_gate.c -------------------------------------------------------------------------------
+
+void cursor_gate_take_record(struct cluster *cluster, struct bytes key); // at the start
+void cursor_gate_look(struct cluster *cluster);

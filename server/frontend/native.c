@@ -30,8 +30,8 @@ enum {
     ENVELOPE_BYTES_MAX = 32,      // of a message up to its id
     HEAD_BYTES_MAX = 512,         // of a message without its views: numbers, names, uuids
     OUTPUT_BYTES_LOW = 64 * 1024, // less than this waits: more is asked for
-    SERVER_FEATURES =
-        FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS | FEATURE_GONE,
+    SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
+                      FEATURE_GONE | FEATURE_ACCOUNTED,
 };
 
 static const char NOT_WEIR[] = "not the weir protocol";
@@ -149,7 +149,7 @@ static size_t views_length(const struct reply *reply)
     case REPLY_ACCESS:
         return reply->access.text.length + reply->access.token.length + reply->access.rows.length;
     case REPLY_SUBSCRIBED:
-        return reply->subscribed.entries.length;
+        return reply->subscribed.entries.length + reply->subscribed.replayed.length;
     case REPLY_NUMBERED:
         return reply->numbered.results.length;
     case REPLY_ACKED:
@@ -181,7 +181,8 @@ static int send_item(struct native *native, const struct session_item *item)
 {
     const struct reply *head = &item->head;
     struct buffer *buffer =
-        output_begin(&native->output, HEAD_BYTES_MAX + head->cursor.length + views_length(head));
+        output_begin(&native->output, HEAD_BYTES_MAX + head->cursor.length +
+                                          head->accounted.length + views_length(head));
     int err = ERR_MEMORY;
     if (buffer) {
         err = has_events(head) ? reply_encode_head(head, item->length, buffer)

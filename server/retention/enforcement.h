@@ -12,6 +12,7 @@ enum { ENFORCEMENT_AGAIN = 3 }; // the writer must be submitted before the next 
 
 // The limits `events` and `bytes` (size_limit.c).
 struct size_limit {
+    struct event_id newest; // of the events that the last cut has taken
     struct histogram *histogram;
     struct version_vector counted;
     enum { SIZE_FOLLOWING, SIZE_RECOUNTING } stage;

@@ -83,7 +83,10 @@ static void merge_buckets(struct histogram *histogram, uint32_t begin, uint32_t 
     buckets[begin].is_mixed = true;
     for (uint32_t i = begin + 1; i < end; i++) {
         buckets[begin].is_stale |= buckets[i].is_stale;
-        buckets[begin].top = buckets[i].top != 0 ? buckets[i].top : buckets[begin].top;
+        if (buckets[i].top != 0) {
+            buckets[begin].top = buckets[i].top;
+            buckets[begin].top_actor = buckets[i].top_actor;
+        }
     }
     memmove(buckets + begin + 1, buckets + end, (histogram->count - end) * sizeof *buckets);
     histogram->count -= end - begin - 1;
@@ -138,7 +141,10 @@ void histogram_add(struct histogram *histogram, const struct tally *tally, bool 
         struct histogram_bucket *bucket = find_room(histogram, counter, is_first, is_recount);
         bucket->amount.events++;
         bucket->amount.bytes += is_first ? tally->bytes : 0;
-        bucket->top = counter > bucket->top ? counter : bucket->top;
+        if (counter > bucket->top) {
+            bucket->top = counter;
+            bucket->top_actor = tally->actor;
+        }
     }
 }
 
@@ -208,4 +214,15 @@ uint64_t histogram_find_cut(const struct histogram *histogram)
     uint32_t kept = oldest_kept(histogram);
     bool is_enough = has_share(histogram, sum_of(histogram, 0, kept), CUTS_PER_LIMIT);
     return is_enough ? histogram->buckets[kept].first - 1 : 0;
+}
+
+struct event_id histogram_newest_up_to(const struct histogram *histogram, uint64_t cut)
+{
+    uint32_t at = index_of(histogram, cut);
+    while (at > 0 && histogram->buckets[at].top == 0) {
+        at--;
+    }
+    const struct histogram_bucket *bucket = &histogram->buckets[at];
+    assert(bucket->top != 0 && bucket->top <= cut);
+    return (struct event_id){.counter = bucket->top, .actor = bucket->top_actor};
 }

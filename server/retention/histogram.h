@@ -14,6 +14,7 @@ struct amount {
 struct histogram_bucket {
     uint64_t first; // it has the counters from here to the next bucket's first, of all actors
     uint64_t top;   // the highest of them that it has counted
+    uint16_t top_actor;
     struct amount amount;
     bool is_stale; // a removal may have taken some of its events
     bool is_mixed; // it grew after it was full
@@ -47,3 +48,6 @@ bool histogram_has_stale(const struct histogram *histogram);
 // Returns the counter up to which events can go, or 0 if these are less than a hundredth of a
 // limit.
 uint64_t histogram_find_cut(const struct histogram *histogram);
+
+// Returns the newest event that it has counted up to a cut, which must not be 0.
+struct event_id histogram_newest_up_to(const struct histogram *histogram, uint64_t cut);

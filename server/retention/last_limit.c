@@ -83,21 +83,56 @@ static struct filter_entry names_of(const struct newest_entry *entry)
     return (struct filter_entry){bytes_of(entry->name, entry->name_length), .is_exact = true};
 }
 
-static int add_removal(const struct last_limit *last, const struct newest_entry *entry,
-                       struct event_writer *writer)
+// Sets `out` to all followed events up to the cut, whatever their names. ERR_MEMORY.
+static int cut_followed(const struct last_limit *last, struct event_id cut,
+                        struct version_vector *out)
 {
-    struct removal removal = {.names = names_of(entry)};
-    struct event_id cut = newest_entry_oldest(entry);
     int err = 0;
     for (uint32_t i = 0; err == 0 && i < last->followed.count; i++) {
         const struct version_entry *held = &last->followed.entries[i];
         uint64_t counter = cut.counter - (held->actor > cut.actor);
-        err = version_vector_set(&removal.position.vector, held->actor,
-                                 counter < held->counter ? counter : held->counter);
+        err =
+            version_vector_set(out, held->actor, counter < held->counter ? counter : held->counter);
     }
+    return err;
+}
+
+// The position ends at events of the namespace, so that only a consumer who lacks one of them is
+// told. Where the table has forgotten events, it takes everything up to the cut.
+static int fill_removal(const struct last_limit *last, struct newest_entry *entry,
+                        struct removal *removal, struct buffer *details)
+{
+    struct version_vector *position = &removal->position.vector;
+    struct event_id cut = newest_entry_oldest(entry);
+    if (cut_followed(last, cut, position)) {
+        return ERR_MEMORY;
+    }
+    if (!version_vector_includes(position, &entry->left)) { // an older event has arrived late
+        version_vector_clear(&entry->left);
+        entry->has_unknown_excess = true;
+    }
+    bool is_complete = !entry->has_unknown_excess;
+    entry->has_unknown_excess = false;
+    if (version_vector_raise(&entry->left, cut.actor, cut.counter) ||
+        (is_complete && version_vector_copy(position, &entry->left)) ||
+        details_begin(details, is_complete ? DETAILS_COMPLETE : 0) ||
+        details_add_vector(details, DETAIL_TAKEN, &entry->left)) {
+        return ERR_MEMORY;
+    }
+    removal->details = buffer_bytes(details);
+    return 0;
+}
+
+static int add_removal(const struct last_limit *last, struct newest_entry *entry,
+                       struct event_writer *writer)
+{
+    struct removal removal = {.names = names_of(entry)};
+    struct buffer details = {0};
+    int err = fill_removal(last, entry, &removal, &details);
     if (err == 0) {
         err = event_writer_add_removal(writer, &removal);
     }
+    buffer_deinit(&details);
     removal_deinit(&removal);
     return err;
 }

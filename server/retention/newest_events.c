@@ -8,7 +8,7 @@
 
 enum {
     BUCKETS_FIRST = 64,
-    ENTRY_OVERHEAD_BYTES = 48, // of the allocator, and the entry's bucket
+    ENTRY_OVERHEAD_BYTES = 112, // of the allocator, the entry's bucket, and `left`
 };
 
 void newest_events_init(struct newest_events *table, uint32_t depth, uint32_t due_excess,
@@ -19,14 +19,20 @@ void newest_events_init(struct newest_events *table, uint32_t depth, uint32_t du
     list_init(&table->idle);
 }
 
+static void entry_free(struct newest_entry *entry)
+{
+    version_vector_deinit(&entry->left);
+    free(entry->events);
+    free(entry);
+}
+
 void newest_events_deinit(struct newest_events *table)
 {
     for (size_t i = 0; i < table->buckets_count; i++) {
         while (table->buckets[i]) {
             struct newest_entry *entry = table->buckets[i];
             table->buckets[i] = entry->next;
-            free(entry->events);
-            free(entry);
+            entry_free(entry);
         }
     }
     free(table->buckets);
@@ -130,6 +136,8 @@ void newest_entry_clear(struct newest_entry *entry)
     entry->count = 0;
     entry->excess = 0;
     entry->is_partial = false;
+    entry->has_unknown_excess = false;
+    version_vector_clear(&entry->left);
 }
 
 bool newest_entry_is_over(const struct newest_events *table, const struct newest_entry *entry)
@@ -183,6 +191,8 @@ static void insert_event(struct newest_events *table, struct newest_entry *entry
     }
     table->dropped.events++;
     table->dropped.bytes += events[0].bytes;
+    entry->has_unknown_excess |=
+        version_vector_raise(&entry->left, events[0].actor, events[0].counter) != 0;
     entry->start++;
     entry->excess += entry->excess < UINT32_MAX;
 }
@@ -200,6 +210,7 @@ int newest_events_add(struct newest_events *table, const struct tally *tally, st
                                        .has_ttl = tally->has_ttl});
     if (newest_entry_is_over(table, entry) &&
         newest_entry_oldest(entry).counter > table->forgotten_counter) {
+        entry->has_unknown_excess |= entry->is_partial;
         entry->is_partial = false; // all events that it lacks are older
     }
     if (entry->is_partial || newest_entry_is_over(table, entry)) {
@@ -279,8 +290,7 @@ bool newest_events_shrink(struct newest_events *table, size_t bytes_max)
         list_remove(&entry->link);
         table->count--;
         table->memory_bytes -= memory_of(entry);
-        free(entry->events);
-        free(entry);
+        entry_free(entry);
     }
     return table->memory_bytes <= bytes_max;
 }

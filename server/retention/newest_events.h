@@ -22,7 +22,10 @@ struct newest_entry {
     uint32_t count;
     uint32_t capacity;
     uint32_t excess; // older events that are not in the array
-    bool is_partial; // the log may have events of this name that the entry has not counted
+    // The newest events of each actor that have left the array, as excess or by the limit.
+    struct version_vector left;
+    bool has_unknown_excess; // `left` may lack an actor
+    bool is_partial;         // the log may have events of this name that the entry has not counted
     bool is_due;
     uint16_t name_length;
     uint8_t name[];

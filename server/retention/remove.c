@@ -6,10 +6,12 @@
 
 #include "proto/model/slice.h"
 #include "proto/model/subscription_event.h"
+#include "server/retention/counted_events.h"
 #include "server/retention/retention_state.h"
 
 enum {
     REMOVES_MAX = 256,
+    CATCH_UP_MS = 1000,
     COUNTED_EVENTS_MAX = 1000000,
     TIME_RANGES_MAX = 1024,
     TIME_STEP_CHUNKS = 1024,
@@ -17,7 +19,8 @@ enum {
 };
 
 enum remove_stage {
-    REMOVE_IN_STORE, // a read or the append is under way
+    REMOVE_IN_STORE,    // a read or the append is under way
+    REMOVE_CATCHING_UP, // the count waits for events that linked members hold
     REMOVE_SPREADING,
     REMOVE_ERASING,
 };
@@ -33,9 +36,9 @@ struct removing {
     struct removal removal;
     struct removal behind_seals;
     struct version_vector judged; // by their timestamps: the next range begins after these events
-    struct version_vector newest; // the counted events, and those that were gone before
-    uint64_t serial;              // of the store, once the removal is durable
-    struct timer timer;           // is set while the answer waits for the members
+    struct counted_events counted;
+    uint64_t serial;    // of the store, once the removal is durable
+    struct timer timer; // is set while the count or the answer waits for the members
 };
 
 static void removing_free(struct removing *removing)
@@ -49,7 +52,7 @@ static void removing_free(struct removing *removing)
     removal_deinit(&removing->removal);
     removal_deinit(&removing->behind_seals);
     version_vector_deinit(&removing->judged);
-    version_vector_deinit(&removing->newest);
+    counted_events_deinit(&removing->counted);
     free(removing);
 }
 
@@ -138,24 +141,6 @@ static void check_spreading(struct removing *removing)
     removing->serial = store_port_gone_serial(service->port); // includes the parked copies
     store_request_erasure(service->node->store, removing->serial);
     check_erasure(removing);
-}
-
-void removes_turn(struct retention *retention)
-{
-    LIST_FOR_EACH(&retention->removes, link)
-    {
-        struct removing *removing = container_of(link, struct removing, link);
-        if (removing->stage == REMOVE_IN_STORE) {
-            continue;
-        }
-        if (retention->is_over) {
-            fail_late(removing, "this node is stopping", "it erases them after its next start");
-        } else if (removing->stage == REMOVE_SPREADING) {
-            check_spreading(removing);
-        } else {
-            check_erasure(removing);
-        }
-    }
 }
 
 static void waited_enough(struct timer *timer)
@@ -308,41 +293,14 @@ static void event_found(struct retention_read *reading)
     }
 }
 
-// Every consumer below the position is told of the removal, so the position ends at the newest
-// event of the name, in each strand that was counted to its end. It still includes the events that
-// were gone before, because their bytes and their parked copies must be erased too. A removal whose
-// position becomes empty is written all the same: the answer names the members that lack it.
-static int narrow_position(struct removing *removing)
-{
-    struct version_vector *position = &removing->removal.position.vector;
-    int err = 0;
-    for (uint32_t i = position->count; err == 0 && i > 0; i--) {
-        struct version_entry entry = position->entries[i - 1];
-        uint64_t newest = version_vector_get(&removing->newest, entry.actor);
-        if (newest < entry.counter &&
-            entry.counter <= version_vector_get(&removing->reading.read.upper, entry.actor)) {
-            err = version_vector_set(position, entry.actor, newest);
-        }
-    }
-    return err;
-}
-
 // A damaged chunk ends the count, but must not prevent the removal.
 static void count_step_done(struct retention_read *reading)
 {
     struct removing *removing = container_of(reading, struct removing, reading);
     struct removal_count *count = &removing->letter->removed.count;
     struct read *read = &reading->read;
-    struct bytes rest = read->block ? block_bytes(read->block) : bytes_of(NULL, 0);
-    struct slice slice;
-    int err = version_vector_merge(&removing->newest, &read->gone.up_to);
-    while (err == 0 && rest.length > 0 && slice_next(&rest, &slice) == 0) {
-        count->events += slice.count;
-        count->bytes += slice.events.length;
-        err = version_vector_raise(&removing->newest, slice.actor, slice.first + slice.count - 1);
-    }
     bool is_done = read->result == 0 && read->done;
-    if (err || (is_done && narrow_position(removing))) {
+    if (counted_events_add(&removing->counted, read, count)) {
         refuse_without_memory(removing);
         return;
     }
@@ -353,7 +311,12 @@ static void count_step_done(struct retention_read *reading)
     }
     count->is_at_least |= !is_done;
     read_park(read); // its iterators would keep the erased bytes in the files
-    write_removal(removing);
+    if (counted_events_describe(&removing->counted, is_done ? &read->upper : &read->lower,
+                                &removing->removal)) {
+        refuse_without_memory(removing);
+    } else {
+        write_removal(removing);
+    }
 }
 
 static void count_events(struct removing *removing)
@@ -365,6 +328,7 @@ static void count_events(struct removing *removing)
     read_init(read, READ_CANONICAL);
     read->slices_only = true;
     read->tells_gone = true;
+    read->holes = HOLES_REPORTED;
     removing->reading.done = count_step_done;
     int err = filter_new(&removing->removal.names, 1, &read->filter, &read->reason);
     for (uint32_t i = 0; err == 0 && i < position->count; i++) {
@@ -489,6 +453,27 @@ static int find_held(const struct retention *retention, struct version_vector *v
     return err ? err : cut_at_seals(retention, vector);
 }
 
+// Without the members' newest events, the position could not be narrowed, and consumers would be
+// told that events may be gone. A node that refuses chunks would wait in vain.
+static void count_when_caught_up(struct removing *removing)
+{
+    struct service *service = removing->retention->service;
+    bool has_waited = removing->stage == REMOVE_CATCHING_UP && !timer_is_set(&removing->timer);
+    bool waits = !has_waited && !removing->retention->is_over &&
+                 !version_vector_includes(store_port_vector(service->port),
+                                          &removing->removal.position.vector) &&
+                 store_refusal(service->node->store, NULL) == 0;
+    if (waits && (timer_is_set(&removing->timer) ||
+                  timer_set(&service->timers, &removing->timer,
+                            instant_add(service->now, duration_ms(CATCH_UP_MS))) == 0)) {
+        removing->stage = REMOVE_CATCHING_UP;
+        return;
+    }
+    timer_clear(&service->timers, &removing->timer);
+    removing->stage = REMOVE_IN_STORE;
+    count_events(removing);
+}
+
 // Takes the events that are held anywhere and have an id below `before`, if that is set.
 static int set_position(struct removing *removing, struct event_id before)
 {
@@ -534,7 +519,7 @@ static void find_events(struct removing *removing)
         read->time_ms = request->before_time_ms;
         look_up(removing, time_found);
     } else {
-        count_events(removing);
+        count_when_caught_up(removing);
     }
 }
 
@@ -560,6 +545,26 @@ static enum wire_error check_request(const struct request_remove *request, struc
         return WIRE_INVALID_ARGUMENT;
     }
     return !is_by_id && removal_names_check(&names, why_not) ? WIRE_INVALID_NAMESPACE : 0;
+}
+
+void removes_turn(struct retention *retention)
+{
+    LIST_FOR_EACH(&retention->removes, link)
+    {
+        struct removing *removing = container_of(link, struct removing, link);
+        if (removing->stage == REMOVE_IN_STORE) {
+            continue;
+        }
+        if (removing->stage == REMOVE_CATCHING_UP) {
+            count_when_caught_up(removing);
+        } else if (retention->is_over) {
+            fail_late(removing, "this node is stopping", "it erases them after its next start");
+        } else if (removing->stage == REMOVE_SPREADING) {
+            check_spreading(removing);
+        } else {
+            check_erasure(removing);
+        }
+    }
 }
 
 void removes_take_request(struct retention *retention, struct letter *letter)

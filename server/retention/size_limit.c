@@ -133,10 +133,13 @@ static int recount_stale(struct enforcement *enforcement)
     }
 }
 
+// The position ends at an event, so that a consumer who has read that event is not told.
 static int take_up_to(struct enforcement *enforcement, uint64_t last)
 {
     struct version_vector cut = {0};
-    int err = counted_up_to(&enforcement->size, last, &cut);
+    struct size_limit *size = &enforcement->size;
+    size->newest = histogram_newest_up_to(size->histogram, last);
+    int err = counted_up_to(size, size->newest.counter, &cut);
     if (err == 0) {
         err = position_cover(&enforcement->taken, &cut);
     }

@@ -17,6 +17,7 @@ struct cluster_view {
     atomic_bool is_catching_up;            // a new node that lacks events from before it joined
     atomic_bool may_lack_tokens; // it is catching up, or has just started and heard from nobody
     atomic_bool compress;        // every member reads LZ4
+    atomic_bool reads_accounted; // every member reads HTTP cursors with accounted removals
     atomic_uint_fast64_t frontier;
     atomic_uint waits_for;                          // actor, 0: none
     atomic_uint_fast64_t held_by[REPLICAS_MAX + 1]; // [n]: own counter that n nodes hold, from 1 on

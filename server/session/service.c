@@ -92,6 +92,12 @@ uint64_t service_wall_ms(const struct service *service)
     return service->env.wall_ms(service->env.context);
 }
 
+bool service_members_read_accounted(const struct service *service)
+{
+    const struct cluster_view *view = &service->node->view;
+    return !atomic_load(&view->has_cluster) || atomic_load(&view->reads_accounted);
+}
+
 void service_describe(struct service *service, struct reply *hello_out)
 {
     const struct identity *identity = node_identity(service->node);

@@ -67,6 +67,9 @@ bool service_is_fatal(const struct service *service, struct reason *fatal_out);
 // Fills REPLY_HELLO but for id, cursor, version and features.
 void service_describe(struct service *service, struct reply *hello_out);
 
+// Whether every member of the cluster reads HTTP cursors with accounted removals.
+bool service_members_read_accounted(const struct service *service);
+
 // --- Sessions ----------------------------------------------------------------------------------
 
 int session_open(struct service *service, void *owner, struct session **session_out) MUST_CHECK;

@@ -135,6 +135,8 @@ static struct answer *answers_take(struct session *session)
 static void session_free(struct session *session)
 {
     buffer_deinit(&session->item_cursor);
+    buffer_deinit(&session->item_accounted);
+    buffer_deinit(&session->item_replayed);
     buffer_deinit(&session->item_text);
     free(session->answers);
     letter_free(session->takes_cancel);

@@ -87,6 +87,8 @@ struct session {
     size_t answer_bytes;     // owned by replies that are not taken yet
     struct answer taken;     // what the last item points into
     struct buffer item_cursor;
+    struct buffer item_accounted;
+    struct buffer item_replayed;
     struct buffer item_text;
 
     struct list_node produces;      // not yet launched: see produce_queue.c

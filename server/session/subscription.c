@@ -41,6 +41,7 @@ void subscription_free(struct subscription *subscription)
     subscription_numbers_deinit(&subscription->numbers);
     latest_free(subscription->latest);
     kept_notice_deinit(&subscription->notice);
+    accounted_deinit(&subscription->accounted);
     shared_filter_put(subscription->filter);
     free(subscription);
 }
@@ -53,6 +54,7 @@ static void subscription_let_go(struct subscription *subscription)
     subscription->state = SUBSCRIPTION_OVER;
     service->live_count -= was_live;
     waiter_deinit(&subscription->waiter);
+    waiter_deinit(&subscription->holes_waiter);
     timer_clear(&service->timers, &subscription->heartbeat);
     timer_clear(&service->timers, &subscription->idle);
     subscription_leave_frontier(subscription);
@@ -240,109 +242,6 @@ bool subscription_cut(struct subscription *subscription, const struct block *blo
 
 // --- Items -------------------------------------------------------------------------------------
 
-// Something is sent: marks that were due say nothing more.
-static void note_sent(struct subscription *subscription)
-{
-    subscription->last_sent = subscription->session->service->now;
-    subscription->passed_told = subscription->passed;
-    subscription->is_heartbeat_due = false;
-    subscription->is_progress_due = false;
-}
-
-void subscription_deliver(struct subscription *subscription, struct block *block, size_t offset,
-                          uint32_t events, struct session_item *item_out)
-{
-    *item_out = (struct session_item){
-        .head = {.id = subscription->id},
-        .block = block,
-        .offset = offset,
-        .length = block->length - offset,
-    };
-    item_out->head.kind = block->kind == BLOCK_CHUNKS ? DELIVERY_CHUNKS : DELIVERY_SLICES;
-    subscription->credit -= (int64_t)item_out->length;
-    subscription->delivered += events;
-    if (subscription->number_min > 0) {
-        subscription_note_numbers(subscription, block);
-    }
-    note_sent(subscription);
-}
-
-static struct bytes encode_cursor(struct subscription *subscription)
-{
-    struct buffer *encoded = &subscription->session->item_cursor;
-    buffer_clear(encoded);
-    if (version_vector_encode(&subscription->cursor, encoded)) {
-        return (struct bytes){0}; // no memory: the receiver keeps the cursor it has
-    }
-    return buffer_bytes(encoded);
-}
-
-static void fill_mark(struct subscription *subscription, enum mark_kind kind,
-                      struct session_item *item_out)
-{
-    *item_out = (struct session_item){
-        .head = {.kind = DELIVERY_MARK, .id = subscription->id},
-    };
-    item_out->head.cursor = encode_cursor(subscription);
-    item_out->head.mark.kind = kind;
-    item_out->head.mark.passed = subscription->passed;
-    if (kind == MARK_FRONTIER) {
-        item_out->head.mark.at =
-            (struct event_id){.counter = subscription->frontier_told, .actor = ACTORS_MAX};
-        subscription->is_frontier_due = false;
-    } else if (kind == MARK_WAITING) {
-        item_out->head.mark.at = (struct event_id){.counter = subscription->round_frontier,
-                                                   .actor = subscription->waits_told};
-        subscription->is_waiting_due = false;
-    }
-    note_sent(subscription);
-}
-
-static void fill_subscribed(struct subscription *subscription, struct session_item *item_out)
-{
-    struct session *session = subscription->session;
-    *item_out = (struct session_item){
-        .head = {.kind = REPLY_SUBSCRIBED, .id = subscription->id},
-    };
-    item_out->head.cursor = encode_cursor(subscription);
-    buffer_clear(&session->item_text);
-    if (session->rights && subscription->names_nothing &&
-        access_append_entries(session, "\n", &session->item_text) == 0) {
-        item_out->head.subscribed.entries = buffer_bytes(&session->item_text);
-    }
-    subscription->is_subscribed_due = false;
-    note_sent(subscription);
-}
-
-static void fill_last(struct subscription *subscription, struct session_item *item_out)
-{
-    struct session *session = subscription->session;
-    *item_out = (struct session_item){.head = {.id = subscription->id}};
-    struct reply *head = &item_out->head;
-    if (subscription->end_reason != 0) {
-        head->kind = DELIVERY_END;
-        head->cursor = encode_cursor(subscription);
-        if (IS_PLANTED(PLANTED_SHUTDOWN_SKIPS) && subscription->end_reason == END_SHUTDOWN) {
-            head->cursor = service_cursor(session->service);
-        }
-        head->end.reason = subscription->end_reason;
-        head->end.delivered = subscription->delivered;
-        return;
-    }
-    head->kind = REPLY_ERROR;
-    if (subscription->error != WIRE_GONE) {
-        head->cursor = session_cursor(session);
-    } else if (subscription->read.gone.covers_filter) {
-        head->cursor = encode_cursor(subscription);
-    }
-    head->error.code = subscription->error;
-    head->error.numbers = subscription->numbers.missing;
-    buffer_clear(&session->item_text);
-    if (buffer_append(&session->item_text, bytes_of_text(subscription->error_text.text)) == 0) {
-        head->error.text = buffer_bytes(&session->item_text);
-    }
-}
-
 static bool take_events(struct subscription *subscription, struct session_item *item_out)
 {
     if (subscription->credit <= 0) {
@@ -359,17 +258,16 @@ static bool take_events(struct subscription *subscription, struct session_item *
 static bool take_item(struct subscription *subscription, struct session_item *item_out)
 {
     if (subscription->is_subscribed_due) {
-        fill_subscribed(subscription, item_out);
+        subscription_fill_subscribed(subscription, item_out);
         return true;
     }
     if (subscription->is_caught_up_due) {
         subscription->is_caught_up_due = false;
-        fill_mark(subscription, MARK_CAUGHT_UP, item_out);
+        subscription_fill_mark(subscription, MARK_CAUGHT_UP, item_out);
         return true;
     }
     if (subscription->is_gone_due) {
-        fill_mark(subscription, MARK_GONE, item_out);
-        if (subscription_fill_gone(subscription, &item_out->head.mark.gone)) {
+        if (subscription_fill_gone(subscription, item_out)) {
             subscription_fail(subscription, WIRE_BUSY, "out of memory");
             return false;
         }
@@ -383,12 +281,13 @@ static bool take_item(struct subscription *subscription, struct session_item *it
     }
     if (subscription->is_frontier_due || subscription->is_waiting_due) {
         bool is_frontier = subscription->is_frontier_due;
-        fill_mark(subscription, is_frontier ? MARK_FRONTIER : MARK_WAITING, item_out);
+        subscription_fill_mark(subscription, is_frontier ? MARK_FRONTIER : MARK_WAITING, item_out);
         return true;
     }
     if (subscription->is_progress_due || subscription->is_heartbeat_due) {
         bool is_progress = subscription->is_progress_due;
-        fill_mark(subscription, is_progress ? MARK_PROGRESS : MARK_HEARTBEAT, item_out);
+        subscription_fill_mark(subscription, is_progress ? MARK_PROGRESS : MARK_HEARTBEAT,
+                               item_out);
         return true;
     }
     return false;
@@ -399,7 +298,7 @@ bool subscription_take(struct subscription *subscription, struct session_item *i
     subscription->is_rewound = false; // asked: it is read again
     bool is_taken = subscription->state != SUBSCRIPTION_OVER && take_item(subscription, item_out);
     if (!is_taken && subscription->state == SUBSCRIPTION_OVER) {
-        fill_last(subscription, item_out);
+        subscription_fill_last(subscription, item_out);
         subscription_close(subscription);
         return true;
     }
@@ -521,6 +420,7 @@ static struct subscription *subscription_new(struct session *session, uint64_t i
     list_init(&subscription->wait_link);
     list_init(&subscription->frontier_link);
     waiter_init(&subscription->waiter, session, subscription_resolved);
+    waiter_init(&subscription->holes_waiter, session, subscription_holes_resolved);
     return subscription;
 }
 
@@ -555,6 +455,11 @@ static int subscription_fill(struct subscription *subscription,
     }
     if (subscribe->start == START_AT_CURSOR) {
         err = decode_cursor(subscribe->start_cursor, &subscription->cursor);
+    }
+    if (err == 0 && subscribe->start == START_AT_CURSOR) {
+        err =
+            accounted_decode(subscribe->accounted, filter_names_hash(subscription->filter->filter),
+                             &subscription->accounted);
     }
     if (err == 0 && subscribe->end == END_CURSOR) {
         err = decode_cursor(subscribe->end_cursor, &subscription->end_cursor);

@@ -42,6 +42,8 @@ struct subscription {
     struct list_node ready_link; // of the session's that have an item
     struct list_node wait_link;  // of those that wait for a place to read, or for the next chunk
     struct waiter waiter;
+    struct waiter holes_waiter; // for removals that are on their way
+    uint64_t holes_lag;         // behind them, when the wait began
 
     // what is wanted
     struct shared_filter *filter;
@@ -69,13 +71,12 @@ struct subscription {
     struct version_vector ahead;  // a start beyond what is here: what it covers is not delivered
     uint64_t ordinal_next;        // LIVE
     uint64_t gone_serial;         // removals and losses up to this serial need no notice
+    struct accounted accounted;   // neither do these; the client gets them with its cursor
     uint64_t delivered;
     uint64_t passed;
     uint64_t passed_told;
     int64_t credit;
     struct subscription_numbers numbers;
-    bool
-        has_untold_loss; // a removal up to `gone_serial` may take an event beyond the cursor untold
 
     // the frontier (subscription_stable.c)
     struct list_node frontier_link; // of the service's that read it
@@ -190,6 +191,17 @@ static inline bool subscription_has_end(const struct subscription *subscription)
            version_vector_includes(&subscription->cursor, &subscription->end_cursor);
 }
 
+// items
+void subscription_fill_subscribed(struct subscription *subscription, struct session_item *item_out);
+void subscription_fill_mark(struct subscription *subscription, enum mark_kind kind,
+                            struct session_item *item_out);
+// Fills the MARK_GONE that is due. ERR_MEMORY.
+int subscription_fill_gone(struct subscription *subscription,
+                           struct session_item *item_out) MUST_CHECK;
+void subscription_fill_last(struct subscription *subscription, struct session_item *item_out);
+// Writes the text of the error WIRE_GONE, from the report of the subscription's read.
+void subscription_describe_gone(const struct subscription *subscription, struct reason *text_out);
+
 // arguments
 // These two return the reason why the arguments are invalid, or NULL.
 const char *start_is_wrong(enum start_kind kind, struct event_id id);
@@ -214,9 +226,13 @@ bool subscription_check_gone_first(struct subscription *subscription);
 // Takes the report of a read that is back. Returns true if the caller must not go on: a mark is
 // due, the subscription has failed, or its numbers are being checked.
 bool subscription_note_gone(struct subscription *subscription);
-// Fills the notice of a MARK_GONE. ERR_MEMORY.
-int subscription_fill_gone(struct subscription *subscription,
-                           struct gone_notice *notice_out) MUST_CHECK;
+// Sets the removals that the start has accounted for. ERR_MEMORY.
+int subscription_account_start(struct subscription *subscription, bool is_fresh) MUST_CHECK;
+// Makes the read report the removals that the subscription has not accounted for. ERR_MEMORY.
+int subscription_watch_gone(struct subscription *subscription) MUST_CHECK;
+// Returns true if the read that is back must wait for removals. It then goes on by itself.
+bool subscription_await_removals(struct subscription *subscription);
+void subscription_holes_resolved(struct waiter *waiter, int result);
 // Whether a removal that came after the waiting step was read may take one of its events.
 bool subscription_step_is_stale(struct subscription *subscription);
 

@@ -3,18 +3,35 @@
 // A client with FEATURE_GONE then gets a mark. Other clients would ignore the mark, so they get an
 // error.
 
-#include <inttypes.h>
-
 #include "proto/base/planted.h"
-#include "proto/base/utf8.h"
 #include "server/session/session.h"
 #include "server/session/subscription.h"
-
-enum { NAMES_SHOWN_MAX = 64, CURSOR_SHOWN_MAX = 48 }; // so that the remedy fits into the text
 
 static bool takes_marks(const struct subscription *subscription)
 {
     return (subscription->session->features & FEATURE_GONE) != 0;
+}
+
+int subscription_account_start(struct subscription *subscription, bool is_fresh)
+{
+    struct store_port *port = subscription->session->service->port;
+    if (store_port_gone_serial(port) == 0) {
+        return 0;
+    }
+    if (is_fresh) {
+        return store_port_account_all(port, &subscription->accounted, &subscription->gone_serial);
+    }
+    subscription->gone_serial = store_port_accounted_serial(port, &subscription->accounted);
+    return 0;
+}
+
+int subscription_watch_gone(struct subscription *subscription)
+{
+    struct read *read = &subscription->read;
+    read->holes = read->tells_gone ? read->holes : HOLES_AWAITED;
+    read->tells_gone = true;
+    read->gone_serial = subscription->gone_serial;
+    return accounted_copy(&read->accounted, &subscription->accounted);
 }
 
 // The error should come in place of SUBSCRIBED, because an HTTP answer has no other way to a
@@ -33,10 +50,8 @@ bool subscription_check_gone_first(struct subscription *subscription)
     read_deinit(read);
     read_init(read, READ_CANONICAL);
     read->filter = filter_ref(subscription->filter->filter);
-    read->tells_gone = true;
     read->is_gone_check = true;
-    read->gone_serial = subscription->gone_serial;
-    if (subscription_bound_upper(subscription) ||
+    if (subscription_watch_gone(subscription) || subscription_bound_upper(subscription) ||
         version_vector_copy(&read->lower, &subscription->cursor) ||
         version_vector_copy(&read->upper, &subscription->upper)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
@@ -46,57 +61,15 @@ bool subscription_check_gone_first(struct subscription *subscription)
     return true;
 }
 
-// Says which events are gone, as in "events of /a up to @9.1 are gone".
-static void describe_report(const struct gone_report *report, struct reason *text_out)
-{
-    struct buffer cursor = {0};
-    bool has_cursor =
-        version_vector_format(&report->up_to, &cursor) == 0 && cursor.length <= CURSOR_SHOWN_MAX;
-    bool is_cut = report->names.length > NAMES_SHOWN_MAX;
-    reason_set(
-        text_out, 0, "%sevents of %.*s%s%s%s%.*s are %s",
-        report->flags & GONE_PARTLY ? "some " : "",
-        is_cut ? NAMES_SHOWN_MAX : (int)report->names.length, (const char *)report->names.data,
-        is_cut ? "..." : "", report->flags & GONE_SEVERAL ? " and other namespaces" : "",
-        has_cursor ? " up to " : "", has_cursor ? (int)cursor.length : 0,
-        has_cursor ? (const char *)cursor.data : "", report->flags & GONE_LOST ? "lost" : "gone");
-    utf8_clean(text_out->text);
-    buffer_deinit(&cursor);
-}
-
-static void describe_gap(const struct subscription *subscription, struct reason *text_out)
-{
-    const struct gone_report *report = &subscription->read.gone;
-    const struct number_range missing = subscription->numbers.missing;
-    bool is_cut = report->names.length > NAMES_SHOWN_MAX;
-    char numbers[NUMBER_RANGE_TEXT_SIZE];
-    number_range_describe(missing, numbers);
-    reason_set(text_out, 0,
-               "events of %.*s%s %s %s gone: to read the remaining events, use on-gone=continue or "
-               "start at number %" PRIu64,
-               is_cut ? NAMES_SHOWN_MAX : (int)report->names.length,
-               (const char *)report->names.data, is_cut ? "..." : "", numbers,
-               report->flags & GONE_MAYBE ? "may be" : "are", missing.last + 1);
-    utf8_clean(text_out->text);
-}
-
 // The error's cursor passes the removal only if that skips no surviving event.
 static void fail_with_gone(struct subscription *subscription)
 {
     const struct gone_report *report = &subscription->read.gone;
-    struct reason events;
     struct reason text;
     if (report->covers_filter) {
         subscription_pass(subscription, &report->up_to);
     }
-    if (subscription->numbers.missing.last > 0) {
-        describe_gap(subscription, &text);
-        subscription_fail(subscription, WIRE_GONE, text.text);
-        return;
-    }
-    describe_report(report, &events);
-    reason_set(&text, 0, "%s: to read the remaining events, use on-gone=continue%s", events.text,
-               report->covers_filter ? " or start after them" : "");
+    subscription_describe_gone(subscription, &text);
     subscription_fail(subscription, WIRE_GONE, text.text);
 }
 
@@ -157,7 +130,14 @@ bool subscription_note_gone(struct subscription *subscription)
     if (subscription->numbers.check) {
         return follow_check(subscription, subscription_continue_check(subscription));
     }
+    if (subscription_await_removals(subscription)) {
+        return true;
+    }
     subscription->gone_serial = subscription->read.gone_serial;
+    if (accounted_copy(&subscription->accounted, &subscription->read.accounted)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+        return true;
+    }
     if (subscription->read.gone.names.length > 0) {
         subscription_doubt_report(subscription);
     }
@@ -166,17 +146,6 @@ bool subscription_note_gone(struct subscription *subscription)
     }
     tell(subscription);
     return true;
-}
-
-int subscription_fill_gone(struct subscription *subscription, struct gone_notice *notice_out)
-{
-    const struct gone_report *report = &subscription->read.gone;
-    subscription->is_gone_due = false;
-    int err = kept_notice_make(&subscription->notice, buffer_bytes(&report->names), &report->up_to,
-                               report->flags);
-    *notice_out = subscription->notice.notice;
-    notice_out->numbers = subscription->numbers.missing;
-    return err;
 }
 
 bool subscription_step_is_stale(struct subscription *subscription)

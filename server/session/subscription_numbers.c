@@ -107,15 +107,6 @@ static const struct version_vector *end_of(const struct subscription *subscripti
     return has_goal ? &subscription->goal : &subscription->upper;
 }
 
-static void update_untold_loss(struct subscription *subscription)
-{
-    const struct subscription_numbers *numbers = &subscription->numbers;
-    const struct version_vector *up_to = &numbers->doubt.up_to;
-    subscription->has_untold_loss =
-        numbers->has_dismissed ||
-        !(includes_series(&subscription->cursor, up_to) || includes_series(&numbers->sound, up_to));
-}
-
 void subscription_note_numbers(struct subscription *subscription, const struct block *block)
 {
     assert(subscription->number_min > 0 && block->kind == BLOCK_SLICES);
@@ -154,7 +145,6 @@ void subscription_doubt_report(struct subscription *subscription)
         if (report->flags & GONE_LOST || doubt_add(subscription, report)) {
             return;
         }
-        update_untold_loss(subscription);
     }
     buffer_clear(&report->names);
 }
@@ -388,11 +378,9 @@ static int check_end(struct subscription *subscription)
     check->step = (struct read){0};
     bool has_gap = check->found.last > 0;
     int err = has_gap ? make_notice(subscription, check) : 0;
-    numbers->has_dismissed |= check->last_gap.last > 0 && !has_gap;
     if (check->is_settled) {
         report_deinit(&numbers->doubt);
     }
-    update_untold_loss(subscription);
     numbers->check = NULL;
     check_free(check);
     return err ? err : has_gap ? NUMBERS_MISSING : NUMBERS_SOUND;

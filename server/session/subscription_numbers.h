@@ -17,7 +17,6 @@ struct subscription_numbers {
     struct number_range told;    // the last notice's numbers
     bool is_told_partly;         // some of them remain
     struct number_range missing; // for the notice in `read.gone`, as in struct gone_notice
-    bool has_dismissed;          // a gap beyond the limit or the end was not told
     struct number_check *check;  // NULL unless a check has the subscription's read
 };
 

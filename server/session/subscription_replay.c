@@ -146,7 +146,7 @@ void subscription_idle_expired(struct timer *timer)
 void subscription_read_next(struct subscription *subscription)
 {
     if (subscription->is_reading || subscription->is_read_done || subscription->step.block ||
-        subscription->is_gone_due) {
+        subscription->is_gone_due || waiter_is_waiting(&subscription->holes_waiter)) {
         return;
     }
     if (!wants_step(subscription)) {
@@ -156,12 +156,15 @@ void subscription_read_next(struct subscription *subscription)
     if (must_pass_on(subscription)) {
         rest(subscription);
     }
-    if (take_place(subscription)) {
-        subscription->place_steps++;
-        subscription->read.tells_gone = true;
-        subscription->read.gone_serial = subscription->gone_serial;
-        subscription_launch(subscription);
+    if (!take_place(subscription)) {
+        return;
     }
+    if (subscription_watch_gone(subscription)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+        return;
+    }
+    subscription->place_steps++;
+    subscription_launch(subscription);
 }
 
 // Keeps what the read brought until it is taken; without events, it is passed at once.

@@ -117,8 +117,8 @@ void subscription_begin(struct subscription *subscription)
     const struct service *service = subscription->session->service;
     subscription->state = SUBSCRIPTION_STARTING;
     subscription->ordinal_next = service->ordinal + 1;
-    subscription->gone_serial = is_fresh(subscription) ? store_port_gone_serial(service->port) : 0;
-    if (version_vector_copy(&subscription->upper, store_port_vector(service->port)) ||
+    if (subscription_account_start(subscription, is_fresh(subscription)) ||
+        version_vector_copy(&subscription->upper, store_port_vector(service->port)) ||
         end_before_id(subscription)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return;

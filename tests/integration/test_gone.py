@@ -101,12 +101,13 @@ def a_reader_is_not_told_of_an_rm_that_takes_nothing_unread(folder):
 
 
 @test
-def the_error_has_a_cursor_if_one_removal_covers_the_others(folder):
+def the_error_has_a_cursor_that_skips_only_removed_events(folder):
     server = Server(folder)
     cursor = lines_of(server, "/events")[-1]["cursor"]
     remove(server, server.produce("/a", *"123")[1])
     error = ask(server, "GET", f"/events/a?from={cursor}", status=410).json()
-    expect("cursor" not in error, "the cursor would skip the first event", error)
+    rest = lines_of(server, f"/events/a?from={error['cursor']}")
+    expect_equal([line.get("data") for line in rest], ["1", "3", None], "events after the notice")
     server.produce("/a", "new")
     server.weir("retention", "set", "/a*", "--events", "1", "--yes")
     wait_until(lambda: len(server.events("-n", "/a")) == 1, "the removal")

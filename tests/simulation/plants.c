@@ -127,6 +127,7 @@ static const char *const NAMES[PLANTED_COUNT] = {
     NAME(FULL_NODE_WAITS),
     NAME(ERASURE_UNFLUSHED),
     NAME(NUMBERS_RESTART),
+    NAME(NEIGHBOUR_TOLD),
 };
 
 const char *plant_name(enum planted plant)

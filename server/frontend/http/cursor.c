@@ -53,11 +53,22 @@ static uint8_t *put_vector(uint8_t *at, const struct version_vector *vector)
     return at;
 }
 
-int cursor_format(uint32_t mark, const struct version_vector *vector, struct buffer *out)
+static uint8_t *put_accounted(uint8_t *at, struct bytes accounted)
+{
+    if (accounted.length == 0) {
+        return at;
+    }
+    at = put_number(at, accounted.length);
+    memcpy(at, accounted.data, accounted.length);
+    return at + accounted.length;
+}
+
+int cursor_format(uint32_t mark, const struct version_vector *vector, struct bytes accounted,
+                  struct buffer *out)
 {
     // The bytes are made behind the room for their text.
-    size_t bytes_max = HEAD_BYTES + 2 * NUMBER_BYTES_MAX + (size_t)vector->count * ENTRY_BYTES_MAX +
-                       FILL_BYTES_MAX;
+    size_t bytes_max = HEAD_BYTES + 3 * NUMBER_BYTES_MAX + (size_t)vector->count * ENTRY_BYTES_MAX +
+                       accounted.length + FILL_BYTES_MAX;
     size_t text_max = 1 + (bytes_max + 2) / 3 * 4;
     int err = buffer_reserve(out, text_max + bytes_max);
     if (err != 0) {
@@ -65,7 +76,7 @@ int cursor_format(uint32_t mark, const struct version_vector *vector, struct buf
     }
     uint8_t *text = out->data + out->length;
     uint8_t *head = text + text_max;
-    uint8_t *end = put_vector(head + HEAD_BYTES, vector);
+    uint8_t *end = put_accounted(put_vector(head + HEAD_BYTES, vector), accounted);
     memset(end, 0, FILL_BYTES_MAX);
     size_t length = ((size_t)(end - head) + FILL_BYTES_MAX) / 3 * 3;
     uint16_t check = check_of(mark, bytes_of(head + HEAD_BYTES, length - HEAD_BYTES));
@@ -94,7 +105,20 @@ static bool take_number(struct bytes *rest, uint64_t *number_out)
     return false;
 }
 
-static int take_vector(struct bytes rest, struct version_vector *out)
+static int take_accounted(struct bytes rest, struct buffer *accounted)
+{
+    uint64_t length;
+    if (rest.length <= FILL_BYTES_MAX) {
+        return 0;
+    }
+    if (!take_number(&rest, &length) || length == 0 || length > rest.length ||
+        rest.length - length > FILL_BYTES_MAX) {
+        return ERR_INVALID;
+    }
+    return accounted != NULL ? buffer_append(accounted, bytes_of(rest.data, length)) : 0;
+}
+
+static int take_vector(struct bytes rest, struct version_vector *out, struct buffer *accounted)
 {
     uint64_t highest;
     uint64_t count;
@@ -116,10 +140,11 @@ static int take_vector(struct bytes rest, struct version_vector *out)
             return err;
         }
     }
-    return rest.length <= FILL_BYTES_MAX ? 0 : ERR_INVALID;
+    return take_accounted(rest, accounted);
 }
 
-static int take_cursor(uint32_t mark, struct bytes bytes, struct version_vector *out)
+static int take_cursor(uint32_t mark, struct bytes bytes, struct version_vector *out,
+                       struct buffer *accounted)
 {
     if (bytes.length < HEAD_BYTES) {
         return ERR_INVALID;
@@ -129,14 +154,17 @@ static int take_cursor(uint32_t mark, struct bytes bytes, struct version_vector 
     if ((uint16_t)(front << 8 | bytes.data[4]) != check_of(front >> 8, numbers)) {
         return ERR_INVALID;
     }
-    return front >> 8 == mark ? take_vector(numbers, out) : ERR_FOREIGN;
+    return front >> 8 == mark ? take_vector(numbers, out, accounted) : ERR_FOREIGN;
 }
 
 int cursor_parse(uint32_t mark, struct bytes text, struct version_vector *out,
-                 struct reason *reason)
+                 struct buffer *accounted, struct reason *reason)
 {
     struct buffer bytes = {0};
     version_vector_clear(out);
+    if (accounted != NULL) {
+        buffer_clear(accounted);
+    }
     if (text.length > 0 && *text.data == '@') {
         return version_vector_parse(text, out, reason);
     }
@@ -145,7 +173,7 @@ int cursor_parse(uint32_t mark, struct bytes text, struct version_vector *out,
     }
     struct bytes digits = bytes_of(text.data + 1, text.length - 1); // always whole groups of four
     int err = digits.length % 4 == 0 ? base64_decode(BASE64_URL, digits, &bytes) : ERR_INVALID;
-    err = err != 0 ? err : take_cursor(mark, buffer_bytes(&bytes), out);
+    err = err != 0 ? err : take_cursor(mark, buffer_bytes(&bytes), out, accounted);
     buffer_deinit(&bytes);
     if (err == ERR_INVALID) {
         reason_set(reason, err, "the cursor is cut off or changed: use it as the node gave it");
@@ -164,11 +192,22 @@ uint32_t http_cursor_mark(const struct http *http)
     return cursor_mark_of(node.hello.cluster);
 }
 
+bool http_cursor_may_account(const struct http *http)
+{
+    return service_members_read_accounted(http->config.service);
+}
+
 int http_cursor_append(const struct http *http, struct bytes encoded, struct buffer *out)
+{
+    return http_cursor_append_accounted(http, encoded, (struct bytes){0}, out);
+}
+
+int http_cursor_append_accounted(const struct http *http, struct bytes encoded,
+                                 struct bytes accounted, struct buffer *out)
 {
     struct version_vector vector = {0};
     int err = encoded.length > 0 ? version_vector_decode(&encoded, &vector) : 0;
-    err = err != 0 ? err : cursor_format(http_cursor_mark(http), &vector, out);
+    err = err != 0 ? err : cursor_format(http_cursor_mark(http), &vector, accounted, out);
     version_vector_deinit(&vector);
     return err;
 }
@@ -182,7 +221,7 @@ void http_notice_write(uint32_t mark, const struct gone_notice *notice, struct j
         to->err = version_vector_decode(&encoded, &up_to);
     }
     if (to->err == 0) {
-        to->err = cursor_format(mark, &up_to, &text);
+        to->err = cursor_format(mark, &up_to, (struct bytes){0}, &text);
     }
     gone_json_write_keys(to, notice->names, buffer_bytes(&text), notice->flags);
     gone_json_write_numbers(to, notice->numbers);
@@ -191,11 +230,11 @@ void http_notice_write(uint32_t mark, const struct gone_notice *notice, struct j
 }
 
 int http_cursor_read(struct http *http, const char *parameter, struct bytes text,
-                     struct buffer *encoded)
+                     struct buffer *encoded, struct buffer *accounted)
 {
     struct version_vector vector = {0};
     struct reason reason = {0};
-    int err = cursor_parse(http_cursor_mark(http), text, &vector, &reason);
+    int err = cursor_parse(http_cursor_mark(http), text, &vector, accounted, &reason);
     if (err == ERR_INVALID || err == ERR_FOREIGN) {
         err = http_answer_problem(http,
                                   err == ERR_FOREIGN ? &HTTP_OTHER_CLUSTER : &HTTP_BAD_PARAMETER,

@@ -21,6 +21,7 @@ struct reading {
     struct request_subscribe *subscribe;
     struct buffer name; // of the path
     struct buffer start;
+    struct buffer accounted; // of the start
     struct buffer end;
     struct buffer after;
     uint8_t parent[EVENT_ID_KEY_LENGTH];
@@ -160,7 +161,8 @@ static int read_on_gone(struct reading *reading)
         return refuse_read(reading, "on-gone: it is continue or fail");
     }
     reading->options.continues_on_gone = continues;
-    session_set_features(reading->http->session, FEATURE_NUMBERS | (continues ? FEATURE_GONE : 0));
+    session_set_features(reading->http->session,
+                         FEATURE_NUMBERS | FEATURE_ACCOUNTED | (continues ? FEATURE_GONE : 0));
     return 0;
 }
 
@@ -181,9 +183,10 @@ static int start_at_cursor(struct reading *reading, const char *name, struct byt
 {
     struct request_subscribe *subscribe = reading->subscribe;
     buffer_clear(&reading->start);
-    int err = http_cursor_read(reading->http, name, text, &reading->start);
+    int err = http_cursor_read(reading->http, name, text, &reading->start, &reading->accounted);
     subscribe->start = START_AT_CURSOR;
     subscribe->start_cursor = buffer_bytes(&reading->start);
+    subscribe->accounted = buffer_bytes(&reading->accounted);
     return err;
 }
 
@@ -232,6 +235,8 @@ int http_read_start(struct http *http, struct http_target *target, struct buffer
     struct reading reading = {.http = http, .target = target, .subscribe = subscribe};
     int err = read_start(&reading);
     *cursor = reading.start;
+    subscribe->accounted = (struct bytes){0};
+    buffer_deinit(&reading.accounted);
     return err;
 }
 
@@ -283,7 +288,7 @@ static int read_latest(struct reading *reading)
 static int end_at_cursor(struct reading *reading, struct bytes text)
 {
     struct request_subscribe *subscribe = reading->subscribe;
-    int err = http_cursor_read(reading->http, "Last-Event-ID", text, &reading->end);
+    int err = http_cursor_read(reading->http, "Last-Event-ID", text, &reading->end, NULL);
     subscribe->end = END_CURSOR;
     subscribe->end_cursor = buffer_bytes(&reading->end);
     reading->options.end = text;
@@ -515,6 +520,7 @@ int http_read(struct http *http, struct http_request *asked)
     }
     buffer_deinit(&reading.name);
     buffer_deinit(&reading.start);
+    buffer_deinit(&reading.accounted);
     buffer_deinit(&reading.end);
     buffer_deinit(&reading.after);
     return err;

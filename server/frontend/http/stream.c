@@ -31,13 +31,16 @@ enum {
 
 struct http_stream {
     struct http_stream_options options;
-    uint32_t mark;                // of the cluster, in cursors
-    struct buffer end;            // of server-sent events that end: text of the cursor behind all
-    struct version_vector cursor; // all in it is written, or did not match
-    uint64_t left;                // events that may still come, of the limit
-    uint64_t taken;               // bytes whose credit was not given back
-    struct instant tell_at;       // when lines between events, too, say where the client is
-    uint64_t events_since_cursor; // written since the last cursor line
+    uint32_t mark;                  // of the cluster, in cursors
+    struct buffer end;              // of server-sent events that end: text of the cursor behind all
+    struct version_vector cursor;   // all in it is written, or did not match
+    struct buffer accounted;        // belongs to the cursor
+    struct version_vector replayed; // as in SUBSCRIBED
+    uint64_t last_counter;          // of the last event that was begun, or 0
+    uint64_t left;                  // events that may still come, of the limit
+    uint64_t taken;                 // bytes whose credit was not given back
+    struct instant tell_at;         // when lines between events, too, say where the client is
+    uint64_t events_since_cursor;   // written since the last cursor line
     uint64_t bytes_since_cursor;
     bool has_events;
     struct http_raw raw;
@@ -98,6 +101,8 @@ void http_stream_end(struct http *http)
     http->kept = NULL;
     if (stream != NULL) {
         version_vector_deinit(&stream->cursor);
+        version_vector_deinit(&stream->replayed);
+        buffer_deinit(&stream->accounted);
         buffer_deinit(&stream->end);
         block_unref(stream->block);
         kept_notice_deinit(&stream->gone);
@@ -117,13 +122,33 @@ static int merge_cursor(struct http_stream *stream, struct bytes encoded)
     return err;
 }
 
-static void put_cursor(const struct http_stream *stream, struct json_writer *to)
+// Takes the cursor of a reply. A JSON document tells its notices at its end, so the cursors of its
+// events must not account for them.
+static int take_position(struct http *http, const struct reply *reply)
 {
-    to->err = to->err != 0 ? to->err : cursor_format(stream->mark, &stream->cursor, to->out);
+    struct http_stream *stream = http->kept;
+    int err = merge_cursor(stream, reply->cursor);
+    if (err != 0 || (stream->options.format == HTTP_JSON && reply->kind == DELIVERY_MARK)) {
+        return err;
+    }
+    buffer_clear(&stream->accounted);
+    return http_cursor_may_account(http) ? buffer_append(&stream->accounted, reply->accounted) : 0;
+}
+
+static void put_cursor(struct http_stream *stream, struct json_writer *to)
+{
+    if (to->err == 0 && stream->last_counter > 0) {
+        to->err = version_vector_merge_up_to(&stream->cursor, &stream->replayed,
+                                             stream->last_counter - 1);
+    }
+    if (to->err == 0) {
+        to->err =
+            cursor_format(stream->mark, &stream->cursor, buffer_bytes(&stream->accounted), to->out);
+    }
 }
 
 // The last key of an object.
-static void put_cursor_key(const struct http_stream *stream, struct json_writer *to)
+static void put_cursor_key(struct http_stream *stream, struct json_writer *to)
 {
     json_write(to, "\"cursor\":\"");
     put_cursor(stream, to);
@@ -136,7 +161,7 @@ static void put_cursor_key(const struct http_stream *stream, struct json_writer 
 //
 // The id ends its message, together with the empty line. Some clients remember an id as soon as
 // they read it, and would skip an event whose data had not arrived when the connection broke.
-static void end_with_id(const struct http_stream *stream, struct json_writer *to)
+static void end_with_id(struct http_stream *stream, struct json_writer *to)
 {
     json_write(to, "id: ");
     put_cursor(stream, to);
@@ -239,6 +264,7 @@ static void begin_event(struct http_stream *stream, struct json_writer *to)
     struct slice *slice = &stream->slice;
     const struct event_id id = {.counter = slice->first++, .actor = slice->actor};
     to->err = version_vector_raise(&stream->cursor, id.actor, id.counter);
+    stream->last_counter = id.counter;
     stream->left -= stream->left > 0;
     if (stream->options.format == HTTP_SSE) {
         json_write(to, "data: ");
@@ -341,7 +367,7 @@ static void put_missing_keys(struct number_range missing, struct json_writer *to
 
 static void end_badly(struct http *http, enum wire_error code, struct bytes text)
 {
-    const struct http_stream *stream = http->kept;
+    struct http_stream *stream = http->kept;
     if (!http->has_begun) {
         http_answer_error(http, code, text);
         return;
@@ -525,7 +551,7 @@ bool http_stream_make_more(struct http *http)
 
 // --- What is not an event ----------------------------------------------------------------------
 
-static void take_start(struct http *http, struct bytes cursor)
+static void take_start(struct http *http, const struct reply *reply)
 {
     static const char *const types[] = {
         [HTTP_NDJSON] = "application/x-ndjson; charset=utf-8",
@@ -534,7 +560,11 @@ static void take_start(struct http *http, struct bytes cursor)
     };
     struct http_stream *stream = http->kept;
     const struct http_stream_options *options = &stream->options;
-    int err = merge_cursor(stream, cursor);
+    struct bytes replayed = reply->subscribed.replayed;
+    int err = take_position(http, reply);
+    if (err == 0 && replayed.length > 0) {
+        err = version_vector_decode(&replayed, &stream->replayed);
+    }
     if (err == 0 && options->format == HTTP_SSE && !options->is_followed &&
         stream->end.length == 0) {
         err = http_cursor_append(http, session_cursor(http->session), &stream->end);
@@ -567,7 +597,7 @@ static void take_mark(struct http *http, const struct reply *reply)
         return;
     }
     struct json_writer to = http_piece(http);
-    to.err = to.err != 0 ? to.err : merge_cursor(stream, reply->cursor);
+    to.err = to.err != 0 ? to.err : take_position(http, reply);
     put_off_telling(http);
     if (kind == MARK_CAUGHT_UP && stream->options.is_followed) {
         put_place(stream, PLACE_CAUGHT_UP, &to);
@@ -586,9 +616,12 @@ static void answer_gone(struct http *http, const struct reply *error)
     struct json_writer to = {.out = &member};
     struct http_problem problem = http_problem_of(WIRE_GONE);
     put_missing_keys(error->error.numbers, &to);
-    if (error->cursor.length > 0) {
+    struct bytes accounted = http_cursor_may_account(http) ? error->accounted : (struct bytes){0};
+    struct bytes cursor = accounted.length > 0 ? error->error.resume_cursor : error->cursor;
+    if (cursor.length > 0) {
         json_write(&to, ",\"cursor\":\"");
-        to.err = to.err != 0 ? to.err : http_cursor_append(http, error->cursor, &member);
+        to.err =
+            to.err != 0 ? to.err : http_cursor_append_accounted(http, cursor, accounted, &member);
         json_write(&to, "\"");
     }
     if (to.err == 0 && buffer_append(&member, bytes_of("", 1)) == 0) {
@@ -617,7 +650,7 @@ static void end_raw(struct http *http)
 static void take_end(struct http *http, const struct reply *end)
 {
     struct http_stream *stream = http->kept;
-    int err = merge_cursor(stream, end->cursor);
+    int err = take_position(http, end);
     if (end->end.reason != END_REACHED) {
         end_badly(http, WIRE_SHUTTING_DOWN, bytes_of_text(TEXT_NODE_STOPPING));
         return;
@@ -646,7 +679,7 @@ static void take_page(struct http *http, const struct session_item *item)
         return;
     }
     if (!http->has_begun) {
-        take_start(http, (struct bytes){0});
+        take_start(http, &(struct reply){0});
     }
     if (http->route != NULL) { // the answer to HEAD has already ended
         continue_page(http);
@@ -662,7 +695,7 @@ void http_stream_take(struct http *http, struct session_item *item)
         stream->length = item->length;
         stream->slices = bytes_of(item->block->data + item->offset, item->length);
     } else if (head->kind == REPLY_SUBSCRIBED) {
-        take_start(http, head->cursor);
+        take_start(http, head);
     } else if (head->kind == REPLY_EVENTS) {
         take_page(http, item);
     } else if (head->kind == DELIVERY_MARK) {

@@ -296,7 +296,12 @@ uint64_t fixture_remove_held(struct log_fixture *fixture, const char *names)
     struct removal removal = {
         .names = {.text = bytes_of_text(names), .is_exact = !strchr(names, '*')}};
     ck_assert_int_eq(position_cover(&removal.position, store_port_vector(fixture->port)), 0);
+    struct buffer details = {0};
+    ck_assert_int_eq(details_begin(&details, DETAILS_COMPLETE), 0);
+    ck_assert_int_eq(details_add_vector(&details, DETAIL_TAKEN, &removal.position.vector), 0);
+    removal.details = buffer_bytes(&details);
     uint64_t counter = fixture_remove(fixture, &removal);
+    buffer_deinit(&details);
     removal_deinit(&removal);
     return counter;
 }

@@ -9,6 +9,8 @@
 
 static struct log_fixture fixture;
 static struct read step;
+static struct accounted accounted; // of each new read
+static enum read_holes holes;
 
 // The log has the events 1 to 100 of actor 1.
 static void begin(void)
@@ -17,11 +19,13 @@ static void begin(void)
     fixture_open(&fixture);
     fixture_produce(&fixture, 100);
     step = (struct read){0};
+    holes = HOLES_AWAITED;
 }
 
 static void end(void)
 {
     read_deinit(&step);
+    accounted_deinit(&accounted);
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }
@@ -70,6 +74,8 @@ static const char *report(const char *pattern, uint64_t lower, uint64_t upper, u
     step.filter = pattern ? fixture_filter(pattern) : NULL;
     step.tells_gone = true;
     step.gone_serial = serial;
+    step.holes = holes;
+    ck_assert_int_eq(accounted_copy(&step.accounted, &accounted), 0);
     ck_assert_int_eq(version_vector_set(&step.lower, 1, lower), 0);
     ck_assert_int_eq(version_vector_set(&step.upper, 1, upper), 0);
     return next_report();
@@ -90,7 +96,7 @@ static void check_reports(void)
     check_who_is_told("/kind1/name10", "", false);
     check_who_is_told("/kind2/**", "", false);
     ck_assert_str_ne(report(NULL, 0, 100, 0), "");
-    ck_assert_uint_eq(step.gone.flags, GONE_SEVERAL | GONE_PARTLY);
+    ck_assert_uint_eq(step.gone.flags, GONE_SEVERAL | GONE_PARTLY | GONE_MAYBE);
     ck_assert_uint_eq(version_vector_get(&step.gone.up_to, 1), 70);
     const char *told = next_report();
     ck_assert_str_eq(told, "");
@@ -122,7 +128,7 @@ START_TEST(a_removal_beyond_the_bound_is_told_by_a_later_read)
     ck_assert_str_eq(report(NULL, 10, 79, 0), "");
     ck_assert_uint_eq(step.gone_serial, 1);
     ck_assert_str_eq(report(NULL, 79, 100, step.gone_serial), "/kind1/**");
-    ck_assert_uint_eq(step.gone.flags, GONE_PARTLY);
+    ck_assert_uint_eq(step.gone.flags, GONE_PARTLY | GONE_MAYBE);
     ck_assert_uint_eq(step.gone_serial, 2);
     end();
 }
@@ -196,15 +202,65 @@ START_TEST(a_lost_range_is_told_even_if_an_older_version_gave_it_up)
 }
 END_TEST
 
-START_TEST(holes_without_their_removals_are_told_to_every_filter)
+START_TEST(a_read_waits_at_holes_for_their_removals_unless_these_cannot_come)
 {
     begin();
     struct gone_state *state = &fixture.store->gone.state;
     state->serial = state->unexplained_serial = 1;
     ck_assert_int_eq(version_vector_set(&state->unexplained, 1, 40), 0);
     ck_assert_int_eq(version_vector_set(&state->bound, 1, 40), 0);
-    ck_assert_str_eq(report("/a", 39, 100, 0), "**");
+    ck_assert_int_eq(version_vector_set(&state->needed, 2, 7), 0);
+    ck_assert_str_eq(report("/a", 39, 100, 0), "");
+    ck_assert(!step.done && version_vector_equal(&step.gone.awaited, &state->needed));
     ck_assert_str_eq(report("/a", 40, 100, 0), "");
+    ck_assert_uint_eq(step.gone.awaited.count, 0);
+    holes = HOLES_REPORTED;
+    ck_assert_str_eq(report("/a", 39, 100, 0), "**");
+    holes = HOLES_AWAITED;
+    ck_assert_int_eq(store_note_seal(fixture.store, 2, 6), 0);
+    ck_assert_str_eq(report("/a", 39, 100, 0), "**");
+    ck_assert_uint_eq(step.gone.flags, GONE_PARTLY | GONE_MAYBE);
+    const char *again = next_report();
+    ck_assert_str_eq(again, "");
+    end();
+}
+END_TEST
+
+START_TEST(a_reader_is_not_told_of_what_it_has_accounted_for)
+{
+    uint64_t serial;
+    begin();
+    remove_range("/a", 50, 50);
+    give_up();
+    ck_assert_int_eq(store_port_account_all(fixture.port, &accounted, &serial), 0);
+    ck_assert_uint_eq(store_port_accounted_serial(fixture.port, &accounted), serial);
+    ck_assert_str_eq(report("/a", 0, 100, 0), "");
+    remove_range("/a", 60, 60);
+    ck_assert_uint_eq(store_port_accounted_serial(fixture.port, &accounted), serial);
+    ck_assert_str_eq(report("/a", 0, 100, 0), "/a");
+    ck_assert_uint_eq(step.gone.flags, GONE_PARTLY);
+    ck_assert_int_eq(accounted_copy(&accounted, &step.accounted), 0);
+    fixture_close(&fixture);
+    fixture_open(&fixture);
+    ck_assert_uint_eq(store_port_accounted_serial(fixture.port, &accounted), serial + 1);
+    ck_assert_str_eq(report("/a", 0, 100, 0), "");
+    end();
+}
+END_TEST
+
+START_TEST(a_removal_that_is_put_off_is_not_accounted_for_until_it_is_told)
+{
+    begin();
+    remove_range("/a", 80, 80);
+    ck_assert_str_eq(report("/a", 0, 50, 0), "");
+    ck_assert(accounted_is_empty(&step.accounted));
+    remove_range("/a", 20, 20);
+    read_park(&step);
+    version_vector_clear(&step.lower);
+    const char *told = next_report();
+    ck_assert_str_eq(told, "/a");
+    ck_assert_uint_eq(version_vector_get(&step.gone.up_to, 1), 80);
+    ck_assert(version_vector_equal(&step.accounted.removals, &fixture.store->gone.state.ids));
     end();
 }
 END_TEST
@@ -216,6 +272,8 @@ int main(void)
     suite_add(suite, a_removal_beyond_the_bound_is_told_by_a_later_read);
     suite_add(suite, a_notice_that_is_cut_short_includes_all_removals);
     suite_add(suite, a_lost_range_is_told_even_if_an_older_version_gave_it_up);
-    suite_add(suite, holes_without_their_removals_are_told_to_every_filter);
+    suite_add(suite, a_read_waits_at_holes_for_their_removals_unless_these_cannot_come);
+    suite_add(suite, a_reader_is_not_told_of_what_it_has_accounted_for);
+    suite_add(suite, a_removal_that_is_put_off_is_not_accounted_for_until_it_is_told);
     return check_main(suite);
 }

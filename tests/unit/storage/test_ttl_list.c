@@ -2,6 +2,7 @@
 // the keeper, and give it the time.
 
 #include "proto/base/limits.h"
+#include "proto/model/gone_notice.h"
 #include "storage/expired.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
@@ -104,6 +105,9 @@ static void expire(uint64_t after_ms)
     find_expired(after_ms);
     for (uint32_t i = 0; i < expired.count; i++) {
         write_removal(&expired.folders[i].removal);
+        if (expired.folders[i].summary.due_ms != 0) {
+            write_removal(&expired.folders[i].summary);
+        }
     }
 }
 
@@ -116,7 +120,7 @@ static size_t entries_count(void)
     return count;
 }
 
-START_TEST(exactly_the_due_events_go_and_each_folder_keeps_one_removal)
+START_TEST(exactly_the_due_events_go)
 {
     enum { CHUNKS = 400, EVENTS = 3, TIMES = 8 };
     unsigned counts[TIMES] = {0}; // by TTL; 0: none
@@ -142,7 +146,7 @@ START_TEST(exactly_the_due_events_go_and_each_folder_keeps_one_removal)
         store_port_refresh(fixture.port);
         sweep_all();
         left -= counts[time];
-        ck_assert_uint_eq(status_now().events, left + 2);
+        ck_assert_uint_eq(status_now().user_events, left);
     }
     ck_assert_uint_eq(entries_count(), 0);
     teardown();
@@ -186,7 +190,7 @@ START_TEST(another_removal_takes_the_entry_with_the_event)
 }
 END_TEST
 
-START_TEST(a_damaged_chunk_keeps_its_entry_and_the_removal_pending)
+START_TEST(the_events_of_a_damaged_chunk_expire_after_its_repair)
 {
     uint8_t key[EVENT_ID_KEY_LENGTH];
     struct bytes damaged = bytes_of(key, sizeof key);
@@ -195,14 +199,112 @@ START_TEST(a_damaged_chunk_keeps_its_entry_and_the_removal_pending)
     produce("/a/2", 10);
     ck_assert_int_eq(disk_medium_flip(fixture.log_medium, LOG_CHUNKS, damaged, 700), 0);
     expire(10);
+    ck_assert(expired.has_damage);
     sweep_all();
-    ck_assert_uint_eq(status_now().events, 1 + 1);
-    ck_assert_uint_eq(status_now().removals_waiting, 1);
+    ck_assert_uint_eq(status_now().user_events, 1);
     ck_assert_int_eq(disk_medium_flip(fixture.log_medium, LOG_CHUNKS, damaged, 700), 0);
     sweep_ms += 60000;
+    expire(11);
     sweep_all();
-    ck_assert_uint_eq(status_now().events, 1);
+    ck_assert_uint_eq(status_now().user_events, 0);
     ck_assert_uint_eq(entries_count(), 0);
+    teardown();
+}
+END_TEST
+
+// Returns the flags of the notice that a reader of this name gets after the counter, or 0.
+static uint32_t notice_for(const char *name, uint64_t lower, struct accounted *accounted)
+{
+    struct read read;
+    read_init(&read, READ_CANONICAL);
+    read.filter = fixture_filter(name);
+    read.tells_gone = true;
+    read.is_gone_check = true;
+    ck_assert_int_eq(version_vector_set(&read.lower, 1, lower), 0);
+    ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
+    if (accounted) {
+        ck_assert_int_eq(accounted_copy(&read.accounted, accounted), 0);
+    }
+    fixture_read(&fixture, &read);
+    ck_assert_int_eq(read.result, 0);
+    if (accounted) {
+        ck_assert_int_eq(accounted_copy(accounted, &read.accounted), 0);
+    }
+    uint32_t flags = read.gone.flags;
+    read_deinit(&read);
+    return flags;
+}
+
+static void check_only_losers_are_told(struct event_id lost)
+{
+    ck_assert_uint_eq(notice_for("/s/a", 0, NULL), 0);
+    ck_assert_uint_eq(notice_for("/s/b", lost.counter - 1, NULL), GONE_PARTLY);
+    ck_assert_uint_eq(notice_for("/s/[a-b]", 0, NULL), GONE_PARTLY);
+    ck_assert_uint_eq(notice_for("/s/b", lost.counter, NULL), 0);
+}
+
+START_TEST(only_the_readers_of_an_expired_event_are_told)
+{
+    setup(1);
+    produce("/s/a", 0);
+    struct event_id lost = produce("/s/b", 1);
+    produce("/s/b", 0);
+    expire(1);
+    check_only_losers_are_told(lost);
+    sweep_all();
+    check_only_losers_are_told(lost);
+    for (unsigned i = 2; i < 40; i++) { // so many that the search goes by name
+        produce("/s/c", 1);
+        expire(i);
+        sweep_all();
+    }
+    check_only_losers_are_told(lost);
+    fixture_close(&fixture);
+    fixture_open(&fixture);
+    check_only_losers_are_told(lost);
+    teardown();
+}
+END_TEST
+
+START_TEST(a_summary_replaces_old_lists_and_spares_a_reader_that_has_seen_them)
+{
+    struct accounted accounted = {0};
+    struct event_id last = {0};
+    fixture_init(&fixture, 1);
+    fixture.config.list_bytes_max = 4000;
+    fixture_open(&fixture);
+    start_ms = fixture.now_ms;
+    sweep_ms = 1;
+    expired.actor = 1;
+    for (unsigned i = 1; i <= 200; i++) {
+        last = produce("/s/b", 1);
+        expire(i);
+        sweep_all();
+        ck_assert_uint_eq(notice_for("/s/a", 0, &accounted), 0);
+        ck_assert_uint_le(status_now().events, 16);
+    }
+    ck_assert_uint_eq(notice_for("/s/a", 0, NULL), GONE_PARTLY | GONE_MAYBE);
+    ck_assert_uint_eq(notice_for("/s/a", last.counter - 6, NULL), 0);
+    ck_assert_uint_eq(notice_for("/s/b", last.counter - 1, NULL), GONE_PARTLY);
+    accounted_deinit(&accounted);
+    expired.actor = 0;
+    teardown();
+}
+END_TEST
+
+START_TEST(a_list_that_is_too_long_gives_way_to_a_position)
+{
+    char name[NAMESPACE_BYTES_MAX];
+    setup(1);
+    for (unsigned i = 0; i < 600; i++) {
+        (void)snprintf(name, sizeof name, "/s/%0200u/%0200u/%0200u/%0200u/%0200u", i, i, i, i, i);
+        produce(name, 1);
+    }
+    expire(1);
+    ck_assert(!removal_has_list(&expired.folders[0].removal));
+    sweep_all();
+    ck_assert_uint_eq(status_now().user_events, 0);
+    ck_assert_uint_eq(notice_for("/s/a", 0, NULL), GONE_PARTLY | GONE_MAYBE);
     teardown();
 }
 END_TEST
@@ -227,10 +329,13 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("ttl_list");
-    suite_add(suite, exactly_the_due_events_go_and_each_folder_keeps_one_removal);
+    suite_add(suite, exactly_the_due_events_go);
     suite_add(suite, a_removal_ends_at_its_newest_event_and_leaves_other_folders_listed);
     suite_add(suite, another_removal_takes_the_entry_with_the_event);
-    suite_add(suite, a_damaged_chunk_keeps_its_entry_and_the_removal_pending);
+    suite_add(suite, the_events_of_a_damaged_chunk_expire_after_its_repair);
+    suite_add(suite, only_the_readers_of_an_expired_event_are_told);
+    suite_add(suite, a_summary_replaces_old_lists_and_spares_a_reader_that_has_seen_them);
+    suite_add(suite, a_list_that_is_too_long_gives_way_to_a_position);
     suite_add(suite, a_start_after_a_lost_write_ahead_log_lists_the_chunks_again);
     return check_main(suite);
 }

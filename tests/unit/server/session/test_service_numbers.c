@@ -453,7 +453,6 @@ START_TEST(a_tail_that_falls_behind_a_removal_is_told_its_numbers_once)
     receive();
     expect_numbers(41, 50);
     ck_assert_uint_eq(seen.gone_marks, 1);
-    ck_assert(!session_subscription(session, ID)->has_untold_loss);
     end();
 }
 END_TEST

@@ -16,14 +16,14 @@ static uint32_t here(void)
 static void format(const struct version_vector *vector, struct buffer *out)
 {
     buffer_clear(out);
-    ck_assert_int_eq(cursor_format(here(), vector, out), 0);
+    ck_assert_int_eq(cursor_format(here(), vector, (struct bytes){0}, out), 0);
 }
 
 static void check_same(const struct version_vector *vector, struct bytes text)
 {
     struct version_vector back = {0};
     struct reason reason = {0};
-    ck_assert_int_eq(cursor_parse(here(), text, &back, &reason), 0);
+    ck_assert_int_eq(cursor_parse(here(), text, &back, NULL, &reason), 0);
     ck_assert(version_vector_equal(vector, &back));
     version_vector_deinit(&back);
 }
@@ -32,7 +32,7 @@ static int refusal(uint32_t mark, struct bytes text)
 {
     struct version_vector vector = {0};
     struct reason reason = {0};
-    int err = cursor_parse(mark, text, &vector, &reason);
+    int err = cursor_parse(mark, text, &vector, NULL, &reason);
     ck_assert(err == 0 || reason.text[0] != '\0');
     version_vector_deinit(&vector);
     return err;

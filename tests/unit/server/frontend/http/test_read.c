@@ -158,7 +158,7 @@ START_TEST(a_cursor_before_removed_events_gets_410_or_a_notice)
         const char *answer = (const char *)client.received.data;
         ck_assert_uint_eq(count_of(answer, "HTTP/1.1 410 Gone"), 1);
         ck_assert_uint_eq(count_of(answer, "events of /a up to @10.1 are gone"), 1);
-        ck_assert_uint_eq(count_of(answer, "\"cursor\":\"c"), i == 0);
+        ck_assert_uint_eq(count_of(answer, "\"cursor\":\"c"), 1);
         native_client_close(&client);
     }
     end();

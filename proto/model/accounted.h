@@ -1,0 +1,34 @@
+// The removals and losses that a reader has accounted for: it began after them, was told of them,
+// or lost nothing by them. A cursor alone cannot tell the second page of a read from a real loss.
+//
+// Clients keep it as opaque bytes beside their cursor, big-endian: u32 hash of the reader's filter,
+// u32 `losses`, and `removals` (version_vector_encode).
+#pragma once
+
+#include "proto/model/version_vector.h"
+
+// Zero-initialised, it accounts for nothing.
+struct accounted {
+    struct version_vector removals; // includes the ids of the removals' events
+    uint32_t losses; // the digest of all ranges that were given up as lost, or 0 if there is none
+};
+
+void accounted_deinit(struct accounted *accounted);
+
+// ERR_MEMORY leaves `to` as it was.
+int accounted_copy(struct accounted *to, const struct accounted *from) MUST_CHECK;
+
+static inline bool accounted_is_empty(const struct accounted *accounted)
+{
+    return accounted->removals.count == 0 && accounted->losses == 0;
+}
+
+// Appends the bytes for a reader whose filter has this hash. ERR_MEMORY.
+int accounted_encode(const struct accounted *accounted, uint32_t filter_hash,
+                     struct buffer *out) MUST_CHECK;
+
+bool accounted_is_well_formed(struct bytes encoded);
+
+// Reads the bytes into an empty `out`. It stays empty if they are empty, or belong to another
+// filter, whose reader was not told of this filter's losses. ERR_INVALID, ERR_MEMORY.
+int accounted_decode(struct bytes encoded, uint32_t filter_hash, struct accounted *out) MUST_CHECK;

@@ -1,0 +1,86 @@
+// A node that catches up may get holes before the removals that explain them. It cannot know whom
+// they concern, so a subscription that would pass them waits for those removals. If they stop
+// coming, a client that takes marks is told that events may be gone. Other clients get an error
+// after which they may try again, because nobody knows of a loss.
+
+#include "server/session/session.h"
+#include "server/session/subscription.h"
+
+enum { PATIENCE_MS = 5000 }; // without progress
+
+// Returns the sum of the counters by which the node is behind the awaited removals.
+static uint64_t find_lag(const struct subscription *subscription)
+{
+    const struct version_vector *held = store_port_vector(subscription->session->service->port);
+    const struct version_vector *need = &subscription->holes_waiter.need;
+    uint64_t lag = 0;
+    for (uint32_t i = 0; i < need->count; i++) {
+        uint64_t counter = version_vector_get(held, need->entries[i].actor);
+        lag += need->entries[i].counter > counter ? need->entries[i].counter - counter : 0;
+    }
+    return lag;
+}
+
+static void read_on(struct subscription *subscription, enum read_holes holes)
+{
+    subscription->read.holes = holes;
+    if (subscription->state == SUBSCRIPTION_STARTING) {
+        subscription_launch(subscription);
+    } else {
+        subscription_advance(subscription);
+    }
+}
+
+static void begin_waiting(struct subscription *subscription)
+{
+    struct waiter *waiter = &subscription->holes_waiter;
+    subscription->holes_lag = find_lag(subscription);
+    waiter->deadline = instant_add(subscription->session->service->now, duration_ms(PATIENCE_MS));
+    if (waiter_begin(waiter)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    }
+}
+
+// All holes inside the read's bounds had arrived before the wait began. So they are explained now,
+// also if the node lacks newer removals.
+void subscription_holes_resolved(struct waiter *waiter, int result)
+{
+    struct subscription *subscription = container_of(waiter, struct subscription, holes_waiter);
+    if (result == 0) {
+        read_on(subscription, HOLES_IGNORED);
+    } else if (result == ERR_CLOSED) {
+        subscription_finish(subscription, END_SHUTDOWN);
+    } else if (find_lag(subscription) < subscription->holes_lag) {
+        begin_waiting(subscription);
+    } else if (subscription->session->features & FEATURE_GONE) {
+        read_on(subscription, HOLES_REPORTED);
+    } else {
+        subscription_fail(subscription, WIRE_BUSY,
+                          "this node has not caught up, and cannot tell yet whether events that it "
+                          "lacks concern this read: try again, use another node, or use "
+                          "on-gone=continue");
+    }
+}
+
+bool subscription_await_removals(struct subscription *subscription)
+{
+    struct version_vector *awaited = &subscription->read.gone.awaited;
+    struct waiter *waiter = &subscription->holes_waiter;
+    if (awaited->count == 0) {
+        return false;
+    }
+    version_vector_deinit(&waiter->need);
+    waiter->need = *awaited;
+    *awaited = (struct version_vector){0};
+    if (waiter_is_covered(waiter)) {
+        read_on(subscription, HOLES_IGNORED);
+        return true;
+    }
+    read_park(&subscription->read);
+    begin_waiting(subscription);
+    subscription_return_place(subscription);
+    if (subscription->state != SUBSCRIPTION_OVER) {
+        subscription_advance(subscription); // a heartbeat may be due
+    }
+    return true;
+}

@@ -1,0 +1,225 @@
+// The messages that a subscription sends. Their views point into the session, and are valid until
+// its next item.
+
+#include <inttypes.h>
+
+#include "proto/base/planted.h"
+#include "proto/base/utf8.h"
+#include "server/session/access.h"
+#include "server/session/session.h"
+#include "server/session/subscription.h"
+
+enum { NAMES_SHOWN_MAX = 64, CURSOR_SHOWN_MAX = 48 }; // so that the remedy fits into the text
+
+// Something is sent: marks that were due say nothing more.
+static void note_sent(struct subscription *subscription)
+{
+    subscription->last_sent = subscription->session->service->now;
+    subscription->passed_told = subscription->passed;
+    subscription->is_heartbeat_due = false;
+    subscription->is_progress_due = false;
+}
+
+void subscription_deliver(struct subscription *subscription, struct block *block, size_t offset,
+                          uint32_t events, struct session_item *item_out)
+{
+    *item_out = (struct session_item){
+        .head = {.id = subscription->id},
+        .block = block,
+        .offset = offset,
+        .length = block->length - offset,
+    };
+    item_out->head.kind = block->kind == BLOCK_CHUNKS ? DELIVERY_CHUNKS : DELIVERY_SLICES;
+    subscription->credit -= (int64_t)item_out->length;
+    subscription->delivered += events;
+    if (subscription->number_min > 0) {
+        subscription_note_numbers(subscription, block);
+    }
+    note_sent(subscription);
+}
+
+static struct bytes encode_cursor(struct subscription *subscription)
+{
+    struct buffer *encoded = &subscription->session->item_cursor;
+    buffer_clear(encoded);
+    if (version_vector_encode(&subscription->cursor, encoded)) {
+        return (struct bytes){0}; // no memory: the receiver keeps the cursor it has
+    }
+    return buffer_bytes(encoded);
+}
+
+// The bytes must not get ahead of a notice. A read by number needs none: it is told by its numbers,
+// and may have passed over a removal that lies beyond its limit.
+static struct bytes encode_accounted(struct subscription *subscription)
+{
+    struct session *session = subscription->session;
+    struct buffer *encoded = &session->item_accounted;
+    buffer_clear(encoded);
+    if (!(session->features & FEATURE_ACCOUNTED) || subscription->number_min > 0 ||
+        subscription->is_gone_due || accounted_is_empty(&subscription->accounted) ||
+        store_port_is_past_gone(session->service->port, &subscription->cursor) ||
+        accounted_encode(&subscription->accounted, filter_names_hash(subscription->filter->filter),
+                         encoded)) {
+        return (struct bytes){0};
+    }
+    return buffer_bytes(encoded);
+}
+
+void subscription_fill_mark(struct subscription *subscription, enum mark_kind kind,
+                            struct session_item *item_out)
+{
+    *item_out = (struct session_item){
+        .head = {.kind = DELIVERY_MARK, .id = subscription->id},
+    };
+    item_out->head.cursor = encode_cursor(subscription);
+    item_out->head.accounted = encode_accounted(subscription);
+    item_out->head.mark.kind = kind;
+    item_out->head.mark.passed = subscription->passed;
+    if (kind == MARK_FRONTIER) {
+        item_out->head.mark.at =
+            (struct event_id){.counter = subscription->frontier_told, .actor = ACTORS_MAX};
+        subscription->is_frontier_due = false;
+    } else if (kind == MARK_WAITING) {
+        item_out->head.mark.at = (struct event_id){.counter = subscription->round_frontier,
+                                                   .actor = subscription->waits_told};
+        subscription->is_waiting_due = false;
+    }
+    note_sent(subscription);
+}
+
+// The cursor of one actor is complete without it. Stable order has rounds instead of one replay.
+static struct bytes encode_replayed(struct subscription *subscription)
+{
+    struct buffer *encoded = &subscription->session->item_replayed;
+    buffer_clear(encoded);
+    if (!(subscription->session->features & FEATURE_ACCOUNTED) || subscription->is_stable ||
+        subscription->upper.count < 2 || version_vector_encode(&subscription->upper, encoded)) {
+        return (struct bytes){0};
+    }
+    return buffer_bytes(encoded);
+}
+
+void subscription_fill_subscribed(struct subscription *subscription, struct session_item *item_out)
+{
+    struct session *session = subscription->session;
+    *item_out = (struct session_item){
+        .head = {.kind = REPLY_SUBSCRIBED, .id = subscription->id},
+    };
+    item_out->head.cursor = encode_cursor(subscription);
+    item_out->head.accounted = encode_accounted(subscription);
+    item_out->head.subscribed.replayed = encode_replayed(subscription);
+    buffer_clear(&session->item_text);
+    if (session->rights && subscription->names_nothing &&
+        access_append_entries(session, "\n", &session->item_text) == 0) {
+        item_out->head.subscribed.entries = buffer_bytes(&session->item_text);
+    }
+    subscription->is_subscribed_due = false;
+    note_sent(subscription);
+}
+
+// Says where a client that got WIRE_GONE can go on without being told again, if there is a way.
+static void fill_way_on(struct subscription *subscription, struct reply *head)
+{
+    const struct gone_report *report = &subscription->read.gone;
+    struct bytes cursor = encode_cursor(subscription);
+    head->accounted = encode_accounted(subscription);
+    bool is_accounted =
+        head->accounted.length > 0 &&
+        version_vector_includes(&subscription->accounted.removals, &report->sources);
+    head->cursor = report->covers_filter ? cursor : (struct bytes){0};
+    head->error.resume_cursor = report->covers_filter || is_accounted ? cursor : (struct bytes){0};
+}
+
+void subscription_fill_last(struct subscription *subscription, struct session_item *item_out)
+{
+    struct session *session = subscription->session;
+    *item_out = (struct session_item){.head = {.id = subscription->id}};
+    struct reply *head = &item_out->head;
+    if (subscription->end_reason != 0) {
+        head->kind = DELIVERY_END;
+        head->cursor = encode_cursor(subscription);
+        if (IS_PLANTED(PLANTED_SHUTDOWN_SKIPS) && subscription->end_reason == END_SHUTDOWN) {
+            head->cursor = service_cursor(session->service);
+        }
+        head->accounted = encode_accounted(subscription);
+        head->end.reason = subscription->end_reason;
+        head->end.delivered = subscription->delivered;
+        return;
+    }
+    head->kind = REPLY_ERROR;
+    if (subscription->error != WIRE_GONE) {
+        head->cursor = session_cursor(session);
+    } else {
+        fill_way_on(subscription, head);
+    }
+    head->error.code = subscription->error;
+    head->error.numbers = subscription->numbers.missing;
+    buffer_clear(&session->item_text);
+    if (buffer_append(&session->item_text, bytes_of_text(subscription->error_text.text)) == 0) {
+        head->error.text = buffer_bytes(&session->item_text);
+    }
+}
+
+// --- Removed events ----------------------------------------------------------------------------
+
+int subscription_fill_gone(struct subscription *subscription, struct session_item *item_out)
+{
+    const struct gone_report *report = &subscription->read.gone;
+    int err = kept_notice_make(&subscription->notice, buffer_bytes(&report->names), &report->up_to,
+                               report->flags);
+    if (err) {
+        return err;
+    }
+    subscription->is_gone_due = false;
+    subscription_fill_mark(subscription, MARK_GONE, item_out);
+    item_out->head.mark.gone = subscription->notice.notice;
+    item_out->head.mark.gone.numbers = subscription->numbers.missing;
+    return 0;
+}
+
+// Says which events are gone, as in "events of /a up to @9.1 are gone".
+static void describe_report(const struct gone_report *report, struct reason *text_out)
+{
+    struct buffer cursor = {0};
+    bool has_cursor =
+        version_vector_format(&report->up_to, &cursor) == 0 && cursor.length <= CURSOR_SHOWN_MAX;
+    bool is_cut = report->names.length > NAMES_SHOWN_MAX;
+    reason_set(
+        text_out, 0, "%sevents of %.*s%s%s%s%.*s %s %s", report->flags & GONE_PARTLY ? "some " : "",
+        is_cut ? NAMES_SHOWN_MAX : (int)report->names.length, (const char *)report->names.data,
+        is_cut ? "..." : "", report->flags & GONE_SEVERAL ? " and other namespaces" : "",
+        has_cursor ? " up to " : "", has_cursor ? (int)cursor.length : 0,
+        has_cursor ? (const char *)cursor.data : "", report->flags & GONE_MAYBE ? "may be" : "are",
+        report->flags & GONE_LOST ? "lost" : "gone");
+    utf8_clean(text_out->text);
+    buffer_deinit(&cursor);
+}
+
+static void describe_gap(const struct subscription *subscription, struct reason *text_out)
+{
+    const struct gone_report *report = &subscription->read.gone;
+    const struct number_range missing = subscription->numbers.missing;
+    bool is_cut = report->names.length > NAMES_SHOWN_MAX;
+    char numbers[NUMBER_RANGE_TEXT_SIZE];
+    number_range_describe(missing, numbers);
+    reason_set(text_out, 0,
+               "events of %.*s%s %s %s gone: to read the remaining events, use on-gone=continue or "
+               "start at number %" PRIu64,
+               is_cut ? NAMES_SHOWN_MAX : (int)report->names.length,
+               (const char *)report->names.data, is_cut ? "..." : "", numbers,
+               report->flags & GONE_MAYBE ? "may be" : "are", missing.last + 1);
+    utf8_clean(text_out->text);
+}
+
+void subscription_describe_gone(const struct subscription *subscription, struct reason *text_out)
+{
+    const struct gone_report *report = &subscription->read.gone;
+    struct reason events;
+    if (subscription->numbers.missing.last > 0) {
+        describe_gap(subscription, text_out);
+        return;
+    }
+    describe_report(report, &events);
+    reason_set(text_out, 0, "%s: to read the remaining events, use on-gone=continue%s", events.text,
+               report->covers_filter ? " or start after them" : "");
+}
