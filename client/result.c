@@ -311,6 +311,7 @@ int result_view_gone(const struct gone_notice *notice, struct buffer *text,
         .has_others = notice->flags & GONE_SEVERAL,
         .first_number = notice->numbers.first,
         .last_number = notice->numbers.last,
+        .is_uncertain = notice->flags & GONE_MAYBE,
     };
     return 0;
 }

@@ -8,6 +8,7 @@
 #include "client/size.h"
 #include "proto/base/limits.h"
 #include "proto/model/glob.h"
+#include "proto/model/resume_cursor.h"
 
 // Appends what has been made room for.
 static struct bytes keep(struct buffer *texts, struct bytes bytes)
@@ -62,7 +63,7 @@ static int keep_attributes(struct standing *standing, const struct weir_subscrib
 int standing_encode_cursor(const char *text, struct buffer *out, struct reason *reason)
 {
     struct version_vector vector = {0};
-    int err = version_vector_parse(bytes_of_text(text), &vector, reason);
+    int err = resume_cursor_parse(bytes_of_text(text), &vector, NULL, reason);
     if (err == 0) {
         err = version_vector_encode(&vector, out);
     }
@@ -96,6 +97,19 @@ static int keep_cursors(struct standing *standing, const struct weir_subscribe_o
     standing->request.start_cursor = bytes_of(data + ends[0], ends[1] - ends[0]);
     standing->request.end_cursor = bytes_of(data + ends[1], ends[2] - ends[1]);
     return 0;
+}
+
+static int keep_accounted(struct standing *standing, const struct weir_subscribe_options *options,
+                          struct reason *reason)
+{
+    if (options->start != WEIR_START_CURSOR) {
+        return 0;
+    }
+    struct version_vector vector = {0};
+    int err = resume_cursor_parse(bytes_of_text(options->start_cursor), &vector,
+                                  &standing->accounted, reason);
+    version_vector_deinit(&vector);
+    return err;
 }
 
 static int check_numbers(const struct weir_subscribe_options *options, struct reason *reason)
@@ -170,6 +184,9 @@ static int fill(struct standing *standing, const struct weir_subscribe_options *
               : keep_entries(standing, options->patterns, options->patterns_count, false, reason);
     err = err ? err : keep_entries(standing, options->names, options->names_count, true, reason);
     err = err ? err : keep_attributes(standing, options, reason);
+    if (err == 0) {
+        err = keep_accounted(standing, options, reason);
+    }
     struct request_subscribe *request = &standing->request;
     request->after.timeout_ms = options->after_timeout_ms;
     request->start = (enum start_kind)options->start;
@@ -239,6 +256,7 @@ void standing_free(struct standing *standing)
         list_remove(&standing->node);
         attachment_free(standing->attachment);
         version_vector_deinit(&standing->cursor);
+        buffer_deinit(&standing->accounted);
         buffer_deinit(&standing->texts);
         buffer_deinit(&standing->encoded);
         buffer_deinit(&standing->held);
@@ -264,6 +282,7 @@ int standing_begin(struct standing *standing, struct core *core)
         request.subscribe.start = START_AT_CURSOR;
         request.subscribe.start_cursor = buffer_bytes(&standing->encoded);
     }
+    request.subscribe.accounted = buffer_bytes(&standing->accounted);
     if (standing->has_begun) {
         request.subscribe.after = (struct request_after){0};
     }
@@ -284,6 +303,12 @@ const struct version_vector *standing_cursor(struct standing *standing)
         return standing->has_cursor ? &standing->cursor : NULL;
     }
     return core_cursor(standing->core, standing->core_id);
+}
+
+struct bytes standing_accounted(const struct standing *standing)
+{
+    return standing->core ? core_accounted(standing->core, standing->core_id)
+                          : buffer_bytes(&standing->accounted);
 }
 
 // The end stays what the first node held: the next one may be behind.
@@ -319,6 +344,10 @@ int standing_leave(struct standing *standing)
             return err;
         }
         standing->has_cursor = true;
+        buffer_clear(&standing->accounted);
+        if (buffer_append(&standing->accounted, standing_accounted(standing))) {
+            return ERR_MEMORY;
+        }
     }
     standing->core = NULL;
     return 0;

@@ -18,6 +18,7 @@ struct standing {
     struct core *core;            // that serves it; NULL: none does
     uint64_t core_id;             // its name there
     struct version_vector cursor; // when no core serves it
+    struct buffer accounted;      // belongs to that cursor, or to the start
     bool has_cursor;
     struct buffer encoded; // the cursor to start from
     struct buffer held;    // where the first node that served it ended, as a cursor
@@ -53,6 +54,9 @@ int standing_leave(struct standing *standing) MUST_CHECK;
 
 // Its cursor now; NULL: not known.
 const struct version_vector *standing_cursor(struct standing *standing);
+
+// The accounted removals that belong to that cursor; they may be empty.
+struct bytes standing_accounted(const struct standing *standing);
 
 // It is over if nothing is left to be asked for. Whether it is.
 bool standing_settle(struct standing *standing);

@@ -7,6 +7,7 @@
 #include "proto/model/event.h"
 #include "proto/model/glob.h"
 #include "proto/model/namespace.h"
+#include "proto/model/resume_cursor.h"
 #include "proto/model/ttl.h"
 #include "proto/model/version_vector.h"
 
@@ -129,7 +130,7 @@ int weir_cursor_check(const char *cursor, struct weir_reason *reason)
 {
     struct reason why = {0};
     struct version_vector vector = {0};
-    int err = version_vector_parse(bytes_of_text(cursor), &vector, &why);
+    int err = resume_cursor_parse(bytes_of_text(cursor), &vector, NULL, &why);
     version_vector_deinit(&vector);
     return give_reason(reason, err, &why);
 }

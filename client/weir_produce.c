@@ -4,6 +4,7 @@
 #include "client/size.h"
 #include "client/weir_state.h"
 #include "proto/base/limits.h"
+#include "proto/model/resume_cursor.h"
 
 int weir_refused(struct weir *weir, int err, const struct reason *reason)
 {
@@ -165,18 +166,30 @@ int weir_unsubscribe(struct weir *weir, uint64_t subscription)
     return 0;
 }
 
-int weir_cursor(struct weir *weir, uint64_t subscription, const char **cursor_out)
+static int write_cursor(struct weir *weir, uint64_t subscription, bool has_accounted,
+                        const char **cursor_out)
 {
     struct standing *standing = find(weir, subscription);
     const struct version_vector *cursor = standing ? standing_cursor(standing) : NULL;
     if (!cursor) {
         return WEIR_NOTHING;
     }
+    struct bytes accounted = has_accounted ? standing_accounted(standing) : (struct bytes){0};
     buffer_clear(&weir->cursor_text);
-    int err = version_vector_format(cursor, &weir->cursor_text);
-    err = err ? err : buffer_append(&weir->cursor_text, bytes_of("", 1));
-    if (err == 0) {
-        *cursor_out = (const char *)weir->cursor_text.data;
+    if (resume_cursor_format(cursor, accounted, &weir->cursor_text) ||
+        buffer_append(&weir->cursor_text, bytes_of("", 1))) {
+        return ERR_MEMORY;
     }
-    return err;
+    *cursor_out = (const char *)weir->cursor_text.data;
+    return 0;
+}
+
+int weir_cursor(struct weir *weir, uint64_t subscription, const char **cursor_out)
+{
+    return write_cursor(weir, subscription, false, cursor_out);
+}
+
+int weir_resume_cursor(struct weir *weir, uint64_t subscription, const char **cursor_out)
+{
+    return write_cursor(weir, subscription, true, cursor_out);
 }

@@ -56,8 +56,10 @@ int gone_append_text(struct buffer *out, const struct weir_gone *gone)
         append_extent(out, gone) != 0) {
         return ERR_MEMORY;
     }
-    return buffer_append(
-        out, bytes_of_text(gone->is_lost ? " are gone: they were given up as lost" : " are gone"));
+    const char *after = gone->is_lost        ? " are gone: they were given up as lost"
+                        : gone->is_uncertain ? " may be gone"
+                                             : " are gone";
+    return buffer_append(out, bytes_of_text(after));
 }
 
 void gone_say(const struct weir_gone *gone, uint64_t *previous)

@@ -130,7 +130,7 @@ static enum step note_cursor(struct consumer *consumer)
     if (!consumer->file.path) {
         return STEP_ON;
     }
-    int outcome = weir_cursor(consumer->weir, consumer->subscription, &text);
+    int outcome = weir_resume_cursor(consumer->weir, consumer->subscription, &text);
     struct bytes cursor = outcome == 0 ? bytes_of_text(text) : (struct bytes){0};
     if (outcome < 0) {
         return out_of_memory(consumer);

@@ -15,6 +15,7 @@
 
 #include "client-cli/common/whole_file.h"
 #include "client/weir.h"
+#include "proto/model/resume_cursor.h"
 
 enum { CURSOR_FILE_BYTES_MAX = 4 * 1024 * 1024 };
 
@@ -57,6 +58,48 @@ static int read_cluster(struct cursor_file *file, struct reason *reason)
                             file->path_cluster, file->path);
 }
 
+// Returns the end of a resume cursor, from its separator on, or empty bytes.
+static struct bytes accounted_part(struct bytes cursor)
+{
+    const uint8_t *at =
+        cursor.length > 0 ? memchr(cursor.data, RESUME_CURSOR_SEPARATOR, cursor.length) : NULL;
+    return at ? bytes_of(at, cursor.length - (size_t)(at - cursor.data)) : (struct bytes){0};
+}
+
+static bool is_at_or_after(struct bytes cursor, struct bytes other)
+{
+    struct version_vector vectors[2] = {0};
+    struct reason ignored;
+    bool result = resume_cursor_parse(cursor, &vectors[0], NULL, &ignored) == 0 &&
+                  resume_cursor_parse(other, &vectors[1], NULL, &ignored) == 0 &&
+                  version_vector_includes(&vectors[0], &vectors[1]);
+    version_vector_deinit(&vectors[0]);
+    version_vector_deinit(&vectors[1]);
+    return result;
+}
+
+// FILE.resume counts for its own cursor and all later ones, so not if somebody has set FILE back.
+// If it cannot be used, the consumer may get a notice once more.
+static int add_accounted(struct cursor_file *file, struct buffer *cursor)
+{
+    struct buffer text = {0};
+    struct reason ignored;
+    int fd = open(file->path_resume, O_RDONLY | O_CLOEXEC);
+    bool is_valid = fd >= 0 && read_whole(fd, CURSOR_FILE_BYTES_MAX, &text) &&
+                    parse(file->path_resume, &text, &ignored) == 0 &&
+                    accounted_part(buffer_bytes(cursor)).length == 0 &&
+                    is_at_or_after(buffer_bytes(cursor), buffer_bytes(&text));
+    struct bytes accounted = is_valid ? accounted_part(buffer_bytes(&text)) : (struct bytes){0};
+    bool has_failed = buffer_append(&file->accounted, accounted) ||
+                      buffer_append(cursor, accounted) || buffer_append(cursor, bytes_of("", 1));
+    cursor->length -= !has_failed;
+    if (fd >= 0) {
+        close(fd);
+    }
+    buffer_deinit(&text);
+    return has_failed ? ERR_MEMORY : 0;
+}
+
 int cursor_file_open(struct cursor_file *file, const char *path, struct buffer *cursor_out,
                      struct reason *reason)
 {
@@ -65,7 +108,8 @@ int cursor_file_open(struct cursor_file *file, const char *path, struct buffer *
         return CURSOR_FILE_NEW;
     }
     bool has_paths = asprintf(&file->path_temporary, "%s.tmp", path) >= 0 &&
-                     asprintf(&file->path_cluster, "%s.cluster", path) >= 0;
+                     asprintf(&file->path_cluster, "%s.cluster", path) >= 0 &&
+                     asprintf(&file->path_resume, "%s.resume", path) >= 0;
     if (!has_paths) {
         return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
     }
@@ -87,6 +131,13 @@ int cursor_file_open(struct cursor_file *file, const char *path, struct buffer *
     if (outcome < 0) {
         return outcome;
     }
+    file->is_new = outcome == CURSOR_FILE_NEW;
+    if (!file->is_new && add_accounted(file, cursor_out) != 0) {
+        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    }
+    if (file->accounted.length == 0) {
+        unlink(file->path_resume); // a later cursor would make it count
+    }
     fd = open(file->path_temporary, O_WRONLY | O_CREAT | O_CLOEXEC, 0666);
     if (fd < 0) {
         return reason_set(reason, ERR_IO, "cannot write cursor file %s: %s", path, strerror(errno));
@@ -100,6 +151,8 @@ void cursor_file_close(struct cursor_file *file)
 {
     free(file->path_temporary);
     free(file->path_cluster);
+    free(file->path_resume);
+    buffer_deinit(&file->accounted);
     buffer_deinit(&file->written);
 }
 
@@ -136,12 +189,24 @@ int cursor_file_belongs(struct cursor_file *file, const char *cluster, struct re
     return 0;
 }
 
-int cursor_file_write(struct cursor_file *file, struct bytes cursor, struct instant now,
-                      struct reason *reason)
+static int write_accounted(struct cursor_file *file, struct bytes cursor, struct reason *reason)
 {
-    if (!file->path) {
+    struct bytes accounted = accounted_part(cursor);
+    if (accounted.length == 0 || bytes_equal(accounted, buffer_bytes(&file->accounted))) {
         return 0;
     }
+    if (!replace(file, file->path_resume, cursor)) {
+        return reason_set(reason, ERR_IO, "cannot write %s: %s", file->path_resume,
+                          strerror(errno));
+    }
+    buffer_clear(&file->accounted);
+    int err = buffer_append(&file->accounted, accounted);
+    return err != 0 ? reason_set(reason, err, "%s", err_text(err)) : 0;
+}
+
+static int write_position(struct cursor_file *file, struct bytes cursor, struct instant now,
+                          struct reason *reason)
+{
     struct buffer text = {0};
     int err = buffer_append(&text, cursor);
     err = err != 0 ? err : buffer_append(&text, bytes_of("\n", 1));
@@ -159,4 +224,22 @@ int cursor_file_write(struct cursor_file *file, struct bytes cursor, struct inst
     file->written = text;
     file->changed = now;
     return 0;
+}
+
+// FILE.resume must not get ahead of FILE, because it would not count then. A new FILE comes second,
+// so that it never exists alone.
+int cursor_file_write(struct cursor_file *file, struct bytes cursor, struct instant now,
+                      struct reason *reason)
+{
+    if (!file->path) {
+        return 0;
+    }
+    int err = file->is_new ? write_accounted(file, cursor, reason) : 0;
+    if (err != 0) {
+        return err;
+    }
+    file->is_new = false;
+    struct bytes position = bytes_of(cursor.data, cursor.length - accounted_part(cursor).length);
+    err = write_position(file, position, now, reason);
+    return err != 0 ? err : write_accounted(file, cursor, reason);
 }

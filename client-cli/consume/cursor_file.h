@@ -1,5 +1,6 @@
 // A file that holds a consumer's cursor as text, replaced as a whole. Beside it, in FILE.cluster,
-// stands the cluster in which it counts: scripts read the file itself as a cursor.
+// stands the cluster in which it counts: scripts read the file itself as a cursor. For the same
+// reason, FILE.resume has the removals that the consumer has accounted for, if there are any.
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -11,11 +12,16 @@ struct cursor_file {
     const char *path; // NULL: none, everything is a no-op
     char *path_temporary;
     char *path_cluster;
+    char *path_resume;
     char cluster[CURSOR_FILE_CLUSTER_SIZE]; // its uuid; "" while it is not known
     struct buffer written;                  // what is in the file
+    struct buffer accounted;                // the end of FILE.resume, from its separator on
+    bool is_new;                            // the file does not exist yet
     struct instant changed;                 // when it was last written
 };
 
+// Cursors are those of weir_resume_cursor.
+//
 // Reads the cursor, if the file exists, into the empty buffer, ended by a NUL that does not count,
 // and makes sure that the file can be written. Positive outcome CURSOR_FILE_NEW: it does not exist
 // yet. ERR_INVALID (not a cursor) or ERR_IO, with a reason.

@@ -8,7 +8,7 @@
 static void write_gone(struct json_writer *to, const struct weir_gone *gone)
 {
     uint32_t flags = (gone->is_partial ? GONE_PARTLY : 0) | (gone->is_lost ? GONE_LOST : 0) |
-                     (gone->has_others ? GONE_SEVERAL : 0);
+                     (gone->has_others ? GONE_SEVERAL : 0) | (gone->is_uncertain ? GONE_MAYBE : 0);
     gone_json_write_keys(to, bytes_from(gone->names), bytes_of_text(gone->up_to), flags);
     gone_json_write_numbers(to, (struct number_range){gone->first_number, gone->last_number});
     json_write(to, ",");

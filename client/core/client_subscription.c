@@ -36,6 +36,9 @@ int client_subscription_new(const struct request_subscribe *request, uint64_t id
         err = client_subscription_merge(subscription, request->start_cursor);
         subscription->has_cursor = true;
     }
+    if (err == 0) {
+        err = buffer_append(&subscription->accounted, request->accounted);
+    }
     if (err != 0) {
         client_subscription_free(subscription);
         return err;
@@ -49,6 +52,8 @@ void client_subscription_free(struct client_subscription *subscription)
     if (subscription) {
         version_vector_deinit(&subscription->cursor);
         version_vector_deinit(&subscription->held);
+        version_vector_deinit(&subscription->replayed);
+        buffer_deinit(&subscription->accounted);
         free(subscription);
     }
 }
@@ -58,6 +63,31 @@ int client_subscription_merge(struct client_subscription *subscription, struct b
     int err = merge(&subscription->cursor, cursor);
     subscription->has_cursor |= err == 0 && cursor.length > 0;
     return err;
+}
+
+// An older node sends no accounted removals. The earlier ones stay true for every later cursor.
+int client_subscription_take_position(struct client_subscription *subscription,
+                                      const struct reply *reply)
+{
+    int err = client_subscription_merge(subscription, reply->cursor);
+    if (err == 0 && reply->kind == REPLY_SUBSCRIBED) {
+        err = merge(&subscription->replayed, reply->subscribed.replayed);
+    }
+    if (err != 0 || reply->accounted.length == 0) {
+        return err;
+    }
+    buffer_clear(&subscription->accounted);
+    return buffer_append(&subscription->accounted, reply->accounted);
+}
+
+// Without memory the cursor stays lower, which is still true.
+void client_subscription_note_events(struct client_subscription *subscription,
+                                     const struct events *events)
+{
+    if (events->taken > 0 && events->err == 0) {
+        (void)!version_vector_merge_up_to(&subscription->cursor, &subscription->replayed,
+                                          events->next - 2);
+    }
 }
 
 int client_subscription_note_held(struct client_subscription *subscription, struct bytes cursor)

@@ -62,7 +62,7 @@ int core_new(const struct core_config *config, struct instant now, struct core *
                   .version_max = PROTOCOL_VERSION_MAX,
                   .client_name = bytes_of_text(config->name ? config->name : "libweir"),
                   .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
-                              (config->continues_on_gone ? FEATURE_GONE : 0),
+                              FEATURE_ACCOUNTED | (config->continues_on_gone ? FEATURE_GONE : 0),
                   .token = config->token},
     };
     int err =
@@ -405,7 +405,16 @@ const struct version_vector *core_cursor(struct core *core, uint64_t subscriptio
         core->events.err = ERR_MEMORY;
         return NULL;
     }
+    if (core->has_events && core->delivering == subscription) {
+        client_subscription_note_events(subscription, &core->events);
+    }
     return &subscription->cursor;
+}
+
+struct bytes core_accounted(const struct core *core, uint64_t subscription_id)
+{
+    const struct client_subscription *subscription = core_subscription(core, subscription_id);
+    return subscription ? buffer_bytes(&subscription->accounted) : (struct bytes){0};
 }
 
 bool core_has_begun(const struct core *core, uint64_t subscription_id,

@@ -154,6 +154,9 @@ int core_stop(struct core *core, uint64_t subscription_id) MUST_CHECK;
 // core_next). Valid until the next call.
 const struct version_vector *core_cursor(struct core *core, uint64_t subscription_id);
 
+// The accounted removals that belong to that cursor. They may be empty, and are valid as long.
+struct bytes core_accounted(const struct core *core, uint64_t subscription_id);
+
 // Whether the node has begun to serve the subscription. Of one that ends with what the node held
 // then, *end_out is that, and what `after` named: the end to ask the next node for. Otherwise NULL.
 bool core_has_begun(const struct core *core, uint64_t subscription_id,

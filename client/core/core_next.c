@@ -53,6 +53,9 @@ static int finish(struct core *core)
             return reason_set(&core->reason, core->events.err, "received events: %s",
                               err_text(core->events.err));
         }
+        if (core->delivering) {
+            client_subscription_note_events(core->delivering, &core->events);
+        }
     }
     struct client_subscription *subscription = core->delivering;
     core->delivering = NULL;
@@ -147,7 +150,7 @@ static int on_subscription(struct core *core, struct client_subscription *subscr
     bool has_place = !subscription->is_attachment &&
                      (reply->kind == REPLY_SUBSCRIBED ||
                       (subscription->is_subscribed && reply->kind != REPLY_ERROR));
-    int err = has_place ? client_subscription_merge(subscription, reply->cursor) : 0;
+    int err = has_place ? client_subscription_take_position(subscription, reply) : 0;
     if (err != 0) {
         return err == ERR_MEMORY ? err : protocol_error(core, "an invalid cursor");
     }

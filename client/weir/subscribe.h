@@ -80,14 +80,14 @@ struct weir_subscribe_options {
     bool is_latest;
 };
 
-// Events of these names, up to this cursor, were removed or lost. The notice may be needless: the
-// node does not know whether the subscription would have matched any of them.
+// Events of these names, up to this cursor, were removed or lost.
 struct weir_gone {
     struct weir_bytes names; // a namespace or a pattern
     const char *up_to;       // a cursor
     bool is_partial;         // only some of these events: single ids, or those with a time to live
     bool is_lost;            // they were given up with `weir cluster lost`
     bool has_others;         // other names or patterns lost events too
+    bool is_uncertain;       // the node does not know whether the subscription has lost any of them
     // With `number_min`: the numbers that are gone, or with `is_partial` some of them. The first is
     // 0 if the node does not know it. Both are 0 for other subscriptions, and from older nodes.
     uint64_t first_number;
@@ -112,6 +112,13 @@ WEIR_API int weir_unsubscribe(struct weir *weir, uint64_t subscription) WEIR_MUS
 // until the first call of weir_next after its end); WEIR_ERR_MEMORY.
 WEIR_API int weir_cursor(struct weir *weir, uint64_t subscription,
                          const char **cursor_out) WEIR_MUST_CHECK;
+
+// The same position, followed by '~' and the removals that the subscription has accounted for, if
+// it is behind any. Save this text if events may be removed: a subscription with the same patterns
+// that starts there is not told of removals from before the first start, nor of any for a second
+// time. Older versions of libweir cannot read it. The outcomes are those of weir_cursor.
+WEIR_API int weir_resume_cursor(struct weir *weir, uint64_t subscription,
+                                const char **cursor_out) WEIR_MUST_CHECK;
 
 #ifdef __cplusplus
 }

@@ -90,6 +90,7 @@ TABLE = {
     + ["proto/model/glob.h"]  # numbers need a pattern that is one name
     + ["proto/model/number_page.h"]  # --backwards pages as the node's front ends do
     + ["proto/model/event_id.h"]  # --until stops before the next id
+    + ["proto/model/resume_cursor.h"]  # a cursor file keeps its two parts apart
     + ["proto/model/numbered.h", "proto/model/version_vector.h"],  # the cursor of a barrier
     "client-cli/transfer": COPYING_COMMAND
     + ["client-cli/produce/", "client-cli/consume/", "client-cli/admin/cluster_print.h"]
