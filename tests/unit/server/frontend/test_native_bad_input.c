@@ -69,7 +69,7 @@ END_TEST
 START_TEST(unknown_first_message_is_no_hello)
 {
     begin();
-    feed_message(bytes_of("\x92\x1e\x07", 3));
+    feed_message(bytes_of("\x92\x7e\x07", 3));
     ends(7, WIRE_NO_HELLO);
     end();
 }
@@ -176,7 +176,7 @@ START_TEST(unknown_messages_are_answered)
 {
     begin();
     native_hello(&client);
-    feed_message(bytes_of("\x94\x1e\x05\xc0\x80", 5));
+    feed_message(bytes_of("\x94\x7e\x05\xc0\x80", 5));
     refuses(5, WIRE_UNKNOWN_MESSAGE);
     feed_message(bytes_of("\x92\x7f\x06", 3));
     refuses(6, WIRE_UNKNOWN_MESSAGE);
@@ -247,7 +247,7 @@ START_TEST(flood_of_unknown_messages_is_bounded)
     begin();
     native_hello(&client);
     for (unsigned i = 0; i < 100000 && client.unfed.length == 0; i++) {
-        feed_message(bytes_of("\x92\x1e\x05", 3));
+        feed_message(bytes_of("\x92\x7e\x05", 3));
         if (i % 1000 == 0) {
             client.frontend->ops->peek(client.frontend, pieces, 4);
         }
