@@ -29,14 +29,15 @@ struct search {
     const struct version_vector *lower;
     const struct version_vector *upper;
     const struct accounted *accounted;
-    uint64_t after;             // serials above this one are searched
-    uint64_t newest;            // up to this one
-    struct gone_report *report; // NULL if only `is_due` is wanted
-    bool is_due;                // a removal reaches inside `upper`
-    bool is_complete;           // no record on the disk can add anything
-    bool has_holes;             // the report includes holes whose removals have not arrived
-    bool has_new_losses;        // the reader has not accounted for all ranges that were given up
-    uint64_t lowest;            // serial of the oldest removal that was found
+    const struct position *finished; // may be NULL
+    uint64_t after;                  // serials above this one are searched
+    uint64_t newest;                 // up to this one
+    struct gone_report *report;      // NULL if only `is_due` is wanted
+    bool is_due;                     // a removal reaches inside `upper`
+    bool is_complete;                // no record on the disk can add anything
+    bool has_holes;                  // the report includes holes whose removals have not arrived
+    bool has_new_losses; // the reader has not accounted for all ranges that were given up
+    uint64_t lowest;     // serial of the oldest removal that was found
     uint64_t found_count;
     struct version_vector covered; // up to here, every event that the filter matches is gone
     struct accounted checked;      // the removals and losses up to `newest`
@@ -112,11 +113,20 @@ static bool names_are_wanted(const struct filter *filter, const struct pending_r
 
 enum reach { REACH_NONE, REACH_LATER, REACH_NOW };
 
+static bool is_finished(const struct search *search, uint16_t actor, uint64_t first, uint64_t last)
+{
+    bool is_done = false;
+    return search->finished && search->finished->ranges_count > 0 &&
+           position_run(search->finished, actor, first, last, &is_done) > last - first && is_done;
+}
+
 static enum reach range_reach(const struct search *search, struct done_range range)
 {
     uint64_t lower = version_vector_get(search->lower, range.actor);
     uint64_t upper = version_vector_get(search->upper, range.actor);
-    if (range.last <= lower) {
+    if (range.last <= lower ||
+        is_finished(search, range.actor, range.first > lower ? range.first : lower + 1,
+                    range.last)) {
         return REACH_NONE;
     }
     return range.first <= upper && lower < upper ? REACH_NOW : REACH_LATER;
@@ -132,14 +142,16 @@ static enum reach position_reach(const struct search *search, const struct posit
             range_reach(search, (struct done_range){entry->actor, 1, entry->counter});
         highest = reach > highest ? reach : highest;
     }
-    // Of each actor, the first range above `lower` decides. A trim may have thousands of ranges.
+    // Of each actor, the first range that concerns the reader decides. A trim may have thousands.
     for (uint32_t i = 0; i < position->ranges_count;) {
-        uint16_t actor = position->ranges[i].actor;
-        i = position_range_from(position, actor, version_vector_get(search->lower, actor) + 1);
-        if (i < position->ranges_count && position->ranges[i].actor == actor) {
-            enum reach reach = range_reach(search, position->ranges[i]);
-            highest = reach > highest ? reach : highest;
-            i = position_range_from(position, actor, UINT64_MAX);
+        const struct done_range range = position->ranges[i];
+        uint64_t lower = version_vector_get(search->lower, range.actor);
+        enum reach reach = range_reach(search, range);
+        highest = reach > highest ? reach : highest;
+        if (reach != REACH_NONE) {
+            i = position_range_from(position, range.actor, UINT64_MAX);
+        } else {
+            i = range.last <= lower ? position_range_from(position, range.actor, lower + 1) : i + 1;
         }
     }
     return highest;
@@ -547,6 +559,7 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
         .lower = &read->lower,
         .upper = &read->upper,
         .accounted = &read->accounted,
+        .finished = &read->finished,
         .after = after,
         .report = report,
     };
@@ -658,10 +671,10 @@ uint64_t store_port_gone_before(struct store_port *port, uint64_t counter)
 {
     struct gone *gone = &port->store->gone;
     pthread_rwlock_rdlock(&gone->lock);
-    uint64_t serial = gone->state.serial;
-    for (uint32_t i = 0; i < gone->state.ids.count; i++) {
-        serial = gone->state.ids.entries[i].counter < counter ? serial : 0;
-    }
+    struct accounted earlier = {.losses = gone->state.losses};
+    int err = version_vector_merge_up_to(&earlier.removals, &gone->state.ids, counter - 1);
+    uint64_t serial = err ? 0 : gone_accounted_serial(gone, &earlier);
     pthread_rwlock_unlock(&gone->lock);
+    accounted_deinit(&earlier);
     return serial;
 }

@@ -30,6 +30,7 @@ void read_deinit(struct read *read)
     version_vector_deinit(&read->gone.sources);
     version_vector_deinit(&read->gone.awaited);
     accounted_deinit(&read->accounted);
+    position_deinit(&read->finished);
     buffer_deinit(&read->gone.names);
     buffer_deinit(&read->after_name);
     buffer_deinit(&read->names);

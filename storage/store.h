@@ -14,6 +14,7 @@
 #include "proto/model/block.h"
 #include "proto/model/event_id.h"
 #include "proto/model/filter.h"
+#include "proto/model/position.h"
 #include "proto/model/version_vector.h"
 
 struct data_dir;
@@ -117,7 +118,7 @@ uint64_t store_port_accounted_serial(struct store_port *port, const struct accou
 // Whether the cursor includes every event that is gone.
 bool store_port_is_past_gone(struct store_port *port, const struct version_vector *cursor);
 
-// Returns the newest serial if the event of every removal has a lower counter, and otherwise 0.
+// Returns a serial up to which the event of every removal has a lower counter; it may be 0.
 uint64_t store_port_gone_before(struct store_port *port, uint64_t counter);
 
 // 0, or the error (ERR_IO, ERR_CORRUPT) after which this store commits nothing any more: the
@@ -397,6 +398,7 @@ struct read {
     bool is_gone_check;         // with tells_gone: the step ends after the report, and is done
     uint64_t gone_serial; // with tells_gone: those up to it need no report (advanced by reads)
     struct accounted accounted; // with tells_gone: these need no report either (advanced by reads)
+    struct position finished;   // with tells_gone: nor do these events, which the reader has had
     enum read_holes holes;
 
     // results

@@ -99,8 +99,7 @@ void groups_gone_check_read(struct read *read)
 }
 
 // Looks for the notice of removals above `serial`. Without memory there is no notice.
-static void check_launch(struct hosting *hosting, const struct version_vector *done,
-                         uint64_t serial)
+static void check_launch(struct hosting *hosting, const struct position *done, uint64_t serial)
 {
     struct gone_check *check = malloc(sizeof *check);
     if (!check) {
@@ -113,7 +112,8 @@ static void check_launch(struct hosting *hosting, const struct version_vector *d
     check->read.tells_gone = true;
     check->read.is_gone_check = true;
     check->read.gone_serial = serial;
-    if (version_vector_copy(&check->read.lower, done) ||
+    if (version_vector_copy(&check->read.lower, &done->vector) ||
+        position_merge(&check->read.finished, done) ||
         version_vector_copy(&check->read.upper, reader_reach(hosting))) {
         check_free(check);
         return;
@@ -133,7 +133,7 @@ static void check_open_events(struct hosting *hosting)
     if (store_port_may_be_gone(port, hosting->filter, &done.vector, reader_reach(hosting),
                                &serial)) {
         reader_distrust_held(hosting);
-        check_launch(hosting, &done.vector, hosting->gone_serial);
+        check_launch(hosting, &done, hosting->gone_serial);
     }
     // The store may be ahead of the port, but the reader's next block is checked only up to here.
     hosting->gone_serial = store_port_gone_serial(port);

@@ -148,7 +148,9 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
     memcpy(count->name, durable->name, durable->name_length);
     int err = prepare(count, durable);
     if (err == 0 && !version_vector_includes(&count->read.lower, held)) {
-        err = version_vector_copy(&count->read.upper, held);
+        bool has_failed = version_vector_copy(&count->read.upper, held) ||
+                          position_merge(&count->read.finished, &count->done);
+        err = has_failed ? ERR_MEMORY : 0;
         err = err ? err : make_filter(durable, &count->read.filter);
         if (err == 0) {
             service_read(groups->service, &count->read, READ_OF_LAG_COUNT);

@@ -248,6 +248,19 @@ START_TEST(a_reader_is_not_told_of_what_it_has_accounted_for)
 }
 END_TEST
 
+START_TEST(a_later_removal_does_not_make_the_earlier_ones_new)
+{
+    begin();
+    remove_range("/a", 10, 10);
+    remove_range("/a", 20, 20);
+    remove_range("/a", 30, 30);
+    uint64_t last = version_vector_get(&fixture.store->gone.state.ids, 1);
+    ck_assert_uint_eq(store_port_gone_before(fixture.port, last), 2);
+    ck_assert_uint_eq(store_port_gone_before(fixture.port, last + 1), 3);
+    end();
+}
+END_TEST
+
 START_TEST(a_removal_that_is_put_off_is_not_accounted_for_until_it_is_told)
 {
     begin();
@@ -274,6 +287,7 @@ int main(void)
     suite_add(suite, a_lost_range_is_told_even_if_an_older_version_gave_it_up);
     suite_add(suite, a_read_waits_at_holes_for_their_removals_unless_these_cannot_come);
     suite_add(suite, a_reader_is_not_told_of_what_it_has_accounted_for);
+    suite_add(suite, a_later_removal_does_not_make_the_earlier_ones_new);
     suite_add(suite, a_removal_that_is_put_off_is_not_accounted_for_until_it_is_told);
     return check_main(suite);
 }

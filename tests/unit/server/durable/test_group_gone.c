@@ -123,6 +123,20 @@ START_TEST(a_removed_event_is_not_parked)
 }
 END_TEST
 
+START_TEST(the_removal_of_finished_events_causes_no_notice)
+{
+    begin(0, GROUP_KEY_NONE);
+    taker_attach(&fixture, &taker, 100);
+    ck_assert_uint_eq(taker_ack(&taker, 1, 8), 8);
+    remove_events(3, 8);
+    cluster_pass_ms(&fixture, 10);
+    ck_assert_uint_eq(taker.notices, 0);
+    ck_assert_uint_eq(taker_ack(&taker, 0, 1), 1);
+    remove_events(10, 10);
+    expect_rest_and_end(9, "10 ");
+}
+END_TEST
+
 START_TEST(a_new_subscription_gets_no_notice_of_earlier_removals)
 {
     struct subscription_definition definition;
@@ -145,6 +159,7 @@ int main(void)
     suite_add(suite, events_that_wait_do_not_go_out);
     suite_add(suite, events_in_flight_do_not_come_again);
     suite_add(suite, a_removed_event_is_not_parked);
+    suite_add(suite, the_removal_of_finished_events_causes_no_notice);
     suite_add(suite, a_new_subscription_gets_no_notice_of_earlier_removals);
     return check_main(suite);
 }
