@@ -824,6 +824,7 @@ components:
         partial: &boolean {type: boolean}
         lost: *boolean
         others: *boolean
+        maybe: &maybe {type: boolean, description: The node cannot tell whether the reader has lost an event.}
         first_number: &first_number
           type: [integer, "null"]
           description: The first missing number of a read by number; null if it is not known.
@@ -839,6 +840,7 @@ components:
         partial: *boolean
         lost: *boolean
         others: *boolean
+        maybe: *maybe
         first_number: *first_number
         last_number: *integer
     Produced:
@@ -1028,6 +1030,7 @@ components:
         id: {type: [string, "null"], description: "With no_reply, the stored request."}
         version: {type: integer, description: "With version_conflict, the namespace's version."}
         expectation: {type: string, enum: [too_low, too_high]}
+        maybe: *maybe
         first_number: *first_number
         last_number: *integer
         first_remaining_number: {type: integer, description: "With gone, where a read by number can go on."}

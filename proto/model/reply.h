@@ -308,6 +308,7 @@ struct reply {
             uint32_t code; // enum wire_error
             struct bytes text;
             struct number_range numbers; // GONE: as in gone_notice; not on the wire
+            bool is_uncertain;           // the same for GONE_MAYBE
             // WIRE_GONE: with `accounted`, it is past the removed events. It may be empty, and the
             // native protocol does not carry it.
             struct bytes resume_cursor;

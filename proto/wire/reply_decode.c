@@ -254,6 +254,7 @@ static void unpack_error(struct unpack *unpack, struct reply *reply)
     reply->error.text = unpack_text(unpack, "text");
     reply->error.numbers = (struct number_range){0};
     reply->error.resume_cursor = (struct bytes){0};
+    reply->error.is_uncertain = false;
 }
 
 static void unpack_mark(struct unpack *unpack, struct reply *reply)
@@ -417,7 +418,10 @@ static uint32_t unpack_second_tail(struct unpack *unpack, struct reply *reply)
     if (reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_GONE) {
         unpack_gone(unpack, &reply->mark.gone);
     } else if (reply->kind == DELIVERY_MARK) {
-        unpack_skip(unpack, 1, "gone");
+        struct gone_notice ignored = {0}; // it only holds the place for the next element
+        if (!unpack_take_nil(unpack)) {
+            unpack_gone(unpack, &ignored);
+        }
     } else if (reply->kind == REPLY_SUBSCRIBED) {
         reply->accounted = unpack_bin(unpack, "accounted");
     } else if (reply->kind == REPLY_SUBSCRIPTIONS) {

@@ -126,6 +126,7 @@ static void fill_way_on(struct subscription *subscription, struct reply *head)
     bool is_accounted =
         head->accounted.length > 0 &&
         version_vector_includes(&subscription->accounted.removals, &report->sources);
+    head->error.is_uncertain = report->flags & GONE_MAYBE;
     head->cursor = report->covers_filter ? cursor : (struct bytes){0};
     head->error.resume_cursor = report->covers_filter || is_accounted ? cursor : (struct bytes){0};
 }

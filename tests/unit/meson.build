@@ -71,6 +71,7 @@ unit_tests += {
       'proto/wire/same_message.c',
       'proto/wire/same_peer.c',
       'proto/wire/sample_message.c',
+      'proto/wire/sample_reply.c',
       'proto/wire/sample_peer.c',
     ),
   },

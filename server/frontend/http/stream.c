@@ -48,6 +48,7 @@ struct http_stream {
     struct http_backwards *backwards; // NULL: the events come from a subscription
     struct number_range gaps; // backwards, in a JSON document: from the lowest gap to the highest
     struct number_range missing; // the numbers that a failed subscription has named
+    bool is_loss_uncertain;
 
     // What is being written.
     struct block *block; // NULL: nothing
@@ -356,9 +357,10 @@ static void ask_page(struct http *http)
     }
 }
 
-// Writes the keys that tell a read by number where to go on, each after a comma.
-static void put_missing_keys(struct number_range missing, struct json_writer *to)
+// Writes the keys of an error about removed events, each after a comma.
+static void put_missing_keys(struct number_range missing, bool is_uncertain, struct json_writer *to)
 {
+    json_write(to, is_uncertain ? ",\"maybe\":true" : "");
     gone_json_write_numbers(to, missing);
     if (missing.last > 0) {
         json_write_format(to, ",\"first_remaining_number\":%" PRIu64, missing.last + 1);
@@ -379,7 +381,7 @@ static void end_badly(struct http *http, enum wire_error code, struct bytes text
         json_write_format(
             &to, "{\"mark\":\"error\",\"type\":\"%s\",\"detail\":", http_problem_of(code).type);
         json_write_string(&to, text);
-        put_missing_keys(stream->missing, &to);
+        put_missing_keys(stream->missing, stream->is_loss_uncertain, &to);
         json_write(&to, stream->backwards == NULL ? "," : "}\n");
         if (stream->backwards == NULL) {
             put_cursor_key(stream, &to);
@@ -615,7 +617,7 @@ static void answer_gone(struct http *http, const struct reply *error)
     struct buffer member = {0};
     struct json_writer to = {.out = &member};
     struct http_problem problem = http_problem_of(WIRE_GONE);
-    put_missing_keys(error->error.numbers, &to);
+    put_missing_keys(error->error.numbers, error->error.is_uncertain, &to);
     struct bytes accounted = http_cursor_may_account(http) ? error->accounted : (struct bytes){0};
     struct bytes cursor = accounted.length > 0 ? error->error.resume_cursor : error->cursor;
     if (cursor.length > 0) {
@@ -706,6 +708,7 @@ void http_stream_take(struct http *http, struct session_item *item)
         answer_gone(http, head);
     } else {
         stream->missing = head->error.numbers;
+        stream->is_loss_uncertain = head->error.is_uncertain;
         end_badly(http, (enum wire_error)head->error.code, head->error.text);
     }
 }

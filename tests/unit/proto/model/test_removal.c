@@ -148,6 +148,39 @@ START_TEST(a_copy_gets_the_time_that_is_left)
 }
 END_TEST
 
+// Version 0.3.0 ignores these bytes, so they must never decide whether a removal counts.
+START_TEST(details_that_are_cut_or_changed_leave_the_removal_valid)
+{
+    struct removal removal = {.names.text = bytes_of_text("/s/**"), .due_ms = 5};
+    const struct detail detail = {DETAIL_TAKEN, {1, 3, 9}, bytes_of_text("/s/b")};
+    struct buffer details = {0};
+    struct buffer data = {0};
+    ck_assert_int_eq(position_add(&removal.position, 1, 3, 9), 0);
+    ck_assert_int_eq(details_begin(&details, DETAILS_COMPLETE | DETAILS_NAMED), 0);
+    ck_assert_int_eq(details_add(&details, &detail), 0);
+    removal.details = buffer_bytes(&details);
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    for (size_t missing = 0; missing <= details.length; missing++) {
+        struct removal back;
+        ck_assert_int_eq(removal_decode(bytes_of(data.data, data.length - missing), &back), 0);
+        bool has_no_entry = missing == details.length - DETAILS_HEAD_LENGTH;
+        ck_assert_int_eq(removal_has_list(&back), missing == 0 || has_no_entry);
+        removal_deinit(&back);
+    }
+    for (size_t at = data.length - details.length; at < data.length; at++) {
+        struct removal back;
+        data.data[at] ^= 0xff;
+        ck_assert_int_eq(removal_decode(buffer_bytes(&data), &back), 0);
+        ck_assert(position_equal(&back.position, &removal.position));
+        data.data[at] ^= 0xff;
+        removal_deinit(&back);
+    }
+    removal_deinit(&removal);
+    buffer_deinit(&details);
+    buffer_deinit(&data);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("removal");
@@ -159,5 +192,6 @@ int main(void)
     suite_add(suite, of_the_system_only_parked_events_can_be_removed);
     suite_add(suite, a_due_time_takes_only_events_whose_time_to_live_has_ended);
     suite_add(suite, a_removal_covers_another_only_if_it_takes_all_its_events);
+    suite_add(suite, details_that_are_cut_or_changed_leave_the_removal_valid);
     return check_main(suite);
 }

@@ -98,6 +98,7 @@ static void assert_same_subscribe(const struct request_subscribe *a,
     ck_assert_uint_eq(a->number_min, b->number_min);
     ck_assert_int_eq(a->is_latest, b->is_latest);
     ck_assert_int_eq(event_id_compare(a->before_id, b->before_id), 0);
+    assert_same_bytes(a->accounted, b->accounted);
 }
 
 static void assert_same_neighbor(const struct request_neighbor *a, const struct request_neighbor *b)
@@ -712,5 +713,9 @@ void assert_same_reply(const struct reply *a, const struct reply *b)
     ck_assert_uint_eq(a->kind, b->kind);
     ck_assert_uint_eq(a->id, b->id);
     assert_same_bytes(a->cursor, b->cursor);
+    assert_same_bytes(a->accounted, b->accounted);
     assert_same_reply_fields(a, b);
+    if (a->kind == REPLY_SUBSCRIBED) {
+        assert_same_bytes(a->subscribed.replayed, b->subscribed.replayed);
+    }
 }

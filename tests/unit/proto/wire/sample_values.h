@@ -45,3 +45,28 @@ static inline struct event_id event_id(struct sample *sample)
 {
     return (struct event_id){.counter = number(sample, 64), .actor = (uint16_t)number(sample, 16)};
 }
+
+static inline struct bytes cursor(struct sample *sample)
+{
+    struct version_vector vector = {0};
+    for (uint64_t left = random_below(&sample->random, 20); left > 0; left--) {
+        uint16_t actor = (uint16_t)(1 + number(sample, 16) % ACTORS_MAX);
+        ck_assert_int_eq(version_vector_set(&vector, actor, number(sample, 63)), 0);
+    }
+    struct buffer encoded = {0};
+    ck_assert_int_eq(version_vector_encode(&vector, &encoded), 0);
+    ck_assert_uint_le(encoded.length, SAMPLE_ARENA_BYTES - sample->used);
+    struct bytes kept = bytes_of(sample->arena + sample->used, encoded.length);
+    memcpy(sample->arena + sample->used, encoded.data, encoded.length);
+    sample->used += encoded.length;
+    buffer_deinit(&encoded);
+    version_vector_deinit(&vector);
+    return kept;
+}
+
+static inline struct event_number pending_id(struct sample *sample)
+{
+    struct event_number id = {.number = number(sample, 64)};
+    id.time_ms = number(sample, 64);
+    return id;
+}

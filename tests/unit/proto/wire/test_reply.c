@@ -123,16 +123,11 @@ struct element_counts {
 static struct element_counts element_counts(struct bytes message)
 {
     static const struct element_counts BY_KIND[UINT8_MAX + 1] = {
-        [DELIVERY_MARK] = {5, 6},    [REPLY_SUBSCRIPTIONS] = {6, 8}, [REPLY_SUBSCRIBED] = {3, 4},
-        [REPLY_STATUS] = {19, 21},   [REPLY_CLUSTER] = {21, 22},     [REPLY_NAMESPACES] = {5, 7},
-        [REPLY_NUMBERED] = {11, 12}, [REPLY_REMOVED] = {8, 9},
+        [DELIVERY_MARK] = {5, 8},    [DELIVERY_END] = {5, 6},     [REPLY_SUBSCRIPTIONS] = {6, 8},
+        [REPLY_SUBSCRIBED] = {3, 6}, [REPLY_STATUS] = {19, 21},   [REPLY_CLUSTER] = {21, 22},
+        [REPLY_NAMESPACES] = {5, 7}, [REPLY_NUMBERED] = {11, 12}, [REPLY_REMOVED] = {8, 9},
     };
-    struct element_counts counts =
-        BY_KIND[message.data[0] < 0xa0 ? message.data[1] : message.data[3]];
-    if (counts.max != 0 && message_elements(message) > counts.max) {
-        counts.max++; // MARK_GONE has its notice too
-    }
-    return counts;
+    return BY_KIND[message.data[0] < 0xa0 ? message.data[1] : message.data[3]];
 }
 
 static void missing_elements(decode_function *decoder, struct bytes message)

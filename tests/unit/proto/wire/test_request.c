@@ -121,6 +121,7 @@ static size_t optional_elements(struct bytes message)
     case REQUEST_PRODUCE: // replicas, their timeout
     case REQUEST_ATTACH:  // client, rights
         return 2;
+    case REQUEST_SUBSCRIBE:     // accounted
     case REQUEST_HELLO:         // token
     case REQUEST_SUBSCRIPTIONS: // rights
     case REQUEST_NUMBERED:      // steps
@@ -133,6 +134,8 @@ static size_t optional_elements(struct bytes message)
 static size_t required_elements(struct bytes message)
 {
     switch (message.data[1]) {
+    case REQUEST_SUBSCRIBE:
+        return 4;
     case REQUEST_PRODUCE:
     case REQUEST_ATTACH:
         return 5;

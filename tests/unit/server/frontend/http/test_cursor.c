@@ -164,6 +164,29 @@ START_TEST(other_texts_are_refused)
 }
 END_TEST
 
+START_TEST(accounted_removals_come_back_whatever_their_length)
+{
+    const uint8_t zeros[200] = {0};
+    struct version_vector vector = {0};
+    struct version_vector back = {0};
+    struct buffer text = {0};
+    struct buffer accounted = {0};
+    struct reason reason;
+    ck_assert_int_eq(version_vector_set(&vector, 2, 1042), 0);
+    for (size_t length = 9; length < sizeof zeros; length++) {
+        buffer_clear(&text);
+        ck_assert_int_eq(cursor_format(here(), &vector, bytes_of(zeros, length), &text), 0);
+        ck_assert_int_eq(cursor_parse(here(), buffer_bytes(&text), &back, &accounted, &reason), 0);
+        ck_assert(version_vector_equal(&back, &vector));
+        ck_assert(bytes_equal(buffer_bytes(&accounted), bytes_of(zeros, length)));
+    }
+    version_vector_deinit(&vector);
+    version_vector_deinit(&back);
+    buffer_deinit(&text);
+    buffer_deinit(&accounted);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("http_cursor");
@@ -173,5 +196,6 @@ int main(void)
     suite_add(suite, a_cursor_of_another_cluster_is_refused);
     suite_add(suite, the_command_lines_cursors_are_taken);
     suite_add(suite, other_texts_are_refused);
+    suite_add(suite, accounted_removals_come_back_whatever_their_length);
     return check_main(suite);
 }
