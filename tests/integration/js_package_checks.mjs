@@ -365,10 +365,14 @@ const checks = {
     await assert.rejects(blobBytes(name), /damaged/);
     const wrong = { size: bytes.length, offset: 0, start: 2 };
     await weir.produce(namespace, "bad", { expect: 1, attributes: wrong });
-    const stop = new AbortController();
-    const interrupted = { signal: stop.signal, onProgress: () => stop.abort() };
-    await assert.rejects(weir.putBlob(bytes, interrupted), { name: "AbortError" });
-    await assert.rejects(blobBytes(name), /incomplete/);
+    const other = pattern(2_400_000);
+    for (const content of [bytes, other]) {
+      const stop = new AbortController();
+      const interrupted = { signal: stop.signal, onProgress: () => stop.abort() };
+      await assert.rejects(weir.putBlob(content, interrupted), { name: "AbortError" });
+    }
+    await assert.rejects(blobBytes(name), /damaged/); // the last complete copy is the short one
+    await assert.rejects(blobBytes(nameOf(other)), /incomplete/);
     assert.deepEqual(await Promise.all([weir.putBlob(bytes), weir.putBlob(bytes)]), [name, name]);
     await weir.putBlob(new Blob([bytes]));
     assert.equal(await version(), 5);
