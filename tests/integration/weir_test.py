@@ -8,6 +8,7 @@ A test file defines functions with @test and ends with main(). Output is TAP.
 """
 
 import contextlib
+import glob
 import json
 import os
 import re
@@ -176,8 +177,20 @@ class Process:
         return self.popen.poll() is None
 
     def signal(self, number):
+        """With SIGSTOP it waits: on a busy machine, some threads keep running for a while."""
         if self.is_running():
             self.popen.send_signal(number)
+        if number == signal.SIGSTOP:
+            wait_until(self.is_stopped, f"all threads of {self.arguments[0]} have stopped", 30)
+
+    def is_stopped(self):
+        """Whether each of its threads is stopped or has ended."""
+        states = set()
+        for path in glob.glob(f"/proc/{self.pid}/task/*/stat"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                with open(path, "rb") as file:
+                    states.add(file.read().rpartition(b")")[2].split()[0])
+        return states <= {b"T", b"t", b"Z", b"X"}
 
     def wait(self, seconds=10):
         """Waits for the end and returns the exit status (negative: the signal)."""
