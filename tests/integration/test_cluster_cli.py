@@ -251,6 +251,8 @@ def an_import_says_if_a_member_may_have_stored_the_events_too(folder):
             return [[R_STATUS, {}, "weir", 1, "kitchen", *ids, 1, *[0] * 9, ""]]
         if message[0] == CLUSTER:
             return [[R_ERROR, {}, REFUSED, "only administrators"]]
+        if message[0] == SUBSCRIBE and b"/$weir/imports" in pack(message):
+            return [[R_SUBSCRIBED, {}], [D_END, {}, 1, 0]]  # no earlier imports
         if message[0] == SUBSCRIBE:
             return [[R_SUBSCRIBED, {}], [D_MARK, {}, CAUGHT_UP, 0]]
         if message[0] == STOP:
