@@ -108,6 +108,7 @@ def a_cursor_file_of_an_idle_tail_is_up_to_date(folder):
         # The second comes too soon after the first to be written at once, and nothing comes after.
         Producer(server, "p", "/a/b", in_flight=1, count=2).finish()
         tail.stdout.wait_count(2 * turn)
+        wait_until(lambda: os.path.exists(cursor_file), "the file, which follows the output")
         wait_until(is_written, "the cursor of all that was printed")
 
 
