@@ -88,29 +88,25 @@ int enforcement_begin_scan(struct enforcement *enforcement, bool tells_events,
 
 // --- A pass --------------------------------------------------------------------------------------
 
-// Each part of the position that `age` takes ends at an event. Of the position that the other
-// limits take, only the newest event is known.
-static int write_details(const struct enforcement *enforcement, struct buffer *out)
+// Each part of the position ends at an event.
+static int write_details(const struct position *taken, struct buffer *out)
 {
-    const struct position *expired = &enforcement->age.kept.expired;
-    const struct event_id newest = enforcement->size.newest;
-    if (details_begin(out, event_id_is_none(newest) ? DETAILS_COMPLETE : 0) ||
-        details_add_vector(out, DETAIL_TAKEN, &expired->vector)) {
+    if (details_begin(out, DETAILS_COMPLETE) ||
+        details_add_vector(out, DETAIL_TAKEN, &taken->vector)) {
         return ERR_MEMORY;
     }
-    for (uint32_t i = 0; i < expired->ranges_count; i++) {
-        if (details_add(out, &(struct detail){.kind = DETAIL_TAKEN, .range = expired->ranges[i]})) {
+    for (uint32_t i = 0; i < taken->ranges_count; i++) {
+        if (details_add(out, &(struct detail){.kind = DETAIL_TAKEN, .range = taken->ranges[i]})) {
             return ERR_MEMORY;
         }
     }
-    const struct detail cut = {.kind = DETAIL_TAKEN, .range = {newest.actor, 1, newest.counter}};
-    return event_id_is_none(newest) ? 0 : details_add(out, &cut);
+    return 0;
 }
 
 static int add_removal(struct enforcement *enforcement, struct event_writer *writer)
 {
     struct buffer details = {0};
-    int err = write_details(enforcement, &details);
+    int err = write_details(&enforcement->taken, &details);
     const struct removal removal = {.names.text = enforcement->policy.glob,
                                     .position = enforcement->taken,
                                     .details = buffer_bytes(&details)};

@@ -12,12 +12,11 @@ enum { ENFORCEMENT_AGAIN = 3 }; // the writer must be submitted before the next 
 
 // The limits `events` and `bytes` (size_limit.c).
 struct size_limit {
-    struct event_id newest; // of the events that the last cut has taken
     struct histogram *histogram;
     struct version_vector counted;
-    enum { SIZE_FOLLOWING, SIZE_RECOUNTING } stage;
-    struct version_vector recounted;
-    uint64_t recount_from; // the next run of stale buckets begins here or later
+    enum { SIZE_FOLLOWING, SIZE_RECOUNTING, SIZE_TAKING } stage;
+    struct version_vector recounted; // the progress of a scan in the last two stages
+    uint64_t recount_from;           // the next run of stale buckets begins here or later
     struct instant recount_began;
     struct instant rest_until;
 };

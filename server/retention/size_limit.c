@@ -133,25 +133,55 @@ static int recount_stale(struct enforcement *enforcement)
     }
 }
 
-// The position ends at an event, so that a consumer who has read that event is not told.
-static int take_up_to(struct enforcement *enforcement, uint64_t last)
+// The position ends at an event of each actor, so that a consumer who has read these events is not
+// told. The histogram knows only the newest of them, so a scan finds those of the other actors.
+static int begin_taking(struct enforcement *enforcement, uint64_t cut)
 {
-    struct version_vector cut = {0};
     struct size_limit *size = &enforcement->size;
-    size->newest = histogram_newest_up_to(size->histogram, last);
-    int err = counted_up_to(size, size->newest.counter, &cut);
-    if (err == 0) {
-        err = position_cover(&enforcement->taken, &cut);
-    }
-    version_vector_deinit(&cut);
+    const struct filter_entry names = {.text = enforcement->policy.glob};
+    struct event_id newest = histogram_newest_up_to(size->histogram, cut);
+    struct version_vector upper = {0};
+    int err = counted_up_to(size, newest.counter, &upper);
     enforcement->is_removal_due = true;
+    if (err == 0 && enforcement->is_dry_run) {
+        err = position_cover(&enforcement->taken, &upper);
+    } else if (err == 0) {
+        size->stage = SIZE_TAKING;
+        bool has_failed =
+            position_add(&enforcement->taken, newest.actor, 1, newest.counter) ||
+            version_vector_copy(&size->recounted, &enforcement->taken.vector) ||
+            version_vector_merge(&size->recounted, &enforcement->removed.vector) ||
+            (!version_vector_includes(&size->recounted, &upper) &&
+             tally_scan_begin(&enforcement->scan, &names, false, &size->recounted, &upper));
+        err = has_failed ? ERR_MEMORY : 0;
+    }
+    version_vector_deinit(&upper);
     return err;
+}
+
+static int take_scanned(struct enforcement *enforcement)
+{
+    struct tally tally;
+    struct bytes name;
+    int result = enforcement->scan.state == SCAN_IDLE ? SCAN_END : 0;
+    while (result == 0 && (result = tally_scan_next(&enforcement->scan, &tally, &name)) == 0) {
+        uint64_t last = tally.first + 63 - (unsigned)__builtin_clzll(tally.positions);
+        result = position_add(&enforcement->taken, tally.actor, 1, last);
+    }
+    if (result != SCAN_END) {
+        return result;
+    }
+    enforcement->size.stage = SIZE_FOLLOWING;
+    return 0;
 }
 
 int size_limit_step(struct enforcement *enforcement)
 {
     struct size_limit *size = &enforcement->size;
     struct instant now = enforcement->retention->service->now;
+    if (size->stage == SIZE_TAKING) {
+        return take_scanned(enforcement);
+    }
     if (size->stage == SIZE_FOLLOWING) {
         int result = count_new_events(enforcement);
         if (result != 0 || !instant_reached(size->rest_until, now) ||
@@ -172,5 +202,8 @@ int size_limit_step(struct enforcement *enforcement)
     struct duration rest = {(now.ns - size->recount_began.ns) * (cut ? 1 : FRUITLESS_REST_FACTOR)};
     struct duration rest_max = duration_ms(60000); // a recount may have waited for a repair
     size->rest_until = instant_add(now, rest.ns < rest_max.ns ? rest : rest_max);
-    return cut ? take_up_to(enforcement, cut) : 0;
+    if (cut == 0) {
+        return 0;
+    }
+    return begin_taking(enforcement, cut) ? ERR_MEMORY : take_scanned(enforcement);
 }
