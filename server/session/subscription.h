@@ -72,6 +72,7 @@ struct subscription {
     uint64_t ordinal_next;        // LIVE
     uint64_t gone_serial;         // removals and losses up to this serial need no notice
     struct accounted accounted;   // neither do these; the client gets them with its cursor
+    uint32_t searches_repeated;   // for the start, because of removals
     uint64_t delivered;
     uint64_t passed;
     uint64_t passed_told;

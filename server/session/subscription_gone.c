@@ -7,6 +7,8 @@
 #include "server/session/session.h"
 #include "server/session/subscription.h"
 
+enum { SEARCHES_REPEATED_MAX = 8 }; // removals may come faster than a long search ends
+
 static bool takes_marks(const struct subscription *subscription)
 {
     return (subscription->session->features & FEATURE_GONE) != 0;
@@ -97,11 +99,24 @@ static void begin_again(struct subscription *subscription)
     }
 }
 
+// A removal came during the search for a time or the last events. The client has not got a position
+// yet, so the start can move to after the removal.
+static bool may_search_again(const struct subscription *subscription)
+{
+    return (subscription->start == START_LAST || subscription->start == START_AT_TIME) &&
+           subscription->state == SUBSCRIPTION_STARTING && subscription->number_min == 0 &&
+           subscription->searches_repeated < SEARCHES_REPEATED_MAX;
+}
+
 static void tell(struct subscription *subscription)
 {
     if (takes_marks(subscription)) {
         subscription->is_gone_due = true;
         subscription_advance(subscription);
+    } else if (may_search_again(subscription)) {
+        subscription->searches_repeated++;
+        version_vector_clear(&subscription->cursor);
+        subscription_begin(subscription);
     } else if (may_begin_again(subscription)) {
         begin_again(subscription);
     } else {

@@ -64,6 +64,15 @@ async function blobBytes(name) {
 }
 
 const checks = {
+  async last_reads_again_if_its_event_is_removed_meanwhile() {
+    const lines = ['{"mark":"error","type":"urn:weir:gone","detail":"gone"}', '{"mark":"end"}'];
+    const url = await listen((socket) => socket.once("data", () => {
+      socket.end(`HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n${lines.shift()}\n`);
+    }));
+    assert.equal(await new Weir(url).last("/a"), undefined);
+    assert.deepEqual(lines, []);
+  },
+
   async data_and_names_come_back_unchanged() {
     const bytes = pattern(300);
     const data = ["\ufeffé\n\u2028", bytes.subarray(100), { a: [1] }, null, 0, "", undefined];

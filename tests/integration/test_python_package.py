@@ -12,9 +12,11 @@ import os
 import pathlib
 import re
 import shutil
+import socket
 import ssl
 import subprocess
 import sys
+import threading
 from datetime import datetime, timedelta, timezone
 
 from certificates import Authority
@@ -133,6 +135,21 @@ def update_fails_only_after_a_real_loss_and_on_gone_lets_it_go_on(folder):
     expect_equal(client.update("/acc/1", decide, on_gone=notices.append).number, 4, "number")
     expect_equal(histories, [[2]])
     expect_equal(notices, [weir.Removal("/acc/1", False, False, 1, 3)])
+
+
+@test
+def last_reads_again_if_its_event_is_removed_meanwhile(_):
+    def answer(listener):
+        for line in (b'{"mark":"error","type":"urn:weir:gone","detail":"x"}', b'{"mark":"end"}'):
+            with listener.accept()[0] as connection:
+                connection.recv(65536)
+                head = b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %d\r\n\r\n"
+                connection.sendall(head % (len(line) + 1) + line + b"\n")
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=answer, args=(listener,), daemon=True).start()
+        client = weir.Weir(f"http://127.0.0.1:{listener.getsockname()[1]}")
+        expect_equal(client.last("/a"), None)
 
 
 @test

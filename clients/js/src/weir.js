@@ -15,6 +15,7 @@ import { handle, work } from "./worker.js";
 /** @typedef {import("../index.js").Weir} Declared */
 
 const CONFLICT_PAUSE_MAX = 200;
+const LAST_ATTEMPTS_MAX = 8;
 
 export class Weir {
   #nodes;
@@ -101,8 +102,17 @@ export class Weir {
   /** @type {Declared["last"]} */
   async last(namespace, options = {}) {
     checkOptions(options, "waitFor linearizable signal");
-    const reader = new Reader(this.#nodes, namespaceTarget(namespace), { ...options, last: 1 });
-    return (await reader.toArray()).pop();
+    for (let attempt = 1; ; attempt++) {
+      const reader = new Reader(this.#nodes, namespaceTarget(namespace), { ...options, last: 1 });
+      try {
+        return (await reader.toArray()).pop();
+      } catch (error) {
+        // If the event was removed during the read, another one is the last now.
+        if (!(error instanceof Gone) || attempt === LAST_ATTEMPTS_MAX) {
+          throw error;
+        }
+      }
+    }
   }
 
   /**

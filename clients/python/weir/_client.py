@@ -34,6 +34,8 @@ from ._reading import AsyncEvents, OnGone
 from ._runtime import AsyncioRuntime, Runtime
 from ._working import AsyncJob, Worker, subscription_path
 
+LAST_ATTEMPTS_MAX = 8
+
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 
@@ -205,9 +207,16 @@ class AsyncWeir:
 
     async def last(self, namespace: str, *, wait_for: str | None = None) -> Event | None:
         """Returns the last event of the namespace, or None if it has no events."""
-        read = self.consume(pattern_of(namespace), last=1, wait_for=wait_for)
-        events = [event async for event in read]
-        return events[0] if events else None
+        attempts = 0
+        while True:
+            read = self.consume(pattern_of(namespace), last=1, wait_for=wait_for)
+            try:
+                events = [event async for event in read]
+            except Gone:  # the event was removed during the read, so another one is the last now
+                if (attempts := attempts + 1) == LAST_ATTEMPTS_MAX:
+                    raise
+            else:
+                return events[0] if events else None
 
     async def update(
         self,

@@ -112,6 +112,21 @@ START_TEST(a_fresh_start_without_marks_begins_again_until_it_has_delivered)
 }
 END_TEST
 
+START_TEST(a_removal_during_the_search_for_the_last_event_does_not_fail_the_read)
+{
+    struct request request = subscribe_request(1, "/kind0/*");
+    request.subscribe.start = START_LAST;
+    request.subscribe.start_last = 1;
+    begin(0);
+    const struct stream *stream = client_subscribe(&client, &request);
+    remove_kind0();
+    client_run(&client);
+    ck_assert_uint_eq(stream->error, 0);
+    ck_assert_uint_eq(stream->count, 0);
+    end();
+}
+END_TEST
+
 START_TEST(a_fresh_start_fails_if_events_that_came_after_it_are_removed)
 {
     struct request request = subscribe_request(1, NULL);
@@ -200,6 +215,7 @@ int main(void)
     suite_add(suite, a_cursor_gets_a_mark_and_a_fresh_start_does_not);
     suite_add(suite, a_step_that_waits_is_read_again);
     suite_add(suite, a_fresh_start_without_marks_begins_again_until_it_has_delivered);
+    suite_add(suite, a_removal_during_the_search_for_the_last_event_does_not_fail_the_read);
     suite_add(suite, a_fresh_start_fails_if_events_that_came_after_it_are_removed);
     suite_add(suite, live_blocks_that_wait_are_dropped);
     suite_add(suite, a_subscription_that_has_caught_up_is_not_disturbed);
