@@ -88,7 +88,7 @@ class Header:
     def may_grow(self, name):
         """Programs say how large it is, or get it by a pointer and never have two in a row."""
         says_size = self.structs[name].lstrip().startswith("size_t size;")
-        holders = self.structs["weir_notice"] + self.structs["weir_result"]
+        holders = "".join(self.structs[n] for n in ("weir_notice", "weir_result", "weir_mark"))
         is_held = f"const struct {name} *" in holders
         return says_size or is_held or f"const struct {name} **" in self.text
 

@@ -45,8 +45,14 @@ VERSION_REQUEST = f"""\
                 answers = [[R_ERROR, {{}}, {UNKNOWN_MESSAGE}, "unknown message"]]
 """
 
+# The same for 3ccab51: `weir import` first reads the records of earlier imports.
+IMPORT_RECORDS = """\
+            elif message[0] == SUBSCRIBE and b"/$weir/imports" in pack(message):
+                answers = [[R_SUBSCRIBED, {}], [D_END, {}, 1, 0]]
+"""
 
-def adapt_scripted_node(tests):
+
+def adapt_scripted_node(version, tests):
     path = os.path.join(tests, "test_cluster_cli.py")
     with open(path, encoding="utf-8") as file:
         text = file.read()
@@ -56,8 +62,9 @@ def adapt_scripted_node(tests):
         text = text.replace(place, OTHER_REQUESTS + place)
         text = text.replace('"waits for actor 3"', '"waiting for actor 3"')  # said to people
         text = text.replace("import threading\n", "import threading\nimport wire\n")
-    if VERSION_REQUEST not in text:
-        text = text.replace(place, VERSION_REQUEST + place)
+    added = VERSION_REQUEST if version in FORMAT_1_VERSIONS else IMPORT_RECORDS
+    if added not in text:
+        text = text.replace(place, added + place)
     with open(path, "w", encoding="utf-8") as file:
         file.write(text)
 
@@ -81,8 +88,7 @@ def failures(version, tests, name, build=BUILD):
 @each_version
 def the_tests_of_that_day_pass(_, version):
     tests = os.path.join(Programs(version).source, "tests", "integration")
-    if version in FORMAT_1_VERSIONS:
-        adapt_scripted_node(tests)
+    adapt_scripted_node(version, tests)
     with ThreadPoolExecutor(3) as pool:  # they mostly wait
         found = pool.map(lambda name: list(failures(version, tests, name)), FILES)
         what = "\n".join(failure for failed in found for failure in failed)
