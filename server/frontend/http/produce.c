@@ -21,9 +21,30 @@ enum note {
     NOTE_LINES = 1 << 4,
     NOTE_ARRAY = 1 << 5,
     NOTE_CLOUD = 1 << 6,
+    NOTE_DOT = 1 << 7,
 };
 
 // --- The request -------------------------------------------------------------------------------
+
+static bool has_leading_dot(struct bytes name)
+{
+    return name.length > 0 && (name.data[0] == '.' || memmem(name.data, name.length, "/.", 2));
+}
+
+static bool has_name_with_dot(const struct produce_options *options, const struct http_body *body)
+{
+    if (options->format != BODY_EVENT_LINES) {
+        return has_leading_dot(buffer_bytes(&options->name));
+    }
+    struct bytes rest = buffer_bytes(&body->events);
+    struct event event;
+    while (rest.length > 0 && event_next(&rest, &event) == 0) {
+        if (has_leading_dot(event.name)) {
+            return true;
+        }
+    }
+    return false;
+}
 
 static unsigned notes_of(const struct produce_options *options, const struct http_body *body)
 {
@@ -32,7 +53,8 @@ static unsigned notes_of(const struct produce_options *options, const struct htt
     return (has_count ? NOTE_COUNT : 0u) | (options->replicas > 0 ? NOTE_REPLICAS : 0u) |
            (has_slash ? 0u : NOTE_NO_SLASH) | (body->resembles == BODY_LINES ? NOTE_LINES : 0u) |
            (body->resembles == BODY_ARRAY ? NOTE_ARRAY : 0u) |
-           (body->resembles == BODY_CLOUD_EVENTS ? NOTE_CLOUD : 0u);
+           (body->resembles == BODY_CLOUD_EVENTS ? NOTE_CLOUD : 0u) |
+           (has_name_with_dot(options, body) ? NOTE_DOT : 0u);
 }
 
 static struct request request_of(const struct http *http, const struct produce_options *options,
@@ -196,6 +218,8 @@ static void put_remarks(unsigned notes, struct json_writer *to)
         const char *text;
     } remarks[] = {
         {NOTE_NO_SLASH, "the namespace does not begin with /: is that meant?"},
+        {NOTE_DOT, "wildcards skip a name part that begins with a dot: read this namespace by its "
+                   "name, or without a pattern"},
         {NOTE_ORPHAN, "not ordered after its parent, which did not arrive here in time"},
         {NOTE_LINES, "the body was stored as one event: for one per line, add ?split=lines"},
         {NOTE_ARRAY, "the body was stored as one event: for one per element, use ?split=array"},
