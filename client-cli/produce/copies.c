@@ -312,7 +312,7 @@ static bool precedes_numbered_copy(struct copies *copies, struct weir_id old, co
 // next event of its namespace could not get its own number otherwise.
 static int skip_unless_new(struct copies *copies, struct weir_id old, const char *name)
 {
-    bool is_recorded = import_history_has(&copies->history, name, old);
+    bool is_recorded = import_history_has(&copies->history, old);
     int outcome = skip_if_stored(copies, old, is_recorded);
     if (outcome != 0) {
         return outcome;

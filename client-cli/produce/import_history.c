@@ -10,20 +10,18 @@
 
 #include "client-cli/common/views.h"
 #include "proto/base/hash.h"
-#include "proto/base/limits.h"
 #include "proto/base/list.h"
-#include "proto/model/import_record.h"
 
 enum { PAIR_TEXT_SIZE = 2 * 21 + 1 };
 
 struct id_run {
-    struct tree_node node; // by a key and the first counter
+    struct tree_node node; // by the actor and the first counter
     uint64_t end;          // after the last counter
 };
 
-static struct id_run *run_of(struct tree_node *node, uint64_t key)
+static struct id_run *run_of(struct tree_node *node, uint64_t actor)
 {
-    return node && node->high == key ? container_of(node, struct id_run, node) : NULL;
+    return node && node->high == actor ? container_of(node, struct id_run, node) : NULL;
 }
 
 static void remove_run(struct tree *runs, struct tree_node *node)
@@ -43,29 +41,24 @@ void import_history_deinit(struct import_history *history)
 }
 
 // Merges the run with those that it overlaps or touches.
-static int add_run(struct tree *runs, uint64_t key, uint64_t first, uint64_t end)
+static int add_run(struct tree *runs, uint64_t actor, uint64_t first, uint64_t end)
 {
-    struct id_run *run = run_of(tree_at_or_below(runs, key, first), key);
+    struct id_run *run = run_of(tree_at_or_below(runs, actor, first), actor);
     if (!run || run->end < first) {
         run = malloc(sizeof *run);
         if (!run) {
             return ERR_MEMORY;
         }
-        *run = (struct id_run){.node = {.high = key, .low = first}, .end = end};
+        *run = (struct id_run){.node = {.high = actor, .low = first}, .end = end};
         tree_insert(runs, &run->node);
     }
     run->end = end > run->end ? end : run->end;
     struct id_run *next;
-    while ((next = run_of(run->node.next, key)) != NULL && next->node.low <= run->end) {
+    while ((next = run_of(run->node.next, actor)) != NULL && next->node.low <= run->end) {
         run->end = next->end > run->end ? next->end : run->end;
         remove_run(runs, &next->node);
     }
     return 0;
-}
-
-static uint64_t key_of(uint64_t scope, uint64_t actor)
-{
-    return hash64_keyed(bytes_of(&actor, sizeof actor), scope);
 }
 
 // --- Reading -----------------------------------------------------------------------------------
@@ -89,7 +82,7 @@ static bool take_number(struct bytes *rest, uint64_t *number_out)
     return true;
 }
 
-static int read_runs(struct tree *runs, uint64_t key, struct bytes rest)
+static int read_runs(struct tree *runs, uint64_t actor, struct bytes rest)
 {
     uint64_t end = 0;
     uint64_t distance;
@@ -100,7 +93,7 @@ static int read_runs(struct tree *runs, uint64_t key, struct bytes rest)
             __builtin_add_overflow(first, length, &end)) {
             return 0;
         }
-        int err = add_run(runs, key, first, end);
+        int err = add_run(runs, actor, first, end);
         if (err) {
             return err;
         }
@@ -112,49 +105,20 @@ int import_history_read(struct import_history *history, const char *cluster,
                         const struct weir_event *record)
 {
     struct bytes rest = bytes_from(record->data);
-    struct weir_attribute scope;
-    size_t position = 0;
     uint64_t source;
     uint64_t actor;
     if (!take_number(&rest, &source) || source != hash64(bytes_of_text(cluster)) ||
-        !take_number(&rest, &actor) || weir_event_attribute(record, &position, &scope) != 0) {
+        !take_number(&rest, &actor)) {
         return 0;
     }
-    struct bytes hashes = bytes_from(scope.value);
-    for (size_t at = 0; at + IMPORT_SCOPE_LENGTH <= hashes.length; at += IMPORT_SCOPE_LENGTH) {
-        int err = read_runs(&history->recorded, key_of(load_be64(hashes.data + at), actor), rest);
-        if (err) {
-            return err;
-        }
-    }
-    return 0;
+    return read_runs(&history->recorded, actor, rest);
 }
 
-static bool has_in_scope(struct import_history *history, struct bytes right, struct weir_id id)
+bool import_history_has(struct import_history *history, struct weir_id id)
 {
-    uint64_t key = key_of(hash64(right), id.actor);
-    const struct id_run *run = run_of(tree_at_or_below(&history->recorded, key, id.counter), key);
+    const struct id_run *run =
+        run_of(tree_at_or_below(&history->recorded, id.actor, id.counter), id.actor);
     return run && id.counter < run->end;
-}
-
-bool import_history_has(struct import_history *history, const char *name, struct weir_id id)
-{
-    if (!history->recorded.first) {
-        return false;
-    }
-    if (has_in_scope(history, bytes_of_text(IMPORT_SCOPE_ALL), id) ||
-        has_in_scope(history, bytes_of_text(name), id)) {
-        return true;
-    }
-    char subtree[NAMESPACE_BYTES_MAX + 2];
-    for (size_t i = 0; name[i] != '\0' && i < NAMESPACE_BYTES_MAX; i++) {
-        subtree[i] = name[i];
-        subtree[i + 1] = subtree[i + 2] = '*';
-        if (name[i] == '/' && has_in_scope(history, bytes_of(subtree, i + 3), id)) {
-            return true;
-        }
-    }
-    return false;
 }
 
 // --- Writing -----------------------------------------------------------------------------------

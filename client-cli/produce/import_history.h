@@ -8,7 +8,7 @@
 
 // Zero-initialised is empty.
 struct import_history {
-    struct tree recorded; // runs of ids, by scope and actor
+    struct tree recorded; // runs of ids, by actor
     struct tree unsaved;  // runs of ids that no record has yet, by actor
 };
 
@@ -19,8 +19,8 @@ void import_history_deinit(struct import_history *history);
 int import_history_read(struct import_history *history, const char *cluster,
                         const struct weir_event *record) MUST_CHECK;
 
-// Whether a record lists this id, and its writer could produce to the event's namespace.
-bool import_history_has(struct import_history *history, const char *name, struct weir_id id);
+// Whether a record lists this id.
+bool import_history_has(struct import_history *history, struct weir_id id);
 
 // Notes an id for the next record. ERR_MEMORY.
 int import_history_add(struct import_history *history, struct weir_id id) MUST_CHECK;

@@ -152,7 +152,8 @@ static int open_source(struct import *import)
 static int check_name(void *context, const char *name, struct reason *reason)
 {
     const struct import *import = context;
-    return import_target_check_name(&import->target, name, reason);
+    bool is_new_node = import->records.are_readable;
+    return import_target_check_name(&import->target, name, is_new_node, reason);
 }
 
 static int save_history(void *context, struct producer *producer, int idle_fd)

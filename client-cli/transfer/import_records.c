@@ -10,11 +10,20 @@
 
 enum { PERIOD_MS = 250 };
 
-int import_records_load(struct import_records *records, struct producer *producer)
+static int load_of_writer(struct import_records *records, struct producer *producer,
+                          const char *writer)
 {
     const char *const name = IMPORTS_NAMESPACE;
+    const struct weir_attribute match = {.key = weir_text(IMPORT_RECORD_WRITER),
+                                         .value = weir_text(writer)};
     const struct weir_subscribe_options options = {
-        .size = sizeof options, .names = &name, .names_count = 1, .stop = WEIR_STOP_NOW};
+        .size = sizeof options,
+        .names = &name,
+        .names_count = 1,
+        .attributes = &match,
+        .attributes_count = 1,
+        .stop = WEIR_STOP_NOW,
+    };
     struct copies *copies = records->copies;
     const struct weir_notice *notice;
     uint64_t subscription;
@@ -37,6 +46,7 @@ int import_records_load(struct import_records *records, struct producer *produce
             continue;
         }
         records->due = instant_add(clock_now(), duration_ms(PERIOD_MS));
+        records->are_readable = notice->end->err == 0;
         if (notice->end->err == 0 || notice->end->err == WEIR_ERR_DENIED) {
             return 0;
         }
@@ -45,6 +55,12 @@ int import_records_load(struct import_records *records, struct producer *produce
     }
     return outcome == WEIR_WOKEN ? cli_status_of_signal(producer->cli)
                                  : cli_failed(producer->weir, outcome);
+}
+
+int import_records_load(struct import_records *records, struct producer *producer)
+{
+    int status = load_of_writer(records, producer, IMPORT_WRITER_UNLIMITED);
+    return status != 0 ? status : load_of_writer(records, producer, IMPORT_WRITER_OWN);
 }
 
 static void on_recorded(struct weir *weir, const struct weir_produced *produced)

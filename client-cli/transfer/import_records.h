@@ -6,6 +6,7 @@
 // Set `copies`, and leave the other members zero. It outlives connections.
 struct import_records {
     struct copies *copies;
+    bool are_readable;    // a node of 0.3.0 denies them to a token with few rights
     struct instant due;   // of the next record, while the import runs
     int err;              // of the first record that was refused; no others are sent then
     struct reason reason; // of `err`

@@ -101,8 +101,15 @@ static int check_same_reads(struct import_target *target, const char *reads, str
                       "the rights of the token have changed during the import: run it again");
 }
 
+static bool is_in_subtree(const struct glob *right, const char *name)
+{
+    bool is_exact;
+    struct bytes prefix = glob_prefix(right, &is_exact);
+    return !is_exact && strncmp(name, (const char *)prefix.data, prefix.length) == 0;
+}
+
 int import_target_check_name(const struct import_target *target, const char *name,
-                             struct reason *reason)
+                             bool has_read_dots, struct reason *reason)
 {
     if (namespace_is_imports(bytes_of_text(name))) {
         return reason_set(reason, ERR_INVALID, "%s is reserved for the system", name);
@@ -111,7 +118,9 @@ int import_target_check_name(const struct import_target *target, const char *nam
         return 0;
     }
     for (size_t i = 0; i < readable_count(target); i++) {
-        if (glob_matches(readable_at(target, i), bytes_of_text(name))) {
+        const struct glob *right = readable_at(target, i);
+        if (glob_matches(right, bytes_of_text(name)) ||
+            (has_read_dots && is_in_subtree(right, name))) {
             return 0;
         }
     }

@@ -3,17 +3,18 @@
 //
 // Its data is decimal numbers with a space after each: the hash64 of the source cluster's uuid as
 // text, an actor, and for each run of counters its distance from the end of the previous run, and
-// its length. The node adds the attribute "scope": the hash64 of each of the token's rights to
-// produce, 8 bytes each, big-endian. A record counts only for the namespaces of these rights.
+// its length. The node adds the attribute "writer": the name of the token, or "**" for a client
+// without limits. An import obeys only the records of its own token, and those of "**".
 #pragma once
 
 #include "proto/base/bytes.h"
 
 #define IMPORTS_NAMESPACE "/$weir/imports"
-#define IMPORT_RECORD_SCOPE "scope"
-#define IMPORT_SCOPE_ALL "**"
+#define IMPORT_RECORD_WRITER "writer"
+#define IMPORT_WRITER_UNLIMITED "**"
+#define IMPORT_WRITER_OWN "*" // in a read, the node replaces it with the name of the reader's token
 
-enum { IMPORT_RECORD_BYTES_MAX = 16384, IMPORT_SCOPE_LENGTH = 8 };
+enum { IMPORT_RECORD_BYTES_MAX = 16384 };
 
 static inline bool namespace_is_imports(struct bytes name)
 {

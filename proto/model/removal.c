@@ -5,6 +5,7 @@
 
 #include <assert.h>
 
+#include "proto/model/import_record.h"
 #include "proto/model/numbered.h"
 #include "proto/model/subscription_event.h"
 
@@ -23,12 +24,17 @@ void removal_deinit(struct removal *removal)
     position_deinit(&removal->position);
 }
 
+static bool is_removable(struct bytes name)
+{
+    return !namespace_is_system(name) || namespace_is_parked(name) || namespace_is_imports(name);
+}
+
 int removal_names_check(const struct filter_entry *names, struct reason *reason)
 {
-    if (namespace_is_system(names->text) && !namespace_is_parked(names->text)) {
+    if (!is_removable(names->text)) {
         return reason_set(reason, ERR_INVALID,
-                          "events of the system cannot be removed, except those in %s",
-                          PARKED_NAMESPACE);
+                          "events of the system cannot be removed, except those in %s and %s",
+                          PARKED_NAMESPACE, IMPORTS_NAMESPACE);
     }
     if (names->is_exact) {
         return namespace_validate(names->text, reason);
@@ -142,7 +148,7 @@ uint64_t removal_positions(const struct removal *removal, struct event_id first,
 bool removal_matches_name(const struct removal *removal, const struct glob *glob, struct bytes name)
 {
     assert((glob == NULL) == removal->names.is_exact);
-    if (namespace_is_system(name) && !namespace_is_parked(name)) {
+    if (!is_removable(name)) {
         return false;
     }
     return glob ? glob_matches(glob, name) : bytes_equal(removal->names.text, name);

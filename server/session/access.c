@@ -34,6 +34,7 @@ static const struct denial ACCESS_CLOSED = {
 
 struct access_token {
     uint8_t hash[HMAC_LENGTH]; // SHA-256 of the token's bytes
+    struct bytes name;
     struct rights rights;
 };
 
@@ -63,7 +64,7 @@ static struct access *access_new(const struct access_fold *fold, uint64_t now_ms
     uint32_t next = 0;
     size_t length = 0;
     for (uint32_t i = 0; i < fold->count; i++) {
-        length += fold->entries[i].data.length; // more than the rights in them
+        length += fold->entries[i].data.length; // more than the rights and names in them
     }
     if (!access || buffer_reserve(&access->texts, length)) {
         free(access);
@@ -80,6 +81,8 @@ static struct access *access_new(const struct access_fold *fold, uint64_t now_ms
             *until_ms = event.expires_ms;
         }
         (void)!buffer_append(&access->texts, event.rights); // there is room
+        token->name = bytes_of(access->texts.data + access->texts.length, event.name.length);
+        (void)!buffer_append(&access->texts, event.name);
         memcpy(token->hash, event.hash, sizeof token->hash);
         access->count += rights_decode(&rights, &token->rights) == 0; // else of a newer version
     }
@@ -240,6 +243,14 @@ const struct rights *session_rights(const struct session *session)
     return session->rights;
 }
 
+struct bytes session_token_name(const struct session *session)
+{
+    assert(session->has_token && !session->denied);
+    const struct access_token *token = find_token(session->service->access, session->token_hash);
+    assert(token);
+    return token->name;
+}
+
 bool session_has_url_token(const struct session *session)
 {
     return session->rights && session->rights->is_for_url;
@@ -333,6 +344,25 @@ static int refuse_filter(const struct session *session, struct reason *reason)
     return ERR_DENIED;
 }
 
+static bool names_imports(const struct filter *filter)
+{
+    for (size_t i = 0; i < filter_globs_count(filter); i++) {
+        bool is_exact;
+        if (namespace_is_imports(glob_prefix(filter_glob(filter, i), &is_exact)) && is_exact) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Whether the conditions select the import records of this writer.
+static bool selects_writer(const struct filter_conditions *conditions, const char *writer)
+{
+    return conditions->attributes_count == 1 &&
+           bytes_equal(conditions->attributes->name, bytes_of_text(IMPORT_RECORD_WRITER)) &&
+           bytes_equal(conditions->attributes->value, bytes_of_text(writer));
+}
+
 int access_filter(const struct session *session, const struct filter_entry *entries, size_t count,
                   const struct filter_conditions *conditions, struct filter **filter_out,
                   struct reason *reason)
@@ -350,8 +380,18 @@ int access_filter(const struct session *session, const struct filter_entry *entr
     for (size_t i = 0; i < count && consume && conditions; i++) {
         own.within = namespace_is_parked(entries[i].text) ? consume : own.within;
     }
+    // A token reads only the import records that count for it.
+    struct attribute_match writer = {.name = bytes_of_text(IMPORT_RECORD_WRITER)};
+    bool may_read_imports = !consume || selects_writer(&own, IMPORT_WRITER_UNLIMITED);
+    if (consume && !session->denied && count == 1 && namespace_is_imports(entries->text) &&
+        selects_writer(&own, IMPORT_WRITER_OWN)) {
+        writer.value = session_token_name(session);
+        own.attributes = &writer;
+        may_read_imports = true;
+    }
     int err = filter_new_with(entries, count, &own, filter_out, reason);
-    if (err == 0 && !access_covers(session, *filter_out)) {
+    if (err == 0 && (!access_covers(session, *filter_out) ||
+                     (!may_read_imports && names_imports(*filter_out)))) {
         filter_unref(*filter_out);
         *filter_out = NULL;
         return refuse_filter(session, reason);

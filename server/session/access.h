@@ -24,6 +24,9 @@ int node_set_access(struct node *node, const struct access_fold *fold, bool is_o
 // valid until the service adopts another access.
 const struct rights *session_rights(const struct session *session);
 
+// The name of the session's token, which must be valid. It lives as long as the rights.
+struct bytes session_token_name(const struct session *session);
+
 // --- For the service ---------------------------------------------------------------------------
 
 struct access;

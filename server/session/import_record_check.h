@@ -3,10 +3,12 @@
 
 #include "server/session/produce_check.h"
 
+struct session;
+
 // Whether the produce consists of one event of IMPORTS_NAMESPACE.
 bool produce_is_import_record(const struct produce_input *input);
 
-// As produce_check. Appends the event to store, which has the scope of the token, to `out`.
-enum wire_error import_record_check(struct service *service, const struct produce_input *input,
+// As produce_check. Appends the event to store, which names its writer, to `out`.
+enum wire_error import_record_check(struct session *session, const struct produce_input *input,
                                     struct buffer *out, struct produce_draft *draft_out,
                                     struct reason *reason) MUST_CHECK;

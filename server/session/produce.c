@@ -73,6 +73,7 @@ static struct produce *produce_new(struct session *session, const struct request
         .append =
             {
                 .kind = draft->is_system ? APPEND_SYSTEM : APPEND_PRODUCE,
+                .needs_space = true, // also an import record: the reserve is not for clients
                 .bytes = bytes_of(bytes, length),
                 .runs = (const struct append_run *)(const void *)runs,
                 .runs_count = runs_count,
@@ -275,7 +276,7 @@ void produce_submit(struct session *session, const struct request *request)
     struct buffer record = {0};
     enum wire_error error = produce_check(service, &input, &draft, &reason);
     if (error == WIRE_INVALID_NAMESPACE && produce_is_import_record(&input)) {
-        error = import_record_check(service, &input, &record, &draft, &reason);
+        error = import_record_check(session, &input, &record, &draft, &reason);
     }
     if (error) {
         buffer_deinit(&record);

@@ -119,25 +119,79 @@ def a_killed_import_has_recorded_its_events(folder):
     expect_equal(data_of(target), ["b"])
 
 
+def token_for(server, name, *rights):
+    return {"WEIR_TOKEN": server.weir("access", "add", name, *rights).lines[0]}
+
+
+def bearer(token):
+    return {"Authorization": f"Bearer {token['WEIR_TOKEN']}"}
+
+
 @test
-def a_token_records_only_for_its_own_namespaces(folder):
+def a_token_cannot_make_other_imports_skip_events(folder):
     target = Server(folder)
-    rights = ("--produce", "/a/**", "--produce", "/one", "--consume", "/a/**", "--consume", "/one")
-    token = {"WEIR_TOKEN": target.weir("access", "add", "few", *rights).lines[0]}
-    hook = target.weir("access", "add", "hook", "--produce", "/a").lines[0]
-    writer = {"Authorization": f"Bearer {hook}"}
-    text = exported(("1.1", "/a/x/1", "a"), ("2.1", "/one", "one"), ("3.1", "/a/x/1", "b"))
-    imported(target, text, env=token)
-    remove(target, "/a/x/1")
-    remove(target, "/one")
-    for env in (token, None):
-        expect("3 removed" in imported(target, text, env=env), "stored again")
-    imported(target, exported(("3.1", "/b", "of another token")))
-    expect_equal(data_of(target), ["of another token"])
-    ask(target, "POST", "/events/$weir/imports", "1 1 1 1 ", writer, status=403)
-    ask(target, "GET", "/events/$weir/imports", None, writer, status=403)
+    rights = ("--produce", "**", "--consume", "**")
+    first, second = (token_for(target, name, *rights) for name in ("first", "second"))
+    imported(target, exported(("1.1", "/a", "placeholder")), env=first)
+    remove(target, "/a")
+    expect("1 removed" in imported(target, exported(A), env=first), "its own record is ignored")
+    for other in (second, None):
+        imported(target, exported(A), env=other)
+        expect_equal(data_of(target), ["a"])
+        remove(target, "/a")
+    third = token_for(target, "third", *rights)
+    expect("1 removed" in imported(target, exported(A), env=third), "a record without limits")
+
+
+@test
+def a_token_reads_no_records_of_other_tokens(folder):
+    target = Server(folder)
+    first, second = (token_for(target, n, "--produce", "/a", "--consume", "/a") for n in "ab")
+    hook = token_for(target, "hook", "--produce", "/a")
+    imported(target, exported(A), env=first)
+    for selection in ((), ("--attr", "writer=a")):
+        target.weir("consume", *RECORDS, *selection, env=second, status=FAILED)
+    for token, count in ((first, 1), (second, 0)):
+        own = target.weir("consume", *RECORDS, "--attr", "writer=*", "--output", "json", env=token)
+        expect_equal(len(own.lines), count, "records")
+    ask(target, "POST", "/events/$weir/imports", "1 1 1 1 ", bearer(hook), status=403)
+    ask(target, "GET", "/events/$weir/imports", None, bearer(hook), status=403)
     ask(target, "POST", "/events/$weir/imports", "text", status=400)
     imported(target, exported(("9.1", RECORDS[1], "1 1 1 1 ")), status=FAILED)
+
+
+@test
+def a_token_imports_names_with_a_leading_dot_once(folder):
+    target = Server(folder)
+    token = token_for(target, "files", "--produce", "**", "--consume", "/files/**")
+    for _ in range(2):
+        imported(target, exported(("1.1", "/files/.env", "a")), env=token)
+    imported(target, exported(("2.1", "/files2/.env", "b")), env=token, status=FAILED)
+    expect_equal(data_of(target), ["a"])
+
+
+@test
+def records_do_not_take_the_reserve_of_the_disk(folder):
+    target = Server(folder, env={"WEIR_DISK_RESERVE_MB": str(1 << 30)})
+    for name in ("/a", RECORDS[1]):
+        ask(target, "POST", f"/events{name}", "1 1 1 1 ", status=507)
+    expect_equal(target.events(*RECORDS), [])
+
+
+@test
+def an_administrator_can_remove_and_limit_the_records(folder):
+    with Cluster(folder, 2) as cluster:
+        imported(cluster[1], exported(A))
+        cluster[1].weir("rm", *RECORDS, "--now", "--yes")
+        expect_equal(cluster[2].events(*RECORDS), [])
+        for _ in range(3):
+            ask(cluster[1], "POST", "/events/$weir/imports", "1 1 1 1 ", status=201)
+        cluster[1].weir("retention", "set", RECORDS[1], "--events", "1", "--yes")
+        wait_until(lambda: len(cluster[1].events(*RECORDS)) == 1, "the policy is enforced", 30)
+        cluster[1].restart()
+        cluster.wait_ready()
+        imported(cluster[1], exported(A, B))
+        expect_equal(data_of(cluster[1]), ["a", "b"])
 
 
 @test
