@@ -98,8 +98,10 @@ static void set_bound(struct options *options, const char *text, struct argp_sta
                    "@1600000000, or the id as %s",
                    text, digits);
     }
+    uint64_t now_ms = moment_now_ms();
+    removal->clock_ms = moment_is_relative(text) ? now_ms : 0;
     if (weir_id_parse(text, &removal->before_id, &ignored) != 0 &&
-        !moment_parse(text, moment_now_ms(), &removal->before_time_ms)) {
+        !moment_parse(text, now_ms, &removal->before_time_ms)) {
         argp_error(state, "--before: '%s' is neither an id nor a time: use 900.1, " MOMENT_FORMS,
                    text);
     }

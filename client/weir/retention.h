@@ -28,6 +28,9 @@ struct weir_removal {
     uint64_t before_time_ms;  // with `name`: only events before this time; UTC; 0: no bound
     bool is_now;              // the result waits until the bytes have left the node's files
     bool is_dry_run;          // count the events, and remove nothing
+    // If you derive `before_time_ms` from your clock, the reading of that clock. The node then
+    // refuses the removal if that is ahead of the members' time. Nodes up to 0.3.0 ignore it.
+    uint64_t clock_ms;
 };
 
 // Removes events from all nodes, for good. The result has `removed`; it is WEIR_ERR_NOT_FOUND if no

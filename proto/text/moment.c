@@ -94,6 +94,14 @@ bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ms_out)
     return true;
 }
 
+bool moment_is_relative(const char *text)
+{
+    uint64_t ago_ms;
+    struct tm local;
+    return strcmp(text, "now") == 0 || parse_duration_ms(text, &ago_ms) ||
+           parse_day(text, 0, &local) || parse_clock(text, 0, &local);
+}
+
 static bool is_year(uint64_t number)
 {
     return number >= 1970 && number <= 2999;

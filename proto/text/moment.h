@@ -16,6 +16,9 @@
 // in the local time zone, RFC 3339 with its own, or "@" and Unix seconds: UTC milliseconds.
 bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ms_out);
 
+// Whether `text` is a moment that depends on the clock, such as "10m" or "today".
+bool moment_is_relative(const char *text);
+
 // Whether `text` is a short event id that a person may have meant as a time: "2020-11", "2026.11",
 // "11.2026", "21.11", "20261121-1030" or "1600000000.25". Then *id_out is that id.
 bool moment_resembles_id(struct bytes text, struct event_id *id_out);

@@ -27,6 +27,7 @@ void unpack_remove(struct unpack *unpack, struct request_remove *remove)
         unpack_fail(unpack, ERR_INVALID, "the id to stop before", "is 0");
     }
     remove->before_time_ms = unpack_uint(unpack, UINT64_MAX, "the time to stop before");
+    remove->clock_ms = 0;
     remove->is_now = unpack_bool(unpack, "now");
     remove->is_dry_run = unpack_bool(unpack, "dry run");
 }

@@ -712,6 +712,9 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
     } else if (request->kind == REQUEST_SUBSCRIPTIONS && more >= 1) {
         request->subscriptions.rights = unpack_bin(unpack, "the client's rights");
         taken = 1;
+    } else if (request->kind == REQUEST_REMOVE && more >= 1) {
+        request->remove.clock_ms = unpack_uint(unpack, UINT64_MAX, "the clock");
+        taken = 1;
     }
     return taken;
 }

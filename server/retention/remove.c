@@ -2,6 +2,7 @@
 // until the parked copies are removed too, and until the linked members have the removal or a few
 // seconds have passed. With `is_now` it also waits until the bytes have left this node's files.
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "proto/model/slice.h"
@@ -12,6 +13,8 @@
 enum {
     REMOVES_MAX = 256,
     CATCH_UP_MS = 1000,
+    TIME_CATCH_UP_MS = 3000,  // a removal by time must see the events to judge them
+    CLOCK_LEAD_MS_MAX = 5000, // of the clock behind a relative time, over the members' time
     COUNTED_EVENTS_MAX = 1000000,
     TIME_RANGES_MAX = 1024,
     TIME_STEP_CHUNKS = 1024,
@@ -19,8 +22,9 @@ enum {
 };
 
 enum remove_stage {
-    REMOVE_IN_STORE,    // a read or the append is under way
-    REMOVE_CATCHING_UP, // the count waits for events that linked members hold
+    REMOVE_IN_STORE,            // a read or the append is under way
+    REMOVE_CATCHING_UP,         // the count waits for events that linked members hold
+    REMOVE_AWAITING_TIMESTAMPS, // a removal by time waits for them, and for the members' clocks
     REMOVE_SPREADING,
     REMOVE_ERASING,
 };
@@ -35,7 +39,9 @@ struct removing {
     struct buffer name;
     struct removal removal;
     struct removal behind_seals;
-    struct version_vector judged; // by their timestamps: the next range begins after these events
+    struct version_vector judged;  // by their timestamps: the next range begins after these events
+    struct version_vector awaited; // by a removal by time: the events that linked members held
+    bool is_partial;               // some of those have not arrived in time
     struct counted_events counted;
     uint64_t serial;    // of the store, once the removal is durable
     struct timer timer; // is set while the count or the answer waits for the members
@@ -52,6 +58,7 @@ static void removing_free(struct removing *removing)
     removal_deinit(&removing->removal);
     removal_deinit(&removing->behind_seals);
     version_vector_deinit(&removing->judged);
+    version_vector_deinit(&removing->awaited);
     counted_events_deinit(&removing->counted);
     free(removing);
 }
@@ -101,7 +108,12 @@ static int list_unreached(struct removing *removing)
 
 static void answer_written(struct removing *removing)
 {
-    if (list_unreached(removing)) {
+    if (removing->is_partial) {
+        refuse_request(removing, WIRE_TIMEOUT,
+                       "only the older events that this node holds are removed: it lags behind a "
+                       "member, or its disk is full. Run the command again when it has caught up, "
+                       "or at another node");
+    } else if (list_unreached(removing)) {
         fail_late(removing, "the members that lack the removal cannot be listed", "out of memory");
     } else {
         answer_request(removing);
@@ -502,6 +514,78 @@ static void look_up(struct removing *removing, void (*done)(struct retention_rea
     }
 }
 
+// Returns 0 if the time is not known yet. A node that doubts its own clock knows no better one.
+static uint64_t members_time_ms(struct retention *retention)
+{
+    const struct service *service = retention->service;
+    uint64_t now_ms = keeper_clock_now(retention);
+    return retention->clock.trouble == CLOCK_JUMPED ? service->env.wall_ms(service->env.context)
+                                                    : now_ms;
+}
+
+// Returns false after it has answered the request, because its time may come from a fast clock.
+static bool accepts_clock(struct removing *removing, uint64_t members_ms)
+{
+    uint64_t clock_ms = removing->letter->request.remove.clock_ms;
+    if (clock_ms <= members_ms || clock_ms - members_ms <= CLOCK_LEAD_MS_MAX) {
+        return true;
+    }
+    if (members_ms == 0) {
+        refuse_request(removing, WIRE_BUSY,
+                       "nothing was removed: this node does not know the members' time yet. Try "
+                       "again, or write the time as a date, like 2026-11-21T10:00:00Z");
+        return false;
+    }
+    struct reason text;
+    reason_set(&text, 0,
+               "nothing was removed: the time was derived from a clock that is %" PRIu64
+               " s ahead of the slowest member's clock. Correct the wrong clock, or write the time "
+               "as a date, like 2026-11-21T10:00:00Z",
+               (clock_ms - members_ms) / 1000);
+    refuse_request(removing, WIRE_INVALID_ARGUMENT, text.text);
+    return false;
+}
+
+// A node that refuses chunks would wait in vain. It removes its own events, to free its disk.
+static void find_time_when_caught_up(struct removing *removing)
+{
+    struct retention *retention = removing->retention;
+    struct service *service = retention->service;
+    const struct request_remove *request = &removing->letter->request.remove;
+    struct read *read = &removing->reading.read;
+    uint64_t members_ms = members_time_ms(retention);
+    bool lags = !version_vector_includes(store_port_vector(service->port), &removing->awaited);
+    bool waits = (lags && store_refusal(service->node->store, NULL) == 0) ||
+                 (request->clock_ms != 0 && members_ms == 0);
+    if (waits && timer_is_set(&removing->timer) && !retention->is_over) {
+        return;
+    }
+    timer_clear(&service->timers, &removing->timer);
+    if (!accepts_clock(removing, members_ms)) {
+        return;
+    }
+    removing->stage = REMOVE_IN_STORE;
+    removing->is_partial = lags;
+    removing->letter->removed.count.is_at_least = lags;
+    read_init(read, READ_START);
+    read->start = START_TIME;
+    read->time_ms = request->before_time_ms;
+    look_up(removing, time_found);
+}
+
+static void await_timestamps(struct removing *removing)
+{
+    struct service *service = removing->retention->service;
+    if (find_held(removing->retention, &removing->awaited) ||
+        timer_set(&service->timers, &removing->timer,
+                  instant_add(service->now, duration_ms(TIME_CATCH_UP_MS)))) {
+        refuse_without_memory(removing);
+        return;
+    }
+    removing->stage = REMOVE_AWAITING_TIMESTAMPS;
+    find_time_when_caught_up(removing);
+}
+
 static void find_events(struct removing *removing)
 {
     const struct request_remove *request = &removing->letter->request.remove;
@@ -514,10 +598,7 @@ static void find_events(struct removing *removing)
                (request->before_time_ms == 0 && set_position(removing, request->before_id))) {
         refuse_without_memory(removing);
     } else if (request->before_time_ms != 0) {
-        read_init(read, READ_START);
-        read->start = START_TIME;
-        read->time_ms = request->before_time_ms;
-        look_up(removing, time_found);
+        await_timestamps(removing);
     } else {
         count_when_caught_up(removing);
     }
@@ -557,6 +638,8 @@ void removes_turn(struct retention *retention)
         }
         if (removing->stage == REMOVE_CATCHING_UP) {
             count_when_caught_up(removing);
+        } else if (removing->stage == REMOVE_AWAITING_TIMESTAMPS) {
+            find_time_when_caught_up(removing);
         } else if (retention->is_over) {
             fail_late(removing, "this node is stopping", "it erases them after its next start");
         } else if (removing->stage == REMOVE_SPREADING) {

@@ -2,14 +2,27 @@
 """A request that cannot be undone refuses unclear parts, and says how it was read."""
 
 import os
+import subprocess
 
 from cluster import Cluster
 from http_requests import ask
-from weir_test import Server, expect, expect_equal, main, test
+from weir_test import Server, expect, expect_equal, main, test, wait_until
 
 USAGE, NOT_FOUND, NOT_REACHED = 2, 5, 9
 AMBIGUOUS = ("2020-11", "2026.11", "1600000000.25", "11.2026", "21.11", "20261121-1030")
 DAY_MS = 86400_000
+FAST_CLOCK = """
+#define _GNU_SOURCE
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+int clock_gettime(clockid_t clock, struct timespec *time)
+{
+    int result = syscall(SYS_clock_gettime, clock, time);
+    time->tv_sec += clock == CLOCK_REALTIME ? 1800 : 0;
+    return result;
+}
+"""
 
 
 def data(server):
@@ -142,6 +155,44 @@ def waiting_for_an_erasure_removes_nothing_more(folder):
         expect_equal(answer, {"removal": removal, "erased": True})
         expect(not holds_bytes(cluster[1], secret), "the bytes are still at node 1")
         expect_equal(data(cluster[1]), ["newer"])
+
+
+@test
+def a_relative_time_from_a_fast_clock_removes_nothing(folder):
+    library = os.path.join(folder, "fast_clock.so")
+    command = ["cc", "-shared", "-fPIC", "-o", library, "-x", "c", "-"]
+    subprocess.run(command, input=FAST_CLOCK, text=True, check=True)
+    fast = {"LD_PRELOAD": library, "ASAN_OPTIONS": "verify_asan_link_order=0"}
+    server = Server(folder)
+    server.produce("/n", "fresh")
+    for time in ("10m", "1h", "now", "today"):
+        said = server.weir("rm", "-n", "/n", "--before", time, "--yes", env=fast, status=None)
+        expect(said.status != 0 and "s ahead of" in said.stderr, "the clock is trusted", said)
+    server.weir("rm", "-n", "/n", "--before", "2020-11-21", "--yes", env=fast)
+    server.weir("rm", "-n", "/n", "--before", "10m", "--yes")
+    expect_equal(data(server), ["fresh"])
+
+
+@test
+def a_node_that_lags_does_not_claim_a_removal_by_time(folder):
+    with Cluster(folder, 2) as cluster:
+        cluster[2].produce("/n", "held by both")
+        cluster.wait_equal()
+        cluster[1].stop()
+        cluster[2].produce("/n", "held by one")
+        cluster[1].env = {**cluster[1].env, "WEIR_DISK_RESERVE_MB": str(1 << 30)}
+        cluster[1].start()
+        command = ("rm", "-n", "/n", "--before", "now")
+        wait_until(
+            lambda: '"at_least":true'
+            in cluster[1].weir(*command, "--dry-run", "--json", status=None).stdout,
+            "the full node knows that it lags",
+        )
+        said = cluster[1].weir(*command, "--yes", status=None)
+        expect(said.status != 0 and "at another node" in said.stderr, "a false success", said)
+        expect_equal(data(cluster[1]), [])
+        cluster[2].weir(*command, "--yes", status=None)
+        expect_equal(data(cluster[2]), [])
 
 
 def related(answer):

@@ -155,6 +155,12 @@ int http_moment_read(struct http *http, struct http_target *target, const char *
                                name);
 }
 
+bool http_moment_is_relative(const struct http_parameter *parameter)
+{
+    char text[VALUE_LENGTH_MAX + 1];
+    return moment_is_relative(text_of(parameter->value, text));
+}
+
 int http_after_read(struct http *http, struct http_target *target, struct buffer *encoded,
                     struct request_after *out)
 {

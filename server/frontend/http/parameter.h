@@ -23,6 +23,9 @@ int http_body_refuse(struct http *http, const struct http_request *request) MUST
 // Refuses an event id that could be meant as a time, unless its actor exists. Other text passes.
 int http_ambiguous_id_check(struct http *http, const char *name, struct bytes text) MUST_CHECK;
 
+// Whether the value is a moment that depends on this node's clock.
+bool http_moment_is_relative(const struct http_parameter *parameter);
+
 // A plain decimal number within the bounds.
 bool http_is_number(struct bytes text, uint64_t min, uint64_t max, uint64_t *out);
 

@@ -112,6 +112,9 @@ static int read_bound(struct http *http, struct http_target *target, struct requ
     if (remove->before_time_ms == 0) {
         remove->before_time_ms = 1; // 0 would mean no bound
     }
+    if (http_moment_is_relative(before)) {
+        remove->clock_ms = service_wall_ms(http->config.service);
+    }
     return err;
 }
 

@@ -307,6 +307,7 @@ static void sample_remove(struct sample *sample, struct request_remove *remove)
     remove->name = bytes_up_to(sample, 300);
     remove->before_id = toss(sample) ? event_id(sample) : (struct event_id){0};
     remove->before_time_ms = number(sample, 64);
+    remove->clock_ms = toss(sample) ? number(sample, 64) : 0;
     remove->is_now = toss(sample);
     remove->is_dry_run = toss(sample);
 }

@@ -125,6 +125,7 @@ static size_t optional_elements(struct bytes message)
     case REQUEST_HELLO:         // token
     case REQUEST_SUBSCRIPTIONS: // rights
     case REQUEST_NUMBERED:      // steps
+    case REQUEST_REMOVE:        // clock
         return 1;
     default:
         return 0;
@@ -144,6 +145,8 @@ static size_t required_elements(struct bytes message)
     case REQUEST_SUBSCRIPTIONS:
     case REQUEST_NUMBERED:
         return 7;
+    case REQUEST_REMOVE:
+        return 9;
     default:
         return message_elements(message);
     }
@@ -293,7 +296,7 @@ END_TEST
 START_TEST(what_comes_from_a_later_version_is_unsupported)
 {
     static const char *LATER[] = {
-        "9a 18 07 c0 c0 a22f61 c0 00 c2 c2 01",    // REMOVE with a further element
+        "9b 18 07 c0 c0 a22f61 c0 00 c2 c2 01 01", // REMOVE with a further element
         "99 18 07 93800001 c0 a22f61 c0 00 c2 c2", // or with one in its `after`
         "9a 19 07 01 a22f61 01 00 00 00 c2 01",    // the same for setting a policy,
         "98 0c 07 02 01 00 00 c2 01",              // for retiring a member,

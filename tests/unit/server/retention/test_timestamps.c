@@ -33,9 +33,14 @@ static void produce_with_offset(bool is_numbered, int64_t offset_ms)
     cluster.nodes[0].clock_ahead_ms -= offset_ms;
 }
 
+static uint64_t clock_of(unsigned index)
+{
+    return cluster.wall_ms + (uint64_t)cluster.nodes[index].clock_ahead_ms;
+}
+
 static struct retention_answer remove_older_than(int64_t age_ms)
 {
-    uint64_t time_ms = cluster.wall_ms + (uint64_t)(cluster.nodes[0].clock_ahead_ms - age_ms);
+    uint64_t time_ms = clock_of(0) - (uint64_t)age_ms;
     return ask(
         0, (struct request){.kind = REQUEST_REMOVE,
                             .remove = {.name = bytes_of_text("/n"), .before_time_ms = time_ms}});
@@ -96,6 +101,53 @@ START_TEST(an_age_limit_takes_the_numbered_events_after_a_timestamp_from_the_fut
 }
 END_TEST
 
+// The asked node stores the event only after the request has come, in time or too late.
+START_TEST(a_removal_by_time_waits_for_the_events_that_a_member_holds)
+{
+    keeper_cluster_open(2);
+    cluster.nodes[0].is_store_frozen = true;
+    produce_to(1, "/n", 1, 1);
+    cluster_pass_ms(&cluster, 1500);
+    struct session *session;
+    struct session_item item;
+    const struct request request = {
+        .kind = REQUEST_REMOVE,
+        .id = 1,
+        .remove = {.name = bytes_of_text("/n"), .before_time_ms = clock_of(0) - 1000}};
+    ck_assert_int_eq(session_open(cluster.nodes[0].service, &cluster.nodes[0], &session), 0);
+    session_set_administrator(session);
+    ck_assert_int_eq(session_submit(session, &request, cluster.now), 0);
+    cluster.nodes[0].is_woken = true;
+    bool is_too_late = _i == 1;
+    cluster_pass_ms(&cluster, is_too_late ? 3500 : 1500);
+    cluster.nodes[0].is_store_frozen = false;
+    cluster_pass_ms(&cluster, 3000);
+    ck_assert(session_take(session, &item));
+    ck_assert_int_eq(item.head.kind, is_too_late ? REPLY_ERROR : REPLY_REMOVED);
+    ck_assert_uint_eq(count_of(1, "/n"), is_too_late ? 1 : 0);
+    block_unref(item.block);
+    session_close(session);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_time_from_a_fast_clock_is_refused)
+{
+    keeper_cluster_open(2);
+    produce_to(1, "/n", 1, 1);
+    cluster.nodes[0].clock_ahead_ms += _i == 0 ? 0 : 2 * HOUR_MS; // the client's, or the node's too
+    struct request request = {.kind = REQUEST_REMOVE, .remove.name = bytes_of_text("/n")};
+    request.remove.clock_ms = clock_of(1) + 2 * HOUR_MS;
+    request.remove.before_time_ms = request.remove.clock_ms - HOUR_MS;
+    ck_assert_uint_eq(ask(0, request).error, WIRE_INVALID_ARGUMENT);
+    cluster_pass_ms(&cluster, 100);
+    ck_assert_uint_eq(count_of(1, "/n"), 1);
+    request.remove.clock_ms = request.remove.before_time_ms = clock_of(1) + 1000;
+    ck_assert_uint_eq(ask(0, request).count.events, 1);
+    keeper_cluster_close();
+}
+END_TEST
+
 static void restart_without_index(void)
 {
     cluster_node_close(&cluster, 0);
@@ -132,6 +184,8 @@ int main(void)
                    2);
     suite_add(suite, a_removal_by_time_passes_a_future_timestamp_of_another_namespace);
     suite_add(suite, an_age_limit_takes_the_numbered_events_after_a_timestamp_from_the_future);
+    suite_add_loop(suite, a_removal_by_time_waits_for_the_events_that_a_member_holds, 0, 2);
+    suite_add_loop(suite, a_time_from_a_fast_clock_is_refused, 0, 2);
     suite_add_loop(suite, a_key_is_remembered_for_ten_minutes_although_the_clock_jumps, 0, 2);
     return check_main(suite);
 }
