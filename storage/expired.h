@@ -26,7 +26,8 @@ struct expired_folder {
 
 // Zero-initialised, it is empty and the walk begins at the start of the list.
 struct expired {
-    uint16_t actor;        // if it is not 0, the last step makes summaries of this actor's removals
+    uint16_t actor;        // if it is not 0, the walk makes summaries of this actor's removals
+    size_t summary_bytes;  // of a folder's new lists between two tries, on average; 0: always tries
     struct due_entry last; // the walk has passed this entry
     bool has_damage;       // a chunk could not be read
     uint32_t count;
@@ -50,6 +51,7 @@ static inline bool expired_is_full(const struct expired *expired)
 void expired_clear(struct expired *expired);
 
 // For READ_EXPIRED: fills the folder's summary if the actor's removals of that folder have grown
-// too large. The read must have found every due event inside `upper`. ERR_*.
+// too large. The read must have found every event inside `upper` that was due before `found_ms`.
+// ERR_*.
 int expired_summarise(struct store *store, struct expired_folder *folder, uint16_t actor,
-                      const struct version_vector *upper) MUST_CHECK;
+                      const struct version_vector *upper, uint64_t found_ms) MUST_CHECK;

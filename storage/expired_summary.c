@@ -96,7 +96,7 @@ static int write_sources(struct gone *gone, uint64_t newest, struct buffer *out)
 }
 
 int expired_summarise(struct store *store, struct expired_folder *folder, uint16_t actor,
-                      const struct version_vector *upper)
+                      const struct version_vector *upper, uint64_t found_ms)
 {
     assert(folder->glob && folder->summary.due_ms == 0);
     uint64_t bytes_max = store->config.list_bytes_max;
@@ -120,7 +120,8 @@ int expired_summarise(struct store *store, struct expired_folder *folder, uint16
     if (summary->due_ms >= folding.kept_due_ms) {
         summary->due_ms = folding.kept_due_ms - 1;
     }
-    if (err || folding.newest == 0 || !version_vector_includes(upper, &summary->position.vector)) {
+    if (err || folding.newest == 0 || summary->due_ms >= found_ms ||
+        !version_vector_includes(upper, &summary->position.vector)) {
         summary->due_ms = 0;
         return err;
     }

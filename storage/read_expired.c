@@ -12,6 +12,7 @@ enum {
     LIST_BYTES_MAX = 512 * KIB, // with RANGES_MAX, a removal fits into one event
     RANGES_MAX = 16384,
     SLOTS_TRIED = 8,
+    SUMMARY_LISTS = 64, // on average, a folder tries a summary at least once in so many lists
 };
 
 struct due_walk {
@@ -249,6 +250,16 @@ static int walk_entries(struct due_walk *walk, const struct due_entry *entries, 
     return 0;
 }
 
+// A try reads all lists of the folder, so it is rare. It is left to chance, because a fixed rhythm
+// could always miss a folder whose events expire at regular times.
+static bool tries_summary(const struct store *store, const struct read *read,
+                          const struct expired_folder *folder)
+{
+    size_t bytes = read->expired->summary_bytes;
+    uint64_t chance = hash64_keyed(folder->removal.names.text, store->config.seed + read->time_ms);
+    return bytes == 0 || chance % bytes < folder->list.length + bytes / SUMMARY_LISTS;
+}
+
 // A summary would take the due events of a damaged chunk, of which no list has told.
 static int summarise_folders(struct store *store, const struct read *read)
 {
@@ -256,10 +267,12 @@ static int summarise_folders(struct store *store, const struct read *read)
     if (expired->actor == 0 || expired->has_damage) {
         return 0;
     }
+    uint64_t found_ms = read->done ? read->time_ms : expired->last.time_ms;
     int err = 0;
     for (uint32_t i = 0; err == 0 && i < expired->count; i++) {
-        if (expired->folders[i].glob) {
-            err = expired_summarise(store, &expired->folders[i], expired->actor, &read->upper);
+        struct expired_folder *folder = &expired->folders[i];
+        if (folder->glob && tries_summary(store, read, folder)) {
+            err = expired_summarise(store, folder, expired->actor, &read->upper, found_ms);
         }
     }
     return err;
@@ -291,5 +304,6 @@ int read_step_expired(struct store *store, struct read *read)
     disk_iterator_close(walk.strands);
     buffer_deinit(&walk.chunk);
     buffer_deinit(&walk.plain);
-    return err == 0 && read->done ? summarise_folders(store, read) : err;
+    return err == 0 && (read->done || expired_is_full(expired)) ? summarise_folders(store, read)
+                                                                : err;
 }

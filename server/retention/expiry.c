@@ -8,13 +8,7 @@
 #include "server/session/node.h"
 #include "storage/expired.h"
 
-enum {
-    PASS_INTERVAL_MS = 1000,
-    // The search for lists that need a summary reads them all, so it runs once in so many passes,
-    // or after so many bytes of new lists.
-    SUMMARY_PASSES = 64,
-    SUMMARY_BYTES = 512 * KIB,
-};
+enum { PASS_INTERVAL_MS = 1000, SUMMARY_BYTES = 512 * KIB };
 
 struct expiry_pass {
     struct retention_read reading;
@@ -87,10 +81,8 @@ static enum duty_outcome begin_pass(struct retention *retention)
     read->expired = &pass->expired;
     read->time_ms = now_ms;
     pass->reading.done = step_done;
-    if (retention->expiry.summary_bytes_left == 0) {
-        retention->expiry.summary_bytes_left = SUMMARY_BYTES;
-        pass->expired.actor = node_actor(service->node);
-    }
+    pass->expired.actor = node_actor(service->node);
+    pass->expired.summary_bytes = SUMMARY_BYTES;
     int err = version_vector_copy(&read->upper, store_port_vector(service->port));
     return err ? finish_pass(retention, err) : read_on(retention);
 }
@@ -100,13 +92,6 @@ static int write_folder(const struct expired_folder *folder, struct event_writer
 {
     const struct removal *removal = is_summary ? &folder->summary : &folder->removal;
     return removal->due_ms != 0 ? event_writer_add_removal(writer, removal) : 0;
-}
-
-static void count_lists(struct expiry *expiry, const struct expired *expired)
-{
-    size_t bytes = expired->count > 0 ? expired->lists_bytes + SUMMARY_BYTES / SUMMARY_PASSES : 0;
-    expiry->summary_bytes_left -=
-        bytes < expiry->summary_bytes_left ? bytes : expiry->summary_bytes_left;
 }
 
 enum duty_outcome expiry_step(struct retention *retention, struct event_writer *writer)
@@ -135,7 +120,6 @@ enum duty_outcome expiry_step(struct retention *retention, struct event_writer *
             return finish_pass(retention, err);
         }
     }
-    count_lists(&retention->expiry, &pass->expired);
     expired_clear(&pass->expired);
     pass->written = 0;
     return read->done ? finish_pass(retention, 0) : DUTY_GOES_ON;

@@ -57,10 +57,9 @@ struct keeper {
 
 // The removal of events whose time to live has ended (expiry.c).
 struct expiry {
-    struct expiry_pass *pass;  // NULL between passes
-    struct instant next;       // no pass begins earlier
-    int error;                 // of the last pass
-    size_t summary_bytes_left; // of new lists, until a pass looks for summaries
+    struct expiry_pass *pass; // NULL between passes
+    struct instant next;      // no pass begins earlier
+    int error;                // of the last pass
 };
 
 enum duty_outcome {

@@ -369,6 +369,7 @@ static void store_begin(struct cluster_node *node)
         .compress = true,
         .has_peers = true,
         .reserve_bytes = node->reserve_bytes,
+        .list_bytes_max = node->list_bytes_max,
         .recent_bytes_max = 256 * KIB,
         .index_bytes_max = 4 * MIB,
         .walk_bytes = 1 * MIB,

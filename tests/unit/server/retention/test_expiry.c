@@ -8,14 +8,16 @@
 
 enum { LATE_MS = 1600 }; // the pause between passes, and one round
 
-static uint32_t try_produce(unsigned index, const char *name, unsigned names, uint64_t ttl_ms)
+// With several names, each has its number between `name` and `suffix`.
+static uint32_t try_produce(unsigned index, const char *name, const char *suffix, unsigned names,
+                            uint64_t ttl_ms)
 {
     struct buffer attributes = {0};
     struct buffer events = {0};
     ck_assert_int_eq(attributes_append_ttl(&attributes, NULL, 0, (struct event_id){0}, ttl_ms), 0);
     for (unsigned i = 0; i < names; i++) {
         char text[64];
-        snprintf(text, sizeof text, names > 1 ? "%s%u" : "%s", name, i);
+        snprintf(text, sizeof text, names > 1 ? "%s%u%s" : "%s", name, i, suffix);
         ck_assert_int_eq(event_append(&events, bytes_of_text(text), bytes_of_text("x"),
                                       buffer_bytes(&attributes)),
                          0);
@@ -31,7 +33,7 @@ static uint32_t try_produce(unsigned index, const char *name, unsigned names, ui
 
 static void produce(unsigned index, const char *name, unsigned names, uint64_t ttl_ms)
 {
-    ck_assert_uint_eq(try_produce(index, name, names, ttl_ms), 0);
+    ck_assert_uint_eq(try_produce(index, name, "", names, ttl_ms), 0);
 }
 
 static bool has_ttls(unsigned index)
@@ -138,10 +140,32 @@ START_TEST(names_of_every_form_expire_also_if_one_pass_cannot_list_them)
 }
 END_TEST
 
+// Each pass that finds events is followed by one that finds none. With 300 folders, a pass writes
+// its removals in two parts.
+START_TEST(old_lists_are_summarised_also_if_events_expire_seldom)
+{
+    const unsigned folders = _i == 0 ? 20 : 300;
+    const unsigned rounds = _i == 0 ? 400 : 120;
+    struct store_status status;
+    keeper_cluster_open(1);
+    cluster_node_close(&cluster, 0);
+    cluster.nodes[0].list_bytes_max = 4000;
+    keeper_node_open(0);
+    for (unsigned i = 0; i < rounds; i++) {
+        ck_assert_uint_eq(try_produce(0, "/f", "/lock", folders, 1), 0);
+        cluster_pass_ms(&cluster, 2 * LATE_MS);
+    }
+    store_status(cluster.nodes[0].store, &status);
+    ck_assert_uint_eq(status.user_events, 0);
+    ck_assert_uint_lt(status.events, folders * rounds * 2 / 3);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(a_time_to_live_out_of_range_is_refused)
 {
     keeper_cluster_open(1);
-    ck_assert_uint_eq(try_produce(0, "/a", 1, TTL_MS_MAX + 1), WIRE_INVALID_EVENT);
+    ck_assert_uint_eq(try_produce(0, "/a", "", 1, TTL_MS_MAX + 1), WIRE_INVALID_EVENT);
     produce(0, "/a", 1, TTL_MS_MAX);
     ck_assert_uint_eq(count_of(0, "**"), 1);
     keeper_cluster_close();
@@ -157,6 +181,7 @@ int main(void)
     suite_add(suite, a_fast_clock_without_links_ends_no_time_to_live_early);
     suite_add(suite, a_folder_gets_one_removal_a_second_and_none_twice_while_the_sweep_lags);
     suite_add(suite, names_of_every_form_expire_also_if_one_pass_cannot_list_them);
+    suite_add_loop(suite, old_lists_are_summarised_also_if_events_expire_seldom, 0, 2);
     suite_add(suite, a_time_to_live_out_of_range_is_refused);
     return check_main(suite);
 }
