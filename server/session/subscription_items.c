@@ -48,6 +48,14 @@ static struct bytes encode_cursor(struct subscription *subscription)
     return buffer_bytes(encoded);
 }
 
+// A node that lacks some of the removals cannot know whether the cursor is past their events.
+static bool needs_accounted(const struct subscription *subscription)
+{
+    struct store_port *port = subscription->session->service->port;
+    return !version_vector_includes(store_port_vector(port), &subscription->accounted.removals) ||
+           !store_port_is_past_gone(port, &subscription->cursor);
+}
+
 // The bytes must not get ahead of a notice. A read by number needs none: it is told by its numbers,
 // and may have passed over a removal that lies beyond its limit.
 static struct bytes encode_accounted(struct subscription *subscription)
@@ -57,7 +65,7 @@ static struct bytes encode_accounted(struct subscription *subscription)
     buffer_clear(encoded);
     if (!(session->features & FEATURE_ACCOUNTED) || subscription->number_min > 0 ||
         subscription->is_gone_due || accounted_is_empty(&subscription->accounted) ||
-        store_port_is_past_gone(session->service->port, &subscription->cursor) ||
+        !needs_accounted(subscription) ||
         accounted_encode(&subscription->accounted, filter_names_hash(subscription->filter->filter),
                          encoded)) {
         return (struct bytes){0};

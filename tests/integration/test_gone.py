@@ -10,6 +10,7 @@ from http_requests import ask, post
 from weir_test import Server, expect, expect_equal, main, test, wait_until
 
 GONE = 12  # the exit status
+UNREACHED = 9
 CONSUME = ("consume", "--output", "json")
 
 
@@ -166,6 +167,21 @@ def consumers_of_a_subscription_are_told_at_every_node(folder):
             failing = (*CONSUME, "--subscription", "fails", "-l", "1", "--on-gone", "fail")
             node.weir(*failing, status=GONE)
             expect_equal(data_of(node.weir(*failing)), ["kept"])
+
+
+@test
+def a_page_at_a_node_that_lacks_a_removal_keeps_it_accounted_for(folder):
+    with Cluster(folder, 2) as cluster:
+        cluster[1].produce("/a", "1", "2", "3")
+        cluster.wait_equal()
+        cluster.proxy.part([1], [2])
+        removed = cluster[1].produce("/a", "removed")[0]
+        cluster[1].weir("rm", "--yes", removed, status=UNREACHED)
+        target = "/events/a?limit=1"
+        for number, data in ((1, "1"), (2, "2"), (1, "3")):
+            event, end = lines_of(cluster[number], target)
+            expect_equal(event["data"], data)
+            target = f"/events/a?limit=1&from={end['cursor']}"
 
 
 if __name__ == "__main__":
