@@ -55,12 +55,20 @@ async def _readable_copy(cluster: Cluster, name: str) -> _Copy:
 
 
 async def _has_policy(cluster: Cluster, name: str) -> bool:
-    query, headers = {"namespace": f"/blobs/{name}"}, {"Accept": "application/json"}
+    namespace = f"/blobs/{name}"
+
+    async def patterns(query: dict[str, object]) -> list[str]:
+        request = Request("GET", "/retention", query, headers={"Accept": "application/json"})
+        return [policy["pattern"] for policy in (await cluster.call(request))["policies"]]
+
     try:
-        answer = await cluster.call(Request("GET", "/retention", query, headers=headers))
-    except (BadRequest, Denied):
-        return True  # a node of 0.3.0 does not tell
-    return bool(answer["policies"])
+        try:
+            return bool(await patterns({"namespace": namespace}))
+        except BadRequest:  # a node of 0.3.0 only lists all policies
+            prefixes = [re.split(r"[*?[{\\]", pattern)[0] for pattern in await patterns({})]
+            return namespace.startswith(tuple(prefixes))
+    except Denied:
+        return True  # a node of 0.3.0 does not tell a token with few rights
 
 
 def _number(part: Event, key: str) -> int:
