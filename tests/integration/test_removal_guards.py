@@ -157,12 +157,34 @@ def waiting_for_an_erasure_removes_nothing_more(folder):
         expect_equal(data(cluster[1]), ["newer"])
 
 
-@test
-def a_relative_time_from_a_fast_clock_removes_nothing(folder):
+def fast_clock(folder):
+    """The environment of a process whose clock is half an hour ahead."""
     library = os.path.join(folder, "fast_clock.so")
     command = ["cc", "-shared", "-fPIC", "-o", library, "-x", "c", "-"]
     subprocess.run(command, input=FAST_CLOCK, text=True, check=True)
-    fast = {"LD_PRELOAD": library, "ASAN_OPTIONS": "verify_asan_link_order=0"}
+    sanitizer = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
+    return {"LD_PRELOAD": library, "ASAN_OPTIONS": sanitizer}
+
+
+@test
+def a_relative_time_at_a_node_with_a_fast_clock_removes_nothing(folder):
+    with Cluster(folder, 2) as cluster:
+        root = administrator(cluster[1])
+        cluster[1].produce("/n", "fresh")
+        cluster.wait_equal()
+        cluster[2].stop()
+        cluster[2].env = {**cluster[2].env, **fast_clock(folder)}
+        cluster[2].start()
+        cluster.wait_ready()
+        said = ask(cluster[2], "DELETE", "/events/n?before=10m", headers=root, status=400)
+        expect("s ahead of" in said.json()["detail"], "no cause", said)
+        ask(cluster[1], "DELETE", "/events/n?before=10m", headers=root)
+        expect_equal(data(cluster[1]), ["fresh"])
+
+
+@test
+def a_relative_time_from_a_fast_clock_removes_nothing(folder):
+    fast = fast_clock(folder)
     server = Server(folder)
     server.produce("/n", "fresh")
     for time in ("10m", "1h", "now", "today"):
