@@ -40,6 +40,7 @@ struct search {
     uint64_t lowest;     // serial of the oldest removal that was found
     uint64_t found_count;
     struct version_vector covered; // up to here, every event that the filter matches is gone
+    struct version_vector seals;   // as in struct gone; empty without a report
     struct accounted checked;      // the removals and losses up to `newest`
 };
 
@@ -129,7 +130,12 @@ static enum reach range_reach(const struct search *search, struct done_range ran
                     range.last)) {
         return REACH_NONE;
     }
-    return range.first <= upper && lower < upper ? REACH_NOW : REACH_LATER;
+    if (range.first <= upper && lower < upper) {
+        return REACH_NOW;
+    }
+    // A writer that kept events behind a seal names them too, but no reader gets there.
+    uint64_t after_seal = version_vector_get(&search->seals, range.actor);
+    return after_seal != 0 && upper + 1 >= after_seal ? REACH_NONE : REACH_LATER;
 }
 
 static enum reach position_reach(const struct search *search, const struct position *position)
@@ -377,9 +383,8 @@ static bool meets_holes(const struct search *search, const struct gone_state *st
            position_reach(search, &holes) == REACH_NOW;
 }
 
-static bool is_behind_a_seal(const struct gone *gone)
+static bool is_behind_a_seal(const struct gone *gone, const struct version_vector *needed)
 {
-    const struct version_vector *needed = &gone->state.needed;
     for (uint32_t i = 0; i < needed->count; i++) {
         uint64_t after_seal = version_vector_get(&gone->seals, needed->entries[i].actor);
         if (after_seal != 0 && needed->entries[i].counter >= after_seal) {
@@ -397,7 +402,7 @@ static int search_holes_locked(struct search *search, const struct gone *gone,
     if (holes == HOLES_IGNORED || !meets_holes(search, state)) {
         return 0;
     }
-    if (holes == HOLES_AWAITED && !is_behind_a_seal(gone)) {
+    if (holes == HOLES_AWAITED && !is_behind_a_seal(gone, &state->needed)) {
         return version_vector_copy(&search->report->awaited, &state->needed);
     }
     const struct position position = {.vector = state->unexplained};
@@ -425,7 +430,7 @@ static int search_memory_locked(struct search *search, struct gone *gone)
     if (search->is_complete) {
         return 0;
     }
-    int result = 0;
+    int result = search->report ? version_vector_copy(&search->seals, &gone->seals) : 0;
     uint64_t count = 0;
     for (struct list_node *link = gone->pending.previous; link != &gone->pending && result == 0;
          link = link->previous) {
@@ -579,6 +584,7 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
         result = pass_checked(read, &search, &store->gone);
     }
     version_vector_deinit(&search.covered);
+    version_vector_deinit(&search.seals);
     accounted_deinit(&search.checked);
     return result;
 }
@@ -655,6 +661,15 @@ bool store_port_is_past_gone(struct store_port *port, const struct version_vecto
     bool is_past = version_vector_includes(cursor, &gone->state.bound);
     pthread_rwlock_unlock(&gone->lock);
     return is_past;
+}
+
+bool store_port_passes_a_seal(struct store_port *port, const struct version_vector *vector)
+{
+    struct gone *gone = &port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    bool passes = is_behind_a_seal(gone, vector);
+    pthread_rwlock_unlock(&gone->lock);
+    return passes;
 }
 
 int store_note_seal(struct store *store, uint16_t actor, uint64_t seal)

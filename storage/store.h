@@ -115,6 +115,9 @@ int store_port_account_all(struct store_port *port, struct accounted *accounted,
 // Returns a serial up to which a reader that has accounted for these removals needs no report.
 uint64_t store_port_accounted_serial(struct store_port *port, const struct accounted *accounted);
 
+// Whether the vector includes an event behind a seal, which may never arrive.
+bool store_port_passes_a_seal(struct store_port *port, const struct version_vector *vector);
+
 // Whether the cursor includes every event that is gone.
 bool store_port_is_past_gone(struct store_port *port, const struct version_vector *cursor);
 

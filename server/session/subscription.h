@@ -43,7 +43,8 @@ struct subscription {
     struct list_node wait_link;  // of those that wait for a place to read, or for the next chunk
     struct waiter waiter;
     struct waiter holes_waiter; // for removals that are on their way
-    uint64_t holes_lag;         // behind them, when the wait began
+    uint64_t holes_lag;         // behind them, at the last look
+    struct instant holes_until; // the wait ends then, unless the lag shrinks
 
     // what is wanted
     struct shared_filter *filter;

@@ -6,7 +6,10 @@
 #include "server/session/session.h"
 #include "server/session/subscription.h"
 
-enum { PATIENCE_MS = 5000 }; // without progress
+enum {
+    PATIENCE_MS = 5000, // without progress
+    LOOK_MS = 250,      // between the looks for progress and for new seals
+};
 
 // Returns the sum of the counters by which the node is behind the awaited removals.
 static uint64_t find_lag(const struct subscription *subscription)
@@ -34,8 +37,13 @@ static void read_on(struct subscription *subscription, enum read_holes holes)
 static void begin_waiting(struct subscription *subscription)
 {
     struct waiter *waiter = &subscription->holes_waiter;
-    subscription->holes_lag = find_lag(subscription);
-    waiter->deadline = instant_add(subscription->session->service->now, duration_ms(PATIENCE_MS));
+    struct instant now = subscription->session->service->now;
+    uint64_t lag = find_lag(subscription);
+    if (lag < subscription->holes_lag) {
+        subscription->holes_lag = lag;
+        subscription->holes_until = instant_add(now, duration_ms(PATIENCE_MS));
+    }
+    waiter->deadline = instant_add(now, duration_ms(LOOK_MS));
     if (waiter_begin(waiter)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     }
@@ -46,11 +54,15 @@ static void begin_waiting(struct subscription *subscription)
 void subscription_holes_resolved(struct waiter *waiter, int result)
 {
     struct subscription *subscription = container_of(waiter, struct subscription, holes_waiter);
+    const struct service *service = subscription->session->service;
     if (result == 0) {
         read_on(subscription, HOLES_IGNORED);
     } else if (result == ERR_CLOSED) {
         subscription_finish(subscription, END_SHUTDOWN);
-    } else if (find_lag(subscription) < subscription->holes_lag) {
+    } else if (store_port_passes_a_seal(service->port, &waiter->need)) {
+        read_on(subscription, HOLES_AWAITED);
+    } else if (find_lag(subscription) < subscription->holes_lag ||
+               !instant_reached(subscription->holes_until, service->now)) {
         begin_waiting(subscription);
     } else if (subscription->session->features & FEATURE_GONE) {
         read_on(subscription, HOLES_REPORTED);
@@ -77,6 +89,7 @@ bool subscription_await_removals(struct subscription *subscription)
         return true;
     }
     read_park(&subscription->read);
+    subscription->holes_lag = UINT64_MAX;
     begin_waiting(subscription);
     subscription_return_place(subscription);
     if (subscription->state != SUBSCRIPTION_OVER) {

@@ -278,6 +278,19 @@ START_TEST(a_removal_that_is_put_off_is_not_accounted_for_until_it_is_told)
 }
 END_TEST
 
+START_TEST(removed_events_behind_a_seal_are_no_loss)
+{
+    begin();
+    ck_assert_int_eq(store_note_seal(fixture.store, 1, 100), 0);
+    remove_range("/a", 150, 150);
+    remove_range("/b", 50, 50);
+    ck_assert_str_eq(report(NULL, 0, 100, 0), "/b");
+    ck_assert_uint_eq(step.gone.flags, GONE_PARTLY);
+    ck_assert_uint_eq(version_vector_get(&step.gone.up_to, 1), 50);
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("gone_notice");
@@ -289,5 +302,6 @@ int main(void)
     suite_add(suite, a_reader_is_not_told_of_what_it_has_accounted_for);
     suite_add(suite, a_later_removal_does_not_make_the_earlier_ones_new);
     suite_add(suite, a_removal_that_is_put_off_is_not_accounted_for_until_it_is_told);
+    suite_add(suite, removed_events_behind_a_seal_are_no_loss);
     return check_main(suite);
 }

@@ -1,6 +1,7 @@
 // A subscription never passes removed events in silence, and never delivers them.
 
 #include "server/session/session.h"
+#include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 
@@ -209,6 +210,49 @@ START_TEST(last_is_complete_although_a_removal_comes_between_its_steps)
 }
 END_TEST
 
+// The node has holes up to event 40, whose removal is event 7 of actor 9.
+static const struct stream *wait_at_holes(uint32_t features)
+{
+    begin(features);
+    struct gone_state *state = &fixture.log.store->gone.state;
+    state->serial = state->unexplained_serial = 1;
+    ck_assert_int_eq(version_vector_set(&state->unexplained, 1, 40), 0);
+    ck_assert_int_eq(version_vector_set(&state->bound, 1, 40), 0);
+    ck_assert_int_eq(version_vector_set(&state->needed, 9, 7), 0);
+    remove_kind0();
+    const struct stream *stream = subscribe_at_empty_cursor(1, PATTERNS[UNTOUCHED]);
+    client_run(&client);
+    node_pass_ms(&fixture, 1000);
+    client_run(&client);
+    ck_assert(stream->count == 0 && stream->gone_count == 0 && stream->error == 0);
+    return stream;
+}
+
+START_TEST(the_wait_for_a_removal_ends_when_a_seal_cuts_it_off)
+{
+    const struct stream *stream = wait_at_holes(FEATURE_GONE);
+    ck_assert_int_eq(store_note_seal(fixture.log.store, 9, 6), 0);
+    node_pass_ms(&fixture, 1000);
+    client_run(&client);
+    ck_assert_uint_eq(stream->gone_count, 1);
+    ck_assert_uint_gt(stream->count, 0);
+    end();
+}
+END_TEST
+
+START_TEST(the_wait_for_a_removal_ends_after_five_seconds_without_progress)
+{
+    const struct stream *stream = wait_at_holes(0);
+    node_pass_ms(&fixture, 3500);
+    client_run(&client);
+    ck_assert_uint_eq(stream->error, 0);
+    node_pass_ms(&fixture, 1000);
+    client_run(&client);
+    ck_assert_uint_eq(stream->error, WIRE_BUSY);
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("service_gone");
@@ -221,5 +265,7 @@ int main(void)
     suite_add(suite, a_subscription_that_has_caught_up_is_not_disturbed);
     suite_add(suite, an_older_client_gets_an_error_whose_cursor_skips_no_survivor);
     suite_add(suite, last_is_complete_although_a_removal_comes_between_its_steps);
+    suite_add(suite, the_wait_for_a_removal_ends_when_a_seal_cuts_it_off);
+    suite_add(suite, the_wait_for_a_removal_ends_after_five_seconds_without_progress);
     return check_main(suite);
 }
