@@ -143,29 +143,31 @@ bool trimmed_delete(struct trimmed *trimmed, uint64_t number, uint64_t time_ms, 
 
 // --- Positions and bytes -----------------------------------------------------------------------
 
-// Adds the counters from `first` to `last` of every series that has reached them.
-static int add_to_all(struct position *position, const struct version_vector *heads, uint64_t first,
+// Adds the counters from `first` to `last` of every series that may have one of them. A series that
+// begins later must stay out, or a reader who has not got there yet would be told of a loss.
+static int add_to_all(struct position *position, const struct series_spans *spans, uint64_t first,
                       uint64_t last)
 {
-    for (uint32_t i = 0; i < heads->count; i++) {
-        const struct version_entry *head = &heads->entries[i];
+    for (uint32_t i = 0; i < spans->heads.count; i++) {
+        const struct version_entry *head = &spans->heads.entries[i];
         uint64_t end = head->counter < last ? head->counter : last;
-        if (first <= end && position_add(position, head->actor, first, end)) {
+        bool has_begun = end > version_vector_get(&spans->starts, head->actor);
+        if (first <= end && has_begun && position_add(position, head->actor, first, end)) {
             return ERR_MEMORY;
         }
     }
     return 0;
 }
 
-int trimmed_position(const struct trimmed *trimmed, const struct version_vector *heads,
+int trimmed_position(const struct trimmed *trimmed, const struct series_spans *spans,
                      struct position *position)
 {
-    int err = add_to_all(position, heads, 1, trimmed->floor_counter);
+    int err = add_to_all(position, spans, 1, trimmed->floor_counter);
     for (size_t i = 0; err == 0 && i < trimmed_gaps_count(trimmed); i++) {
         const struct gap *gap = &gaps_of(trimmed)[i];
         err = gap->actor != 0
                   ? position_add(position, gap->actor, gap->first_counter, gap->last_counter)
-                  : add_to_all(position, heads, gap->first_counter, gap->last_counter);
+                  : add_to_all(position, spans, gap->first_counter, gap->last_counter);
     }
     return err;
 }

@@ -50,8 +50,14 @@ void trimmed_raise_floor(struct trimmed *trimmed, uint64_t number, uint64_t coun
 // TRIMMED_GAPS_MAX. Returns false, and changes nothing, if the number would exceed that limit.
 bool trimmed_delete(struct trimmed *trimmed, uint64_t number, uint64_t time_ms, struct event_id id);
 
-// Adds the ids of the set to a position. `heads` has the last counter of every series. ERR_MEMORY.
-int trimmed_position(const struct trimmed *trimmed, const struct version_vector *heads,
+// The counters of each series lie above its entry in `starts`, and end at its entry in `heads`.
+struct series_spans {
+    struct version_vector starts;
+    struct version_vector heads;
+};
+
+// Adds the ids of the set to a position. ERR_MEMORY.
+int trimmed_position(const struct trimmed *trimmed, const struct series_spans *spans,
                      struct position *position) MUST_CHECK;
 
 // The encoding has TRIMMED_HEAD_LENGTH bytes, and GAP_LENGTH for each gap. ERR_MEMORY.

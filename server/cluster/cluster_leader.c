@@ -47,6 +47,29 @@ static const struct version_vector *log_vector(void *context)
     return store_port_vector(cluster->service->port);
 }
 
+// A series begins above the seals of the earlier ones.
+static uint64_t series_start(void *context, uint16_t series)
+{
+    const struct cluster *cluster = context;
+    uint32_t count = replica_members_count(cluster->replica);
+    struct replica_member member;
+    uint64_t end = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        replica_member_at(cluster->replica, i, &member);
+        if (member.actor == series && member.is_series) {
+            end = member.state == MEMBER_GONE ? member.seal : COUNTER_MAX;
+        }
+    }
+    uint64_t start = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        replica_member_at(cluster->replica, i, &member);
+        if (member.is_series && member.seal < end && member.seal > start) {
+            start = member.seal;
+        }
+    }
+    return start;
+}
+
 static size_t removals_pending(void *context)
 {
     const struct cluster *cluster = context;
@@ -118,6 +141,7 @@ int cluster_make_leader(struct cluster *cluster)
                 .foreign_ordinal = foreign_ordinal,
                 .vector = log_vector,
                 .removals_pending = removals_pending,
+                .series_start = series_start,
             },
         .seed = cluster->node->seed,
         .cache_bytes_max = cache_share < CACHE_BYTES_MAX ? cache_share : CACHE_BYTES_MAX,

@@ -29,7 +29,7 @@ bool leader_removals_admit(struct leader *leader, uint32_t count)
 }
 
 struct removal_scratch {
-    struct version_vector heads;
+    struct series_spans spans;
     struct buffer trimmed;
     struct buffer data;
     struct buffer event;
@@ -50,6 +50,17 @@ static int list_heads(const struct leader *leader, struct version_vector *heads)
     return version_vector_raise(heads, leader->series.actor, COUNTER_MAX);
 }
 
+static int list_spans(const struct leader *leader, struct series_spans *spans)
+{
+    const struct leader_env *env = &leader->config.env;
+    int err = list_heads(leader, &spans->heads);
+    for (uint32_t i = 0; err == 0 && spans->heads.count > 1 && i < spans->heads.count; i++) {
+        uint16_t actor = spans->heads.entries[i].actor;
+        err = version_vector_set(&spans->starts, actor, env->series_start(env->context, actor));
+    }
+    return err;
+}
+
 static int encode_removal(const struct cached_row *row, struct removal_scratch *scratch)
 {
     struct trimmed *trimmed = &row->trimming->trimmed;
@@ -63,7 +74,7 @@ static int encode_removal(const struct cached_row *row, struct removal_scratch *
     }
     struct removal removal = {.names = {.text = row->key.name, .is_exact = true},
                               .trimmed = buffer_bytes(&scratch->trimmed)};
-    err = trimmed_position(trimmed, &scratch->heads, &removal.position);
+    err = trimmed_position(trimmed, &scratch->spans, &removal.position);
     if (err == 0) {
         err = removal_encode(&removal, &scratch->data);
     }
@@ -94,7 +105,7 @@ int leader_removals_add(struct leader *leader)
         return 0;
     }
     struct removal_scratch scratch = {0};
-    int err = list_heads(leader, &scratch.heads);
+    int err = list_spans(leader, &scratch.spans);
     while (leader->changed) {
         struct cached_row *row = leader->changed;
         leader->changed = row->trimming->next_changed;
@@ -106,7 +117,8 @@ int leader_removals_add(struct leader *leader)
         row_cache_weigh(&leader->cache, row);
         row_cache_unref(&leader->cache, row);
     }
-    version_vector_deinit(&scratch.heads);
+    version_vector_deinit(&scratch.spans.starts);
+    version_vector_deinit(&scratch.spans.heads);
     buffer_deinit(&scratch.trimmed);
     buffer_deinit(&scratch.data);
     buffer_deinit(&scratch.event);

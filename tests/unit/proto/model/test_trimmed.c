@@ -13,13 +13,16 @@ static struct event_id id_of(uint64_t number)
 
 static void assert_agrees(const struct trimmed *trimmed, const bool is_gone[VERSION + 1])
 {
-    struct version_vector heads = {0};
+    struct series_spans spans = {0};
+    uint64_t seal = id_of(FIRST_SERIES_LAST).counter;
     struct position position = {0};
-    ck_assert_int_eq(version_vector_raise(&heads, FIRST_SERIES, id_of(FIRST_SERIES_LAST).counter),
-                     0);
-    ck_assert_int_eq(version_vector_raise(&heads, SECOND_SERIES, COUNTER_MAX), 0);
-    ck_assert_int_eq(trimmed_position(trimmed, &heads, &position), 0);
+    ck_assert_int_eq(version_vector_raise(&spans.heads, FIRST_SERIES, seal), 0);
+    ck_assert_int_eq(version_vector_raise(&spans.starts, SECOND_SERIES, seal), 0);
+    ck_assert_int_eq(version_vector_raise(&spans.heads, SECOND_SERIES, COUNTER_MAX), 0);
+    ck_assert_int_eq(trimmed_position(trimmed, &spans, &position), 0);
     ck_assert(!position_is_done(&position, (struct event_id){41, FIRST_SERIES})); // beyond its end
+    ck_assert(trimmed->floor > FIRST_SERIES_LAST ||
+              version_vector_get(&position.vector, SECOND_SERIES) == 0);
     uint64_t kept = 0;
     size_t gaps = 0;
     bool agrees = true;
@@ -34,7 +37,8 @@ static void assert_agrees(const struct trimmed *trimmed, const bool is_gone[VERS
     ck_assert(agrees);
     ck_assert_uint_eq(trimmed_gaps_count(trimmed), gaps);
     position_deinit(&position);
-    version_vector_deinit(&heads);
+    version_vector_deinit(&spans.starts);
+    version_vector_deinit(&spans.heads);
 }
 
 static void encode_and_decode(struct trimmed *trimmed)

@@ -260,6 +260,11 @@ static const struct version_vector *env_vector(void *context)
     return &((struct leader_fixture *)context)->vector;
 }
 
+static uint64_t env_series_start(void *context, uint16_t series)
+{
+    return 0;
+}
+
 static size_t env_removals_pending(void *context)
 {
     return ((struct leader_fixture *)context)->removals_pending;
@@ -303,7 +308,7 @@ struct leader_fixture *fixture_new(struct leader_config limits)
     struct leader_config config = {
         .env = {fixture, env_series, env_propose, env_read, env_ordinal, env_clock, env_refusal,
                 env_wall_ms, env_compress_state, env_wake, env_foreign_ordinal, env_vector,
-                env_removals_pending},
+                env_removals_pending, env_series_start},
         .cache_bytes_max = limits.cache_bytes_max ? limits.cache_bytes_max : 16 * MIB,
         .lag_events_max = limits.lag_events_max ? limits.lag_events_max : 1000000,
         .request_bytes_max = limits.request_bytes_max ? limits.request_bytes_max : 16 * MIB,
