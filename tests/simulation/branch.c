@@ -44,6 +44,42 @@ void branch_look(struct machine *machine, const struct chunk_header *header,
     machine->branch_common = held;
 }
 
+static bool has_only_removed(const struct history_strand *strand, uint64_t above, uint64_t last)
+{
+    for (uint32_t i = history_event_above(strand, above);
+         i < strand->events_count && strand->events[i].counter <= last; i++) {
+        if (strand->events[i].name != NAME_SYSTEM && strand->events[i].removed_ns == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void branch_follow_rescue(struct machine *machine)
+{
+    uint16_t actor = machine->branch_actor;
+    const struct replica *replica = machine->service->cluster->replica;
+    const struct strand_limit *limit =
+        machine->may_fork ? strand_limit_of(replica, actor, LIMIT_GIVEN_UP) : NULL;
+    if (!limit) {
+        return;
+    }
+    const struct history_strand *strand = history_strand(&machine->world->history, actor);
+    uint32_t shared = machine->branch ? machine->branch_common : machine->held[actor];
+    uint32_t common = shared;
+    while (common > 0 && strand->chunks[common - 1].last > limit->counter) {
+        common--;
+    }
+    if (common == shared ||
+        !has_only_removed(strand, limit->counter, strand->chunks[shared - 1].last)) {
+        return;
+    }
+    if (!machine->branch) {
+        machine->branch = copy(strand, shared);
+    }
+    machine->branch_common = common;
+}
+
 bool branch_lacks(const struct machine *machine, struct event_id id)
 {
     if (!machine->branch || machine->branch_actor != id.actor) {

@@ -13,6 +13,10 @@ struct history_strand *branch_strand(const struct machine *machine, uint16_t act
 void branch_look(struct machine *machine, const struct chunk_header *header,
                  const struct hash128 *hash);
 
+// Strands cannot be compared inside an empty range, so a rescue may give up shared chunks whose
+// events are all removed. These chunks then belong to the branch, even if it has no others.
+void branch_follow_rescue(struct machine *machine);
+
 // Whether the machine has left the strand of this actor below this id.
 bool branch_lacks(const struct machine *machine, struct event_id id);
 

@@ -340,6 +340,18 @@ static void fork_judge(struct scenario *scenario)
     }
 }
 
+// The node has issued nothing, so it has a branch only if its strand ended inside an empty range of
+// the others. Its alarm then asks for a restart.
+static void fork_restart(struct scenario *scenario)
+{
+    struct machine *victim = scenario->victim;
+    fork_judge(scenario);
+    if (victim->branch && is_well(victim) && !scenario->world->is_calm) {
+        machine_crash(victim, true);
+        start_after(scenario->world, victim, 20);
+    }
+}
+
 static void fork_rescue(struct scenario *scenario)
 {
     struct machine *victim = scenario->victim;
@@ -348,7 +360,7 @@ static void fork_rescue(struct scenario *scenario)
         return;
     }
     admin_order(scenario->world->admin, CLUSTER_RESCUE, 0, victim->index);
-    next_step(scenario, fork_judge, MEET_MS);
+    next_step(scenario, victim->branch ? fork_judge : fork_restart, MEET_MS);
 }
 
 // Both branches meet, and somebody may fail meanwhile.

@@ -132,6 +132,7 @@ void sweeping_look(struct machine *machine)
     }
     sweeping->is_rebuilding = store->rebuild.index;
     look_at_clock(machine);
+    branch_follow_rescue(machine);
     if (machine->branch && !machine->branch->is_saved && branch_is_saved(machine)) {
         check_rescue_of(machine);
         removal_book_release_branch(&machine->world->removals, machine);
