@@ -29,6 +29,7 @@ struct consumer {
     bool is_settled;
     uint64_t credit_bytes;
     struct version_vector cursor;
+    struct buffer accounted; // belongs to the cursor
     uint64_t received;
     struct instant naps_until; // it reads nothing
     struct happening next;     // connect, hop, nap
@@ -52,6 +53,7 @@ static void take_start(struct consumer *consumer, struct bytes encoded)
     if (!consumer->has_started) {
         stream_pass(&consumer->stream, &start);
         consumer->stream.fresh_ns = consumer->world->schedule.now.ns;
+        notices_start_fresh(&consumer->stream);
         consumer->stream.may_begin_again = !consumer->continues_on_gone && !consumer->from_end;
     }
     if (!consumer->has_started) {
@@ -70,6 +72,9 @@ static void keep_cursor(struct consumer *consumer)
     if (cursor) {
         stream_check_cursor(&consumer->stream, cursor);
         memory_must(version_vector_copy(&consumer->cursor, cursor));
+        buffer_clear(&consumer->accounted);
+        memory_must(buffer_append(&consumer->accounted,
+                                  core_accounted(consumer->core, consumer->subscription)));
     }
 }
 
@@ -90,19 +95,28 @@ static void start_over(struct consumer *consumer)
 {
     stream_start_over(&consumer->stream);
     version_vector_deinit(&consumer->cursor);
+    buffer_clear(&consumer->accounted);
     consumer->has_started = false;
 }
 
 // A cursor in the error passes only removed events. Without a cursor the consumer must ask for
 // notices.
-static void take_gone_error(struct consumer *consumer, struct bytes cursor)
+static void take_gone_error(struct consumer *consumer, const struct reply *reply)
 {
+    struct bytes cursor = reply->cursor;
+    keep_cursor(consumer);
+    if (!consumer->has_started) {
+        notices_start_fresh(&consumer->stream);
+    }
+    notices_check_error(&consumer->stream, reply);
+    if (!consumer->has_started) {
+        notices_forget(&consumer->stream);
+    }
     consumer->continues_on_gone = cursor.length == 0;
     if (cursor.length == 0 || !consumer->has_started) {
         return;
     }
     const struct gone_notice notice = {.names = bytes_of_text("**"), .up_to = cursor};
-    keep_cursor(consumer);
     stream_take_notice(&consumer->stream, &notice);
     version_vector_deinit(&consumer->cursor);
     memory_must(version_vector_decode(&cursor, &consumer->cursor));
@@ -139,13 +153,17 @@ static void take_notice(struct consumer *consumer, const struct notice *notice)
                             consumer->index, (int)notice->reply.error.text.length,
                             notice->reply.error.text.data);
         } else if (notice->reply.error.code == WIRE_GONE) {
-            take_gone_error(consumer, notice->reply.cursor);
+            take_gone_error(consumer, &notice->reply);
+        } else if (notices_is_wait_error(&notice->reply)) {
+            notices_check_wait_error(&consumer->stream);
         }
         break;
     case NOTICE_MARK:
         if (notice->reply.mark.kind == MARK_GONE) {
+            notices_check_mark(&consumer->stream, &notice->reply.mark.gone);
             stream_take_notice(&consumer->stream, &notice->reply.mark.gone);
         }
+        keep_cursor(consumer);
         break;
     case NOTICE_READY:
     case NOTICE_ATTACHED:
@@ -251,6 +269,16 @@ static void nap(struct consumer *consumer)
 
 // --- Where it is connected ---------------------------------------------------------------------
 
+// One time in five it resumes with a bare vector, as a script or an older client does.
+static struct bytes choose_accounted(struct consumer *consumer)
+{
+    if (consumer->world->options.forgets && world_chance(consumer->world, 20)) {
+        buffer_clear(&consumer->accounted);
+        notices_forget(&consumer->stream);
+    }
+    return buffer_bytes(&consumer->accounted);
+}
+
 static void subscribe(struct consumer *consumer)
 {
     struct request request = {.kind = REQUEST_SUBSCRIBE};
@@ -265,6 +293,7 @@ static void subscribe(struct consumer *consumer)
         memory_must(version_vector_encode(&consumer->cursor, &cursor));
         request.subscribe.start = START_AT_CURSOR;
         request.subscribe.start_cursor = buffer_bytes(&cursor);
+        request.subscribe.accounted = choose_accounted(consumer);
     } else if (consumer->from_end) {
         request.subscribe.start = START_END;
     }
@@ -351,6 +380,7 @@ void consumer_free(struct consumer *consumer)
     schedule_clear(&consumer->world->schedule, &consumer->next);
     schedule_clear(&consumer->world->schedule, &consumer->tick);
     version_vector_deinit(&consumer->cursor);
+    buffer_deinit(&consumer->accounted);
     stream_deinit(&consumer->stream);
     free(consumer);
 }

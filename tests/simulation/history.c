@@ -170,6 +170,7 @@ static void take_retired(struct history *history, const struct event *event)
         member_event_decode(event->data, &member) == 0 && member.kind == MEMBER_RETIRED) {
         struct history_strand *strand = history_strand(history, member.actor);
         enum scenario_kind scenario = history->world->options.scenario;
+        strand->is_retired = true;
         strand->is_sealed = scenario == SCENARIO_REPLACE || scenario == SCENARIO_ANEW ||
                             scenario == SCENARIO_FORCED || scenario == SCENARIO_AHEAD;
         strand->seal = member.seal > strand->seal ? member.seal : strand->seal;

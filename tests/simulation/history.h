@@ -33,11 +33,12 @@ enum event_kind { KIND_OTHER, KIND_REMOVAL, KIND_CHECKPOINT, KIND_PARKED };
 
 struct history_event {
     uint64_t counter;
-    uint32_t produce;    // UINT32_MAX: the system's
-    uint16_t place;      // in its produce
-    uint8_t name;        // NAME_SYSTEM: the system's
-    struct event_id was; // the id under which it was issued before; actor 0: it was not
-    struct event_id now; // the id under which it is issued again; actor 0: it is not
+    uint32_t produce;      // UINT32_MAX: the system's
+    uint16_t place;        // in its produce
+    uint8_t name;          // NAME_SYSTEM: the system's
+    uint8_t name_at_issue; // stays when the event is lost
+    struct event_id was;   // the id under which it was issued before; actor 0: it was not
+    struct event_id now;   // the id under which it is issued again; actor 0: it is not
     uint64_t timestamp_ms;
     uint64_t due_ms;    // the end of its time to live, or 0
     int64_t removed_ns; // when the first removal that takes it was written, or 0
@@ -73,6 +74,7 @@ struct history_strand {
     bool is_branch; // of one machine alone (branch.h)
     bool is_saved;  // a branch whose events a rescue has stored again
     bool is_sealed; // its owner is retired, and a backup may have more, behind the seal
+    bool is_retired;
     uint64_t seal;
     bool is_series;
     struct instant lost_at; // when its owner's disk was last lost, or went back

@@ -383,6 +383,7 @@ void machine_open_store(struct machine *machine)
         .has_peers = world->machines_count > 1,
         .counters_dropped = machine->received_clock,
         .index_stale_min = 20,
+        .list_bytes_max = world->options.short_lists ? 700 : 0,
         .seed = 7,
         .now_ms = wall_ms(machine),
     };

@@ -34,6 +34,7 @@ simulation = executable(
     'check_disks.c',
     'check_durability.c',
     'check_groups.c',
+    'check_notices.c',
     'check_numbered.c',
     'check_reading.c',
     'check_redundancy.c',
@@ -181,6 +182,7 @@ removal_bugs = [
   'FULL_NODE_WAITS',
   'ERASURE_UNFLUSHED',
   'NUMBERS_RESTART',
+  'NEIGHBOUR_TOLD',
 ]
 test(
   'planted in removals',

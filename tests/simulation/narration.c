@@ -343,6 +343,7 @@ const char *check_meaning(const char *check)
         {"erased", "the bytes of erased events leave the disk"},
         {"freed", "a node whose disk is full removes events, and gets room"},
         {"kept", "an event goes only by a removal, and a removal takes only events that are due"},
+        {"notice", "a reader is told of removed events only if it has lost one, and only once"},
         {"removed", "a node that holds a removal does not serve, send or reissue its events"},
         {"swept", "in the end all limits hold, and no log has a removed event"},
         {"fork", "a node that others contradict takes no events"},

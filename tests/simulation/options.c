@@ -211,6 +211,7 @@ static void choose_forgetting(struct options *options)
                            !founds_from_backup(options) &&
                            (options->nodes > 1 || !options->old_disks);
     options->short_reads = chance(&random, 50) && !options->is_heavy;
+    options->short_lists = chance(&random, 50);
 }
 
 // The scenarios that part the network need it for themselves.

@@ -103,6 +103,7 @@ struct options {
     bool policies;    // also by policies
     bool ttls;        // and by their time to live
     bool short_reads; // reads take many steps, so that sweeps come between them
+    bool short_lists; // summaries soon replace the lists of expired namespaces
     bool wrong_clock; // the clock of the last machine, and of no other
     struct story story;
 };

@@ -275,11 +275,6 @@ static bool is_excused(const struct question *question, uint32_t code)
         options->full_disks) {
         return true; // the index had no room
     }
-    if (code == WIRE_GONE) {
-        const struct machine *machine = question->machine;
-        return !question->takes_notices &&
-               (!machine->is_up || machine->store->gone.state.serial > 0);
-    }
     if (code == WIRE_BUSY) {
         return question->after.count == 0 &&
                (question->was_catching_up || is_catching_up(question->machine));
@@ -296,8 +291,13 @@ static bool take_error(struct question *question, const struct reply *reply)
         (question->request.kind == REQUEST_GET || question->request.kind == REQUEST_NEIGHBOR)) {
         return false;
     }
+    bool fails_on_gone = question->request.kind == REQUEST_SUBSCRIBE && !question->takes_notices;
     if (code == WIRE_TIMEOUT && question->after.count > 0) {
         judge_timeout(question);
+    } else if (fails_on_gone && code == WIRE_GONE) {
+        question_judge_gone(question, reply);
+    } else if (fails_on_gone && notices_is_wait_error(reply)) {
+        notices_check_wait_error(&question->stream);
     } else if (!is_excused(question, code)) {
         world_violation(question->world, "reads", "%s at m%u is refused with %s: %.*s",
                         question->who, question->machine->index,

@@ -63,5 +63,8 @@ void question_judge_answer(struct question *question, const struct reply *reply)
 
 // --- question_stream.c
 
+// Checks an error WIRE_GONE.
+void question_judge_gone(struct question *question, const struct reply *reply);
+
 // Returns whether it is over.
 bool question_judge_stream(struct question *question, const struct reply *reply);

@@ -122,6 +122,40 @@ static void decode_cursor(struct bytes encoded, struct version_vector *out)
     }
 }
 
+static bool is_fresh(const struct question *question)
+{
+    enum start_kind kind = question->request.subscribe.start;
+    return kind != START_AT_CURSOR && kind != START_AT_ID && kind != START_AT_AFTER_ID;
+}
+
+void question_judge_gone(struct question *question, const struct reply *reply)
+{
+    const struct history *history = &question->world->history;
+    const struct request_subscribe *subscribe = &question->request.subscribe;
+    const struct request_start asked = {
+        .kind = subscribe->start, .id = subscribe->start_id, .time_ms = subscribe->start_time_ms};
+    // The error may come in place of the answer that says where the subscription begins.
+    for (uint16_t actor = 1; !question->has_begun && actor < history->strands_count; actor++) {
+        const struct history_strand *strand = history->strands[actor];
+        uint32_t first = strand && !is_fresh(question)
+                             ? start_first(&asked, &question->start, strand, actor)
+                             : 0;
+        if (first > 0) {
+            uint64_t passed = strand->events[first - 1].counter;
+            uint64_t held = version_vector_get(&question->floor, actor);
+            memory_must(version_vector_raise(&question->stream.place.passed, actor,
+                                             passed < held ? passed : held));
+        }
+    }
+    if (!question->has_begun && asked.kind == START_AT_CURSOR) {
+        stream_pass(&question->stream, &question->start);
+    }
+    if (!question->has_begun && is_fresh(question)) {
+        notices_start_fresh(&question->stream);
+    }
+    notices_check_error(&question->stream, reply);
+}
+
 static void begin(struct question *question, const struct reply *reply)
 {
     struct version_vector start = {0};
@@ -132,8 +166,9 @@ static void begin(struct question *question, const struct reply *reply)
     stream_pass(&question->stream, &start);
     question->has_begun = true;
     enum start_kind kind = question->request.subscribe.start;
-    if (kind != START_AT_CURSOR && kind != START_AT_ID && kind != START_AT_AFTER_ID) {
+    if (is_fresh(question)) {
         question->stream.fresh_ns = question->world->schedule.now.ns;
+        notices_start_fresh(&question->stream);
     }
     question->stream.may_begin_again =
         !question->takes_notices && (kind == START_BEGINNING || kind == START_AT_TIME);
@@ -228,6 +263,7 @@ bool question_judge_stream(struct question *question, const struct reply *reply)
     case DELIVERY_END:
         question->is_live |= reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_CAUGHT_UP;
         if (reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_GONE) {
+            notices_check_mark(&question->stream, &reply->mark.gone);
             stream_take_notice(&question->stream, &reply->mark.gone);
         }
         decode_cursor(reply->cursor, &cursor);

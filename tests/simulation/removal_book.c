@@ -166,11 +166,48 @@ static void add_removal(struct removal_book *book, const struct machine *writer,
     book->removals[book->removals_count++] = known;
 }
 
+// A policy may be vague, and so may a time to live with a pattern and no list: that is a summary,
+// or its list was too long. An `rm` says itself whether its count has seen all of its position.
+// A rescue cuts the branch out of an `rm`, and cannot know at which event the rest ends.
+static bool may_be_vague(const struct removal *removal, const struct machine *writer)
+{
+    if (removal->is_erasure && removal->details.length == 0) {
+        return writer->branch && removal->position.vector.count > 0;
+    }
+    if (removal->is_erasure) {
+        return !details_have_flag(removal->details, DETAILS_COMPLETE);
+    }
+    if (removal->due_ms != 0) {
+        return !removal->names.is_exact && !removal_has_list(removal);
+    }
+    return removal->trimmed.length == 0;
+}
+
+static bool knew_all(const struct removal_book *book, const struct machine *writer)
+{
+    int64_t before_ns = book->world->schedule.now.ns - IN_FLIGHT_NS;
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        int64_t came_ns = book->removals[i].came_ns[writer->index];
+        if (book->removals[i].at_ns < before_ns && (came_ns == 0 || came_ns > before_ns)) {
+            return false;
+        }
+    }
+    return writer->frozen_until.ns < before_ns;
+}
+
 static void take_removal(struct removal_book *book, const struct machine *writer,
                          struct known_removal known, struct bytes data)
 {
     memory_must(removal_decode(data, &known.removal));
     known.names = names_matching(&known.removal.names);
+    known.may_be_vague = may_be_vague(&known.removal, writer);
+    known.has_sources = details_have_sources(known.removal.details);
+    known.branch_actor = writer->branch ? writer->branch_actor : 0;
+    known.writer_knew_all = knew_all(book, writer);
+    if (known.removal.due_ms != 0 && known.has_sources) {
+        world_note(book->world, RARE_LISTS_SUMMARISED);
+    }
+    known.removal.details = bytes_of(NULL, 0);
     known.removal.names.text = bytes_of(NULL, 0);
     known.removal.trimmed.data = NULL; // only its length is used
     known.at_ns = book->world->schedule.now.ns;
@@ -187,6 +224,7 @@ static void take_loss(struct removal_book *book, const struct machine *writer, s
     struct member_event member;
     memory_must(member_event_decode(data, &member));
     struct history_strand *strand = history_strand(&book->world->history, member.actor);
+    book->has_losses |= member.kind == MEMBER_LOST;
     if (member.kind != MEMBER_LOST || strand->is_series) {
         return;
     }
@@ -252,6 +290,7 @@ void removal_book_take(struct removal_book *book, const struct machine *writer,
 {
     struct history_event *added = &strand->events[strand->events_count - 1];
     struct event_id id = {.counter = added->counter, .actor = actor};
+    added->name_at_issue = added->name;
     added->kind = added->name == NAME_SYSTEM ? kind_of(event) : KIND_OTHER;
     added->due_ms = event_due_ms(event, added->timestamp_ms);
     added->length = (uint32_t)event->encoded.length;
@@ -322,8 +361,9 @@ void removal_book_hold(struct removal_book *book, const struct machine *machine,
     for (uint32_t i = 0; book->removals_count > 0 && i <= known->last - known->first; i++) {
         const struct history_event *event = &strand->events[known->event_first + i];
         if (event->kind == KIND_REMOVAL) {
-            book->removals[event->removal].held_ns[machine->index] =
-                gone >> i & 1 ? 0 : book->world->schedule.now.ns;
+            struct known_removal *removal = &book->removals[event->removal];
+            removal->came_ns[machine->index] = book->world->schedule.now.ns;
+            removal->held_ns[machine->index] = gone >> i & 1 ? 0 : book->world->schedule.now.ns;
         } else if ((gone >> i & 1) && event->name != NAME_SYSTEM &&
                    !removal_book_find_held(machine, actor, event, INT64_MAX)) {
             book->hole = (struct event_id){.counter = event->counter, .actor = actor};
@@ -339,6 +379,7 @@ void removal_book_hold_lost(struct removal_book *book, const struct machine *mac
         if (known->is_loss && known->held_ns[machine->index] == 0 &&
             position_is_done(&known->removal.position, (struct event_id){last, actor})) {
             known->held_ns[machine->index] = book->world->schedule.now.ns;
+            known->came_ns[machine->index] = book->world->schedule.now.ns;
         }
     }
 }
@@ -378,6 +419,7 @@ void removal_book_begin_life(struct removal_book *book, const struct machine *ma
     for (uint32_t i = 0; i < book->removals_count; i++) {
         if (may_be_clone || !version_vector_covers(held, book->removals[i].id)) {
             book->removals[i].held_ns[machine->index] = 0;
+            book->removals[i].came_ns[machine->index] = 0;
         }
     }
 }

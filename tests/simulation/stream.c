@@ -46,6 +46,7 @@ void stream_deinit(struct stream *stream)
     free(stream->dues);
     stream->dues = NULL;
     stream->dues_capacity = 0;
+    reader_place_deinit(&stream->place);
     for (unsigned name = 0; name < NAMES_COUNT; name++) {
         version_vector_deinit(&stream->told[name]);
     }
@@ -61,6 +62,7 @@ void stream_start_over(struct stream *stream)
 
 void stream_pass(struct stream *stream, const struct version_vector *vector)
 {
+    memory_must(version_vector_merge(&stream->place.passed, vector));
     for (uint32_t i = 0; i < vector->count; i++) {
         uint16_t actor = vector->entries[i].actor;
         uint32_t *position = position_of(stream, actor);
@@ -181,6 +183,7 @@ void stream_take(struct stream *stream, const struct received_event *event)
 {
     struct world *world = stream->world;
     stream_end_fresh_start(stream);
+    memory_must(version_vector_raise(&stream->place.passed, event->id.actor, event->id.counter));
     pass_removed(stream, event->id);
     const struct history_event *next = stream_next(stream, event->id.actor);
     char wanted[200];
@@ -227,6 +230,7 @@ void stream_take(struct stream *stream, const struct received_event *event)
 
 void stream_check_cursor(struct stream *stream, const struct version_vector *cursor)
 {
+    memory_must(version_vector_merge(&stream->place.passed, cursor));
     for (uint32_t i = 0; i < cursor->count; i++) {
         struct version_entry entry = cursor->entries[i];
         const struct history_event *next = stream_due(stream, entry.actor);

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "proto/model/version_vector.h"
+#include "tests/simulation/check_notices.h"
 #include "tests/simulation/wanted.h"
 #include "tests/simulation/world.h"
 
@@ -24,6 +25,7 @@ struct stream {
     int64_t fresh_ns;     // events that were removed by then need no notice
     bool may_begin_again; // a fresh start without notices, which has had no event yet
     struct version_vector told[NAMES_COUNT]; // the notices of removed events
+    struct reader_place place;
     bool is_stable;
     struct event_id last; // in stable order
 };

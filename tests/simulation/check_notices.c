@@ -1,0 +1,288 @@
+// Each notice needs a cause: a removal that the reader has not accounted for, and that takes an
+// event above its position. A node cannot know the attributes or the time of an event that is gone,
+// so only the names of the reader's filter count.
+
+#include "tests/simulation/check_notices.h"
+
+#include <stdlib.h>
+
+#include "tests/simulation/machine.h"
+#include "tests/simulation/memory.h"
+#include "tests/simulation/stream.h"
+
+#define LEARNT_NS ((int64_t)1000000)      // a loop learns of a commit within this time
+#define PATIENCE_NS ((int64_t)5000000000) // a read waits so long for the removals of holes
+#define COUNTED_NS ((int64_t)1000000000)  // an undisturbed `rm` counts its events within this time
+
+void reader_place_deinit(struct reader_place *place)
+{
+    version_vector_deinit(&place->passed);
+    free(place->is_accounted);
+    *place = (struct reader_place){0};
+}
+
+// --- Accounted removals --------------------------------------------------------------------------
+
+static bool is_accounted(const struct stream *stream, uint32_t removal)
+{
+    return removal < stream->place.accounted_capacity && stream->place.is_accounted[removal];
+}
+
+// Accounts for the removals that the reader's node has got by this time.
+static void account_until(struct stream *stream, int64_t until_ns)
+{
+    const struct removal_book *book = &stream->world->removals;
+    struct reader_place *place = &stream->place;
+    place->is_accounted = memory_grow(place->is_accounted, &place->accounted_capacity,
+                                      book->removals_count, sizeof *place->is_accounted);
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        int64_t held_ns = book->removals[i].held_ns[stream->machine];
+        place->is_accounted[i] |= held_ns > 0 && held_ns <= until_ns;
+    }
+}
+
+void notices_start_fresh(struct stream *stream)
+{
+    account_until(stream, stream->asked_ns - LEARNT_NS);
+}
+
+void notices_forget(struct stream *stream)
+{
+    free(stream->place.is_accounted);
+    stream->place.is_accounted = NULL;
+    stream->place.accounted_capacity = 0;
+}
+
+// --- Causes --------------------------------------------------------------------------------------
+
+static uint32_t names_of_reader(const struct stream *stream)
+{
+    uint32_t names = 0;
+    for (unsigned name = 0; name < NAMES_COUNT; name++) {
+        names |= (uint32_t)stream->wanted->has_name[name] << name;
+    }
+    return names;
+}
+
+// Whether the removal's position has an id above the reader's position.
+static bool reaches_reader(const struct stream *stream, const struct known_removal *known)
+{
+    struct version_vector bound = {0};
+    memory_must(removal_raise_bound(&known->removal, &bound));
+    bool reaches = !version_vector_includes(&stream->place.passed, &bound);
+    version_vector_deinit(&bound);
+    return reaches;
+}
+
+static uint64_t last_counter(const struct known_removal *known, uint16_t actor)
+{
+    struct version_vector bound = {0};
+    memory_must(removal_raise_bound(&known->removal, &bound));
+    uint64_t last = version_vector_get(&bound, actor);
+    version_vector_deinit(&bound);
+    return last;
+}
+
+// A removal with sources names the earlier removals of its events. That spares a reader who has
+// accounted for all of them, but only if the writer knew them.
+static bool spares_reader(const struct stream *stream, uint32_t removal)
+{
+    const struct removal_book *book = &stream->world->removals;
+    const struct known_removal *known = &book->removals[removal];
+    for (uint32_t i = 0; i < removal; i++) {
+        if ((book->removals[i].names & known->names) && !is_accounted(stream, i)) {
+            return false;
+        }
+    }
+    return known->has_sources && known->writer_knew_all;
+}
+
+// Whether the event was removed before, by a removal that the reader has accounted for.
+static bool is_old_loss(const struct stream *stream, uint32_t removal, uint16_t actor,
+                        const struct history_event *event)
+{
+    const struct known_removal *removals = stream->world->removals.removals;
+    for (uint32_t i = 0; i < removal; i++) {
+        if (is_accounted(stream, i) && removals[i].at_ns < removals[removal].at_ns - COUNTED_NS &&
+            known_removal_takes(&removals[i], actor, event)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Whether the removal takes an event of these names above the reader's position.
+static bool takes_from_reader(const struct stream *stream, uint32_t removal, uint32_t names)
+{
+    const struct history *history = &stream->world->history;
+    const struct known_removal *known = &stream->world->removals.removals[removal];
+    bool is_spared = spares_reader(stream, removal);
+    for (uint16_t actor = 1; actor < history->strands_count; actor++) {
+        const struct history_strand *strand = history->strands[actor];
+        uint64_t passed = version_vector_get(&stream->place.passed, actor);
+        for (uint32_t i = strand ? history_event_above(strand, passed) : 0;
+             strand && i < strand->events_count; i++) {
+            struct history_event event = strand->events[i];
+            event.name = event.name_at_issue;
+            if ((names >> event.name & 1) && known_removal_takes(known, actor, &event) &&
+                !(is_spared && is_old_loss(stream, removal, actor, &event))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+// Both histories of a forked strand use the same ids, so other nodes cannot tell which one is
+// meant.
+static bool reaches_by_branch(const struct stream *stream, const struct known_removal *known)
+{
+    uint16_t actor = known->branch_actor;
+    const struct history_strand *strand = history_strand(&stream->world->history, actor);
+    uint64_t passed = version_vector_get(&stream->place.passed, actor);
+    return actor != 0 && (!strand->is_retired || passed < strand->seal) &&
+           last_counter(known, actor) > passed;
+}
+
+// An `rm` includes the positions of its sources, so it is as vague as they are, unless the reader
+// has accounted for them all.
+static bool repeats_vague_removal(const struct stream *stream, uint32_t removal)
+{
+    const struct known_removal *removals = stream->world->removals.removals;
+    bool has_vague = false;
+    bool has_new = false;
+    for (uint32_t i = 0; removals[removal].has_sources && i < removal; i++) {
+        if (removals[i].names & removals[removal].names) {
+            has_vague |= removals[i].may_be_vague && reaches_reader(stream, &removals[i]);
+            has_new |= !is_accounted(stream, i);
+        }
+    }
+    return has_vague && has_new;
+}
+
+static bool is_cause(const struct stream *stream, uint32_t removal, uint32_t names, bool is_maybe)
+{
+    const struct known_removal *known = &stream->world->removals.removals[removal];
+    if (is_accounted(stream, removal) || known->is_loss || known->removal.is_behind_seals ||
+        !reaches_reader(stream, known)) {
+        return false;
+    }
+    if (!(known->names & names)) {
+        return false;
+    }
+    if (is_maybe) {
+        return known->may_be_vague || repeats_vague_removal(stream, removal);
+    }
+    return takes_from_reader(stream, removal, names) || reaches_by_branch(stream, known);
+}
+
+// Returns the earliest time at which the node can have got a cause, or INT64_MAX if there is none.
+static int64_t find_first_cause(const struct stream *stream, uint32_t names, bool is_maybe)
+{
+    const struct removal_book *book = &stream->world->removals;
+    int64_t first_ns = INT64_MAX;
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        int64_t held_ns = book->removals[i].held_ns[stream->machine];
+        held_ns = held_ns > 0 ? held_ns : book->removals[i].at_ns;
+        if (held_ns < first_ns && is_cause(stream, i, names, is_maybe)) {
+            first_ns = held_ns;
+        }
+    }
+    return first_ns;
+}
+
+// --- Holes ---------------------------------------------------------------------------------------
+
+// Whether there is a removal that the node has lacked for the whole wait of a read.
+static bool has_waited_in_vain(const struct stream *stream)
+{
+    const struct removal_book *book = &stream->world->removals;
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        const struct known_removal *known = &book->removals[i];
+        int64_t from_ns = known->at_ns > stream->asked_ns ? known->at_ns : stream->asked_ns;
+        int64_t until_ns = known->came_ns[stream->machine];
+        until_ns = until_ns > 0 ? until_ns : stream->world->schedule.now.ns;
+        if (!known->is_loss && until_ns - from_ns >= PATIENCE_NS - LEARNT_NS) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_removal_behind_seal(const struct stream *stream)
+{
+    const struct removal_book *book = &stream->world->removals;
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        struct event_id id = book->removals[i].id;
+        const struct history_strand *strand = history_strand(&stream->world->history, id.actor);
+        if (strand->is_retired && id.counter > strand->seal) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// --- Notices -------------------------------------------------------------------------------------
+
+static bool has_words(struct bytes text, const char *words)
+{
+    return memmem(text.data, text.length, words, strlen(words));
+}
+
+// Returns the time up to which the notice has covered the node's removals, at least.
+static int64_t check_notice(const struct stream *stream, uint32_t named, uint32_t flags,
+                            struct bytes text)
+{
+    struct world *world = stream->world;
+    bool is_maybe = flags & GONE_MAYBE;
+    if ((flags & GONE_LOST) && world->removals.has_losses) {
+        return 0; // a range that was given up has no names
+    }
+    bool may_be_holes = is_maybe && has_words(text, "**") && !has_words(text, "/**");
+    if (may_be_holes && (has_waited_in_vain(stream) || has_removal_behind_seal(stream))) {
+        return 0;
+    }
+    uint32_t names = names_of_reader(stream) & (is_maybe ? UINT32_MAX : named);
+    int64_t first_ns = find_first_cause(stream, names, is_maybe);
+    if (first_ns == INT64_MAX) {
+        char wanted[200];
+        wanted_describe(stream->wanted, wanted, sizeof wanted);
+        world_violation(world, "notice", "%s at m%u is told of \"%.*s\" %s; it wants %s",
+                        stream->who, stream->machine, (int)text.length, (const char *)text.data,
+                        is_maybe ? "with \"may be\", but no new removal leaves that open"
+                                 : "for certain, but no new removal takes an event from it",
+                        wanted);
+        return 0;
+    }
+    world_note(world, is_maybe ? RARE_TOLD_MAYBE : RARE_TOLD_CERTAINLY);
+    return first_ns > stream->asked_ns - LEARNT_NS ? first_ns : stream->asked_ns - LEARNT_NS;
+}
+
+void notices_check_mark(struct stream *stream, const struct gone_notice *notice)
+{
+    uint32_t named = names_matching(&(struct filter_entry){.text = notice->names});
+    account_until(stream, check_notice(stream, named, notice->flags, notice->names));
+}
+
+// The error has its flags only in words.
+void notices_check_error(struct stream *stream, const struct reply *reply)
+{
+    struct bytes text = reply->error.text;
+    uint32_t flags = (has_words(text, " may be ") ? GONE_MAYBE : 0) |
+                     (has_words(text, " lost:") ? GONE_LOST : 0);
+    (void)check_notice(stream, UINT32_MAX, flags, text);
+}
+
+bool notices_is_wait_error(const struct reply *reply)
+{
+    return reply->error.code == WIRE_BUSY && has_words(reply->error.text, "cannot tell yet");
+}
+
+void notices_check_wait_error(const struct stream *stream)
+{
+    if (!has_waited_in_vain(stream)) {
+        world_violation(stream->world, "notice",
+                        "%s at m%u is refused, but the node has not waited 5 s for a removal",
+                        stream->who, stream->machine);
+    }
+}

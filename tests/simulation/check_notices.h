@@ -1,0 +1,35 @@
+// Checks that a reader is told of removed events only if it has lost one. stream.c checks the
+// opposite: that no cursor passes a removed event in silence.
+#pragma once
+
+#include "proto/model/reply.h"
+#include "proto/model/version_vector.h"
+
+struct stream;
+
+// What a node knows of one reader. Zero-initialised, the reader is at the beginning.
+struct reader_place {
+    struct version_vector passed; // its cursors and its events
+    bool *is_accounted;           // by index in the removal book: it must cause no further notice
+    uint32_t accounted_capacity;
+};
+
+void reader_place_deinit(struct reader_place *place);
+
+// Call at a fresh start. The reader accounts for the removals that its node held when it asked.
+void notices_start_fresh(struct stream *stream);
+
+// Call when the reader resumes with a bare vector, which accounts for no removal.
+void notices_forget(struct stream *stream);
+
+// Call before the stream passes the cursor of the mark.
+void notices_check_mark(struct stream *stream, const struct gone_notice *notice);
+
+// Checks an error WIRE_GONE.
+void notices_check_error(struct stream *stream, const struct reply *reply);
+
+// Whether the reply is the WIRE_BUSY of a node that says that it has waited in vain for removals.
+bool notices_is_wait_error(const struct reply *reply);
+
+// Checks that the node has really waited so long.
+void notices_check_wait_error(const struct stream *stream);
