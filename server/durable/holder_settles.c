@@ -42,6 +42,22 @@ static uint64_t last_in_log(const struct hosting *hosting, uint16_t actor)
     return version_vector_get(store_port_vector(hosting->groups->service->port), actor);
 }
 
+// A node that has just started may coordinate before it has the events that its predecessor leased.
+bool settle_needs_log(const struct lease_job *job)
+{
+    const struct request_settle *request = &job->letter->request.settle;
+    bool keeps_events = request->which == SETTLE_ACK || request->which == SETTLE_EXTEND;
+    struct bytes rest = request->leases;
+    while (keeps_events && rest.length > 0) {
+        const struct lease_run run = take_run(&rest);
+        if (is_current(job->hosting, &run) &&
+            run.range.last > last_in_log(job->hosting, run.range.actor)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool settle_needs_reader(const struct lease_job *job)
 {
     const struct request_settle *request = &job->letter->request.settle;

@@ -306,7 +306,9 @@ static struct instant wait_for_events(struct lease_job *job)
 
 static struct instant try_settle(struct lease_job *job)
 {
-    if (settle_needs_reader(job) && !is_reader_blocked(job->hosting) && !is_out_of_patience(job)) {
+    bool is_early =
+        settle_needs_log(job) || (settle_needs_reader(job) && !is_reader_blocked(job->hosting));
+    if (is_early && !is_out_of_patience(job)) {
         return next_poll(job);
     }
     int err = settle_apply(job);

@@ -72,6 +72,9 @@ void holders_give_up(struct hosting *hosting);
 
 // --- holder_settles.c --------------------------------------------------------------------------
 
+// Whether the job acknowledges or extends leases of events that are not in this node's log yet.
+bool settle_needs_log(const struct lease_job *job);
+
 // Whether the job extends leases of events that the group's reader has not brought yet.
 bool settle_needs_reader(const struct lease_job *job);
 

@@ -1,6 +1,7 @@
 // TAKE and SETTLE through sessions. Most tests run twice: with the workers at the coordinator, and
 // at the node that forwards to it.
 
+#include "server/durable/holders.h"
 #include "tests/unit/server/durable/workers_fixture.h"
 
 START_TEST(a_lease_is_valid_at_any_node_and_an_ack_can_be_repeated)
@@ -236,6 +237,28 @@ START_TEST(the_next_coordinator_accepts_leases)
 }
 END_TEST
 
+// Such a lease comes from an earlier coordinator, whose log was ahead of this one's.
+START_TEST(an_ack_or_extension_waits_for_an_event_that_is_not_in_the_log_yet)
+{
+    begin_with_events(_i, 1);
+    EXPECT(take(&first, "", 1), "1 ");
+    struct lease ahead = first.leases[0];
+    const enum settle_kind kinds[] = {SETTLE_ACK, SETTLE_EXTEND};
+    for (size_t i = 0; i < 2; i++) {
+        ahead.event.counter = held(&fixture) + 1;
+        EXPECT(settle(&first, kinds[i], &ahead, 1), "open");
+        produce(&fixture, 1);
+        cluster_pass_ms(&fixture, 100);
+        EXPECT(answer(&first), "0");
+        EXPECT(take(&second, "", 2), "");
+    }
+    ahead.event.counter += 1000;
+    EXPECT(settle(&first, SETTLE_ACK, &ahead, 1), "open");
+    cluster_pass_ms(&fixture, 2 * READER_PATIENCE_MS);
+    EXPECT(answer(&first), "3");
+}
+END_TEST
+
 START_TEST(a_waiting_take_survives_its_coordinator)
 {
     begin(true);
@@ -300,6 +323,7 @@ int main(void)
         holders_share_events_and_places_with_native_consumers,
         a_reset_ends_leases_and_a_deletion_ends_takes,
         a_removal_ends_leases,
+        an_ack_or_extension_waits_for_an_event_that_is_not_in_the_log_yet,
         every_request_needs_the_right_to_read,
         requests_and_answers_are_bounded,
     };
