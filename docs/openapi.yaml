@@ -1033,7 +1033,7 @@ components:
         maybe: *maybe
         first_number: *first_number
         last_number: *integer
-        first_remaining_number: {type: integer, description: "With gone, where a read by number can go on."}
+        first_remaining_number: {type: integer, description: "With gone, the first number after the gap."}
         failed: {$ref: "#/components/schemas/FailedLeases"}
         settled: *integer
         replayed: *integer

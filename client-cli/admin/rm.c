@@ -317,9 +317,9 @@ static int report_removal(const struct cli *cli, const struct options *options,
         output_end(&output, is_json ? json.err : print_human(&output, removal, result->removed));
     output_deinit(&output);
     if (result->removed->events == 0 && removal->name && !options->has_bound) {
-        cli_say("this node had no events in exactly that namespace. If you expected some, check "
-                "the name with `weir namespaces': --namespace is not a pattern, and does not "
-                "include the namespaces below it");
+        cli_say("this node had no events left in that namespace, which is normal if you repeat a "
+                "removal. Otherwise check the name with `weir namespaces': --namespace is not a "
+                "pattern, and does not include the namespaces below it");
     }
     if (removal->is_now && !id_is_none(result->removed->id)) {
         char id[WEIR_ID_TEXT_SIZE];

@@ -49,7 +49,10 @@ static int append_extent(struct buffer *out, const struct weir_gone *gone)
 
 int gone_append_text(struct buffer *out, const struct weir_gone *gone)
 {
-    const char *before = gone->is_partial ? "some events of " : "events of ";
+    bool is_single = gone->last_number > 0 && gone->first_number == gone->last_number;
+    const char *before = gone->is_partial ? "some events of "
+                         : is_single      ? "the event of "
+                                          : "events of ";
     if (status_append_labelled(out, before, gone->names) != 0 ||
         buffer_append(out, bytes_of_text(gone->has_others ? " and of other namespaces" : "")) !=
             0 ||
@@ -58,6 +61,7 @@ int gone_append_text(struct buffer *out, const struct weir_gone *gone)
     }
     const char *after = gone->is_lost        ? " are gone: they were given up as lost"
                         : gone->is_uncertain ? " may be gone"
+                        : is_single          ? " is gone"
                                              : " are gone";
     return buffer_append(out, bytes_of_text(after));
 }
@@ -72,4 +76,15 @@ void gone_say(const struct weir_gone *gone, uint64_t *previous)
         cli_say("%.*s", (int)text.length, (const char *)text.data);
     }
     buffer_deinit(&text);
+}
+
+void gone_say_error(const char *text)
+{
+    static const char ADVICE[] = "use on-gone=continue";
+    const char *advice = strstr(text, ADVICE);
+    if (!advice) {
+        cli_say("%s", text);
+        return;
+    }
+    cli_say("%.*suse --on-gone continue%s", (int)(advice - text), text, advice + strlen(ADVICE));
 }

@@ -15,3 +15,6 @@ int gone_append_text(struct buffer *out, const struct weir_gone *gone) MUST_CHEC
 // Prints the notice on standard error, also with --quiet, unless it equals the previous notice.
 // The caller keeps *previous, which starts as 0.
 void gone_say(const struct weir_gone *gone, uint64_t *previous);
+
+// Prints a node's error. Its advice on-gone=continue becomes the option of the command line.
+void gone_say_error(const char *text);

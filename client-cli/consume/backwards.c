@@ -74,7 +74,9 @@ static bool pass_gap(struct backwards *backwards, struct number_range gap)
     }
     char numbers[NUMBER_RANGE_TEXT_SIZE];
     number_range_describe(gap, numbers);
-    cli_say("events of %s %s are gone", backwards->options->name, numbers);
+    bool is_single = gap.first == gap.last;
+    cli_say("%s of %s %s %s gone", is_single ? "the event" : "events", backwards->options->name,
+            numbers, is_single ? "is" : "are");
     backwards->has_failed = backwards->cli->connection.fails_on_gone;
     return !backwards->has_failed;
 }

@@ -507,7 +507,7 @@ static enum step on_end(struct consumer *consumer, const struct weir_end *end)
     }
     if (step == STEP_ON && end->reason == WEIR_END_ERROR) {
         progress_clear(&consumer->progress);
-        cli_say("%s", end->text);
+        gone_say_error(end->text);
         return done(consumer, cli_status(end->err));
     }
     if (step == STEP_ON && consumer->printed == 0) {

@@ -271,7 +271,7 @@ static int add_descendants(struct trace *trace)
             gone_say(notice->mark->gone, &last_gone);
         }
         if (notice->kind == WEIR_NOTICE_END && notice->end->reason == WEIR_END_ERROR) {
-            cli_say("%s", notice->end->text);
+            gone_say_error(notice->end->text);
             return cli_status(notice->end->err);
         }
         if (notice->kind == WEIR_NOTICE_END) {

@@ -69,12 +69,30 @@ static void set_start(struct definition_options *options, enum weir_start start,
     options->definition.start = start;
 }
 
+// The cursors of HTTP are "c" and base64url.
+static bool is_http_cursor(const char *text)
+{
+    enum { LENGTH_MIN = 12 };
+    size_t length = 0;
+    while (isalnum((unsigned char)text[length]) || text[length] == '-' || text[length] == '_') {
+        length++;
+    }
+    return text[0] == 'c' && text[length] == '\0' && length >= LENGTH_MIN;
+}
+
 struct weir_id definition_options_start_id(const char *text, const char *option,
                                            struct argp_state *state)
 {
     struct weir_id id = {0};
     struct weir_reason reason = {0};
     if (weir_id_parse(text, &id, &reason) != 0) {
+        if (is_http_cursor(text)) {
+            argp_error(state,
+                       "%s: '%s' looks like an HTTP cursor, which works only over HTTP: use an "
+                       "event ID, or a cursor of the command line, which begins with @",
+                       option, text);
+            return id;
+        }
         bool is_almost_id = isdigit((unsigned char)text[0]);
         argp_error(state,
                    "%s: '%s' is not a place to start: use %san event ID or a cursor, or --since "

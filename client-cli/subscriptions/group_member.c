@@ -149,7 +149,7 @@ static int end_status(const struct group_member *member, const struct weir_end *
         return STATUS_NOT_FOUND;
     case WEIR_END_ERROR:
         if (!member->has_said_end) {
-            cli_say("%s", end->text ? end->text : weir_err_text(end->err));
+            gone_say_error(end->text ? end->text : weir_err_text(end->err));
         }
         return cli_status(end->err);
     case WEIR_END_REACHED:

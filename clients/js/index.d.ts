@@ -272,7 +272,9 @@ export class NotFound extends WeirError {}
 export class Gone extends WeirError {
   /** The node cannot tell whether this reader has lost an event. */
   readonly maybe: boolean;
-  /** Where a read by number can go on. */
+  /** The first missing number, after a read by number. */
+  readonly firstNumber: number | undefined;
+  /** The first number after the gap. Numbers before the gap may remain too. */
   readonly firstRemainingNumber: number | undefined;
 }
 export class Conflict extends WeirError {}

@@ -186,20 +186,24 @@ int subscription_fill_gone(struct subscription *subscription, struct session_ite
     return 0;
 }
 
+static const char MAY_BE_GONE[] = "may be gone (the node has no exact record)";
+
 // Says which events are gone, as in "events of /a up to @9.1 are gone".
 static void describe_report(const struct gone_report *report, struct reason *text_out)
 {
     struct buffer cursor = {0};
-    bool has_cursor =
-        version_vector_format(&report->up_to, &cursor) == 0 && cursor.length <= CURSOR_SHOWN_MAX;
+    bool is_uncertain = report->flags & GONE_MAYBE;
+    bool needs_cursor = !is_uncertain || report->covers_filter; // the text has little room
+    bool has_cursor = needs_cursor && version_vector_format(&report->up_to, &cursor) == 0 &&
+                      cursor.length <= CURSOR_SHOWN_MAX;
+    const char *certain = report->flags & GONE_LOST ? "are lost" : "are gone";
     bool is_cut = report->names.length > NAMES_SHOWN_MAX;
     reason_set(
-        text_out, 0, "%sevents of %.*s%s%s%s%.*s %s %s", report->flags & GONE_PARTLY ? "some " : "",
+        text_out, 0, "%sevents of %.*s%s%s%s%.*s %s", report->flags & GONE_PARTLY ? "some " : "",
         is_cut ? NAMES_SHOWN_MAX : (int)report->names.length, (const char *)report->names.data,
         is_cut ? "..." : "", report->flags & GONE_SEVERAL ? " and other namespaces" : "",
         has_cursor ? " up to " : "", has_cursor ? (int)cursor.length : 0,
-        has_cursor ? (const char *)cursor.data : "", report->flags & GONE_MAYBE ? "may be" : "are",
-        report->flags & GONE_LOST ? "lost" : "gone");
+        has_cursor ? (const char *)cursor.data : "", is_uncertain ? MAY_BE_GONE : certain);
     utf8_clean(text_out->text);
     buffer_deinit(&cursor);
 }
@@ -211,12 +215,18 @@ static void describe_gap(const struct subscription *subscription, struct reason 
     bool is_cut = report->names.length > NAMES_SHOWN_MAX;
     char numbers[NUMBER_RANGE_TEXT_SIZE];
     number_range_describe(missing, numbers);
-    reason_set(text_out, 0,
-               "events of %.*s%s %s %s gone: to read the remaining events, use on-gone=continue or "
-               "start at number %" PRIu64,
+    bool is_single = missing.first == missing.last;
+    const char *certain = is_single ? "is gone" : "are gone";
+    // A start after the gap would skip the events before it that are not delivered yet.
+    const char *remedy =
+        missing.first > subscription->numbers.passed + 1
+            ? ", but earlier numbers remain: use on-gone=continue. The first number after the gap "
+              "is"
+            : ": to read the remaining events, use on-gone=continue or start at number";
+    reason_set(text_out, 0, "%s of %.*s%s %s %s%s %" PRIu64, is_single ? "the event" : "events",
                is_cut ? NAMES_SHOWN_MAX : (int)report->names.length,
                (const char *)report->names.data, is_cut ? "..." : "", numbers,
-               report->flags & GONE_MAYBE ? "may be" : "are", missing.last + 1);
+               report->flags & GONE_MAYBE ? MAY_BE_GONE : certain, remedy, missing.last + 1);
     utf8_clean(text_out->text);
 }
 

@@ -152,6 +152,8 @@ const checks = {
     const message = /onGone.*fromNumber: 2/;
     const gone = { name: "Gone", message, firstRemainingNumber: 2, maybe: false };
     await assert.rejects(weir.update("/n", () => ["x"]), gone);
+    const inside = { message: /events\. Earlier numbers remain, and 4 is/, firstNumber: 3 };
+    await assert.rejects(weir.update("/n", () => ["x"], { fromNumber: 2 }), inside);
     const seen = [];
     const decide = (events) => seen.push(events.map((item) => item.number)) && ["x"];
     const onGone = (notice) => seen.push(`${notice.first_number} to ${notice.last_number}`);

@@ -107,6 +107,9 @@ def the_error_has_a_cursor_that_skips_only_removed_events(folder):
     cursor = lines_of(server, "/events")[-1]["cursor"]
     remove(server, server.produce("/a", *"123")[1])
     error = ask(server, "GET", f"/events/a?from={cursor}", status=410).json()
+    expect_equal("`cursor`, as `from`, skips only" in error["detail"], True, error["detail"])
+    refused = server.weir("consume", "--from", error["cursor"], status=2).stderr
+    expect_equal("works only over HTTP" in refused, True, refused)
     rest = lines_of(server, f"/events/a?from={error['cursor']}")
     expect_equal([line.get("data") for line in rest], ["1", "3", None], "events after the notice")
     server.produce("/a", "new")
@@ -114,6 +117,17 @@ def the_error_has_a_cursor_that_skips_only_removed_events(folder):
     wait_until(lambda: len(server.events("-n", "/a")) == 1, "the removal")
     resume = ask(server, "GET", f"/events/a?from={cursor}", status=410).json()["cursor"]
     expect_equal(lines_of(server, f"/events/a?from={resume}")[0]["data"], "new")
+
+
+@test
+def an_uncertain_error_says_why_the_node_cannot_tell(folder):
+    server = Server(folder)
+    cursor = lines_of(server, "/events")[-1]["cursor"]
+    server.produce("/a/1", "old", "new")
+    server.weir("retention", "set", "/a/*", "--events", "1", "--yes")
+    wait_until(lambda: len(server.events("-n", "/a/1")) == 1, "the removal")
+    error = ask(server, "GET", f"/events/a/2?from={cursor}", status=410).json()
+    expect_equal((error["maybe"], "no exact record" in error["detail"]), (True, True), str(error))
 
 
 @test

@@ -34,10 +34,15 @@ def read(server, target):
     ]
 
 
-def refusal(server, target):
+def refusal(server, target, skips_events=False):
+    """`skips_events`: a start after the gap would skip events, so the error must not advise it."""
     problem = ask(server, "GET", target, status=410).json()
     number = problem["first_remaining_number"]
-    expect(f"start at number {number}" in problem["detail"], "no remedy", problem)
+    detail = problem["detail"]
+    expect("use on-gone=continue" in detail, "no remedy", problem)
+    expect_equal(f"start at number {number}" in detail, not skips_events, detail)
+    expect_equal("earlier numbers remain" in detail, skips_events, detail)
+    expect_equal(f"first number after the gap is {number}" in detail, skips_events, detail)
     return problem["first_number"], problem["last_number"], number
 
 
@@ -90,11 +95,11 @@ def only_gaps_inside_the_range_are_told(folder):
         expect_equal(read(server, f"/events/n?from-number=1&before={ids[2]}"), [1, 2])
         expect_equal(read(server, "/events/n?from-number=7&limit=2"), [7, 8])
         expect_equal(read(server, "/events/n?from-number=10"), [])
-        expect_equal(refusal(server, "/events/n?from-number=1&limit=3"), (3, 4, 5))
-        expect_equal(refusal(server, f"/events/n?from-number=1&until={ids[2]}"), (3, 4, 5))
+        expect_equal(refusal(server, "/events/n?from-number=1&limit=3", True), (3, 4, 5))
+        expect_equal(refusal(server, f"/events/n?from-number=1&until={ids[2]}", True), (3, 4, 5))
         expect_equal(refusal(server, "/events/n?from-number=4"), (4, 4, 5))
-        expect_equal(refusal(server, "/events/n?from-number=5&follow"), (6, 6, 7))
-        expect_equal(refusal(server, "/events/n?from-number=7"), (9, 9, 10))
+        expect_equal(refusal(server, "/events/n?from-number=5&follow", True), (6, 6, 7))
+        expect_equal(refusal(server, "/events/n?from-number=7", True), (9, 9, 10))
         going_on = "/events/n?on-gone=continue&from-number="
         expect_equal(read(server, going_on + "1"), [(3, 9), 1, 2, 5, 7, 8])
         expect_equal(read(server, going_on + "1&limit=2"), [1, 2])
@@ -102,9 +107,14 @@ def only_gaps_inside_the_range_are_told(folder):
         expect_equal(read(server, going_on + "9"), [(9, 9)])
     consume = ("consume", "-n", "/n", "--from-number", "4", "--limit", "1")
     told = server.weir(*consume)
-    expect("events of /n with the numbers 4 to 4 are gone" in told.stderr, "no notice", told)
+    expect("the event of /n with number 4 is gone" in told.stderr, "no notice", told)
     failed = server.weir(*consume, "--on-gone", "fail", status=GONE)
-    expect("start at number 5" in failed.stderr, "no remedy", failed)
+    expect("use --on-gone continue or start at number 5" in failed.stderr, "no remedy", failed)
+    for first, gap, words in ((4, (3, 4), "numbers 3 to 4 are"), (6, (6, 6), "number 6 is")):
+        problem = ask(server, "GET", f"/events/n?backwards&from-number={first}", status=410).json()
+        expect_equal((problem["first_number"], problem["last_number"]), gap)
+        expect(words in problem["detail"], "the gap is not named", problem)
+        expect("first_remaining_number" not in problem, "a number in the wrong direction", problem)
 
 
 @test
@@ -129,7 +139,7 @@ def a_filtered_read_is_told_only_if_a_number_is_missing(folder):
     wait_gone(server, post(server, "/events/n?ttl=1ms", b"x").json()["id"])
     expect_equal(read(server, "/events/n?from-number=1&attr=k=b"), [3, 4])
     remove(server, ids[2])
-    expect_equal(refusal(server, "/events/n?from-number=1&attr=k=b"), (3, 3, 4))
+    expect_equal(refusal(server, "/events/n?from-number=1&attr=k=b", True), (3, 3, 4))
     expect_equal(read(server, "/events/n?from-number=4&attr=k=b"), [4])
 
 
@@ -146,7 +156,7 @@ def a_long_read_is_told_of_each_gap_once(folder):
     expect_equal(gaps, [(2, 2), (500, 500), (1000, 1000)])
     expect_equal(len(told), 1000, "events and notices")
     expect(told.index((500, 500)) < told.index(501), "the notice is late")
-    expect_equal(refusal(server, "/events/n?from-number=501"), (1000, 1000, 1001))
+    expect_equal(refusal(server, "/events/n?from-number=501", True), (1000, 1000, 1001))
 
 
 @test

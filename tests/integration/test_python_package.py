@@ -126,6 +126,10 @@ def update_fails_only_after_a_real_loss_and_on_gone_lets_it_go_on(folder):
     gone = raises(weir.Gone, client.update, "/acc/1", lambda _: ["x"])
     expect_equal((gone.first_remaining_number, gone.maybe), (2, False))
     expect("on_gone" in gone.detail and "from_number=2" in gone.detail, "no remedy", gone)
+    gone = raises(weir.Gone, client.update, "/acc/1", lambda _: ["x"], from_number=2)
+    expect_equal((gone.first_number, gone.first_remaining_number), (3, 4))
+    expect("from_number" not in gone.detail, "advice that would skip number 2", gone)
+    expect("Earlier numbers remain, and 4 is" in gone.detail, "no explanation", gone)
     notices, histories = [], []
 
     def decide(history):

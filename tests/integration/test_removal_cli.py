@@ -32,6 +32,9 @@ def rm_takes_only_the_named_events(folder):
     server.weir("rm", "-n", "/a", "--before", "1d", "--yes")
     for slip in ("/a/*", "a", "/a/"):
         expect_said(server.weir("rm", "-n", slip, "--yes"), "check the name")
+    server.produce("/twice", "x")
+    server.weir("rm", "-n", "/twice", "--yes")
+    expect_said(server.weir("rm", "-n", "/twice", "--yes"), "normal if you repeat a removal")
     slip = server.weir("retention", "set", "a/**", "--last", "1", "--dry-run")
     expect_said(slip, "does not begin with '/'")
     server.weir("rm", "-n", "/a", "--before", ids[1], "--yes")
@@ -107,7 +110,8 @@ def readers_fail_until_they_may_pass_gone_events(folder):
     remove_an_unread_event(server)
     for reader, lines in zip(readers, (["kept"], [])):
         for _ in range(2):
-            expect_said(server.weir(*reader, "--on-gone", "fail", status=GONE), "on-gone=continue")
+            failed = server.weir(*reader, "--on-gone", "fail", status=GONE)
+            expect_said(failed, "use --on-gone continue")
         result = server.weir(*reader, "--quiet")
         expect_said(result, "events of /a up to @")
         expect_equal(result.lines, lines, f"output of {reader[0]}")
@@ -145,7 +149,7 @@ def reading_backwards_tells_of_gone_numbers(folder):
     backwards = ("consume", "-n", "/a", "--backwards", "--output", "raw")
     result = server.weir(*backwards)
     expect_equal(result.lines, ["5", "3"])
-    expect_said(result, "numbers 4 to 4 are gone")
+    expect_said(result, "number 4 is gone")
     expect_said(result, "numbers 1 to 2 are gone")
     expect_equal(server.weir(*backwards, "--on-gone", "fail", status=GONE).lines, ["5"])
     server.stop()

@@ -35,6 +35,8 @@ export class Gone extends WeirError {
     /** @type {boolean} */
     this.maybe = details.maybe ?? false;
     /** @type {number | undefined} */
+    this.firstNumber = details.first_number ?? undefined;
+    /** @type {number | undefined} */
     this.firstRemainingNumber = details.first_remaining_number;
   }
 }
@@ -144,13 +146,18 @@ export function errorOfProblem(problem, status) {
 
 /**
  * Rewrites the node's advice, which names the parameters of HTTP, for `update`.
- * @param {string} namespace @param {Gone} cause
+ * @param {string} namespace @param {Gone} cause @param {number} fromNumber
  */
-export function goneInUpdate(namespace, { maybe, firstRemainingNumber: number, status, type }) {
+export function goneInUpdate(namespace, cause, fromNumber) {
+  const { maybe, firstNumber, firstRemainingNumber: number, status, type } = cause;
+  const advice = (firstNumber ?? 0) > fromNumber
+    ? `. Earlier numbers remain, and ${number} is the first number after the gap`
+    : `, or fromNumber: ${number}, the first remaining number`;
   const message = `events of ${namespace} ${maybe ? "may be" : "are"} gone, so its history is ` +
     "incomplete: pass onGone to decide on the remaining events" +
-    (number === undefined ? "" : `, or fromNumber: ${number}, the first remaining number`);
-  return new Gone(message, { maybe, first_remaining_number: number, status, type });
+    (number === undefined ? "" : advice);
+  const numbers = { first_number: firstNumber, first_remaining_number: number };
+  return new Gone(message, { maybe, ...numbers, status, type });
 }
 
 /**

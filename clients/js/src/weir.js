@@ -61,7 +61,9 @@ export class Weir {
         }
       } catch (error) {
         // An error of `onGone` itself is passed on unchanged.
-        throw error instanceof Gone && !onGone ? goneInUpdate(namespace, error) : error;
+        throw error instanceof Gone && !onGone
+          ? goneInUpdate(namespace, error, options.fromNumber ?? 1)
+          : error;
       }
       // The version is above the last event's number if the newest events were removed.
       version = Math.max(version, reported);

@@ -279,7 +279,8 @@ class AsyncWeir:
         except Gone as gone:
             if on_gone:  # it has raised the error itself
                 raise
-            raise gone_in_update(namespace, gone) from None
+            has_history = bool(history) or (gone.first_number or 0) > version + 1
+            raise gone_in_update(namespace, gone, has_history) from None
         return max(version, removed)
 
     async def request(

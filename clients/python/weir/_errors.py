@@ -31,11 +31,13 @@ class NotFound(WeirError):
 class Gone(WeirError):
     """Events were removed before they were read. Pass `on_gone` to read on without them.
 
-    With `maybe`, the node cannot tell whether this reader has lost an event. A read by number can
-    go on at `first_remaining_number`.
+    With `maybe`, the node cannot tell whether this reader has lost an event. After a read by
+    number, the gap begins at `first_number`, and `first_remaining_number` is the first number after
+    it. Numbers before the gap may remain too.
     """
 
     maybe: bool = False
+    first_number: int | None = None
     first_remaining_number: int | None = None
 
 
@@ -105,20 +107,24 @@ def gone_of(problem: dict[str, Any]) -> Gone:
     """Converts a problem document, or the error mark of a stream."""
     gone = Gone(problem["detail"], 410, "gone")
     gone.maybe = problem.get("maybe", False)
+    gone.first_number = problem.get("first_number")
     gone.first_remaining_number = problem.get("first_remaining_number")
     return gone
 
 
-def gone_in_update(namespace: str, cause: Gone) -> Gone:
+def gone_in_update(namespace: str, cause: Gone, has_history: bool) -> Gone:
     """Rewrites the node's advice, which names the parameters of HTTP, for `update`."""
-    number = cause.first_remaining_number
+    first, number = cause.first_number, cause.first_remaining_number
     detail = (
         f"events of {namespace} {'may be' if cause.maybe else 'are'} gone, so its history is "
         "incomplete: pass on_gone to decide on the remaining events"
     )
-    if number is not None:
+    if number is not None and has_history:
+        detail += f". Earlier numbers remain, and {number} is the first number after the gap"
+    elif number is not None:
         detail += f", or from_number={number}, the first remaining number"
-    return gone_of({"detail": detail, "maybe": cause.maybe, "first_remaining_number": number})
+    numbers = {"first_number": first, "first_remaining_number": number}
+    return gone_of({"detail": detail, "maybe": cause.maybe, **numbers})
 
 
 def error_of_answer(status: int, body: bytes) -> WeirError:

@@ -358,11 +358,12 @@ static void ask_page(struct http *http)
 }
 
 // Writes the keys of an error about removed events, each after a comma.
-static void put_missing_keys(struct number_range missing, bool is_uncertain, struct json_writer *to)
+static void put_missing_keys(const struct http_stream *stream, struct json_writer *to)
 {
-    json_write(to, is_uncertain ? ",\"maybe\":true" : "");
+    const struct number_range missing = stream->missing;
+    json_write(to, stream->is_loss_uncertain ? ",\"maybe\":true" : "");
     gone_json_write_numbers(to, missing);
-    if (missing.last > 0) {
+    if (missing.last > 0 && stream->backwards == NULL) {
         json_write_format(to, ",\"first_remaining_number\":%" PRIu64, missing.last + 1);
     }
 }
@@ -381,7 +382,7 @@ static void end_badly(struct http *http, enum wire_error code, struct bytes text
         json_write_format(
             &to, "{\"mark\":\"error\",\"type\":\"%s\",\"detail\":", http_problem_of(code).type);
         json_write_string(&to, text);
-        put_missing_keys(stream->missing, stream->is_loss_uncertain, &to);
+        put_missing_keys(stream, &to);
         json_write(&to, stream->backwards == NULL ? "," : "}\n");
         if (stream->backwards == NULL) {
             put_cursor_key(stream, &to);
@@ -392,6 +393,44 @@ static void end_badly(struct http *http, enum wire_error code, struct bytes text
         http_end(http);
     } else {
         http_cut(http);
+    }
+}
+
+// Answers 410, with the cursor that is past the removed events if there is one.
+static void answer_gone(struct http *http, const struct reply *error)
+{
+    struct buffer member = {0};
+    struct json_writer to = {.out = &member};
+    struct http_problem problem = http_problem_of(WIRE_GONE);
+    put_missing_keys(http->kept, &to);
+    struct bytes accounted = http_cursor_may_account(http) ? error->accounted : (struct bytes){0};
+    struct bytes cursor = accounted.length > 0 ? error->error.resume_cursor : error->cursor;
+    if (cursor.length > 0) {
+        json_write(&to, ",\"cursor\":\"");
+        to.err =
+            to.err != 0 ? to.err : http_cursor_append_accounted(http, cursor, accounted, &member);
+        json_write(&to, "\"");
+    }
+    if (to.err == 0 && buffer_append(&member, bytes_of("", 1)) == 0) {
+        problem.members = (const char *)member.data;
+    }
+    bool offers_cursor = cursor.length > 0 && error->error.numbers.last == 0;
+    http_answer_problem(
+        http, &problem, "%.*s%s", (int)error->error.text.length,
+        (const char *)error->error.text.data,
+        offers_cursor ? ". This answer's `cursor`, as `from`, skips only removed events" : "");
+    buffer_deinit(&member);
+}
+
+static void end_with_error(struct http *http, const struct reply *error)
+{
+    struct http_stream *stream = http->kept;
+    stream->missing = error->error.numbers;
+    stream->is_loss_uncertain = error->error.is_uncertain;
+    if (error->error.code == WIRE_GONE && !http->has_begun) {
+        answer_gone(http, error);
+    } else {
+        end_badly(http, (enum wire_error)error->error.code, error->error.text);
     }
 }
 
@@ -437,11 +476,16 @@ static void fail_at_gap(struct http *http)
     const struct http_stream *stream = http->kept;
     struct number_range gap = page_walk_gap(&stream->backwards->walk);
     struct reason text;
-    reason_set(&text, 0,
-               "the events with the numbers %" PRIu64 " to %" PRIu64
-               " are gone: to read the remaining events, use on-gone=continue",
-               gap.first, gap.last);
-    end_badly(http, WIRE_GONE, bytes_of_text(text.text));
+    char numbers[NUMBER_RANGE_TEXT_SIZE];
+    number_range_describe(gap, numbers);
+    bool is_single = gap.first == gap.last;
+    reason_set(&text, 0, "the %s %s %s gone: to read the remaining events, use on-gone=continue",
+               is_single ? "event" : "events", numbers, is_single ? "is" : "are");
+    const struct reply error = {
+        .kind = REPLY_ERROR,
+        .error = {.code = WIRE_GONE, .text = bytes_of_text(text.text), .numbers = gap},
+    };
+    end_with_error(http, &error);
 }
 
 // Writes a piece of the page. After its last event, asks for the next page or ends the answer.
@@ -611,29 +655,6 @@ static void take_mark(struct http *http, const struct reply *reply)
     http_piece_end(http, &to);
 }
 
-// Answers 410, with the cursor that is past the removed events if there is one.
-static void answer_gone(struct http *http, const struct reply *error)
-{
-    struct buffer member = {0};
-    struct json_writer to = {.out = &member};
-    struct http_problem problem = http_problem_of(WIRE_GONE);
-    put_missing_keys(error->error.numbers, error->error.is_uncertain, &to);
-    struct bytes accounted = http_cursor_may_account(http) ? error->accounted : (struct bytes){0};
-    struct bytes cursor = accounted.length > 0 ? error->error.resume_cursor : error->cursor;
-    if (cursor.length > 0) {
-        json_write(&to, ",\"cursor\":\"");
-        to.err =
-            to.err != 0 ? to.err : http_cursor_append_accounted(http, cursor, accounted, &member);
-        json_write(&to, "\"");
-    }
-    if (to.err == 0 && buffer_append(&member, bytes_of("", 1)) == 0) {
-        problem.members = (const char *)member.data;
-    }
-    http_answer_problem(http, &problem, "%.*s", (int)error->error.text.length,
-                        (const char *)error->error.text.data);
-    buffer_deinit(&member);
-}
-
 // The answer for a whole blob ends with its last part, and does not get here.
 static void end_raw(struct http *http)
 {
@@ -704,11 +725,7 @@ void http_stream_take(struct http *http, struct session_item *item)
         take_mark(http, head);
     } else if (head->kind == DELIVERY_END) {
         take_end(http, head);
-    } else if (head->error.code == WIRE_GONE && !http->has_begun) {
-        answer_gone(http, head);
     } else {
-        stream->missing = head->error.numbers;
-        stream->is_loss_uncertain = head->error.is_uncertain;
-        end_badly(http, (enum wire_error)head->error.code, head->error.text);
+        end_with_error(http, head);
     }
 }
