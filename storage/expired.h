@@ -10,6 +10,8 @@ enum {
     EXPIRED_FOLDERS_MAX = 256,
     EXPIRED_LISTS_BYTES_MAX = 4 * MIB, // of all folders together
     EXPIRED_SLOTS = 16384,
+    // A walk ends a long list and begins another so many times. More would only be summarised.
+    EXPIRED_SPLITS_MAX = 8,
 };
 
 // The removal names a top folder, such as `/logins/**`, or one namespace that no such pattern
@@ -30,6 +32,8 @@ struct expired {
     size_t summary_bytes;  // of a folder's new lists between two tries, on average; 0: always tries
     struct due_entry last; // the walk has passed this entry
     bool has_damage;       // a chunk could not be read
+    bool has_long_list;    // the folders must be written before it gets too long
+    uint32_t splits;       // how often that was so in this walk
     uint32_t count;
     uint32_t recent;    // the index of the folder that matched last
     size_t lists_bytes; // of all folders
@@ -44,7 +48,8 @@ struct expired {
 // Whether the folders must be cleared before the next step.
 static inline bool expired_is_full(const struct expired *expired)
 {
-    return expired->count >= EXPIRED_FOLDERS_MAX || expired->lists_bytes >= EXPIRED_LISTS_BYTES_MAX;
+    return expired->count >= EXPIRED_FOLDERS_MAX || expired->has_long_list ||
+           expired->lists_bytes >= EXPIRED_LISTS_BYTES_MAX;
 }
 
 // Releases the folders, and keeps the place of the walk.

@@ -11,6 +11,7 @@ enum {
     STEP_BYTES = 8 * MIB,
     LIST_BYTES_MAX = 512 * KIB, // with RANGES_MAX, a removal fits into one event
     RANGES_MAX = 16384,
+    CHUNK_LIST_BYTES_MAX = CHUNK_EVENTS_MAX * (DETAIL_HEAD_LENGTH + NAMESPACE_BYTES_MAX),
     SLOTS_TRIED = 8,
     SUMMARY_LISTS = 64, // on average, a folder tries a summary at least once in so many lists
 };
@@ -43,6 +44,8 @@ void expired_clear(struct expired *expired)
     expired->count = 0;
     expired->recent = 0;
     expired->lists_bytes = 0;
+    expired->splits += expired->has_long_list;
+    expired->has_long_list = false;
     memset(expired->slots, 0, sizeof expired->slots);
 }
 
@@ -153,6 +156,9 @@ static int folder_add(struct due_walk *walk, uint32_t at, struct bytes name, str
     }
     expired->lists_bytes += position->ranges_count > ranges_before ? sizeof(struct done_range) : 0;
     folder->removal.details = buffer_bytes(&folder->list);
+    bool is_long = folder->list.length + CHUNK_LIST_BYTES_MAX > LIST_BYTES_MAX ||
+                   position->ranges_count + CHUNK_EVENTS_MAX > RANGES_MAX;
+    expired->has_long_list |= is_long && expired->splits < EXPIRED_SPLITS_MAX;
     bool is_too_long = folder->list.length > LIST_BYTES_MAX || position->ranges_count > RANGES_MAX;
     return is_too_long ? drop_list(folder) : 0;
 }

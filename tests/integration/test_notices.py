@@ -77,6 +77,20 @@ def a_reader_is_told_only_if_an_event_of_its_own_namespace_expires(folder):
 
 
 @test
+def ten_thousand_namespaces_that_expire_together_do_not_concern_a_neighbour(folder):
+    server = Server(folder)
+    readers = Readers("/sessions/A", folder)
+    server.produce("/sessions/A", "1")
+    readers.expect(server, ["1"])
+    events = [{"namespace": f"/sessions/{n:040}", "data": "x", "ttl_ms": 1} for n in range(10000)]
+    body = "".join(json.dumps(event) + "\n" for event in events)
+    post(server, "/events", body.encode(), {"Content-Type": "application/x-ndjson"})
+    server.produce("/sessions/A", "2")
+    wait_left([server], "/sessions/*", ["1", "2"])
+    readers.expect(server, ["2"])
+
+
+@test
 def a_cursor_that_is_used_with_another_pattern_is_told(folder):
     server = Server(folder)
     readers = Readers("/top/a", folder)

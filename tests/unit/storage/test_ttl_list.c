@@ -300,7 +300,9 @@ START_TEST(a_list_that_is_too_long_gives_way_to_a_position)
         (void)snprintf(name, sizeof name, "/s/%0200u/%0200u/%0200u/%0200u/%0200u", i, i, i, i, i);
         produce(name, 1);
     }
+    expired.splits = EXPIRED_SPLITS_MAX;
     expire(1);
+    expired.splits = 0;
     ck_assert(!removal_has_list(&expired.folders[0].removal));
     sweep_all();
     ck_assert_uint_eq(status_now().user_events, 0);
