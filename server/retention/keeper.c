@@ -13,6 +13,9 @@ enum {
     ROUND_MS = 500,
     WARNING_MS = 60000,
     CATCH_UP_STALL_MS = 5000, // a round waits no longer for events that have stopped coming
+    PAUSE_MS_MIN = 100,       // a round that is later shows that the process was paused
+    POSTPONE_MS_MAX = 3000,   // enough to make the links again
+    POSTPONEMENTS_MAX = 2,    // of one round, so a node that is always late still does its work
 };
 
 // --- Policies ------------------------------------------------------------------------------------
@@ -247,6 +250,24 @@ static void begin_round(struct retention *retention)
     keeper->duty = 0;
 }
 
+// After a pause, this node has not heard yet which removals the other members have written. If it
+// removed the same events again, readers that began meanwhile would be told of a loss.
+static void begin_or_postpone_round(struct retention *retention)
+{
+    struct keeper *keeper = &retention->keeper;
+    struct instant now = retention->service->now;
+    int64_t late_ms = (now.ns - keeper->due.ns) / 1000000;
+    if (late_ms <= PAUSE_MS_MIN || keeper->postponements == POSTPONEMENTS_MAX ||
+        replica_members_count(retention->replica) == 1) {
+        keeper->postponements = 0;
+        begin_round(retention);
+        return;
+    }
+    int64_t wait_ms = ROUND_MS + (late_ms < POSTPONE_MS_MAX ? late_ms : POSTPONE_MS_MAX);
+    keeper->due = instant_add(now, duration_ms(wait_ms));
+    keeper->postponements++;
+}
+
 static void catch_up(struct retention *retention)
 {
     struct keeper *keeper = &retention->keeper;
@@ -266,11 +287,17 @@ void keeper_turn(struct retention *retention)
     struct keeper *keeper = &retention->keeper;
     struct service *service = retention->service;
     if (retention->is_over || (keeper->stage == KEEPER_RESTING && !is_wanted(retention))) {
+        keeper->is_scheduled = false;
+        keeper->postponements = 0;
         timer_clear(&service->timers, &keeper->timer);
         return;
     }
+    if (!keeper->is_scheduled) {
+        keeper->is_scheduled = true;
+        end_round(retention);
+    }
     if (keeper->stage == KEEPER_RESTING && instant_reached(keeper->due, service->now)) {
-        begin_round(retention);
+        begin_or_postpone_round(retention);
     }
     if (keeper->stage == KEEPER_CATCHING_UP) {
         catch_up(retention);
@@ -293,8 +320,7 @@ void keeper_wake(struct retention *retention, bool is_urgent)
     }
     if (is_urgent) {
         keeper->due = retention->service->now;
-    } else if (!timer_is_set(&keeper->timer)) {
-        end_round(retention);
+        keeper->is_scheduled = true;
     }
     service_wake(retention->service);
 }

@@ -45,6 +45,8 @@ struct keeper {
     enum { KEEPER_RESTING, KEEPER_CATCHING_UP, KEEPER_WORKING } stage;
     struct instant due; // of the next round, or of the end of catching up
     struct timer timer;
+    bool is_scheduled;      // `due` is valid; false while no duty is wanted
+    unsigned postponements; // of the next round
     uint64_t round;
     struct version_vector awaited; // the events that the round waits for
     uint64_t lag;

@@ -162,6 +162,24 @@ START_TEST(old_lists_are_summarised_also_if_events_expire_seldom)
 }
 END_TEST
 
+START_TEST(a_member_that_was_paused_does_not_repeat_the_removals_of_the_others)
+{
+    static const unsigned PAUSES_MS[] = {2500, 30000};
+    keeper_cluster_open(3);
+    produce(0, "/a/b", 1, 700);
+    cluster_pass_ms(&cluster, 300);
+    cluster.nodes[2].is_frozen = true;
+    cluster_pass_ms(&cluster, PAUSES_MS[_i]);
+    uint64_t removals = removals_of(0);
+    ck_assert_uint_gt(removals, 0);
+    cluster.nodes[2].is_frozen = false;
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert_uint_eq(count_of(2, "**"), 0);
+    ck_assert_uint_eq(removals_of(2), removals);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(a_time_to_live_out_of_range_is_refused)
 {
     keeper_cluster_open(1);
@@ -182,6 +200,8 @@ int main(void)
     suite_add(suite, a_folder_gets_one_removal_a_second_and_none_twice_while_the_sweep_lags);
     suite_add(suite, names_of_every_form_expire_also_if_one_pass_cannot_list_them);
     suite_add_loop(suite, old_lists_are_summarised_also_if_events_expire_seldom, 0, 2);
+    suite_add_loop(suite, a_member_that_was_paused_does_not_repeat_the_removals_of_the_others, 0,
+                   2);
     suite_add(suite, a_time_to_live_out_of_range_is_refused);
     return check_main(suite);
 }
