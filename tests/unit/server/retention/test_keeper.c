@@ -229,6 +229,7 @@ END_TEST
 // The clock goes wrong before or after the links end.
 START_TEST(a_node_without_links_keeps_the_time_of_the_members)
 {
+    enum { AFTER_SKIP_MS = 3500 + ROUNDS_MS }; // a member takes a skip for a pause, and waits
     keeper_cluster_open(2);
     set_policy(0, "**", (struct policy){.age_ms = HOUR_MS});
     produce_to(0, "/a", 1, 10);
@@ -238,12 +239,12 @@ START_TEST(a_node_without_links_keeps_the_time_of_the_members)
     cluster.nodes[1].clock_ahead_ms += _i == 1 ? 2 * HOUR_MS : 0;
     cluster_pass_ms(&cluster, 10000);
     skip_ms(HOUR_MS - 20000);
-    cluster_pass_ms(&cluster, ROUNDS_MS);
+    cluster_pass_ms(&cluster, AFTER_SKIP_MS);
     ck_assert_uint_eq(count_of(1, "/a"), 10);
     ck_assert(has_clock_alarm(1));
     ck_assert(!has_clock_alarm(0));
     skip_ms(60000);
-    cluster_pass_ms(&cluster, ROUNDS_MS);
+    cluster_pass_ms(&cluster, AFTER_SKIP_MS);
     ck_assert_uint_eq(count_of(1, "/a"), 0);
     keeper_cluster_close();
 }
