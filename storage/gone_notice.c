@@ -498,16 +498,27 @@ static int search_disk(struct search *search, struct store *store)
     return result;
 }
 
-// A hole may be a superseded removal whose successor has not arrived. So the removals that the log
-// holds count as checked only while none is missing, or postponed. ERR_MEMORY.
+// A hole may be a superseded removal whose successor has not arrived. So while a removal is
+// missing, only the removals of actors without such holes count as checked. None counts while a
+// removal is postponed. ERR_MEMORY.
 static int note_checked_locked(struct search *search, const struct gone_state *state)
 {
     search->checked.losses = state->losses;
-    if (state->serial <= search->after || state->has_postponed ||
-        !version_vector_includes(&search->accounted->removals, &state->needed)) {
+    if (state->serial <= search->after || state->has_postponed) {
         return 0;
     }
-    return version_vector_copy(&search->checked.removals, &state->ids);
+    bool are_holes_accounted =
+        version_vector_includes(&search->accounted->removals, &state->needed);
+    for (uint32_t i = 0; i < state->ids.count; i++) {
+        const struct version_entry *entry = &state->ids.entries[i];
+        if (!are_holes_accounted && version_vector_get(&state->unexplained, entry->actor) > 0) {
+            continue;
+        }
+        if (version_vector_set(&search->checked.removals, entry->actor, entry->counter)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
 }
 
 // Memory comes first, because the sweep writes a settled record before it frees the pending one.

@@ -248,6 +248,38 @@ START_TEST(a_reader_is_not_told_of_what_it_has_accounted_for)
 }
 END_TEST
 
+// Notes holes up to this id, whose removal 7.2 has not arrived.
+static void add_holes(uint16_t actor, uint64_t last)
+{
+    struct gone_state *state = &fixture.store->gone.state;
+    ck_assert_int_eq(version_vector_set(&state->unexplained, actor, last), 0);
+    ck_assert_int_eq(version_vector_set(&state->needed, 2, 7), 0);
+}
+
+START_TEST(a_notice_is_accounted_for_while_the_holes_of_another_actor_lack_their_removal)
+{
+    begin();
+    remove_range("/a", 50, 50);
+    add_holes(2, 5);
+    ck_assert_str_eq(report("/a", 0, 100, 0), "/a");
+    ck_assert_int_eq(accounted_copy(&accounted, &step.accounted), 0);
+    ck_assert_str_eq(report("/a", 0, 100, 0), "");
+    end();
+}
+END_TEST
+
+START_TEST(a_hole_that_may_be_a_superseded_removal_is_not_accounted_for)
+{
+    begin();
+    remove_range("/a", 50, 50);
+    const struct event_id hole = {.counter = 40, .actor = 1};
+    add_holes(hole.actor, hole.counter);
+    ck_assert_str_eq(report("/a", 40, 100, 0), "/a");
+    ck_assert(!version_vector_covers(&step.accounted.removals, hole));
+    end();
+}
+END_TEST
+
 START_TEST(a_later_removal_does_not_make_the_earlier_ones_new)
 {
     begin();
@@ -300,6 +332,8 @@ int main(void)
     suite_add(suite, a_lost_range_is_told_even_if_an_older_version_gave_it_up);
     suite_add(suite, a_read_waits_at_holes_for_their_removals_unless_these_cannot_come);
     suite_add(suite, a_reader_is_not_told_of_what_it_has_accounted_for);
+    suite_add(suite, a_notice_is_accounted_for_while_the_holes_of_another_actor_lack_their_removal);
+    suite_add(suite, a_hole_that_may_be_a_superseded_removal_is_not_accounted_for);
     suite_add(suite, a_later_removal_does_not_make_the_earlier_ones_new);
     suite_add(suite, a_removal_that_is_put_off_is_not_accounted_for_until_it_is_told);
     suite_add(suite, removed_events_behind_a_seal_are_no_loss);
