@@ -68,6 +68,7 @@ int cluster_access_take_event(void *context, struct bytes space, struct event_id
         return 0;
     }
     event.id = id;
+    access->events_taken++;
     access->is_stale = true;
     return access_fold_add(&access->fold, &event);
 }

@@ -22,8 +22,9 @@ struct cluster_access {
     struct service *service;
     struct cluster *cluster; // NULL: this node only reads its log
     struct access_fold fold;
-    struct uuid heard;   // an ON that holds, else one that has not come yet; zeros: neither
-    bool is_heard_saved; // as the file `access-on` in the data directory
+    uint64_t events_taken; // into the fold, since the start
+    struct uuid heard;     // an ON that holds, else one that has not come yet; zeros: neither
+    bool is_heard_saved;   // as the file `access-on` in the data directory
     bool is_on;
     bool is_closed;
     bool is_stale;            // what was published is not what the fold says

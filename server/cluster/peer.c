@@ -207,6 +207,7 @@ static void send_hello(struct peer *peer)
         }
         hello->access_held = buffer_bytes(&access_held);
     }
+    peer->access_events_at_hello = access->events_taken;
     peer_send(peer, &message); // nothing, if it has ended
     buffer_deinit(&access_held);
 }
@@ -218,8 +219,15 @@ void peer_sent_hello(struct peer *peer, struct bytes wire)
     }
 }
 
+// The hello tells the other node which changes of access it needs before it may serve clients. So
+// an outdated hello gets no proof, and the nodes connect again.
 static void send_proof(struct peer *peer)
 {
+    const struct cluster_access *access = &peer->cluster->access;
+    if (access->is_on && access->events_taken != peer->access_events_at_hello) {
+        peer_end(peer, 0, "access has changed during the greeting");
+        return;
+    }
     uint8_t mac[HMAC_LENGTH];
     struct peer_message message = {.kind = PEER_PROOF};
     if (peer_make_proof(peer, is_dialer(peer), mac, &message.proof.mac)) {

@@ -122,9 +122,10 @@ struct peer {
 
     struct buffer own_hello; // as they were on the wire
     struct buffer other_hello;
-    struct peer_parcel *hello; // the other side's
-    uint8_t binding[32];       // of an encrypted link
-    size_t binding_length;     // 0: it is plain
+    uint64_t access_events_at_hello; // cluster_access.events_taken when the own hello was made
+    struct peer_parcel *hello;       // the other side's
+    uint8_t binding[32];             // of an encrypted link
+    size_t binding_length;           // 0: it is plain
 
     struct peer_in in;
     struct peer_out out;

@@ -173,6 +173,37 @@ START_TEST(a_member_that_was_away_serves_nobody_until_it_knows_all_tokens)
 }
 END_TEST
 
+// Cuts the link, and lets the first node say hello again. The answer is held back.
+static void stall_greeting(void)
+{
+    cluster_part(&fixture, 0, 1, true);
+    cluster_cut(&fixture, 0, 1);
+    fixture.are_parted[0][1] = false;
+    for (unsigned waited = 0; cluster_pipes(&fixture) == 0; waited++) {
+        ck_assert_uint_lt(waited, 1000);
+        cluster_pass_ms(&fixture, 10);
+    }
+}
+
+START_TEST(a_token_change_during_the_greeting_closes_the_member_that_was_away)
+{
+    cluster_fixture_init(&fixture, NODES, test_seed());
+    open_all(SECRET);
+    change_access(0, ACCESS_ON);
+    cluster_pass_ms(&fixture, 1000);
+    stall_greeting();
+    add_token(0, 0);
+    fixture.nodes[1].is_store_frozen = true;
+    cluster_part(&fixture, 0, 1, false);
+    cluster_pass_ms(&fixture, 2000);
+    ck_assert_uint_eq(status(1), WIRE_BUSY);
+    fixture.nodes[1].is_store_frozen = false;
+    cluster_pass_ms(&fixture, 1000);
+    ck_assert_uint_eq(status(1), WIRE_DENIED);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(turning_access_on_ends_a_wait_for_events_that_are_lost)
 {
     struct version_vector lost = {0};
@@ -231,6 +262,7 @@ int main(void)
     suite_add(suite, another_cluster_closes_nobody);
     suite_add(suite, who_cannot_check_tokens_goes_when_access_goes_on);
     suite_add(suite, a_member_that_was_away_serves_nobody_until_it_knows_all_tokens);
+    suite_add(suite, a_token_change_during_the_greeting_closes_the_member_that_was_away);
     suite_add(suite, turning_access_on_ends_a_wait_for_events_that_are_lost);
     suite_add(suite, a_token_expires_also_where_the_log_is_only_read);
     suite_add(suite, a_token_expires_also_where_the_cluster_has_failed);
