@@ -169,9 +169,11 @@ static bool end_feed(struct cluster_end *end)
 }
 
 // Of the elements before the abilities each takes one byte, and the head of the array three.
+// The abilities exceed 127, so a type byte precedes them.
 static void hide_abilities(uint8_t *hello)
 {
-    enum { AT = FRAME_HEADER_LENGTH + 3 + 4 };
+    enum { AT = FRAME_HEADER_LENGTH + 3 + 4 + 1, TYPE_UINT8 = 0xcc };
+    ck_assert_uint_eq(hello[AT - 1], TYPE_UINT8);
     ck_assert_uint_eq(hello[AT] & PEER_ABILITIES, PEER_ABILITIES);
     hello[AT] = PEER_ABILITIES;
 }
