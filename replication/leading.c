@@ -16,10 +16,13 @@
 enum {
     STAND_MS_MIN = 30, // after a voter notices that there is no leader
     STAND_MS_SPREAD = 300,
-    YIELD_MS = 500, // more, after it has let another candidate go first or has failed itself
+    YIELD_MS = 500,       // more, after it has let another candidate go first or has failed itself
+    DOUBLINGS_MAX = 3,    // of YIELD_MS, one for each further candidacy that has failed
+    WRITE_MS_MAX = 10000, // a longer write makes the waits no longer
     RESEND_MS = 250,
     STALL_MS = 1500,              // of the leader's own write, before another voter takes over
-    SLOW_BYTES_PER_MS = 4 * 1024, // both wait longer for a large slot
+    STALL_AMONG_SLOW_MS = 10000,  // the same if the other voters are slow too
+    SLOW_BYTES_PER_MS = 4 * 1024, // these wait longer for a large slot
 };
 
 static int64_t transfer_ms(size_t bytes)
@@ -33,6 +36,21 @@ static void stand_after(struct replica *replica, int64_t ms)
     bool is_sole = replica->series.term.voters.count == 1;
     replica->series.leading.stand_at =
         instant_add(replica->now, duration_ms(is_sole ? ms : ms + STAND_MS_MIN + spread));
+}
+
+static int64_t two_writes_ms(int64_t write_ms)
+{
+    return 2 * (write_ms < WRITE_MS_MAX ? write_ms : WRITE_MS_MAX);
+}
+
+// A rival needs two writes to win: a voter's promise, then its own. This node's disk is the best
+// guess for their duration, and the doubling covers a rival that is slower.
+static int64_t backoff_ms(const struct replica *replica)
+{
+    uint32_t candidacies = replica->series.leading.candidacies;
+    uint32_t doublings = candidacies > 0 ? candidacies - 1 : 0;
+    int64_t doubled_ms = YIELD_MS << (doublings < DOUBLINGS_MAX ? doublings : DOUBLINGS_MAX);
+    return doubled_ms - YIELD_MS + two_writes_ms(voting_write_ms(replica));
 }
 
 void leading_end(struct replica *replica, const char *why)
@@ -51,7 +69,7 @@ void leading_end(struct replica *replica, const char *why)
 void leading_yield(struct replica *replica)
 {
     leading_end(replica, "it could not finish a round");
-    stand_after(replica, YIELD_MS);
+    stand_after(replica, YIELD_MS + backoff_ms(replica));
 }
 
 static void stand_again(struct replica *replica, const char *why)
@@ -190,6 +208,7 @@ static void take_refusal(struct replica *replica, uint16_t actor, const struct p
     leading_note_ballot(replica, vote->other);
     if (is_outbid && state->phase == LEADING_PREPARING) {
         leading_end(replica, "");
+        stand_after(replica, backoff_ms(replica));
     } else if (is_outbid) {
         stand_again(replica, "a voter has promised a higher ballot");
     } else if (actor == replica->actor ||
@@ -255,6 +274,7 @@ static void begin_candidacy(struct replica *replica)
     struct leading_state *state = &series->leading;
     leading_note_ballot(replica, series->voting.saved.promised);
     state->phase = LEADING_PREPARING;
+    state->candidacies++;
     state->series = series->open;
     state->voters = series->term.voters;
     state->ballot.round = ++state->round_seen;
@@ -299,7 +319,12 @@ static struct instant stalled_at(const struct replica *replica)
         return INSTANT_NEVER; // the others would have no majority without this node
     }
     size_t bytes = voting->value.length + proposal_bytes(&voting->appended).length;
-    return instant_add(voting->write_began, duration_ms(STALL_MS + transfer_ms(bytes)));
+    uint32_t quick_others = series_voters_available(replica, voters, VOTING_DISK_SLOW) -
+                            !(series_own_flags(replica) & VOTING_DISK_SLOW);
+    int64_t ms = quick_others >= voters_majority(voters)
+                     ? STALL_MS
+                     : STALL_AMONG_SLOW_MS + two_writes_ms(voting->written_ms);
+    return instant_add(voting->write_began, duration_ms(ms + transfer_ms(bytes)));
 }
 
 static void check_term(struct replica *replica)

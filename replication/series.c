@@ -118,6 +118,9 @@ static void follow_leader(struct replica *replica)
         leading_end(replica, "another node was elected");
         series->due = instant_earlier(series->due, silent_at(leader));
     }
+    if (leader || series->leading.phase == LEADING_SERVING) {
+        series->leading.candidacies = 0;
+    }
     link_id id = leader ? leader->id : 0;
     replica->limits_changed |= id != series->leader_link; // the best source has changed
     series->leader_link = id;

@@ -16,6 +16,7 @@ enum {
     LEADER_SILENT_MS = 1000, // two heartbeats of the link
     VOTER_SILENT_MS = 1500,
     VOTER_PULL_MS = 1000, // a voter that was behind pulls the series for so long
+    VOTER_SLOW_MS = 500,  // a voter whose write takes so long says that its disk is slow
     SERIES_POLL_MS = 100, // while the series waits for a condition that no event reports
     NO_LEADER_ALARM_MS = 60000,
 };
@@ -57,7 +58,8 @@ struct voting_state {
     struct proposal appended;
     struct buffer value; // `next`, encoded
     struct instant write_began;
-    bool is_erasing; // `writing` answers no request: it only drops the slot from the record
+    int64_t written_ms; // the duration of the last write that has ended
+    bool is_erasing;    // `writing` answers no request: it only drops the slot from the record
 
     bool has_own_vote; // for this node's own request; series.c passes it to leading.c
     struct peer_voting own_vote;
@@ -78,6 +80,7 @@ struct leading_state {
     struct voters voters;
     uint64_t round_seen;     // the highest round of any ballot
     struct instant stand_at; // INSTANT_NEVER: not drawn yet
+    uint32_t candidacies;    // of this node, since it last knew a leader
 
     // The current round; PREPARE counts as one.
     uint64_t serial;
@@ -180,6 +183,8 @@ void voting_refuse(struct replica *replica, link_id link, const struct peer_voti
                    struct ballot higher);
 void voting_advance(struct replica *replica); // decides the waiting request, if it can
 void voting_written(struct replica *replica, int result);
+// The duration of the last write, or of the current one if that has already taken longer.
+int64_t voting_write_ms(const struct replica *replica);
 
 // --- leading.c, leading_terms.c ----------------------------------------------------------------
 

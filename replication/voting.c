@@ -376,12 +376,21 @@ void voting_advance(struct replica *replica)
     request_clear(request);
 }
 
+int64_t voting_write_ms(const struct replica *replica)
+{
+    const struct voting_state *state = &replica->series.voting;
+    int64_t open_ms =
+        state->writing.is_open ? (replica->now.ns - state->write_began.ns) / duration_ms(1).ns : 0;
+    return open_ms > state->written_ms ? open_ms : state->written_ms;
+}
+
 void voting_written(struct replica *replica, int result)
 {
     struct series_state *series = &replica->series;
     struct voting_state *state = &series->voting;
     struct vote_request *request = &state->writing;
     assert(request->is_open);
+    state->written_ms = (replica->now.ns - state->write_began.ns) / duration_ms(1).ns;
     if (state->is_erasing) {
         // After a failed write the next start tries again.
         proposal_clear(&state->saved.slot);

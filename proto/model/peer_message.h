@@ -185,6 +185,7 @@ enum voting_flag {
     VOTING_ABLE = 1 << 1,       // STATUS: the sender can vote in this series now
     VOTING_DISK_FULL = 1 << 2,  // STATUS
     VOTING_LACKS_ROWS = 1 << 3, // STATUS: the sender cannot judge requests
+    VOTING_DISK_SLOW = 1 << 6,  // STATUS: its latest vote took long to write
 };
 
 struct peer_voting {

@@ -3,6 +3,7 @@
 
 import os
 import shutil
+import subprocess
 
 import wire
 from cluster import Cluster, Member, wait_for_one_cluster
@@ -17,6 +18,17 @@ NO_LEADER = 46
 STORED, REPEATED, CONFLICT = range(3)
 ANY, AT_VERSION = 1, 3
 RETRIED = (NO_LEADER, wire.UNKNOWN_OUTCOME, wire.NOT_MEMBER)
+
+# While the file $SLOW exists, every sync takes 2 s.
+SLOW_SYNC = r"""
+#include <stdlib.h>
+#include <unistd.h>
+
+int fdatasync(int fd)
+{
+    return access(getenv("SLOW"), F_OK) == 0 ? usleep(2000000), 0 : 0;
+}
+"""
 
 
 def send(connection, data, version=None, key=None):
@@ -37,14 +49,14 @@ def outcome_and_number(reply):
     return reply[3], reply[6]
 
 
-def append(node, number):
+def append(node, number, seconds=30):
     """Stores event `number`, and repeats the request with its key as a client does."""
 
     def verdict():
         reply = ask(node, str(number).encode(), version=number - 1, key=f"key {number}")
         return None if reply[0] == wire.R_ERROR and reply[3] in RETRIED else reply
 
-    outcome, stored = outcome_and_number(wait_until(verdict, f"event {number} is stored", 30))
+    outcome, stored = outcome_and_number(wait_until(verdict, f"event {number} is stored", seconds))
     expect(outcome in (STORED, REPEATED), "the produce was not stored", outcome)
     expect_equal(stored, number, "number")
 
@@ -74,8 +86,8 @@ def leader_of(*nodes):
     return wait_until(leader, f"{len(nodes)} voters with a leader", 30)
 
 
-def start_members(folder, count):
-    nodes = [Member(os.path.join(folder, str(i))) for i in range(count)]
+def start_members(folder, count, **options):
+    nodes = [Member(os.path.join(folder, str(i)), **options) for i in range(count)]
     for node in nodes:
         node.start_with(*(other for other in nodes if other is not node))
     wait_for_one_cluster(*nodes)
@@ -197,6 +209,29 @@ def leaders_leave_until_one_node_is_left(folder):
         nodes.remove(leader)
         append(nodes[0], number)
     expect_numbers(nodes[0], 3)
+
+
+@slow_test
+def voters_with_slow_disks_elect_a_leader_and_keep_it(folder):
+    env = {"LD_PRELOAD": os.path.join(folder, "slow.so"), "SLOW": os.path.join(folder, "slow")}
+    command = ["cc", "-shared", "-fPIC", "-w", "-xc", "-", "-o", env["LD_PRELOAD"]]
+    subprocess.run(command, input=SLOW_SYNC, text=True, timeout=60, check=True)
+    nodes = start_members(folder, 3, env=env)
+    with open(env["SLOW"], "wb"):
+        pass
+    old_leader = leader_of(*nodes)
+    old_leader.kill()
+    others = [node for node in nodes if node is not old_leader]
+    append(others[0], 2, seconds=60)
+    old_leader.start(120)
+    wait_until(old_leader.may_produce, "the third voter is back", 120)
+    leader = leader_of(*nodes)
+    ended_terms = leader.process.stderr.text().count("no longer leads")
+    for number, node in enumerate(nodes, 3):
+        append(node, number, seconds=60)
+    expect_equal(leader.process.stderr.text().count("no longer leads"), ended_terms, "ended terms")
+    os.unlink(env["SLOW"])
+    expect_numbers(leader, 5)
 
 
 @slow_test

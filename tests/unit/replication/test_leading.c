@@ -171,6 +171,68 @@ START_TEST(a_slow_leader_stays_if_the_others_have_no_majority)
 }
 END_TEST
 
+START_TEST(a_slow_leader_stays_longer_among_slow_voters)
+{
+    fixture_open();
+    fixture_lead();
+    fixture_send_voting(2, (struct peer_voting){.step = VOTING_STATUS,
+                                                .flags = VOTING_ABLE | VOTING_DISK_SLOW,
+                                                .incarnation = INCARNATION_2});
+    propose(500); // the write never ends
+    fixture_run(8000);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADING);
+    ck_assert_uint_eq(fixture.voting[2][VOTING_STATUS].flags, VOTING_ABLE | VOTING_DISK_SLOW);
+    fixture_run(3000);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADERLESS);
+    fixture_close();
+}
+END_TEST
+
+// Actor 2 outbids this node, whose promise takes `write_ms`, and never wins. Returns the time from
+// that promise to this node's next candidacy.
+static int64_t wait_after_rival_ms(int64_t write_ms)
+{
+    struct peer_voting *own = &fixture.voting[3][VOTING_PREPARE];
+    const struct peer_voting rival = {.step = VOTING_PREPARE, .ballot = {own->ballot.round + 1}};
+    fixture_send_voting(2, rival);
+    for (int64_t ms = 0; ms < write_ms; ms += 250) {
+        fixture_run(250);
+        fixture_send_voting(2, rival); // a candidate repeats its request
+    }
+    fixture_finish_write(0);
+    int64_t waited_ms = 0;
+    for (; own->ballot.round < rival.ballot.round && waited_ms < 60000; waited_ms += 10) {
+        fixture_run(10);
+    }
+    return waited_ms;
+}
+
+START_TEST(a_slow_voter_gives_a_rival_the_time_for_its_own_promise)
+{
+    fixture_open();
+    fixture_stand();
+    int64_t waited_ms = wait_after_rival_ms(2000);
+    ck_assert(waited_ms > 4000 && waited_ms < 5000);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(waits_grow_with_each_failed_candidacy_until_there_is_a_leader)
+{
+    const int64_t least_ms[] = {500, 1000, 2000, 4000, 4000};
+    fixture_open();
+    fixture_stand();
+    for (size_t i = 0; i < sizeof least_ms / sizeof *least_ms; i++) {
+        int64_t waited_ms = wait_after_rival_ms(0);
+        ck_assert(waited_ms > least_ms[i] && waited_ms < least_ms[i] + 400);
+    }
+    fixture_send_status(2, INCARNATION_2, (struct ballot){.round = 99});
+    fixture_stand();
+    ck_assert_int_lt(wait_after_rival_ms(0), 900);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(a_node_with_damage_in_the_series_does_not_stand)
 {
     fixture_open();
@@ -217,6 +279,9 @@ int main(void)
     suite_add(suite, a_changed_incarnation_is_replaced_and_ends_the_term);
     suite_add_loop(suite, a_leader_that_cannot_serve_says_so, 0, 4);
     suite_add(suite, a_slow_leader_stays_if_the_others_have_no_majority);
+    suite_add(suite, a_slow_leader_stays_longer_among_slow_voters);
+    suite_add(suite, a_slow_voter_gives_a_rival_the_time_for_its_own_promise);
+    suite_add(suite, waits_grow_with_each_failed_candidacy_until_there_is_a_leader);
     suite_add(suite, a_node_with_damage_in_the_series_does_not_stand);
     suite_add_loop(suite, a_leader_without_rows_makes_way_for_a_single_voter_that_has_them, 0, 3);
     return check_main(suite);
