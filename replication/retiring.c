@@ -158,13 +158,27 @@ static void take_head(struct replica *replica, uint64_t counter, const struct ha
     }
 }
 
-// Whether a member may be retired without its answer when there is no link to it. A sole voter may
-// not: it could still be acknowledging numbered events that nobody else has.
-static uint16_t optional_actor(const struct replica *replica, uint16_t actor)
+// Whether this voter, alone or with retired voters, is a majority. A node may not know that it is
+// retired, so they could still be acknowledging numbered events that no remaining member has.
+static bool may_vote_unseen(const struct replica *replica, uint16_t actor)
 {
     const struct voters *voters = &replica->series.term.voters;
-    return replica->series.open != 0 && voters->count == 1 && voters_find(voters, actor) ? 0
-                                                                                         : actor;
+    if (replica->series.open == 0 || !voters_find(voters, actor)) {
+        return false;
+    }
+    uint32_t unasked = 0;
+    for (uint32_t i = 0; i < voters->count; i++) {
+        const struct member *member =
+            membership_of_actor(&replica->members, voters->items[i].actor);
+        unasked += voters->items[i].actor == actor || (member && member->is_retired);
+    }
+    return unasked >= voters_majority(voters);
+}
+
+// Returns the actor if it may be retired without its answer when there is no link to it, else 0.
+static uint16_t optional_actor(const struct replica *replica, uint16_t actor)
+{
+    return may_vote_unseen(replica, actor) ? 0 : actor;
 }
 
 // False: no memory.
@@ -524,6 +538,21 @@ static void give_up(struct replica *replica, const char *text)
     close_retirement(replica);
 }
 
+static void answer_unreached(struct replica *replica)
+{
+    const struct retirement *retirement = &replica->retiring.retirement;
+    const struct member *member = membership_of_actor(&replica->members, retirement->actor);
+    bool risks_numbers = may_vote_unseen(replica, retirement->actor) && member &&
+                         round_awaits(&retirement->round, &member->node);
+    struct reason missing = {0};
+    round_missing(replica, &retirement->round, &missing);
+    push_answer(replica, retirement->command, ERR_TIMEOUT,
+                "not retired: cannot reach %s. Start it and try again, or leave it out with "
+                "--force%s. Until then actor %u stays fenced: its new events are refused",
+                missing.text, risks_numbers ? ", which can lose acknowledged numbered events" : "",
+                (unsigned)retirement->actor);
+}
+
 static void tick_retirement(struct replica *replica)
 {
     struct retirement *retirement = &replica->retiring.retirement;
@@ -539,6 +568,9 @@ static void tick_retirement(struct replica *replica)
     }
     if (round_tick(replica, &retirement->round) != 0 || retirement->is_written) {
         return;
+    }
+    if (retirement->command != 0) { // a TERM may have changed the voters
+        retirement->round.optional = optional_actor(replica, retirement->actor);
     }
     int64_t wait_ms = retirement->is_forced ? RETIRE_FORCED_WAIT_MS : RETIRE_WAIT_MS;
     bool is_over =
@@ -556,13 +588,8 @@ static void tick_retirement(struct replica *replica)
     if (!is_over || retirement->is_forced) {
         return;
     }
-    struct reason missing = {0};
-    round_missing(replica, &retirement->round, &missing);
     if (retirement->command != 0) {
-        push_answer(replica, retirement->command, ERR_TIMEOUT,
-                    "not retired: cannot reach %s. Start it and try again, or leave it out "
-                    "with --force. Until then actor %u stays fenced: its new events are refused",
-                    missing.text, (unsigned)retirement->actor);
+        answer_unreached(replica);
     }
     give_up(replica, "a member cannot be reached");
 }

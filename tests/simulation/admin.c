@@ -125,14 +125,14 @@ static unsigned whom(const struct admin *admin, const struct order *order)
     return start;
 }
 
-// A sole voter whose disk is lost is retired only by force. The operator waits until all others can
-// be asked.
+// A voter whose disk is lost is retired only by force if it had a majority without the remaining
+// members. The operator waits until all others can be asked.
 static bool needs_force(const struct admin *admin, const struct order *order)
 {
     struct world *world = admin->world;
     return order->which == CLUSTER_RETIRE && world->is_calm && strstr(admin->answer, "--force") &&
            history_strand(&world->history, order->actor)->is_lossy &&
-           series_book_has_voted_alone(&world->series, order->actor);
+           series_book_had_majority(&world->series, order->actor);
 }
 
 static void on_next(struct happening *happening)

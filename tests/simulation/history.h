@@ -73,6 +73,7 @@ struct history_strand {
     bool is_lossy;  // its owner's disk is lost, or went back: what nobody holds is gone
     bool is_branch; // of one machine alone (branch.h)
     bool is_saved;  // a branch whose events a rescue has stored again
+    bool is_retired;
     bool is_sealed; // its owner is retired, and a backup may have more, behind the seal
     bool is_retired;
     uint64_t seal;

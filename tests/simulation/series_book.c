@@ -35,10 +35,16 @@ const struct term_event *series_book_newest(const struct series_book *book)
     return book->terms_count > 0 ? &book->terms[book->terms_count - 1] : NULL;
 }
 
-bool series_book_has_voted_alone(const struct series_book *book, uint16_t actor)
+bool series_book_had_majority(const struct series_book *book, uint16_t actor)
 {
     for (uint32_t i = 0; i < book->terms_count; i++) {
-        if (book->terms[i].voters.count == 1 && voters_find(&book->terms[i].voters, actor)) {
+        const struct voters *voters = &book->terms[i].voters;
+        uint32_t count = 0;
+        for (uint32_t k = 0; k < voters->count; k++) {
+            uint16_t voter = voters->items[k].actor;
+            count += voter == actor || history_strand(&book->world->history, voter)->is_retired;
+        }
+        if (voters_find(voters, actor) && count >= voters_majority(voters)) {
             return true;
         }
     }

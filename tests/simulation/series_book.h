@@ -48,7 +48,8 @@ void series_book_check_promise(struct series_book *book, unsigned machine,
 // The newest TERM of any series. NULL: no series was admitted.
 const struct term_event *series_book_newest(const struct series_book *book);
 
-bool series_book_has_voted_alone(const struct series_book *book, uint16_t actor);
+// Whether the actor was a majority of some TERM, alone or with voters that are retired by now.
+bool series_book_had_majority(const struct series_book *book, uint16_t actor);
 
 // Notes that the disk of this actor's node is lost, or went back.
 void series_book_lose_disk(struct series_book *book, uint16_t actor);

@@ -118,6 +118,44 @@ START_TEST(a_voter_hands_its_numbered_events_over_before_it_is_retired)
 }
 END_TEST
 
+// Commands the retirement of an actor whose link has ended. Actor 2 answers the fence if it can.
+static void retire_absent(uint16_t actor, bool is_forced)
+{
+    const uint8_t key[] = {'f', 'e', 'n', 'c', 'e', '/', 0, (uint8_t)actor};
+    const struct replica_command command = {
+        .token = 1, .kind = COMMAND_RETIRE, .actor = actor, .is_forced = is_forced};
+    fixture.written = (struct member_event){0};
+    fixture_step((struct replica_event){.kind = REPLICA_LINK_DOWN, .link_down = {.id = actor}});
+    fixture_step((struct replica_event){.kind = REPLICA_COMMAND, .command = command});
+    fixture_step((struct replica_event){.kind = REPLICA_SAVED, .saved = {bytes_of(key, 8)}});
+    fixture_send(2, (struct peer_message){PEER_ANSWER, .answer = {.token = fixture.ask[2].token}});
+    fixture_run(11000);
+}
+
+// Actor 2 may not hear that actor 3 is retired, and go on acknowledging with it.
+START_TEST(a_voter_that_has_a_majority_with_retired_voters_is_retired_only_by_force)
+{
+    fixture_open();
+    retire_absent(3, false);
+    ck_assert(fixture.written.kind == MEMBER_RETIRED && fixture.written.actor == 3);
+    fixture_tell_member(fixture.written);
+    retire_absent(2, false);
+    ck_assert_int_eq(fixture.written.actor, 0);
+    ck_assert_int_eq(fixture.answered, ERR_TIMEOUT);
+    if (_i == 1) { // now actor 2 has no majority without this node
+        const struct term_event term = {
+            .id = {.counter = 5, .actor = SERIES},
+            .voters = {{{1, fixture.incarnation}, {2, INCARNATION_2}}, 2},
+        };
+        fixture_step((struct replica_event){.kind = REPLICA_TERM_EVENT, .term = term});
+    }
+    retire_absent(2, _i == 0);
+    ck_assert(fixture.written.kind == MEMBER_RETIRED && fixture.written.actor == 2);
+    ck_assert_int_eq(fixture.written.is_forced, _i == 0);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(commands_that_could_lose_numbered_events_are_refused)
 {
     const struct replica_command commands[] = {
@@ -176,6 +214,8 @@ int main(void)
     suite_add(suite, a_series_is_sealed_when_a_majority_can_never_vote_again);
     suite_add(suite, no_seal_begins_while_a_member_is_away);
     suite_add(suite, a_voter_hands_its_numbered_events_over_before_it_is_retired);
+    suite_add_loop(suite, a_voter_that_has_a_majority_with_retired_voters_is_retired_only_by_force,
+                   0, 2);
     suite_add_loop(suite, commands_that_could_lose_numbered_events_are_refused, 0, 2);
     suite_add_loop(suite, a_minute_without_a_leader_raises_an_alarm, 0, 3);
     return check_main(suite);
