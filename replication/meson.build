@@ -25,6 +25,7 @@ replication_sources = files(
   'replica_tools.c',
   'rescuing.c',
   'retiring.c',
+  'retiring_tail.c',
   'round.c',
   'series.c',
   'series_admitting.c',

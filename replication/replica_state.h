@@ -161,17 +161,31 @@ struct retirement {
     bool is_open;
     uint16_t actor;
     bool is_forced;
-    bool is_written;  // the event is on its way
-    uint64_t command; // to be answered; 0: none
-    link_id link;     // a member that leaves; 0: none
-    uint64_t token;   // of its question
-    uint64_t seal;    // the highest answer so far
+    bool is_written;   // the event is on its way
+    bool has_answered; // the actor's own node
+    uint64_t command;  // to be answered; 0: none
+    link_id link;      // a member that leaves; 0: none
+    uint64_t token;    // of its question
+    uint64_t seal;     // the highest answer so far
     struct hash128 seal_hash;
     struct round round;
 };
 
+enum { COMMANDS_MAX = 16 };
+
+// A command that waits until a remaining member has the last events of a retired actor.
+struct tail_wait {
+    uint64_t command; // 0: free
+    uint16_t actor;
+    bool is_repeated; // the actor was retired before this command
+    bool was_there;   // its node has answered the fence, or was linked and had these events
+    uint64_t fetched;
+    struct instant moved; // when `fetched` grew
+};
+
 struct retiring_state {
     struct retirement retirement;
+    struct tail_wait tails[COMMANDS_MAX];
 
     // The fence of this node's own actor: the commit takes things in turn, so a promise that was
     // asked for behind the last event comes back when that event is durable.
@@ -195,8 +209,6 @@ struct leftovers_state {
     uint64_t members_version; // when they were looked for
     struct instant due;
 };
-
-enum { COMMANDS_MAX = 16 };
 
 struct verify {
     uint64_t command; // 0: free
@@ -480,6 +492,9 @@ void retiring_member_event(struct replica *replica, const struct member_event *e
 void retiring_committed(struct replica *replica);
 void retiring_promised(struct replica *replica); // the commit has made one
 void retiring_became(struct replica *replica);
+// Answers the command, now or later. The caller leaves `fetched` and `moved` zero.
+void retiring_tail_await(struct replica *replica, struct tail_wait wait);
+bool retiring_tail_tick(struct replica *replica);        // returns whether a command still waits
 bool retiring_is_leaving(const struct replica *replica); // told to, and not done
 bool retiring_may_produce(const struct replica *replica, struct reason *why);
 

@@ -248,7 +248,9 @@ void retiring_retire(struct replica *replica, const struct replica_command *comm
         push_answer(replica, command->token, ERR_NOT_FOUND,
                     "no member has actor %u; weir cluster status lists them", actor);
     } else if (member && member->is_retired) {
-        push_answer(replica, command->token, 0, "actor %u is retired already", actor);
+        retiring_tail_await(replica, (struct tail_wait){.command = command->token,
+                                                        .actor = command->actor,
+                                                        .is_repeated = true});
     } else if (member && uuid_equal(&member->node, &replica->config.node)) {
         push_answer(replica, command->token, ERR_INVALID,
                     "actor %u is this node: run this on another member, or use weir cluster leave",
@@ -435,6 +437,8 @@ void retiring_answer(struct replica *replica, const struct ask *ask,
     bool is_valid = answer->counter <= COUNTER_MAX;
     if (round_answered(&retirement->round, ask, answer->result == ANSWER_OK && is_valid)) {
         if (answer->result == ANSWER_OK && is_valid && !retirement->is_written) {
+            const struct link *link = link_find(replica, ask->link);
+            retirement->has_answered |= link && link->actor == retirement->actor;
             take_head(replica, answer->counter, &answer->hash);
         }
         retirement->round.due = replica->now;
@@ -495,13 +499,9 @@ void retiring_member_event(struct replica *replica, const struct member_event *e
         return;
     }
     if (retirement->command != 0) {
-        bool is_held = version_vector_get(&replica->held, member->actor) >= member->seal;
-        push_answer(replica, retirement->command, 0, "actor %u is retired, sealed at %llu%s%s",
-                    (unsigned)event->actor, (unsigned long long)member->seal,
-                    member->is_forced ? ", without asking every member" : "",
-                    is_held ? ""
-                            : ". This node still lacks its last events: if the retired node runs, "
-                              "keep its data until weir cluster status shows no alarm for it");
+        retiring_tail_await(replica, (struct tail_wait){.command = retirement->command,
+                                                        .actor = event->actor,
+                                                        .was_there = retirement->has_answered});
     }
     struct link *link = link_find(replica, retirement->link);
     if (link && retirement->token != 0) {
@@ -630,7 +630,9 @@ void retiring_tick(struct replica *replica)
     if (is_draining(replica)) {
         tick_draining(replica);
     }
-    bool is_busy = state->retirement.is_open || state->is_leaving || is_draining(replica);
+    bool awaits_tail = retiring_tail_tick(replica);
+    bool is_busy =
+        state->retirement.is_open || state->is_leaving || is_draining(replica) || awaits_tail;
     state->due = is_busy ? instant_add(replica->now, duration_ms(TICK_MS)) : INSTANT_NEVER;
 }
 

@@ -31,6 +31,7 @@ struct scenario {
     void (*step)(struct scenario *scenario);
     struct machine *victim;
     struct machine *other;
+    bool stays_away;   // the victim, after its retirement
     uint64_t frontier; // as it was, or must be by now
     uint64_t leapt_to;
     struct instant until;
@@ -496,27 +497,6 @@ static void retire_judge(struct scenario *scenario)
     next_step(scenario, retire_begin, 2000);
 }
 
-// A retired node that still runs seals its strand at its own head. If its disk is wiped before
-// anybody has fetched that, stable order must wait until the operator does what the alarm
-// sealed_tail says. Events of which any copy is left are never given up here.
-static void give_up_wiped_tails(struct world *world, const struct machine *machine)
-{
-    const struct replica *replica = machine->service->cluster->replica;
-    for (uint32_t i = 0; i < replica_members_count(replica); i++) {
-        struct replica_member member;
-        replica_member_at(replica, i, &member);
-        if (member.state != MEMBER_GONE || member.held >= member.seal ||
-            !history_strand(&world->history, member.actor)->is_lossy) {
-            continue;
-        }
-        uint64_t held = machines_hold(world, member.actor);
-        if (held < member.seal) {
-            world_trace(world, "lost", member.actor, held + 1, member.seal);
-            admin_order_lost(world->admin, member.actor, held + 1, member.seal, UINT32_MAX);
-        }
-    }
-}
-
 static void retire_passed(struct scenario *scenario)
 {
     struct world *world = scenario->world;
@@ -530,10 +510,7 @@ static void retire_passed(struct scenario *scenario)
             scenario->frontier = held < scenario->frontier ? held : scenario->frontier;
         }
     }
-    if (are_well) {
-        give_up_wiped_tails(world, scenario->other);
-    }
-    if (!are_well || !admin_is_idle(world->admin)) {
+    if (!are_well) {
         next_step(scenario, retire_passed, SEALED_MS);
         return;
     }
@@ -555,11 +532,27 @@ static void retire_wipe(struct scenario *scenario)
     machine_wipe(victim);
     victim->is_given_up = false;
     // When it is admitted again everybody looks anew at whom there is to wait for.
-    bool stays_away = world_chance(world, 50);
-    if (!stays_away) {
+    if (!scenario->stays_away) {
         start_after(world, victim, 500);
     }
-    next_step(scenario, stays_away ? retire_without : retire_end, world_between(world, 1, 800));
+    next_step(scenario, scenario->stays_away ? retire_without : retire_end,
+              world_between(world, 1, 800));
+}
+
+// A node that has heard of its fence may have answered with events that nobody else has. Stable
+// order is judged only without it, and then its disk is kept until the command has succeeded.
+static void retire_await(struct scenario *scenario)
+{
+    const struct machine *victim = scenario->victim;
+    bool may_have_answered =
+        !victim->is_up ||
+        strand_limit_of(victim->service->cluster->replica, victim->identity.actor, LIMIT_FENCED);
+    if (scenario->stays_away && may_have_answered && !admin_is_idle(scenario->world->admin)) {
+        scenario_mend_paths(scenario->world);
+        next_step(scenario, retire_await, 1);
+        return;
+    }
+    retire_wipe(scenario);
 }
 
 static void retire_order(struct scenario *scenario)
@@ -581,7 +574,8 @@ static void retire_order(struct scenario *scenario)
         ledger_leave(world->ledgers[i], victim->index);
     }
     admin_order(world->admin, CLUSTER_RETIRE, actor, UINT32_MAX);
-    next_step(scenario, retire_wipe, world_between(world, 300, 2000));
+    scenario->stays_away = world_chance(world, 50);
+    next_step(scenario, retire_await, world_between(world, 300, 2000));
 }
 
 static void retire_begin(struct scenario *scenario)

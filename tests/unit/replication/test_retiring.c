@@ -212,20 +212,51 @@ START_TEST(member_that_is_alive_fences_itself)
 }
 END_TEST
 
-START_TEST(answer_warns_if_the_last_events_are_not_fetched_yet)
+static bool third_knows_that_it_is_retired(struct network *network)
 {
-    for (int is_fetched = 0; is_fetched <= 1; is_fetched++) {
-        struct network *network = network_of(3);
-        network->is_dark_actor[3] = !is_fetched;
-        network_produce(network, 2, NULL);
-        network_run(network, 1000);
-        command(network, 0, COMMAND_RETIRE, 3, false);
+    return member_of(network, 2, 3).state == MEMBER_GONE;
+}
+
+// The third node is retired, and nobody can fetch its last event.
+static struct network *network_with_tail(void)
+{
+    struct network *network = network_of(3);
+    network->is_dark_actor[3] = true;
+    network_produce(network, 2, NULL);
+    command(network, 0, COMMAND_RETIRE, 3, false);
+    ck_assert(network_run_until(network, third_knows_that_it_is_retired, 20000));
+    return network;
+}
+
+START_TEST(answer_waits_for_the_last_events_of_a_node_that_runs)
+{
+    struct network *network = network_with_tail();
+    if (_i == 1) { // a command that is repeated waits too
         ck_assert(network_run_until(network, first_has_answer, 20000));
-        ck_assert_int_eq(network->nodes[0].answer, 0);
-        bool warns = strstr(network->nodes[0].answer_text.text, "keep its data") != NULL;
-        ck_assert_int_eq(warns, !is_fetched);
-        network_free(network);
+        ck_assert_int_eq(network->nodes[0].answer, ERR_TIMEOUT);
+        ck_assert_ptr_nonnull(strstr(network->nodes[0].answer_text.text, "Keep that node running"));
+        command(network, 0, COMMAND_RETIRE, 3, false);
     }
+    ck_assert(!network_run_until(network, first_has_answer, 4000));
+    network->is_dark_actor[3] = false;
+    ck_assert(network_run_until(network, first_has_answer, 20000));
+    ck_assert_int_eq(network->nodes[0].answer, 0);
+    ck_assert_uint_gt(network->nodes[0].held[3] + network->nodes[1].held[3], 0);
+    network_free(network);
+}
+END_TEST
+
+START_TEST(node_that_stops_with_its_last_events_fails_the_command_and_then_only_warns)
+{
+    struct network *network = network_with_tail();
+    network_stop(network, 2);
+    ck_assert(network_run_until(network, first_has_answer, 20000));
+    ck_assert_int_eq(network->nodes[0].answer, ERR_TIMEOUT);
+    command(network, 0, COMMAND_RETIRE, 3, false);
+    ck_assert(network_run_until(network, first_has_answer, 20000));
+    ck_assert_int_eq(network->nodes[0].answer, 0);
+    ck_assert_ptr_nonnull(strstr(network->nodes[0].answer_text.text, "its last events"));
+    network_free(network);
 }
 END_TEST
 
@@ -404,7 +435,7 @@ START_TEST(retired_member_stays_until_what_it_holds_is_held)
     network_produce(network, 2, NULL); // nobody else has it
     command(network, 0, COMMAND_RETIRE, 3, false);
     ck_assert(network_run_until(network, first_has_answer, 20000));
-    ck_assert_int_eq(network->nodes[0].answer, 0);
+    ck_assert_int_eq(network->nodes[0].answer, ERR_TIMEOUT);
     network_run(network, 15000);
     network->is_dark[2][0] = false;
     network->is_dark[2][1] = false;
@@ -413,11 +444,6 @@ START_TEST(retired_member_stays_until_what_it_holds_is_held)
     network_free(network);
 }
 END_TEST
-
-static bool third_knows_that_it_is_retired(struct network *network)
-{
-    return member_of(network, 2, 3).state == MEMBER_GONE;
-}
 
 static void cut_off_third(struct network *network, bool is_cut)
 {
@@ -564,7 +590,8 @@ int main(void)
     suite_add(suite, node_without_a_cluster_does_not_know_who_is_no_member);
     suite_add(suite, seal_is_the_highest_that_anybody_holds);
     suite_add(suite, member_that_is_alive_fences_itself);
-    suite_add(suite, answer_warns_if_the_last_events_are_not_fetched_yet);
+    suite_add_loop(suite, answer_waits_for_the_last_events_of_a_node_that_runs, 0, 2);
+    suite_add(suite, node_that_stops_with_its_last_events_fails_the_command_and_then_only_warns);
     suite_add(suite, absent_other_is_waited_for_unless_forced);
     suite_add(suite, what_an_absent_member_has_behind_a_seal_is_issued_again);
     suite_add(suite, nothing_behind_a_fence_is_applied_also_after_a_restart);
