@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/model/numbered.h"
 #include "proto/model/spare_record.h"
 #include "replication/replica_state.h"
 
@@ -54,7 +55,7 @@ static void say_forked(struct replica *replica, unsigned actor)
     const char *remedy = "run weir cluster rescue on its node";
     if (actor == replica->actor) {
         remedy = "run weir cluster rescue here";
-    } else if (member && member->is_series) {
+    } else if (member ? member->is_series : actor >= SERIES_ACTOR_MIN) { // records come first
         remedy = "see \"Numbered events\" in docs/recovery.md";
     }
     alarm_raise(&replica->alarms, ALARM_FORKED_STRAND, actor,
@@ -353,6 +354,20 @@ void forking_found(struct replica *replica, const struct replica_found *found)
 
 // --- Suspicion ---------------------------------------------------------------------------------
 
+// The seal of a series decides between its histories. A node that may have the sealed history takes
+// no notice of the other one; it only learns that it has lost from a link that holds the seal.
+static bool may_have_sealed_history(const struct replica *replica, const struct link *link,
+                                    uint16_t actor)
+{
+    const struct member *member = membership_of_actor(&replica->members, actor);
+    if (!member || !member->is_series || !member->is_sealed) {
+        return false;
+    }
+    struct hash128 theirs = strands_hash(&link->held, link->hashes, actor);
+    return version_vector_get(&link->held, actor) != member->seal ||
+           !hash128_equal(&theirs, &member->seal_hash);
+}
+
 // Whether a difference needs no search: it lies beyond the seal, or in a strand that this node is
 // fetching back or has given up.
 static bool is_explained(const struct replica *replica, uint16_t actor, uint64_t counter)
@@ -369,7 +384,7 @@ static bool is_explained(const struct replica *replica, uint16_t actor, uint64_t
 void forking_suspect(struct replica *replica, struct link *link, uint16_t actor, uint64_t counter)
 {
     if (actor == 0 || is_explained(replica, actor, counter) ||
-        IS_PLANTED(PLANTED_FORK_OVERWRITES)) {
+        may_have_sealed_history(replica, link, actor) || IS_PLANTED(PLANTED_FORK_OVERWRITES)) {
         return;
     }
     struct fork_search *search = fork_search_of(replica, actor);
@@ -425,7 +440,7 @@ void forking_member_event(struct replica *replica, const struct member_event *ev
             member && held == member->seal && held > 0 && !hash128_equal(&hash, &member->seal_hash);
         if (!has_branch && !is_other) {
             fork_forget(replica, event->actor);
-        } else {
+        } else if (!member->is_series) { // no rescue follows, so the alarm of a series stays
             alarm_clear(&replica->alarms, ALARM_FORKED_STRAND, event->actor);
         }
     }

@@ -27,6 +27,7 @@ void link_deinit(struct link *link)
     version_vector_deinit(&link->promised);
     version_vector_deinit(&link->asked);
     version_vector_deinit(&link->lost);
+    version_vector_deinit(&link->comparison.common);
 }
 
 void links_start(struct replica *replica)

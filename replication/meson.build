@@ -29,6 +29,7 @@ replication_sources = files(
   'round.c',
   'series.c',
   'series_admitting.c',
+  'series_comparing.c',
   'series_sealing.c',
   'series_status.c',
   'series_view.c',

@@ -187,6 +187,12 @@ static void note_compare(struct replica *replica, struct link *link, const struc
         replica->notes.ahead_since.ns == INSTANT_NEVER.ns) {
         replica->notes.ahead_since = replica->now;
     }
+    // The disk has lost synced events, so it may have lost votes. The new incarnation is durable
+    // before the events are fetched back; after that nothing would show the loss.
+    if (entry->actor == replica->actor && entry->counter > ours &&
+        replica->starting.phase != STARTING_DONE && joining_owns_strand(replica)) {
+        voting_forget(replica);
+    }
     if (entry->actor == replica->actor && replica->actor != 0) {
         forking_noted_own(replica, link, entry);
     }

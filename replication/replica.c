@@ -216,6 +216,7 @@ static void on_answer(struct replica *replica, struct link *link, const struct p
         starting_answer(replica, link, &ask, answer);
         forking_answer(replica, link, &ask, answer);
         home_answer(replica, &ask, answer);
+        series_comparing_answer(replica, link, &ask, answer);
         break;
     case ASK_FENCE:
         retiring_answer(replica, &ask, answer);
@@ -376,6 +377,13 @@ static void on_became(struct replica *replica)
     promises_membership_changed(replica);
 }
 
+static void on_found(struct replica *replica, const struct replica_found *found)
+{
+    forking_found(replica, found);
+    home_found(replica, found);
+    series_comparing_found(replica, found);
+}
+
 static int take_event(struct replica *replica, const struct replica_event *event)
 {
     switch (event->kind) {
@@ -423,8 +431,7 @@ static int take_event(struct replica *replica, const struct replica_event *event
         starting_raised(replica);
         return 0;
     case REPLICA_FOUND:
-        forking_found(replica, &event->found);
-        home_found(replica, &event->found);
+        on_found(replica, &event->found);
         return 0;
     case REPLICA_REISSUED:
         forking_reissued(replica);

@@ -89,6 +89,15 @@ uint32_t replica_members_count(const struct replica *replica)
 
 void link_verify(const struct replica *replica, const struct link *link, struct replica_member *out)
 {
+    const struct event_id *diverged = &link->comparison.diverged;
+    if (!event_id_is_none(*diverged)) {
+        uint64_t common = strand_limit(replica, diverged->actor, LIMIT_FORKED);
+        bool is_found = common < diverged->counter && !fork_search_of(replica, diverged->actor);
+        out->verified = VERIFIED_DIVERGED;
+        out->diverged_actor = diverged->actor;
+        out->diverged_since = is_found ? common + 1 : diverged->counter;
+        return;
+    }
     bool is_behind = false;
     bool is_ahead = !version_vector_includes(&replica->held, &link->held);
     for (uint32_t i = 0; i < replica->held.count; i++) {

@@ -77,8 +77,9 @@ struct link {
     struct version_vector asked; // actors that were pulled over it, in its life; to 1
     struct version_vector lost;  // by actor: where the last range begins that it says is lost
     struct instant chunks_heard; // when chunks came last, of any actor
-    struct voter_status voter;   // its last STATUS
-    uint64_t status_version;     // of series_state, when it was told
+    struct series_comparison comparison;
+    struct voter_status voter; // its last STATUS
+    uint64_t status_version;   // of series_state, when it was told
 };
 
 // Where one actor's strand comes from.

@@ -260,6 +260,11 @@ void retiring_retire(struct replica *replica, const struct replica_command *comm
                     "actor %u is the series of numbered events, and --force could lose some: "
                     "retire the absent members first",
                     actor);
+    } else if (member && member->is_series && series_diverged_member(replica, command->actor)) {
+        push_answer(replica, command->token, ERR_INVALID,
+                    "actor %u has another history of series %u: first retire the members with the "
+                    "history that you give up. See \"Numbered events\" in docs/recovery.md",
+                    (unsigned)series_diverged_member(replica, command->actor), actor);
     } else if (!joining_may_produce(replica, &why) || !retiring_may_produce(replica, &why)) {
         push_answer(replica, command->token, ERR_BUSY, "%s", why.text);
     } else if (retirement->is_open && retirement->actor != command->actor) {

@@ -328,6 +328,7 @@ void series_step(struct replica *replica)
     if (joining_is_member(replica) && has_room(replica) && !voting_draw_incarnation(replica)) {
         series->due = instant_add(replica->now, duration_ms(SERIES_POLL_MS));
     }
+    series_comparing_step(replica);
     series->is_able = is_able(replica);
     follow_leader(replica);
     vote_and_lead(replica);

@@ -81,7 +81,9 @@ void series_sealing_step(struct replica *replica)
         series->doomed_since = replica->now;
     }
     int64_t ms = wait_ms(replica);
-    if (ms >= 0 && series->has_all_news && replica_may_produce(replica, NULL) &&
+    // A seal would choose between the histories of a fork, which is the operator's decision.
+    if (ms >= 0 && series_diverged_member(replica, doomed) == 0 && series->has_all_news &&
+        replica_may_produce(replica, NULL) &&
         instant_reached(instant_add(series->doomed_since, duration_ms(ms)), replica->now)) {
         retiring_seal_series(replica, doomed);
     }

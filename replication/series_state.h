@@ -29,6 +29,15 @@ struct voter_status {
     struct ballot ballot;
 };
 
+// The comparison of the series with the other side of a link.
+struct series_comparison {
+    struct note_entry lower;      // the lower of the two heads, at the last look
+    uint64_t asked;               // token of the question about it, if it is this node's
+    uint64_t looked_up;           // token of the look-up, if it is the other node's; 0: none
+    struct version_vector common; // by series: both sides have this head
+    struct event_id diverged;     // a head that only one side has; none: no fork is known
+};
+
 // The durable state of a voter.
 struct vote_record {
     uint64_t incarnation; // 0: none was drawn yet
@@ -50,6 +59,7 @@ struct vote_request {
 
 struct voting_state {
     struct vote_record saved;
+    bool is_drawn;   // the incarnation is from this run
     bool is_drawing; // the record with a new incarnation is not durable yet
 
     struct vote_request waiting; // for the disk, or for the log to catch up; only the newest
@@ -128,6 +138,7 @@ struct series_state {
     bool is_pushed;                  // slots arrive by ACCEPT, so the series is not pulled
     struct instant doomed_since;     // a series needs a seal; INSTANT_NEVER: none does
     struct instant leaderless_since; // INSTANT_NEVER: no leader is missed
+    struct instant compare_at;       // not before; heartbeats bring the steps
     struct instant due;
     struct proposal sent; // the slot that the actions of the last step point into
 
@@ -173,6 +184,9 @@ uint16_t series_origin(const struct replica *replica, uint16_t actor);
 void voting_deinit(struct voting_state *state);
 void voting_record(struct replica *replica, struct bytes key, struct bytes value);
 void voting_start(struct replica *replica);
+// Replaces an incarnation from an earlier run, because the disk may have lost votes. Call it only
+// before this node may produce.
+void voting_forget(struct replica *replica);
 void voting_saved(struct replica *replica, struct bytes key);
 // Draws an incarnation unless there is one. It is durable before later actions. False: no memory.
 bool voting_draw_incarnation(struct replica *replica);
@@ -203,6 +217,15 @@ struct instant leading_deadline(const struct replica *replica);
 
 // Fills in the next TERM, but for its id and lease. False: no TERM is needed now.
 bool leading_needs_term(struct replica *replica, struct term_event *term_out);
+
+// --- series_comparing.c ------------------------------------------------------------------------
+
+void series_comparing_step(struct replica *replica);
+void series_comparing_answer(struct replica *replica, struct link *link, const struct ask *ask,
+                             const struct peer_answer *answer);
+void series_comparing_found(struct replica *replica, const struct replica_found *found);
+// Returns the actor of a linked member that has another history of this series, or 0.
+uint16_t series_diverged_member(const struct replica *replica, uint16_t series);
 
 // --- series_admitting.c, series_sealing.c ------------------------------------------------------
 

@@ -71,6 +71,10 @@ void replica_series_why_not(const struct replica *replica, struct reason *why_ou
                          "it raises the alarm stored_again, and use another node until then");
     } else if (series->open == 0) {
         say_why_absent(replica, why_out);
+    } else if (strand_limit_of(replica, series->open, LIMIT_FORKED)) {
+        (void)reason_set(why_out, 0,
+                         "numbered events have forked: members have different events with the same "
+                         "numbers. See \"Numbered events\" in docs/recovery.md");
     } else if (series->doomed_since.ns != INSTANT_NEVER.ns) {
         (void)reason_set(why_out, 0,
                          "too many voters were retired or restored, and choosing new ones needs "

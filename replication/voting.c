@@ -91,6 +91,7 @@ bool voting_draw_incarnation(struct replica *replica)
     }
     state->saved = fresh;
     state->is_drawing = true;
+    state->is_drawn = true;
     return true;
 }
 
@@ -100,17 +101,24 @@ static bool log_fits_record(const struct replica *replica)
     return saved->series != replica->series.open || series_head(replica) >= saved->head;
 }
 
+void voting_forget(struct replica *replica)
+{
+    struct voting_state *state = &replica->series.voting;
+    assert(!state->writing.is_open || state->is_erasing);
+    if (state->saved.incarnation == 0 || state->is_drawn || IS_PLANTED(PLANTED_INCARNATION_KEPT)) {
+        return;
+    }
+    proposal_clear(&state->saved.slot);
+    state->saved = (struct vote_record){0};
+    state->is_drawing = true; // also if there is no memory to draw now
+    replica->is_unfinished |= !voting_draw_incarnation(replica);
+}
+
 void voting_start(struct replica *replica)
 {
-    struct vote_record *saved = &replica->series.voting.saved;
     const struct replica_config *config = &replica->config;
-    bool may_have_forgotten =
-        config->is_restored || config->is_last || config->has_lost || !log_fits_record(replica);
-    if (saved->incarnation != 0 && may_have_forgotten && !IS_PLANTED(PLANTED_INCARNATION_KEPT)) {
-        proposal_clear(&saved->slot);
-        *saved = (struct vote_record){0};
-        replica->series.voting.is_drawing = true; // also if there is no memory to draw now
-        replica->is_unfinished |= !voting_draw_incarnation(replica);
+    if (config->is_restored || config->is_last || config->has_lost || !log_fits_record(replica)) {
+        voting_forget(replica);
     }
 }
 

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """Numbered produces in clusters of real nodes, while nodes fail, join and leave."""
 
+import json
 import os
 import shutil
 import subprocess
 
 import wire
 from cluster import Cluster, Member, wait_for_one_cluster
-from data_files import files
+from data_files import copy_data, files, revert
 from weir_test import (
     SERVER, Process, expect, expect_equal, main, run_weir, slow_test, test, wait_until,
 )  # fmt: skip
@@ -232,6 +233,95 @@ def voters_with_slow_disks_elect_a_leader_and_keep_it(folder):
     expect_equal(leader.process.stderr.text().count("no longer leads"), ended_terms, "ended terms")
     os.unlink(env["SLOW"])
     expect_numbers(leader, 5)
+
+
+def actor_of(node):
+    return node.status()["node"]["actor"]
+
+
+def exported(node, folder):
+    path = os.path.join(folder, f"{node.port}.json")
+    node.weir("export", path, status=9)  # the other history is missing
+    with open(path, encoding="utf-8") as file:
+        lines = [json.loads(line) for line in file]
+    return [(line["number"], line["data"]) for line in lines if "number" in line]
+
+
+def count_diverged(node):
+    return node.weir("cluster", "verify", status=None).stdout.count("DIVERGED")
+
+
+def fork_series(folder, reverted_files):
+    """Returns a node with the event "old" as number 2, and two nodes with "2" and "3"."""
+    first, reverted, absent = start_members(folder, 3)
+    wait_for_one_cluster(first, reverted, absent)
+    absent.stop()
+    reverted.stop()
+    snapshot = os.path.join(folder, "snapshot")
+    copy_data(reverted.data, snapshot)
+    for node in (reverted, absent):
+        node.options.append("--start-wait=100ms")
+    reverted.start()
+    wait_until(lambda: ask(first, b"old", key="old")[0] == R_NUMBERED, "the old event", 30)
+    first.kill()
+    reverted.kill()
+    revert(reverted, snapshot, *reverted_files)
+    reverted.start()
+    absent.start()
+    append(absent, 2)
+    append(absent, 3)  # heads that are equally long would be compared by the notes alone
+    expect_numbers(reverted, 3)
+    expect_numbers(absent, 3)
+    return first.start(), reverted, absent
+
+
+def recover_from_fork(kept, given_up):
+    """The steps of docs/recovery.md."""
+    for node in kept:
+        if any("this data directory is a copy" in alarm["text"] for alarm in node.alarms()):
+            node.weir("cluster", "rescue", "--yes", seconds=60)
+    actors = [str(actor_of(node)) for node in given_up]
+    for node in given_up:
+        node.stop()
+    for actor in [*actors, "60001"]:
+        force = [] if actor == "60001" else ["--force"]
+        kept[0].weir("cluster", "retire", actor, "--yes", *force, seconds=60)
+    for node in given_up:
+        shutil.rmtree(node.data)
+        node.start()
+    wait_for_one_cluster(*kept, *given_up)
+
+
+def check_fork(folder, reverted_files, keeps_old):
+    nodes = fork_series(folder, reverted_files)
+    for node in nodes:
+        wait_until(lambda: node.has_alarm("forked_strand"), "the fork is found", 30)
+    old, new = ["1", "old"], ["1", "2", "3"]
+    for node, history in zip(nodes, (old, new, new)):
+        others = 2 if history is old else 1
+        wait_until(lambda: count_diverged(node) == others, "verify names the other history", 30)
+        expect_equal(exported(node, folder), list(enumerate(history, 1)), "exported events")
+    expect("forked" in ask(nodes[2], b"never")[4], "the refusal does not name the fork")
+    refused = nodes[0].weir("cluster", "retire", "60001", "--yes", status=None)
+    expect("another history" in refused.stderr, "a seal has chosen a history", refused)
+    kept, given_up = (nodes[:1], nodes[1:]) if keeps_old else (nodes[1:], nodes[:1])
+    recover_from_fork(kept, given_up)
+    history = old if keeps_old else new
+    append(given_up[0], len(history) + 1)
+    wait_for_one_cluster(*nodes)
+    for node in nodes:
+        found = [event["data"] for event in node.events("-n", "/a")]
+        expect_equal(found, [*history, str(len(history) + 1)], "events")
+
+
+@slow_test
+def forked_series_is_found_and_the_old_history_is_kept(folder):
+    check_fork(folder, ["log"], keeps_old=True)  # as if it had run during the snapshot
+
+
+@slow_test
+def forked_series_is_found_and_the_new_history_is_kept(folder):
+    check_fork(folder, ["log", "identity"], keeps_old=False)  # the node turns out to be a copy
 
 
 @slow_test

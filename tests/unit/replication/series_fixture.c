@@ -179,6 +179,7 @@ static void start(bool is_restored)
         .heads = &fixture.head,
         .heads_count = fixture.head.last > 0,
         .clock = 100,
+        .start_wait = fixture.start_wait,
         .is_restored = is_restored,
     };
     ck_assert_int_eq(replica_new(&config, &fixture.replica), 0);

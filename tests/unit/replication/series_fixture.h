@@ -10,6 +10,7 @@ struct series_fixture {
     struct replica *replica;
     struct instant now;
     uint64_t incarnation;
+    struct duration start_wait;
     bool is_silent[4]; // by actor: it sends no heartbeats
 
     // the disk

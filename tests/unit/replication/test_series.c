@@ -171,6 +171,61 @@ START_TEST(commands_that_could_lose_numbered_events_are_refused)
 }
 END_TEST
 
+// Actor 2 stays ahead of this node or behind it. The longer copy has `found` at the lower head.
+static void compare_with_second(bool is_ahead, struct hash128 found)
+{
+    uint64_t head = fixture.head.last;
+    const struct note_entry entry = {SERIES, is_ahead ? head + 9 : head - 9, fixture.head.hash};
+    fixture_send(2, (struct peer_message){PEER_NOTE, .note = {.entries = &entry, .count = 1}});
+    fixture_run(600);
+    if (is_ahead) {
+        ck_assert(fixture.ask[2].kind == ASK_HEAD && fixture.ask[2].counter == head);
+        const struct peer_answer answer = {
+            .token = fixture.ask[2].token, .counter = head, .hash = found};
+        fixture_send(2, (struct peer_message){PEER_ANSWER, .answer = answer});
+        return;
+    }
+    uint64_t token = link_find(fixture.replica, 2)->comparison.looked_up;
+    ck_assert_uint_ne(token, 0);
+    fixture_step((struct replica_event){
+        .kind = REPLICA_FOUND, .found = {.token = token, .counter = entry.counter, .hash = found}});
+}
+
+START_TEST(both_the_longer_and_the_shorter_copy_find_a_fork)
+{
+    fixture_open();
+    fixture_lead();
+    const struct hash128 found[] = {{{1}}, fixture.head.hash, {{0}}}; // other, same, swept
+    bool is_forked = _i / 2 == 0;
+    compare_with_second(_i % 2, found[_i / 2]);
+    struct replica_member verdict = {0};
+    link_verify(fixture.replica, link_find(fixture.replica, 2), &verdict);
+    ck_assert_int_eq(verdict.verified == VERIFIED_DIVERGED, is_forked);
+    ck_assert_int_eq(fixture_status().phase, is_forked ? SERIES_LEADERLESS : SERIES_LEADING);
+    const struct alarm_set *alarms = replica_alarms(fixture.replica);
+    ck_assert_uint_eq(alarms->count, is_forked);
+    ck_assert(!is_forked || alarms->alarms[0].kind == ALARM_FORKED_STRAND);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_seal_leaves_the_quarantine_to_the_history_that_it_drops)
+{
+    fixture_open();
+    fixture_lead();
+    compare_with_second(false, (struct hash128){{1}});
+    bool is_ours = _i == 0;
+    fixture_tell_member((struct member_event){.kind = MEMBER_RETIRED,
+                                              .actor = SERIES,
+                                              .seal = fixture.head.last - (is_ours ? 0 : 9),
+                                              .seal_hash = fixture.head.hash});
+    fixture_run(1000);
+    ck_assert_uint_eq(replica_alarms(fixture.replica)->count, !is_ours);
+    ck_assert_int_eq(replica_send_limit(fixture.replica, SERIES) == fixture.head.last, is_ours);
+    fixture_close();
+}
+END_TEST
+
 // Returns the text of the alarm no_leader, or NULL if it is not raised.
 static const char *no_leader_alarm(void)
 {
@@ -216,6 +271,8 @@ int main(void)
     suite_add(suite, a_voter_hands_its_numbered_events_over_before_it_is_retired);
     suite_add_loop(suite, a_voter_that_has_a_majority_with_retired_voters_is_retired_only_by_force,
                    0, 2);
+    suite_add_loop(suite, both_the_longer_and_the_shorter_copy_find_a_fork, 0, 6);
+    suite_add_loop(suite, a_seal_leaves_the_quarantine_to_the_history_that_it_drops, 0, 2);
     suite_add_loop(suite, commands_that_could_lose_numbered_events_are_refused, 0, 2);
     suite_add_loop(suite, a_minute_without_a_leader_raises_an_alarm, 0, 3);
     return check_main(suite);

@@ -183,6 +183,25 @@ START_TEST(a_node_that_may_have_forgotten_becomes_another_voter)
 }
 END_TEST
 
+START_TEST(a_node_whose_own_events_are_missing_becomes_another_voter_once)
+{
+    struct note_entry own = {.actor = 1, .counter = 90};
+    const struct peer_message note = {PEER_NOTE, .note = {.entries = &own, .count = 1}};
+    fixture_open();
+    fixture.start_wait = duration_ms(5000);
+    fixture_restart(false);
+    ck_assert_uint_eq(fixture.voting[2][VOTING_STATUS].incarnation, fixture.incarnation);
+    fixture_send(2, note);
+    uint64_t told = fixture.voting[2][VOTING_STATUS].incarnation;
+    ck_assert(told != 0 && told != fixture.incarnation);
+    own.counter++;
+    fixture_send(3, note);
+    fixture_restart(false);
+    ck_assert_uint_eq(fixture.voting[2][VOTING_STATUS].incarnation, told);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(a_fenced_member_neither_votes_nor_appends)
 {
     struct proposal slot = open_with_accepted_slot();
@@ -226,6 +245,7 @@ int main(void)
     suite_add(suite, a_longer_log_refuses_a_candidate);
     suite_add(suite, candidates_are_ignored_until_the_leader_is_silent);
     suite_add_loop(suite, a_node_that_may_have_forgotten_becomes_another_voter, 0, 2);
+    suite_add(suite, a_node_whose_own_events_are_missing_becomes_another_voter_once);
     suite_add(suite, a_fenced_member_neither_votes_nor_appends);
     suite_add_loop(suite, an_impossibly_high_ballot_is_refused, 0, 4);
     return check_main(suite);
