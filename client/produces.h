@@ -26,8 +26,9 @@ struct conditional {
     struct produce_conditions conditions; // points to `producer`
     struct produce_verdict verdict;
     uint32_t timeout_ms;
-    bool has_started; // the time limit runs; it starts at the first tick after the call
-    bool is_unknown;  // an attempt may have been stored
+    bool has_started;    // the time limit runs; it starts at the first tick after the call
+    bool is_unknown;     // an attempt may have been stored
+    uint32_t full_count; // attempts that were refused because a disk is full
     struct instant started;
     struct instant until;
     uint64_t refusers;             // nodes that had no leader: a bit for each place in the roster
@@ -70,6 +71,7 @@ struct produces_limits {
     struct duration linger;
     uint32_t pending_events_max;
     uint64_t pending_bytes_max;
+    size_t addresses_count;
     bool repeats;    // resend plain produces that may already be stored
     bool retries;    // resend plain produces that a node has refused for now
     bool reconnects; // the client reconnects, and resends requests with conditions

@@ -44,6 +44,7 @@ static int take_limits(struct weir *weir, const struct weir_options *options, st
             options->pending_events_max ? options->pending_events_max : PENDING_EVENTS,
         .pending_bytes_max =
             options->pending_bytes_max ? options->pending_bytes_max : PENDING_BYTES,
+        .addresses_count = options->addresses_count,
         .repeats = options->repeats,
         .retries = options->retries || options->repeats,
         .reconnects = options->reconnect != WEIR_RECONNECT_NEVER,

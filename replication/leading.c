@@ -263,7 +263,8 @@ static bool may_stand(const struct replica *replica)
     // A strand begins with a TERM: if none was reported, it is damaged.
     bool knows_terms = series->has_all_news && !series->log.is_series_damaged &&
                        (series_head(replica) == 0 || series->term.id.counter != 0);
-    return knows_terms && !series->voting.writing.is_open && !series_has_leftovers(replica) &&
+    return knows_terms && !series->log.is_stopping && !series->voting.writing.is_open &&
+           !series_has_leftovers(replica) &&
            series_voters_available(replica, voters, 0) >= voters_majority(voters) &&
            !should_make_way(replica, voters);
 }
@@ -345,6 +346,8 @@ static void check_term(struct replica *replica)
     } else if (series_voters_available(replica, &state->voters, 0) <
                voters_majority(&state->voters)) {
         leading_end(replica, "it cannot reach a majority of the voters");
+    } else if (series->log.is_stopping) {
+        leading_end(replica, "it is stopping");
     } else if (should_make_way(replica, &state->voters)) {
         leading_end(replica, "its disk is full, or its index or log is damaged");
     } else if (instant_reached(stalled_at(replica), replica->now)) {

@@ -4,12 +4,26 @@
 
 #include "replication/replica_state.h"
 
+static bool can_be_replaced(const struct replica *replica)
+{
+    const struct voters *voters = &replica->series.leading.voters;
+    struct voters others = {0};
+    for (uint32_t i = 0; i < voters->count; i++) {
+        if (voters->items[i].actor != replica->actor) {
+            (void)voters_put(&others, voters->items[i]);
+        }
+    }
+    return series_voters_available(replica, &others, VOTING_DISK_FULL) >= voters_majority(voters) &&
+           series_voters_available(replica, &others, VOTING_DISK_FULL | VOTING_LACKS_ROWS) > 0;
+}
+
 static void describe_term(const struct replica *replica, struct series_status *status)
 {
     const struct leading_state *leading = &replica->series.leading;
     status->phase = leading->phase == LEADING_SERVING ? SERIES_LEADING : SERIES_OPENING;
     status->leader = replica->actor;
     status->ballot = leading->ballot;
+    status->can_be_replaced = can_be_replaced(replica);
     status->round = leading->serial;
     status->confirmed_round = leading->confirmed_round;
     status->confirmed_head = leading->confirmed_head;

@@ -23,6 +23,9 @@ struct series_status {
     struct ballot ballot; // FOLLOWING, OPENING, LEADING: names the term; never used twice
     struct voters voters; // as of the newest TERM here
 
+    // OPENING, LEADING: the other voters have a majority that can store, and one of them can lead.
+    bool can_be_replaced;
+
     // The rest is for LEADING. When that phase begins, this node's log holds all earlier numbered
     // events, and until the ballot changes, only the slots that it proposes follow them.
     //

@@ -28,6 +28,7 @@
 #include "server/log/logger.h"
 #include "server/net/net.h"
 #include "server/session/cluster_view.h"
+#include "server/session/letter.h"
 #include "server/session/node.h"
 #include "storage/store.h"
 #include "storage/store_threads.h"
@@ -38,6 +39,7 @@ enum {
     FATAL_ANSWER_MS = 200, // for producers to be told that the outcome is unknown
     STOP_MS_MAX = 4800,    // after the configured delay
     DRAIN_MS_MAX = 1000,   // of that, for HTTP requests under way
+    RESIGN_MS_MAX = 1500,  // for those requests and for the election of another leader
     DRAIN_STEP_MS = 5,
 };
 
@@ -135,6 +137,15 @@ static void on_alarm(int number)
     _exit(0);
 }
 
+static void hand_over_lead(struct node *node, int64_t latest_ms)
+{
+    atomic_store(&node->view.must_resign, true);
+    while (atomic_load(&node->view.is_leader) && now_ms() < latest_ms) {
+        mailbox_wake(node);
+        (void)poll(NULL, 0, DRAIN_STEP_MS);
+    }
+}
+
 // /readyz fails from here on, while the node still serves: for the configured delay, so that load
 // balancers notice, and then until the requests that had begun are answered.
 static void drain_requests(struct supervisor *supervisor)
@@ -145,6 +156,7 @@ static void drain_requests(struct supervisor *supervisor)
            (now_ms() < earliest_ms || node_requests_under_way(supervisor->node) > 0)) {
         (void)poll(NULL, 0, DRAIN_STEP_MS);
     }
+    hand_over_lead(supervisor->node, earliest_ms + RESIGN_MS_MAX);
 }
 
 static void stop(struct supervisor *supervisor, struct watch *watch, const char *signal_name)

@@ -374,9 +374,11 @@ void cluster_turn(struct cluster *cluster)
             break; // it stays due
         }
     }
+    cluster_resign_if_due(cluster);
     cluster_router_hand_over(cluster);
     cluster_run_leader(cluster);
     cluster_router_finish(cluster);
+    cluster_publish_leading(cluster);
     move_consumers(cluster);
     groups_turn(cluster->groups, cluster_has_all_news(cluster));
     attachments_hear_groups(cluster->attachments);
@@ -562,6 +564,7 @@ void cluster_shut_down(struct cluster *cluster)
         return;
     }
     cluster->is_over = true;
+    atomic_store(&cluster->node->view.is_leader, false);
     LIST_FOR_EACH(&cluster->peers, link)
     {
         peer_end(container_of(link, struct peer, link), REFUSAL_SHUTDOWN, "this node is stopping");

@@ -6,6 +6,7 @@
 #include "proto/model/cluster_row.h"
 #include "server/cluster/cluster_series.h"
 #include "server/cluster/cluster_state.h"
+#include "server/numbered/leader.h"
 #include "server/retention/retention.h"
 #include "server/session/alarms.h"
 
@@ -329,6 +330,27 @@ void cluster_answer_upgrades(struct cluster *cluster)
     cluster->upgrade_until = INSTANT_NEVER;
 }
 
+static void tell_command(struct cluster *cluster, struct letter *letter)
+{
+    const struct request_cluster *request = &letter->request.cluster;
+    letter->token = ++cluster->token_next;
+    struct replica_event event = {
+        .kind = REPLICA_COMMAND,
+        .command =
+            {
+                .token = letter->token,
+                .kind = command_of(request->which),
+                .actor = request->actor,
+                .first = request->first,
+                .last = request->last,
+                .is_forced = request->is_forced,
+            },
+    };
+    if (cluster_tell(cluster, &event)) {
+        letter_answer(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+    }
+}
+
 void cluster_take_request(struct cluster *cluster, struct letter *letter)
 {
     const struct request_cluster *request = &letter->request.cluster;
@@ -346,22 +368,26 @@ void cluster_take_request(struct cluster *cluster, struct letter *letter)
                       "node, and the other members fetch the events from here");
         return;
     }
-    letter->token = ++cluster->token_next;
     list_append(&cluster->letters, &letter->link);
-    struct replica_event event = {
-        .kind = REPLICA_COMMAND,
-        .command =
-            {
-                .token = letter->token,
-                .kind = command_of(request->which),
-                .actor = request->actor,
-                .first = request->first,
-                .last = request->last,
-                .is_forced = request->is_forced,
-            },
-    };
-    if (cluster_tell(cluster, &event)) {
-        letter_answer(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+    if (request->which == CLUSTER_LEAVE && leader_has_judged(cluster->leader)) {
+        letter->token = 0;
+        cluster->series.has_leave = true; // leaving ends the term
+        return;
+    }
+    tell_command(cluster, letter);
+}
+
+// The replica may answer other letters meanwhile, so each search starts at the beginning.
+void cluster_tell_leave(struct cluster *cluster)
+{
+    struct list_node *link = cluster->letters.next;
+    while (link != &cluster->letters) {
+        struct letter *letter = container_of(link, struct letter, link);
+        link = link->next;
+        if (letter->request.cluster.which == CLUSTER_LEAVE && letter->token == 0) {
+            tell_command(cluster, letter);
+            link = cluster->letters.next;
+        }
     }
 }
 

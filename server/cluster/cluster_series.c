@@ -103,29 +103,42 @@ static bool has_damage(struct store *store, uint16_t actor, bool or_higher)
            (or_higher || damage.actor == actor);
 }
 
-static void tell_log_state(struct cluster *cluster, uint16_t actor)
+struct replica_log_state cluster_log_state(struct cluster *cluster, uint16_t actor)
 {
     struct store *store = cluster->node->store;
-    // Rows may be missing while any series is damaged, also a sealed one.
-    bool may_lack_rows = store_lacks_index(store) || has_damage(store, SERIES_ACTOR_MIN, true);
-    struct replica_event event = {
-        .kind = REPLICA_LOG_STATE,
-        .log = {.is_full = store_refusal(store, NULL) != 0,
-                .lacks_rows = may_lack_rows,
-                .is_series_damaged = has_damage(store, actor, false)},
+    return (struct replica_log_state){
+        .is_full = store_refusal(store, NULL) != 0,
+        // Rows may be missing while any series is damaged, also a sealed one.
+        .lacks_rows = store_lacks_index(store) || has_damage(store, SERIES_ACTOR_MIN, true),
+        .is_series_damaged = has_damage(store, actor, false),
+        .is_stopping = cluster->series.log.is_stopping,
     };
-    cluster->series.check_at = instant_add(cluster->service->now, duration_ms(LOG_CHECK_MS));
-    cluster_tell_surely(cluster, &event);
+}
+
+void cluster_tell_log_state(struct cluster *cluster, struct replica_log_state log)
+{
+    cluster->series.log = log;
+    cluster_tell_surely(cluster, &(struct replica_event){.kind = REPLICA_LOG_STATE, .log = log});
 }
 
 void cluster_check_series(struct cluster *cluster)
 {
+    struct series_driver *series = &cluster->series;
+    if (!instant_reached(series->check_at, cluster->service->now)) {
+        return;
+    }
     struct series_status status;
-    if (instant_reached(cluster->series.check_at, cluster->service->now)) {
-        cluster_series(cluster, &status);
-        if (status.actor != 0) {
-            tell_log_state(cluster, status.actor);
-        }
+    cluster_series(cluster, &status);
+    if (status.actor == 0) {
+        return;
+    }
+    series->check_at = instant_add(cluster->service->now, duration_ms(LOG_CHECK_MS));
+    struct replica_log_state log = cluster_log_state(cluster, status.actor);
+    series->is_log_worse =
+        leader_has_judged(cluster->leader) &&
+        ((log.is_full && !series->log.is_full) || (log.lacks_rows && !series->log.lacks_rows));
+    if (!series->is_log_worse) {
+        cluster_tell_log_state(cluster, log);
     }
 }
 

@@ -107,11 +107,20 @@ struct comparison {
 struct series_driver {
     struct append append; // of a vote
     struct append_record record;
-    bool has_proposal;       // of the leader's service; the replica was not told yet
-    struct block *proposal;  // may be NULL
-    bool is_written;         // and the replica was not told yet
-    struct instant want_at;  // the replica is told again that a series is wanted
-    struct instant check_at; // the replica is told again about the state of the log
+    bool has_proposal;            // of the leader's service; the replica was not told yet
+    struct block *proposal;       // may be NULL
+    bool is_written;              // and the replica was not told yet
+    struct instant want_at;       // the replica is told again that a series is wanted
+    struct instant check_at;      // the replica is told again about the state of the log
+    struct replica_log_state log; // as the replica was told last
+
+    // cluster_resign.c
+    bool is_log_worse;           // the replica was not told yet, because it might resign
+    bool has_leave;              // a command to leave waits in `letters`, with the token 0
+    bool is_finishing;           // the leader's service only finishes its slots
+    struct instant finish_by;    // and has time until then
+    bool awaits_successor;       // this node has resigned because it stops, and another can lead
+    struct instant linger_until; // until then, requests for the ended term may still arrive
 };
 
 struct cluster {
@@ -259,6 +268,21 @@ void cluster_tell_vote(struct cluster *cluster);    // if it is written; after t
 void cluster_check_series(struct cluster *cluster); // tells the state of the log, if that is due
 void cluster_run_leader(struct cluster *cluster);   // its turn, and the rounds that it begins
 void cluster_send_voting(struct peer *peer, const struct peer_message *message);
+
+// Reads the state of the log; `actor` is that of the open series.
+struct replica_log_state cluster_log_state(struct cluster *cluster, uint16_t actor);
+void cluster_tell_log_state(struct cluster *cluster, struct replica_log_state log);
+
+// --- cluster_resign.c --------------------------------------------------------------------------
+
+// Before cluster_run_leader: ends this node's term if that is due and its slots are finished.
+void cluster_resign_if_due(struct cluster *cluster);
+
+// After cluster_router_finish: publishes whether a stopping node must still wait.
+void cluster_publish_leading(struct cluster *cluster);
+
+// In cluster_reply.c: gives the replica the commands to leave that have waited.
+void cluster_tell_leave(struct cluster *cluster);
 
 // --- cluster_router.c --------------------------------------------------------------------------
 

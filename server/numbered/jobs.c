@@ -153,6 +153,11 @@ int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
     return 0;
 }
 
+bool jobs_are_idle(const struct jobs *jobs)
+{
+    return jobs->count == 0;
+}
+
 bool jobs_have_results(const struct jobs *jobs)
 {
     return !list_is_empty(&jobs->results);

@@ -30,6 +30,7 @@ int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
                 const struct produce_draft *draft, struct numbered_request *owner,
                 bool is_member) MUST_CHECK;
 
+bool jobs_are_idle(const struct jobs *jobs); // every result was taken
 bool jobs_have_results(const struct jobs *jobs);
 
 // Takes the next result; its views are valid until the next call. Returns false if none is ready.

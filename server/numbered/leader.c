@@ -209,6 +209,16 @@ void leader_turn(struct leader *leader)
     }
 }
 
+void leader_hold(struct leader *leader, bool is_holding)
+{
+    leader->is_holding = is_holding;
+}
+
+bool leader_has_judged(const struct leader *leader)
+{
+    return !list_is_empty(&leader->judged);
+}
+
 void leader_shut_down(struct leader *leader)
 {
     leader->is_shut_down = true;

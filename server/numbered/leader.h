@@ -95,6 +95,12 @@ void leader_submit(struct leader *leader, struct leader_request *request);
 // Finishes confirmed requests, looks rows up, judges, and proposes the next slot.
 void leader_turn(struct leader *leader);
 
+// While `is_holding`, requests wait and are not judged. Those that were judged still finish.
+void leader_hold(struct leader *leader, bool is_holding);
+
+// Whether the end of the term would leave the outcome of a request unknown.
+bool leader_has_judged(const struct leader *leader);
+
 // Takes back a read of `env.read`.
 void leader_read(struct leader *leader, struct read *read);
 

@@ -47,7 +47,9 @@ static bool fail_if_refused(struct leader *leader, struct round_draft *round,
         round->refusal = env->refusal(env->context, &round->why_refused);
     }
     if (round->refusal != 0) {
-        request_fail(leader, request, round->refusal == ERR_FULL ? WIRE_DISK_FULL : WIRE_NO_LEADER,
+        // If another voter is about to take over, the asking node sends the request there.
+        bool is_final = round->refusal == ERR_FULL && !leader->series.can_be_replaced;
+        request_fail(leader, request, is_final ? WIRE_DISK_FULL : WIRE_NO_LEADER,
                      "nothing was stored: at the leader, node %u, %s", leader->series.leader,
                      round->why_refused.text);
         return true;
@@ -238,7 +240,7 @@ int leader_round_begin(struct leader *leader)
     struct leader_request *request;
     do {
         request = request_first(&leader->prepared);
-    } while (request && judge_request(leader, &round, request) == 0);
+    } while (request && !leader->is_holding && judge_request(leader, &round, request) == 0);
     int err = leader_removals_add(leader);
     if (err) {
         block_unref(slot_steal(&leader->slot));

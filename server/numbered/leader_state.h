@@ -61,6 +61,7 @@ enum term_state {
 struct leader {
     struct leader_config config;
     bool is_shut_down;
+    bool is_holding;
     enum term_state term;
     bool is_interrupted; // the term has stopped serving, because its cache was ahead of its slots
     struct series_status series; // as of this turn

@@ -1,7 +1,8 @@
 // A request is in one of four places: it waits for a leader, it is handed to a leader, it waits for
-// the head that the leader has named, or it is finished. It never goes back, so it is never sent
-// twice. A request that has not left this node fails as "not stored"; after that, only the leader
-// can say so, and a failure of the router's own is "unknown".
+// the head that the leader has named, or it is finished. It goes back to its place among the
+// waiting requests only if it is certain that no leader has stored it, or ever will. A waiting
+// request fails as "not stored"; once it has left this node, a failure of the router's own is
+// "unknown".
 //
 // This node's leader service is reached through a link with the id 0, so that both ways share the
 // limits and the timeouts. A link does not copy requests: the network takes them when it can send.
@@ -11,6 +12,8 @@
 #include <assert.h>
 
 #include "server/numbered/jobs.h"
+#include "server/numbered/request_list.h"
+#include "server/session/node.h"
 #include "server/session/numbered.h"
 #include "server/session/numbered_request.h"
 #include "server/session/produce_check.h"
@@ -18,6 +21,8 @@
 #include "server/session/session.h"
 
 enum { ROUTER_TICK_MS = 100 }; // timeouts are checked at least so often
+
+#define NO_TOKEN UINT64_MAX
 
 // A request that was handed to a leader, until its result comes.
 struct handed {
@@ -35,10 +40,11 @@ struct router_link {
     // This node's requests.
     struct handed *handed; // JOBS_MAX, indexed by token; allocated at the first use
     uint64_t token_next;
-    uint64_t token_unsent; // tokens from here to token_next have not left this node
-    uint64_t token_chain;  // begins the current chain
-    uint32_t count;        // of used entries
-    uint32_t live_count;   // of those that have not timed out
+    uint64_t token_unsent;  // tokens from here to token_next have not left this node
+    uint64_t token_chain;   // begins the current chain
+    uint64_t token_refused; // the leader judges no chained request after it; or NO_TOKEN
+    uint32_t count;         // of used entries
+    uint32_t live_count;    // of those that have not timed out
     size_t bytes;
     bool is_chain_broken; // nothing is handed over until all results have come
     struct instant progress_at;
@@ -53,14 +59,24 @@ struct router {
     struct timer timer;
     uint64_t requests_count; // in all four places
 
-    struct list_node waiting;
+    uint64_t serial; // of the last request
+    bool is_paused;
+
+    struct list_node waiting;  // ordered by serial
+    struct list_node put_back; // likewise; they join `waiting` before it is used
     struct instant verdict_at; // of the last verdict: waiting requests move up with each
     bool has_broken_pipeline;  // `waiting` may hold requests that must fail
+
+    // The last term that has turned a request away. It gets no request for a moment.
+    struct ballot refusing;
+    struct instant refusing_until;
+    struct reason refusal;
 
     struct list_node judged; // wait for their heads
     size_t judged_bytes;
     struct event_id held; // this node's head of the series that the first of them waits for
     struct instant held_at;
+    struct instant answered_at; // a request last got its head
 
     struct list_node finished;
 };
@@ -82,7 +98,7 @@ static void fail_request(struct router *router, struct numbered_request *request
     // A barrier stores nothing, so it can always be repeated.
     request->error = request->is_barrier && error == WIRE_UNKNOWN_OUTCOME ? WIRE_NO_LEADER : error;
     request->text = strndup(text.length > 0 ? (const char *)text.data : "", text.length);
-    if (request->pipeline && numbered_error_breaks(error)) {
+    if (numbered_request_stops_others(request) && numbered_error_breaks(error)) {
         request->pipeline->is_broken = true;
         router->has_broken_pipeline = true;
     }
@@ -117,7 +133,7 @@ static void fail_waiting(struct router *router, enum wire_error error, const cha
 // Returns whether the request has failed.
 static bool fail_if_broken(struct router *router, struct numbered_request *request)
 {
-    if (!request->pipeline || !request->pipeline->is_broken) {
+    if (!numbered_request_stops_others(request) || !request->pipeline->is_broken) {
         return false;
     }
     request->error = WIRE_NO_LEADER;
@@ -146,6 +162,19 @@ static void return_finished(struct router *router)
     numbered_answer_all(&own);
 }
 
+// Takes a handed request that was not stored. The chain at the leader has stopped the later
+// requests of its connection, and is_held_back keeps it here until they are back too.
+static void put_back(struct router *router, struct numbered_request *request)
+{
+    assert(request->is_handed);
+    request->is_handed = false;
+    if (request->pipeline) {
+        request->pipeline->handed_count--;
+        router->has_broken_pipeline |= request->pipeline->is_broken;
+    }
+    request_list_insert(&router->put_back, request);
+}
+
 // --- Requests at a leader ----------------------------------------------------------------------
 
 static struct handed *handed_at(const struct router_link *link, uint64_t token)
@@ -158,29 +187,98 @@ static void handed_release(struct router_link *link, struct handed *handed)
     link->count--;
     link->live_count -= handed->request != NULL;
     link->bytes -= handed->bytes;
-    link->is_chain_broken &= link->count > 0;
+    if (link->count == 0) {
+        link->is_chain_broken = false;
+        link->token_refused = NO_TOKEN;
+    }
     *handed = (struct handed){0};
 }
 
-// Fails all requests of the link, oldest first. Entries of sent requests stay in use, because the
-// leader still counts them.
-static void abandon_requests(struct router_link *link, enum wire_error unsent_error,
-                             const char *cause)
+// Gives up on all requests of the link, oldest first. Entries of sent requests stay in use, because
+// the leader still counts them.
+static void abandon_requests(struct router_link *link, const char *cause)
 {
     uint64_t token = link->token_next > JOBS_MAX ? link->token_next - JOBS_MAX : 0;
     for (; token < link->token_next && link->live_count > 0; token++) {
         struct handed *handed = handed_at(link, token);
         struct numbered_request *request = handed->request;
-        if (request && token >= link->token_unsent) {
+        if (!request) {
+            continue;
+        }
+        if (token >= link->token_unsent) {
             handed_release(link, handed);
-            fail_because(link->router, request, unsent_error, cause);
-        } else if (request) {
-            handed->request = NULL;
-            link->live_count--;
+            put_back(link->router, request);
+            continue;
+        }
+        handed->request = NULL;
+        link->live_count--;
+        if (request->is_barrier || (request->pipeline && token > link->token_refused)) {
+            put_back(link->router, request);
+        } else {
             fail_because(link->router, request, WIRE_UNKNOWN_OUTCOME, cause);
         }
     }
     link->token_unsent = link->token_next;
+}
+
+static void take_error(struct router_link *link, struct numbered_request *request,
+                       const struct peer_judged *judged)
+{
+    struct router *router = link->router;
+    if (judged->error != WIRE_NO_LEADER) {
+        fail_request(router, request, (enum wire_error)judged->error, judged->text);
+        return;
+    }
+    if (request->pipeline && link->count > 0 && judged->token < link->token_refused) {
+        link->token_refused = judged->token;
+    }
+    // The first refusal names the cause, and the following ones only the chain.
+    if (!ballot_equal(router->refusing, request->ballot) ||
+        instant_reached(router->refusing_until, router->service->now)) {
+        router->refusing = request->ballot;
+        router->refusing_until = instant_add(router->service->now, duration_ms(ROUTER_PAUSE_MS));
+        reason_set(&router->refusal, 0, "%.*s", (int)judged->text.length,
+                   judged->text.length > 0 ? (const char *)judged->text.data : "");
+    }
+    put_back(router, request);
+}
+
+static struct event_id held_of(const struct router *router, const struct numbered_request *request)
+{
+    const struct version_vector *vector = store_port_vector(router->service->port);
+    return (struct event_id){.counter = version_vector_get(vector, request->head.actor),
+                             .actor = request->head.actor};
+}
+
+// The time that the request has spent so far counts, unless other requests were answered meanwhile.
+static void begin_wait_for_head(struct router *router, const struct numbered_request *request)
+{
+    struct instant start = instant_reached(router->answered_at, request->waiting_since)
+                               ? request->waiting_since
+                               : router->answered_at;
+    router->held = held_of(router, request);
+    router->held_at =
+        instant_earlier(router->service->now, instant_add(start, duration_ms(ROUTER_GRACE_MS)));
+}
+
+static void take_verdict(struct router *router, struct numbered_request *request,
+                         const struct peer_judged *judged)
+{
+    if (numbered_request_stops_others(request) && request->pipeline->is_given_up) {
+        fail_because(router, request, WIRE_UNKNOWN_OUTCOME,
+                     "an earlier produce on this connection has timed out");
+        return;
+    }
+    request->verdict = judged->verdict;
+    request->head = judged->head;
+    if (request->steps_count > 0) {
+        memcpy(request->results, judged->results.data, judged->results.length);
+    }
+    if (list_is_empty(&router->judged)) {
+        begin_wait_for_head(router, request);
+    }
+    router->judged_bytes += request->events.length;
+    list_append(&router->judged, &request->queued.link);
 }
 
 static int take_result(struct router_link *link, const struct peer_judged *judged)
@@ -199,31 +297,15 @@ static int take_result(struct router_link *link, const struct peer_judged *judge
         link->is_chain_broken = true;
     } else {
         router->verdict_at = router->service->now;
+        reason_clear(&router->refusal);
     }
     link->progress_at = router->service->now;
     handed_release(link, handed_at(link, token));
-    if (!request) {
-        return 0;
+    if (request && judged->error) {
+        take_error(link, request, judged);
+    } else if (request) {
+        take_verdict(router, request, judged);
     }
-    if (judged->error) {
-        fail_request(router, request, (enum wire_error)judged->error, judged->text);
-        return 0;
-    }
-    if (request->pipeline && request->pipeline->is_given_up) {
-        fail_because(router, request, WIRE_UNKNOWN_OUTCOME,
-                     "an earlier produce on this connection has timed out");
-        return 0;
-    }
-    request->verdict = judged->verdict;
-    request->head = judged->head;
-    if (request->steps_count > 0) {
-        memcpy(request->results, judged->results.data, judged->results.length);
-    }
-    if (list_is_empty(&router->judged)) {
-        router->held_at = router->service->now;
-    }
-    router->judged_bytes += request->events.length;
-    list_append(&router->judged, &request->queued.link);
     return 0;
 }
 
@@ -345,10 +427,12 @@ bool router_collect(struct router *router)
     {
         struct numbered_request *request = numbered_request_of(link);
         request->waiting_since = service->now;
+        request->serial = ++router->serial;
         router->requests_count++;
         (void)fail_if_broken(router, request);
     }
     list_append_all(&router->waiting, &requests);
+    request_list_merge(&router->waiting, &router->put_back);
     return !list_is_empty(&router->waiting);
 }
 
@@ -357,11 +441,58 @@ bool router_is_idle(const struct router *router)
     return router->requests_count == 0 && !jobs_have_results(router->local->jobs);
 }
 
+void router_pause(struct router *router)
+{
+    router->is_paused = true;
+}
+
+bool router_has_open_requests(const struct router *router)
+{
+    LIST_FOR_EACH(&router->links, node)
+    {
+        const struct router_link *link = container_of(node, struct router_link, link);
+        if (link->live_count > 0 || !jobs_are_idle(link->jobs)) {
+            return true;
+        }
+    }
+    return !list_is_empty(&router->judged);
+}
+
+// A follower that cannot store would never hold the head, so it forwards no produce.
+static void refuse_if_full(struct router *router)
+{
+    struct reason why;
+    int refusal = store_refusal(router->service->node->store, &why);
+    if (refusal == 0) {
+        return;
+    }
+    struct reason cause;
+    reason_set(&cause, 0, "at this node, %s. Use another node", why.text);
+    LIST_FOR_EACH(&router->waiting, link)
+    {
+        struct numbered_request *request = numbered_request_of(link);
+        if (!request->is_barrier) {
+            fail_because(router, request, refusal == ERR_FULL ? WIRE_DISK_FULL : WIRE_NO_LEADER,
+                         cause.text);
+        }
+    }
+}
+
+static bool is_refusing(const struct router *router, const struct router_view *view)
+{
+    return ballot_equal(router->refusing, view->series->ballot) &&
+           !instant_reached(router->refusing_until, router->service->now);
+}
+
 bool router_hand_over(struct router *router, const struct router_view *view)
 {
     struct router_link *link = leader_link(router, view);
-    if (!link || list_is_empty(&router->waiting)) {
+    if (!link || list_is_empty(&router->waiting) || router->is_paused ||
+        is_refusing(router, view)) {
         return !list_is_empty(&router->waiting);
+    }
+    if (link != router->local) {
+        refuse_if_full(router);
     }
     if (!link->handed && !(link->handed = calloc(JOBS_MAX, sizeof *link->handed))) {
         fail_waiting(router, WIRE_BUSY, TEXT_NO_MEMORY);
@@ -395,12 +526,10 @@ static bool is_late(const struct router *router, struct instant progress_at, siz
 
 static void finish_held(struct router *router)
 {
-    const struct version_vector *vector = store_port_vector(router->service->port);
     LIST_FOR_EACH(&router->judged, link)
     {
         struct numbered_request *request = numbered_request_of(link);
-        struct event_id held = {.counter = version_vector_get(vector, request->head.actor),
-                                .actor = request->head.actor};
+        struct event_id held = held_of(router, request);
         if (held.counter != router->held.counter || held.actor != router->held.actor) {
             router->held = held;
             router->held_at = router->service->now;
@@ -409,15 +538,22 @@ static void finish_held(struct router *router)
             return;
         }
         router->judged_bytes -= request->events.length;
+        router->answered_at = router->service->now;
         finish_request(router, request);
     }
 }
 
-static void fail_judged(struct router *router, const char *cause)
+// A reply with a cursor promises that this node holds the events. Redis replies have no cursor, and
+// their clients cannot repeat a write safely, so they get the verdict.
+static void give_up_on_heads(struct router *router, const char *cause)
 {
     LIST_FOR_EACH(&router->judged, link)
     {
         struct numbered_request *request = numbered_request_of(link);
+        if (request->fails_alone) {
+            finish_request(router, request);
+            continue;
+        }
         if (request->pipeline) {
             request->pipeline->is_given_up = true;
         }
@@ -436,13 +572,19 @@ static void expire_waiting(struct router *router, const struct router_view *view
     const char *cause = current ? "the leader has not answered earlier requests; see `weir cluster "
                                   "status`"
                                 : view->why_not->text;
+    bool is_refused = current && router->refusal.text[0] != '\0' &&
+                      ballot_equal(router->refusing, view->series->ballot);
     LIST_FOR_EACH(&router->waiting, link)
     {
         struct numbered_request *request = numbered_request_of(link);
         if (!is_late(router, request->waiting_since, 0)) {
             return;
         }
-        fail_because(router, request, WIRE_NO_LEADER, cause);
+        if (is_refused) {
+            fail_request(router, request, WIRE_NO_LEADER, bytes_of_text(router->refusal.text));
+        } else {
+            fail_because(router, request, WIRE_NO_LEADER, cause);
+        }
     }
 }
 
@@ -451,17 +593,19 @@ static void apply_timeouts(struct router *router, const struct router_view *view
     const struct router_link *current = leader_link(router, view);
     if (!list_is_empty(&router->judged) &&
         is_late(router, router->held_at, current ? router->judged_bytes : 0)) {
-        fail_judged(router, "the leader has answered, but this node has not received the newest "
-                            "numbered events");
+        give_up_on_heads(router,
+                         "the leader has answered, but this node has not received the newest "
+                         "numbered events");
     }
     LIST_FOR_EACH(&router->links, node)
     {
         struct router_link *link = container_of(node, struct router_link, link);
         if (link->live_count > 0 &&
             is_late(router, link->progress_at, link == current ? link->bytes : 0)) {
-            abandon_requests(link, WIRE_NO_LEADER, "the leader has not answered in time");
+            abandon_requests(link, "the leader has not answered in time");
         }
     }
+    request_list_merge(&router->waiting, &router->put_back);
     expire_waiting(router, view);
 }
 
@@ -474,6 +618,7 @@ void router_finish(struct router *router, const struct router_view *view)
 {
     struct service *service = router->service;
     take_local_results(router);
+    bool has_put_back = !list_is_empty(&router->put_back);
     finish_held(router);
     apply_timeouts(router, view);
     if (router->has_broken_pipeline) {
@@ -483,7 +628,7 @@ void router_finish(struct router *router, const struct router_view *view)
         }
         router->has_broken_pipeline = false;
     }
-    if (!list_is_empty(&router->finished) && !list_is_empty(&router->waiting)) {
+    if ((has_put_back || !list_is_empty(&router->finished)) && !list_is_empty(&router->waiting)) {
         service_wake(service); // there may be room for them now
     }
     return_finished(router);
@@ -505,6 +650,7 @@ struct router_link *router_link_new(struct router *router, uint64_t id)
     }
     link->router = router;
     link->id = id;
+    link->token_refused = NO_TOKEN;
     list_init(&link->link);
     list_append(&router->links, &link->link);
     return link;
@@ -515,7 +661,7 @@ void router_link_close(struct router_link *link)
     if (!link) {
         return;
     }
-    abandon_requests(link, WIRE_NO_LEADER, "the link to the leader has ended");
+    abandon_requests(link, "the link to the leader has ended");
     jobs_close(link->jobs);
     numbered_request_unref(link->taken);
     list_remove(&link->link);
@@ -595,7 +741,9 @@ int router_new(struct service *service, struct leader *leader, struct router **r
     router->leader = leader;
     router->timer.expired = timer_expired;
     router->verdict_at = service->now;
+    router->answered_at = service->now;
     list_init(&router->links);
+    list_init(&router->put_back);
     list_init(&router->waiting);
     list_init(&router->judged);
     list_init(&router->finished);
@@ -614,12 +762,12 @@ void router_shut_down(struct router *router)
     (void)router_collect(router);
     take_local_results(router);
     finish_held(router);
-    fail_judged(router, STOPPING);
+    give_up_on_heads(router, STOPPING);
     LIST_FOR_EACH(&router->links, node)
     {
-        abandon_requests(container_of(node, struct router_link, link), WIRE_SHUTTING_DOWN,
-                         STOPPING);
+        abandon_requests(container_of(node, struct router_link, link), STOPPING);
     }
+    request_list_merge(&router->waiting, &router->put_back);
     fail_waiting(router, WIRE_SHUTTING_DOWN, STOPPING);
     return_finished(router);
     timer_clear(&router->service->timers, &router->timer);

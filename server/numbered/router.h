@@ -18,6 +18,9 @@ struct router_link;
 enum { ROUTER_TIMEOUT_MS = 2500, ROUTER_MS_PER_MIB = 1000 };
 // A leader that gets a request late has at least this time to answer.
 enum { ROUTER_GRACE_MS = 300 };
+// After a term has turned a request away, it gets no other for this time. A new term gets it at
+// once.
+enum { ROUTER_PAUSE_MS = 100 };
 
 // The series as of this turn.
 struct router_view {
@@ -38,6 +41,12 @@ bool router_collect(struct router *router);
 // Whether this node has no request under way, and no result to take from its own leader service.
 bool router_is_idle(const struct router *router);
 
+// This node is about to stop: from now on, no request is handed to a leader.
+void router_pause(struct router *router);
+
+// Whether a request of this node, or one that another node has sent here, waits for its outcome.
+bool router_has_open_requests(const struct router *router);
+
 // Before leader_turn: hands the waiting requests to the leader. Returns whether some still wait.
 bool router_hand_over(struct router *router, const struct router_view *view);
 
@@ -51,7 +60,7 @@ void router_shut_down(struct router *router);
 
 struct router_link *router_link_new(struct router *router, uint64_t id); // NULL: no memory
 
-// The link has ended. Its requests fail in the next turn. NULL is fine.
+// The link has ended. Its requests fail in the next turn, or wait for a leader again. NULL is fine.
 void router_link_close(struct router_link *link);
 
 // Takes a NUMBERED or a JUDGED. After an error the link must end: ERR_INVALID with a reason, or

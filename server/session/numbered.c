@@ -151,6 +151,7 @@ static void submit_produce(struct session *session, uint64_t id,
     }
     copy_produce(request, numbered, &draft);
     request->pipeline = session->is_unpipelined ? NULL : &session->pipeline;
+    request->fails_alone = session->fails_alone;
     request->queued.memory_bytes = numbered->events.length + REQUEST_OVERHEAD_BYTES +
                                    steps_memory_bytes(numbered->steps, draft.steps_count);
     request->queued.may_wait = true;
@@ -232,7 +233,7 @@ static void finish_request(struct numbered_request *request)
         if (!request->error) {
             record_verdict(request);
         }
-        if (request->pipeline && numbered_error_breaks(error)) {
+        if (numbered_request_stops_others(request) && numbered_error_breaks(error)) {
             produces_break_pipeline(session);
         }
         produce_discharge(&request->queued);

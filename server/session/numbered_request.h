@@ -28,6 +28,7 @@ struct numbered_request {
     struct queued_produce queued; // a barrier is never queued, and uses only link, session and id
     atomic_uint references;       // the leader may still read a request that has timed out
     bool is_barrier;
+    bool fails_alone;                   // see session_set_failing_alone
     struct numbered_pipeline *pipeline; // NULL: it is independent of other requests
 
     // The views point into `data`.
@@ -46,6 +47,7 @@ struct numbered_request {
 
     // The router's.
     bool is_handed;
+    uint64_t serial;
     struct instant waiting_since;
     struct ballot ballot;
     uint64_t clock;
@@ -84,6 +86,12 @@ static inline void numbered_request_unref(struct numbered_request *request)
 static inline bool numbered_error_breaks(enum wire_error error)
 {
     return error != 0 && error != WIRE_REFUSED;
+}
+
+// Whether a failure of this request and of its neighbours stops the later ones of the connection.
+static inline bool numbered_request_stops_others(const struct numbered_request *request)
+{
+    return request->pipeline && !request->fails_alone;
 }
 
 #define TEXT_PIPELINE_BROKEN                                                                       \

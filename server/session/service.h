@@ -94,6 +94,14 @@ void session_set_local(struct session *session);
 // refusal does not extend to the next.
 void session_set_unpipelined(struct session *session);
 
+// For Redis clients. From now on, a numbered produce that fails on its way to the leader or back
+// does not stop the later ones, which keep their order. A produce whose verdict is known gets it
+// after the timeout, even if this node lacks its events.
+void session_set_failing_alone(struct session *session);
+
+// Whether the session refuses all further numbered produces, because an earlier one has failed.
+bool session_refuses_numbered(const struct session *session);
+
 // The client came through the node's own socket, and may do everything.
 void session_set_administrator(struct session *session);
 

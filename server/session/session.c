@@ -159,6 +159,16 @@ void session_set_unpipelined(struct session *session)
     session->is_unpipelined = true;
 }
 
+void session_set_failing_alone(struct session *session)
+{
+    session->fails_alone = true;
+}
+
+bool session_refuses_numbered(const struct session *session)
+{
+    return session->has_numbered_failed;
+}
+
 void session_mark_ready(struct session *session)
 {
     struct service *service = session->service;

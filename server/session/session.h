@@ -62,6 +62,7 @@ struct session {
     bool is_closed;
     bool is_saturated;
     bool is_unpipelined;
+    bool fails_alone;
     bool holds_stubs; // it has asked for a STRAND
 
     // what it may do (access.c)

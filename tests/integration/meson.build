@@ -57,6 +57,7 @@ integration_tests = {
   'json_data': 60,
   'kill': 180,
   'latest': 120,
+  'leader_change': 400,
   'lifecycle': 180,
   'links': 240,
   'membership': 240,

@@ -323,15 +323,6 @@ def removing_entries_needs_the_right_to_trim(folder):
         expect_equal(ids_in(client, "/s"), ids[1:], "entries")
 
 
-def replies_until_closed(client):
-    replies = []
-    try:
-        while True:
-            replies.append(client.read())
-    except (EOFError, ConnectionResetError):
-        return replies
-
-
 def leader_and_followers(cluster):
     def leader():
         status = cluster[1].cluster_status()
@@ -356,7 +347,7 @@ def a_write_after_another_command_does_not_wait_for_a_timer(folder):
 
 
 @test
-def failed_writes_close_the_connection(folder):
+def failed_writes_leave_the_connection_open(folder):
     with Cluster(folder, 3) as cluster:
         leader, follower, third = leader_and_followers(cluster)
         with Resp(follower.port) as client:
@@ -366,12 +357,13 @@ def failed_writes_close_the_connection(folder):
         leader.kill()
         wait_until(lambda: not follower.cluster_status()["leader"], "the leader is gone", 30)
         with Resp(follower.port) as client:
-            commands = [xadd("/c", 1), xadd("/c", 2), xadd("/d", 3), ("PING",)]
-            client.socket.sendall(b"".join(encode(*command) for command in commands))
-            replies = replies_until_closed(client)
-        expect_equal(len(replies), 2, "replies to the joined commands")
-        for reply in replies:
-            expect_error(reply, "TRYAGAIN nothing was stored")
+            replies = client.pipeline([xadd("/c", 1), xadd("/c", 2), xadd("/d", 3), ("PING",)])
+            expect_equal(replies.pop(), "PONG")
+            for reply in replies:
+                expect_error(reply, "TRYAGAIN nothing was stored")
+            third.start()
+            wait_until(lambda: isinstance(client.call(*xadd("/e", 4)), bytes), "a write", 60)
+            expect_equal(client.call("EXISTS", "/c", "/d"), 0, "keys of the failed writes")
 
 
 if __name__ == "__main__":

@@ -76,7 +76,7 @@ static int take_state(struct resp_call *call, struct del *del, const struct sess
 static int take_trims(struct resp_call *call, struct del *del, const struct session_item *item)
 {
     if (item->head.kind == REPLY_ERROR) {
-        return write_fail_with(call, &item->head);
+        return write_batch_fail(call, &item->head);
     }
     for (uint32_t i = 0; i < keys_count(call); i++) {
         del->had_entries[i] = step_result_at(item->head.numbered.results, i).number > 0;

@@ -40,6 +40,7 @@ int write_batch_submit(const struct write_batch *batch, struct resp_call *call, 
         .conditions = {.expect = EXPECT_ANY},
         .steps = buffer_bytes(&batch->steps),
     };
+    session_set_failing_alone(call->resp->session);
     return resp_submit(call, tag, &request);
 }
 
@@ -103,4 +104,19 @@ int write_fail_with(struct resp_call *call, const struct reply *error)
     }
     resp_fail_with(call, error);
     return concerns_only_the_request(error->error.code) ? RESP_DONE : RESP_CLOSE;
+}
+
+// Redis libraries repeat a whole pipeline after a close, also the writes that were stored. So the
+// connection stays open unless this node would refuse its next write too.
+int write_batch_fail(struct resp_call *call, const struct reply *error)
+{
+    assert(error->kind == REPLY_ERROR);
+    if (error->error.code == WIRE_UNKNOWN_OUTCOME) {
+        return resp_fail(call, "UNKNOWN the write may or may not be stored, because the leader did "
+                               "not confirm it: read the stream before you repeat the command");
+    }
+    int outcome = write_fail_with(call, error);
+    bool is_over =
+        error->error.code == WIRE_SHUTTING_DOWN || session_refuses_numbered(call->resp->session);
+    return is_over ? outcome : RESP_DONE;
 }

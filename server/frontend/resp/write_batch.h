@@ -33,6 +33,10 @@ bool write_step_error(struct resp_reply *reply, enum step_outcome outcome);
 // for the reply, because an error would tell the client that nothing was stored.
 int write_finish(struct resp_call *call);
 
-// Answers a REPLY_ERROR to a numbered request. Returns RESP_CLOSE if the session accepts no further
-// writes, else RESP_DONE. The reply stays empty if the request may have been stored.
+// Answers a REPLY_ERROR to a batch; with UNKNOWN if it may have been stored. Returns RESP_CLOSE if
+// the session accepts no further writes, else RESP_DONE.
+int write_batch_fail(struct resp_call *call, const struct reply *error);
+
+// The same for the numbered requests of MeiliES and EventflowDB, whose clients take every error to
+// mean that nothing was stored. If the request may have been stored, it closes without a reply.
 int write_fail_with(struct resp_call *call, const struct reply *error);

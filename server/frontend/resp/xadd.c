@@ -127,7 +127,7 @@ static int take_groups(struct resp_call *call, struct xadd *xadd, const struct s
 
 static int fail_all(struct resp_call *call, uint32_t count, const struct reply *error)
 {
-    int outcome = write_fail_with(call, error);
+    int outcome = write_batch_fail(call, error);
     size_t length = call->reply.buffer.length;
     for (uint32_t i = 1; i < count && length > 0; i++) {
         uint8_t *out = resp_reserve(&call->reply, length);

@@ -166,6 +166,21 @@ START_TEST(unfinished_produces_go_to_the_next_node_in_order_with_their_keys)
 }
 END_TEST
 
+START_TEST(a_full_disk_ends_a_produce_only_after_each_address_was_tried)
+{
+    begin((struct weir_options){0});
+    produce_expecting(0, 0);
+    pass_ms(10);
+    cluster_error(&cluster, take_id(), WIRE_DISK_FULL);
+    leave();
+    cluster_greet(&cluster, "b:2");
+    pass_ms(10);
+    cluster_error(&cluster, take_id(), WIRE_DISK_FULL);
+    expect_result(WEIR_ERR_FULL);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 START_TEST(when_time_is_over_only_a_produce_that_no_leader_got_is_not_stored)
 {
     begin((struct weir_options){0});
@@ -237,7 +252,8 @@ START_TEST(a_refusal_after_an_unanswered_attempt_leaves_the_outcome_unknown)
     ck_assert_int_eq(try_produce((struct weir_produce_options){.producer = "p"}), 0);
     struct produce_verdict stale = {
         .outcome = OUTCOME_STALE_EPOCH, .has_sequence = true, .epoch = 7};
-    cluster_error(&cluster, take_id(), WIRE_DISK_FULL);
+    pass_ms(10);
+    cluster_error(&cluster, take_id(), WIRE_TOO_LARGE);
     judge(take_id(), stale);
     judge(take_id(), stale);
     expect_result(WEIR_ERR_UNKNOWN);
@@ -373,6 +389,7 @@ int main(void)
     Suite *suite = suite_create("client/weir_numbered");
     suite_add(suite, each_call_is_a_request_and_results_keep_their_order);
     suite_add(suite, a_conflict_tells_the_version_and_stops_nothing);
+    suite_add(suite, a_full_disk_ends_a_produce_only_after_each_address_was_tried);
     suite_add(suite, unfinished_produces_go_to_the_next_node_in_order_with_their_keys);
     suite_add(suite, when_time_is_over_only_a_produce_that_no_leader_got_is_not_stored);
     suite_add(suite, a_node_that_does_not_answer_in_time_is_left);

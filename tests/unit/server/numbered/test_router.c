@@ -110,19 +110,116 @@ START_TEST(without_a_leader_nothing_is_stored_and_the_pipeline_ends)
 }
 END_TEST
 
-START_TEST(ended_link_makes_sent_requests_unknown_and_resends_none)
+START_TEST(waits_for_a_leader_and_for_the_head_share_one_deadline)
+{
+    uint64_t id = routed_produce(1);
+    routed_pass_ms(JUST_IN_TIME_MS);
+    routed_follow(1);
+    routed_pass_ms(ROUTER_GRACE_MS - 100);
+    routed_judge(0, 0, 1000);
+    assert_unanswered(id);
+    routed_pass_ms(A_LITTLE_MORE_MS);
+    assert_error(id, WIRE_UNKNOWN_OUTCOME);
+}
+END_TEST
+
+START_TEST(ended_link_makes_sent_produces_unknown_and_the_rest_is_sent_again)
 {
     routed_follow(1);
     uint64_t sent = routed_produce(1);
-    uint64_t barrier = routed_barrier(1);
+    routed_barrier(1);
     hand.is_deaf = true;
-    uint64_t unsent = routed_produce(0);
+    uint64_t after_unknown = routed_produce(1);
+    routed_produce(0);
     hand_link_down();
     routed_lead(2);
     assert_error(sent, WIRE_UNKNOWN_OUTCOME);
-    assert_error(barrier, WIRE_NO_LEADER);
-    assert_error(unsent, WIRE_NO_LEADER);
+    assert_error(after_unknown, WIRE_NO_LEADER);
+    ck_assert_uint_eq(routed.submitted_count, 2);
+    ck_assert(routed.submitted[0]->is_barrier && !routed.submitted[1]->is_barrier);
+}
+END_TEST
+
+static void assert_submitted_in_order(unsigned count)
+{
+    ck_assert_uint_eq(routed.submitted_count, count);
+    for (unsigned i = 1; i < count; i++) {
+        ck_assert_uint_gt(routed.submitted[i]->events.length,
+                          routed.submitted[i - 1]->events.length);
+    }
+}
+
+START_TEST(requests_that_were_turned_away_go_to_the_next_leader_in_order)
+{
+    routed_follow(1);
+    for (size_t length = 1; length <= 3; length++) {
+        routed_submit(1, routed_request(length));
+    }
+    routed_judge(2, WIRE_NO_LEADER, 0);
+    routed_submit(1, routed_request(4));
+    routed_lead(2);
+    routed_judge(0, WIRE_NO_LEADER, 0);
     ck_assert_uint_eq(routed.submitted_count, 0);
+    if (_i == 0) {
+        routed_judge(1, WIRE_NO_LEADER, 0);
+    } else {
+        hand_link_down(); // the chain has stopped the second request
+        routed_pass_ms(0);
+    }
+    assert_submitted_in_order(4);
+    for (unsigned i = 0; i < 4; i++) {
+        routed_finish(i, 0, 0);
+        ck_assert_uint_eq(routed.answers[i + 1].number, i + 1);
+    }
+}
+END_TEST
+
+START_TEST(request_that_was_turned_away_does_not_follow_an_unknown_one)
+{
+    routed_follow(1);
+    uint64_t first = routed_produce(1);
+    uint64_t second = routed_produce(1);
+    routed_judge(1, WIRE_NO_LEADER, 0);
+    hand_link_down();
+    routed_lead(2);
+    assert_error(first, WIRE_UNKNOWN_OUTCOME);
+    assert_error(second, WIRE_NO_LEADER);
+    ck_assert_uint_eq(routed.submitted_count, 0);
+}
+END_TEST
+
+START_TEST(term_that_keeps_refusing_is_asked_slowly_until_the_deadline)
+{
+    routed_follow(1);
+    uint64_t id = routed_produce(1);
+    for (unsigned i = 0; i < ROUTER_TIMEOUT_MS / ROUTER_PAUSE_MS + 2; i++) {
+        if (routed.answers[id].kind == 0) {
+            routed_judge(i, WIRE_NO_LEADER, 0);
+            ck_assert_uint_eq(routed.forwarded_count, i + 1);
+            routed_pass_ms(ROUTER_PAUSE_MS);
+        }
+    }
+    assert_error(id, WIRE_NO_LEADER);
+    ck_assert_str_eq(routed.answers[id].text, "the hand's text");
+}
+END_TEST
+
+START_TEST(produces_that_fail_alone_let_the_later_ones_go_on)
+{
+    session_set_failing_alone(routed.clients[1]);
+    routed_follow(1);
+    uint64_t judged = routed_produce(1);
+    routed_judge(0, 0, 1000);
+    routed_pass_ms(JUST_IN_TIME_MS + A_LITTLE_MORE_MS);
+    assert_answer(judged, REPLY_NUMBERED);
+    uint64_t sent = routed_produce(1);
+    hand.is_deaf = true;
+    routed_submit(1, routed_request(2));
+    hand_link_down();
+    routed_lead(2);
+    assert_error(sent, WIRE_UNKNOWN_OUTCOME);
+    routed_submit(1, routed_request(3));
+    assert_submitted_in_order(2);
 }
 END_TEST
 
@@ -206,6 +303,7 @@ START_TEST(new_chain_begins_once_all_results_of_a_broken_chain_are_here)
     routed_produce(0);
     ck_assert_uint_eq(routed.forwarded_count, 2);
     routed_judge(1, WIRE_NO_LEADER, 0);
+    routed_pass_ms(2 * ROUTER_PAUSE_MS);
     ck_assert_uint_eq(routed.forwarded[2].flags, NUMBERED_CHAINED | NUMBERED_NEW_CHAIN);
 }
 END_TEST
@@ -332,7 +430,13 @@ int main(void)
     tcase_add_test(test_case, request_waits_for_a_series_and_its_leader);
     tcase_add_test(test_case, wait_for_a_leader_counts_towards_the_timeout);
     tcase_add_test(test_case, without_a_leader_nothing_is_stored_and_the_pipeline_ends);
-    tcase_add_test(test_case, ended_link_makes_sent_requests_unknown_and_resends_none);
+    tcase_add_test(test_case, waits_for_a_leader_and_for_the_head_share_one_deadline);
+    tcase_add_test(test_case, ended_link_makes_sent_produces_unknown_and_the_rest_is_sent_again);
+    tcase_add_loop_test(test_case, requests_that_were_turned_away_go_to_the_next_leader_in_order, 0,
+                        2);
+    tcase_add_test(test_case, request_that_was_turned_away_does_not_follow_an_unknown_one);
+    tcase_add_test(test_case, term_that_keeps_refusing_is_asked_slowly_until_the_deadline);
+    tcase_add_test(test_case, produces_that_fail_alone_let_the_later_ones_go_on);
     tcase_add_loop_test(test_case, silent_leader_makes_requests_unknown_and_may_still_answer, 0, 2);
     tcase_add_test(test_case, deep_pipeline_does_not_time_out_while_verdicts_come);
     tcase_add_test(test_case, large_request_gets_more_time_only_while_its_leader_leads);

@@ -1,0 +1,212 @@
+#!/usr/bin/env python3
+"""Clients of healthy nodes while the leader stops, leaves, crashes or fills its disk."""
+
+import contextlib
+import os
+import signal
+import subprocess
+import threading
+
+import wire
+from cluster import Cluster
+from http_requests import ask
+from resp_client import Error, Resp
+from small_disk import small_disk
+from weir_test import REDUCED, Failure, Process, expect, expect_equal, main, test, wait_until
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+PIPELINE = os.path.join(HERE, "redis_clients", "long_pipeline.py")
+COUNT = 20000 if REDUCED else 100000
+BARRIER, R_BARRIER = 21, 86
+MIB = 1 << 20
+
+
+def add_when_possible(node, key):
+    with Resp(node.port) as client:
+        wait_until(lambda: isinstance(client.call("XADD", key, "*", "n", 0), bytes), "a write", 60)
+
+
+def leader_and_followers(cluster):
+    def leader():
+        statuses = [node.cluster_status() for node in cluster.nodes.values()]
+        if len({status["leader"] for status in statuses}) > 1:
+            return None
+        is_complete = all(len(status["voters"]) == 3 for status in statuses)
+        return is_complete and cluster.nodes.get(statuses[0]["leader"])
+
+    add_when_possible(cluster[1], "/first")
+    found = wait_until(leader, "three voters with a leader", 60)
+    return [found] + [node for node in cluster.nodes.values() if node is not found]
+
+
+def stored_entries(node, key):
+    """Returns (value of the field n, id) for each entry."""
+    add_when_possible(node, "/last")
+    wait_until(lambda: passes_barrier(node), "a barrier is answered", 60)
+    entries, start = [], b"-"
+    with Resp(node.port) as client:
+        while page := client.call("XRANGE", key, start, "+", "COUNT", 10000):
+            entries += [(int(fields[1]), entry_id.decode()) for entry_id, fields in page]
+            start = b"(" + page[-1][0]
+    return entries
+
+
+def passes_barrier(node):
+    with wire.Connection(node) as connection:
+        return connection.ask(BARRIER)[0] == R_BARRIER
+
+
+def errors_of_pipeline(cluster, disturb):
+    """Calls disturb(leader) during a pipeline at a follower, and checks the replies."""
+    leader, follower, _ = leader_and_followers(cluster)
+    with Resp(leader.port, timeout=120) as watcher:
+        watcher.send("XREAD", "COUNT", 1, "BLOCK", 0, "STREAMS", "/a", 0)
+        # Debian's python3-redis is not visible to other builds of Python.
+        client = Process(["/usr/bin/python3", PIPELINE, str(follower.port), "/a", str(COUNT)])
+        watcher.read()
+    disturb(leader)
+    expect_equal(client.wait(120), 0, f"the client's exit status: {client.stderr.text()}")
+    replies = client.stdout.lines()
+    expect_equal(len(replies), COUNT, "replies")
+    entries = stored_entries(follower, "/a")
+    values = [value for value, _ in entries]
+    expect(values == sorted(set(values)), "entries are doubled or out of order")
+    ids = dict(entries)
+    for value, reply in enumerate(replies):
+        if not reply.startswith("-UNKNOWN "):
+            expect_equal(ids.get(value), None if reply.startswith("-") else reply, reply)
+    return {reply for reply in replies if reply.startswith("-")}
+
+
+def expect_pipeline(make_cluster, disturb, allowed=()):
+    """An overloaded machine can miss the deadlines of an election, so there are three attempts."""
+    for attempt in range(3):
+        with make_cluster(attempt) as cluster:
+            errors = errors_of_pipeline(cluster, disturb)
+        if all(error.startswith(allowed) for error in errors):
+            return
+        print(f"# attempt {attempt}: {errors}")
+    raise Failure(f"the client got errors: {errors}")
+
+
+def clusters_in(folder):
+    return lambda attempt: Cluster(os.path.join(folder, str(attempt)), 3)
+
+
+@test
+def a_pipeline_does_not_notice_that_the_leader_stops(folder):
+    def stop(leader):
+        leader.process.signal(signal.SIGTERM)
+        expect_equal(leader.process.wait(30), 0, "the leader's exit status")
+
+    expect_pipeline(clusters_in(folder), stop)
+
+
+@test
+def a_pipeline_does_not_notice_that_the_leader_leaves(folder):
+    def leave(leader):
+        leader.weir("cluster", "leave", "--yes", seconds=90)
+
+    expect_pipeline(clusters_in(folder), leave)
+
+
+@test
+def after_a_crash_only_writes_in_doubt_fail(folder):
+    expect_pipeline(clusters_in(folder), lambda leader: leader.kill(), allowed="-UNKNOWN ")
+
+
+@test
+def a_write_in_doubt_leaves_the_connection_open(folder):
+    with Cluster(folder, 3) as cluster:
+        _, follower, _ = leader_and_followers(cluster)
+        with Resp(follower.port) as client:
+
+            def is_in_doubt():
+                """The leader gets the write, and its answer is withheld."""
+                leader = leader_and_followers(cluster)[0]
+                for other in cluster.nodes.keys() - {leader.number}:
+                    cluster.proxy.rule(leader.number, other, stopped=True)
+                reply = client.call("XADD", "/a", "*", "n", 1)
+                cluster.proxy.heal()
+                return isinstance(reply, Error) and reply.startswith("UNKNOWN ")
+
+            wait_until(is_in_doubt, "a write is answered with UNKNOWN", 90)
+            add = ("XADD", "/a", "*", "n", 2)
+            wait_until(lambda: isinstance(client.call(*add), bytes), "the next write", 60)
+
+
+# --- Full disks ----------------------------------------------------------------------------------
+
+
+@contextlib.contextmanager
+def cluster_on_small_disks(folder):
+    os.makedirs(folder)
+    with contextlib.ExitStack() as stack:
+        for number in (1, 2, 3):
+            disk = stack.enter_context(small_disk(folder, 256 + number))
+            os.symlink(disk, os.path.join(folder, f"node{number}"))
+        yield stack.enter_context(Cluster(folder, 3, env={"WEIR_DISK_RESERVE_MB": "160"}))
+
+
+def fill_disk(node):
+    """Leaves less than the reserve."""
+    space = os.statvfs(node.data)
+    with open(os.path.join(os.path.dirname(node.data), "filler"), "wb") as filler:
+        os.posix_fallocate(filler.fileno(), 0, space.f_bavail * space.f_frsize - 130 * MIB)
+
+
+@test
+def clients_of_other_nodes_go_on_when_the_leaders_disk_fills(folder):
+    with cluster_on_small_disks(os.path.join(folder, "disks")) as cluster:
+        leader, follower, third = leader_and_followers(cluster)
+        arguments = ("produce", "-n", "/p", "--producer", "p", "--expect", "any", "--lines", "-")
+        stream = third.weir_start(*arguments, stdin=subprocess.PIPE)
+        filling = threading.Thread(target=fill_disk, args=(leader,))
+        lines = []
+        with Resp(follower.port) as client:
+
+            def write_and_look():
+                """An idle leader would notice its full disk before the next write."""
+                for _ in range(50):
+                    lines.append(str(len(lines)))
+                    stream.popen.stdin.write(f"{lines[-1]}\n".encode())
+                    reply = client.call("XADD", "/a", "*", "n", 1)
+                    expect(not str(reply).startswith("OOM"), "a write is refused", reply)
+                    if len(lines) == 10:
+                        filling.start()
+                return follower.cluster_status()["leader"] not in (None, 0, leader.number)
+
+            wait_until(write_and_look, "another node leads", 90)
+        filling.join()
+        stream.popen.stdin.close()
+        expect_equal(stream.wait(60), 0, f"the producer's exit status: {stream.stderr.text()}")
+        expect_equal([event["data"] for event in third.events("-n", "/p")], lines, "events")
+
+
+@test
+def a_full_follower_refuses_numbered_produces(folder):
+    with Cluster(folder, 3) as cluster:
+        _, full, healthy = leader_and_followers(cluster)
+        full.env = {"WEIR_DISK_RESERVE_MB": str(1 << 30)}  # more than any disk has
+        full.restart()
+
+        def has_started():
+            with Resp(full.port) as client:
+                return not str(client.call("XADD", "/a", "*", "n", 1)).startswith("TRYAGAIN ")
+
+        wait_until(has_started, "the full node follows the leader", 60)
+        with Resp(full.port) as client:
+            for _ in range(2):
+                reply = client.call("XADD", "/a", "*", "n", 1)
+                expect(str(reply).startswith("OOM nothing was stored"), "not refused", reply)
+        result = full.weir("produce", "-n", "/a", "--expect", "any", "-d", "x", status=1)
+        expect("nothing was stored" in result.stderr, "not refused", result)
+        ask(full, "POST", "/events/a?expect=any", b"x", status=507)
+        expect_equal(stored_entries(healthy, "/a"), [], "entries")
+        hosts = ("-H", f"127.0.0.1:{full.port},127.0.0.1:{healthy.port}")
+        full.weir(*hosts, "produce", "-n", "/b", "--expect", "any", "--lines", "-", stdin="x\n")
+        expect_equal([event["data"] for event in healthy.events("-n", "/b")], ["x"], "events")
+
+
+if __name__ == "__main__":
+    main()
