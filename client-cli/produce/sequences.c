@@ -57,8 +57,18 @@ static int read_epoch(const struct sequences *sequences, struct weir *weir, cons
     if (outcome != 0) {
         return outcome;
     }
-    err = weir_namespace_version(weir, name, sequences->name, NULL, &ticket);
+    // The client may move to a node that lags before it gets the answer.
+    struct weir_request_options options = {.size = sizeof options};
+    err = weir_result_cursor(result, &options.after);
+    if (err < 0) {
+        return reason_set(reason, err, "%s", err_text(err));
+    }
+    err = weir_namespace_version(weir, name, sequences->name, &options, &ticket);
     outcome = wait_result(weir, err, ticket, until, &result, reason);
+    if (outcome == WEIR_ERR_TIMEOUT && !instant_reached(until, clock_now())) {
+        return reason_set(reason, WEIR_ERR_BUSY, "%s has not caught up with the other nodes",
+                          weir_address(weir));
+    }
     if (outcome == 0) {
         *epoch_out = result->has_sequence ? result->epoch : 0;
     }

@@ -4,6 +4,7 @@
 import contextlib
 import os
 import signal
+import socket
 import subprocess
 import threading
 
@@ -206,6 +207,43 @@ def a_full_follower_refuses_numbered_produces(folder):
         hosts = ("-H", f"127.0.0.1:{full.port},127.0.0.1:{healthy.port}")
         full.weir(*hosts, "produce", "-n", "/b", "--expect", "any", "--lines", "-", stdin="x\n")
         expect_equal([event["data"] for event in healthy.events("-n", "/b")], ["x"], "events")
+
+
+# --- Producers -----------------------------------------------------------------------------------
+
+
+def relay_until_barrier(listener, node):
+    """Acts as a node that dies after it has answered a barrier."""
+    with listener:
+        client = listener.accept()[0]
+    with client, wire.Connection(node, hello=False) as server, client.makefile("rb") as requests:
+        reply = [None]
+        while reply[0] != R_BARRIER:
+            server.send_frame(requests.read(int.from_bytes(requests.read(4), "big")))
+            reply = server.receive(30)
+            frame = wire.pack(reply)
+            client.sendall(len(frame).to_bytes(4, "big") + frame)
+
+
+@test
+def a_producer_that_moves_to_a_lagging_node_goes_on(folder):
+    with Cluster(folder, 3) as cluster:
+        leader, lagging, third = leader_and_followers(cluster)
+        cluster.proxy.part([lagging.number], [leader.number, third.number])
+        earlier_run = {"Producer-Id": "p", "Producer-Epoch": str(1 << 40), "Producer-Seq": "0"}
+        ask(leader, "POST", "/events/p", b"1", earlier_run, status=201)
+        listener = socket.create_server(("127.0.0.1", 0))
+        listener.settimeout(60)
+        hosts = f"127.0.0.1:{listener.getsockname()[1]},127.0.0.1:{lagging.port}"
+        arguments = ("-H", hosts, "produce", "-n", "/p", "--producer", "p", "--lines", "-")
+        run = lagging.weir_start(*arguments, "--connect-timeout", "120s", stdin=subprocess.PIPE)
+        run.popen.stdin.write(b"2\n")
+        run.popen.stdin.close()
+        relay_until_barrier(listener, leader)
+        run.stderr.wait_line("(not caught up|voters|leader).* again", 60)
+        cluster.proxy.heal()
+        expect_equal(run.wait(120), 0, f"the producer's exit status: {run.stderr.text()}")
+        expect_equal([event["data"] for event in lagging.events("-n", "/p")], ["1", "2"], "events")
 
 
 if __name__ == "__main__":
