@@ -202,9 +202,14 @@ static int write_with(struct rocksdb_disk *disk, const rocksdb_writeoptions_t *o
     return settle_write(disk, message);
 }
 
+// Every write to a write-ahead log is synced. Unsynced pages reach the disk in any order, so a
+// power failure could otherwise tear one write and keep the next, which a start cannot tell from
+// damage. RocksDB begins a write only when the sync of the one before has returned.
 static int disk_rocksdb_write(struct disk *base, struct disk_batch *batch)
 {
-    return write_with(disk_of(base), disk_of(base)->write_options, batch);
+    struct rocksdb_disk *disk = disk_of(base);
+    return write_with(disk, disk->has_write_log ? disk->synced_options : disk->write_options,
+                      batch);
 }
 
 // One call instead of two: 6 - 21 % less time for a commit of one chunk.

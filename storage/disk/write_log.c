@@ -192,7 +192,7 @@ bool write_log_find_damage(const char *database_path, struct write_log_damage *d
 
 // --- A torn end ----------------------------------------------------------------------------------
 
-// A commit is synced before the next write begins, so a crash can only tear the last one, and in
+// Each write is synced before the next one begins, so a crash can only tear the last one, and in
 // space that was allocated ahead its missing sectors read as zeros. A broken record without such a
 // sector is damage. So is one that a later write follows, or a part of one.
 struct tear_search {

@@ -326,6 +326,27 @@ START_TEST(a_failure_of_any_allocation_of_ours_loses_nothing)
 }
 END_TEST
 
+// Otherwise a power failure could tear this write and keep the next one, and the node would not
+// start.
+START_TEST(a_write_to_the_log_is_synced_before_the_next_begins)
+{
+    struct disk *log;
+    char directory[] = "/tmp/weir-log-calls-XXXXXX";
+    ck_assert_ptr_nonnull(mkdtemp(directory));
+    ck_assert_int_eq(open_disk(directory, "log", LOG_FAMILY_NAMES, LOG_FAMILIES, true, &log), 0);
+    struct disk_batch *batch = disk_batch_new(log);
+    disk_batch_put(batch, LOG_META, bytes_of_text("key"), bytes_of_text("value"));
+    for (unsigned i = 0; i < 20; i++) {
+        uint64_t syncs = failing_calls_count(FAILING_SYNC);
+        ck_assert_int_eq(disk_write(log, batch), 0);
+        ck_assert_uint_gt(failing_calls_count(FAILING_SYNC), syncs);
+    }
+    disk_batch_free(batch);
+    disk_close(log);
+    remove_tree(directory);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("log_calls");
@@ -334,6 +355,7 @@ int main(void)
         a_failure_of_any_sync_of_the_process_loses_nothing,
         a_failure_of_any_read_of_the_process_loses_nothing,
         a_failure_of_any_allocation_of_ours_loses_nothing,
+        a_write_to_the_log_is_synced_before_the_next_begins,
     };
     for (size_t i = 0; i < sizeof tests / sizeof *tests; i++) {
         TCase *test_case = tcase_create(tests[i]->name);
