@@ -25,6 +25,10 @@
 // RocksDB rests for a second after a failure, in which it counts as running.
 enum { LOOK_EVERY_MS = 300 };
 
+// A flush has failed if its memtable stays for so many looks that see an error or no running flush.
+// A healthy flush may wait for a while too, because the index uses the same thread.
+enum { STUCK_LOOKS_MAX = 15 };
+
 uint64_t health_number(struct rocksdb_disk *disk, const char *property)
 {
     uint64_t number = 0;
@@ -75,20 +79,51 @@ static bool is_removed(const struct rocksdb_disk *disk)
     return faccessat(disk->directory_fd, "CURRENT", F_OK, 0) != 0;
 }
 
+static uint64_t unflushed_entries(struct rocksdb_disk *disk, unsigned column)
+{
+    uint64_t count = 0;
+    (void)rocksdb_property_int_cf(disk->db, disk->columns[column],
+                                  "rocksdb.num-entries-imm-mem-tables", &count);
+    return count;
+}
+
+// RocksDB counts the failures of flushes and of compactions together. So after an error, the
+// memtables that wait for a flush are suspects until they are gone. Returns whether one is left.
+static bool update_suspects(struct rocksdb_disk *disk, bool adds_suspects)
+{
+    bool has_suspect = false;
+    for (unsigned column = 0; column < disk->columns_count; column++) {
+        uint64_t *suspect = &disk->health.suspect_entries[column];
+        if (*suspect > 0 && unflushed_entries(disk, column) < *suspect) {
+            *suspect = 0;
+        }
+        has_suspect |= *suspect > 0;
+        if (*suspect == 0 && adds_suspects) {
+            *suspect = unflushed_entries(disk, column);
+        }
+    }
+    return has_suspect;
+}
+
 static void health_look(struct rocksdb_disk *disk)
 {
-    uint64_t errors = health_number(disk, "rocksdb.background-errors");
-    if (errors == disk->health.errors || atomic_load(&disk->has_failed)) {
+    struct rocksdb_health *health = &disk->health;
+    if (atomic_load(&disk->has_failed)) {
         return;
     }
-    disk->health.errors = errors;
+    uint64_t errors = health_number(disk, "rocksdb.background-errors");
+    bool has_new_error = errors != health->errors;
+    health->errors = errors;
     bool is_merging = health_number(disk, "rocksdb.num-running-compactions") > 0;
     bool is_flushing = health_number(disk, "rocksdb.num-running-flushes") > 0;
-    bool is_stopped = health_number(disk, "rocksdb.is-write-stopped") > 0;
-    bool may_rest = atomic_load(&disk->health.resting) != (1U << disk->columns_count) - 1;
-    if (is_merging && may_rest && !(is_flushing && is_stopped)) {
+    bool may_rest = atomic_load(&health->resting) != (1U << disk->columns_count) - 1;
+    if (has_new_error && is_merging && may_rest) {
         rest_next(disk);
-    } else if (is_flushing && !is_removed(disk)) {
+    }
+    if (!update_suspects(disk, has_new_error)) {
+        health->stuck_looks = 0;
+    } else if ((has_new_error || !is_flushing) && ++health->stuck_looks >= STUCK_LOOKS_MAX &&
+               !is_removed(disk)) {
         give_up(disk);
     }
 }

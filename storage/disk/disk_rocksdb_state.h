@@ -25,6 +25,8 @@ struct rocksdb_health {
     uint64_t newest_log;  // the number of the newest file of the log of writes
     bool is_log_lost;     // it was removed: what only that held is on its way into tables
     struct timespec seen; // when the directory had changed as that was looked for
+    uint64_t suspect_entries[COLUMNS_MAX]; // of the memtables whose flush may have failed
+    unsigned stuck_looks;                  // for how long no flush has helped them
     // The mender's:
     uint64_t given_up; // the number of a table that could not be dropped
     unsigned asked;    // how often it has asked since tables rest without a known reason

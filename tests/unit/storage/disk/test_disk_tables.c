@@ -4,7 +4,9 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -206,6 +208,58 @@ START_TEST(tables_that_found_no_room_to_be_merged_are_merged_later)
 }
 END_TEST
 
+struct flusher {
+    atomic_bool is_stopping;
+    int result;
+};
+
+// Writes more than the buffers hold, so a flush is nearly always running. Its tables are small.
+static void *keep_flushing(void *context)
+{
+    struct flusher *flusher = context;
+    static const uint8_t VALUE[64 * KIB];
+    struct disk_batch *batch = disk_batch_new(fixture.disk);
+    for (unsigned i = 0; i < 16; i++) {
+        disk_batch_put(batch, 1, bytes_of_text("key"), bytes_of(VALUE, sizeof VALUE));
+    }
+    while (flusher->result == 0 && !atomic_load(&flusher->is_stopping)) {
+        flusher->result = disk_write(fixture.disk, batch);
+    }
+    disk_batch_free(batch);
+    return NULL;
+}
+
+START_TEST(a_failed_compaction_is_not_taken_for_a_failed_flush)
+{
+    char path[PATH_MAX];
+    struct reason reason = {0};
+    disk_fixture_init(&fixture, DISK_KIND_LOG);
+    write_table(1, 1);
+    write_table(2, 2);
+    disk_fixture_close(&fixture);
+    largest_table(path);
+    flip(path, 10 * VALUE_BYTES);
+    ck_assert_int_eq(disk_fixture_open(&fixture, false, &reason), 0);
+    struct disk_compaction compaction = {0};
+    ck_assert_int_eq(disk_compact_begin(fixture.disk, &compaction), 0);
+    struct flusher flusher = {0};
+    pthread_t thread;
+    ck_assert_int_eq(pthread_create(&thread, NULL, keep_flushing, &flusher), 0);
+    struct buffer end = {0};
+    for (unsigned i = 0; i < 5; i++) {
+        int err = disk_compact(fixture.disk, &compaction, 0, bytes_of("\0", 1), bytes_of("\1", 1),
+                               &end, &reason);
+        ck_assert_int_eq(err, ERR_IO);
+    }
+    atomic_store(&flusher.is_stopping, true);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    ck_assert_int_eq(flusher.result, 0);
+    write_table(2, 3);
+    buffer_deinit(&end);
+    disk_fixture_deinit(&fixture);
+}
+END_TEST
+
 static Suite *suite(void)
 {
     Suite *suite = suite_create("disk_tables");
@@ -213,6 +267,7 @@ static Suite *suite(void)
     tcase_set_timeout(tables, 120);
     tcase_add_loop_test(tables, a_damaged_table_that_is_merged_stops_neither_writes_nor_starts, 0,
                         5);
+    tcase_add_test(tables, a_failed_compaction_is_not_taken_for_a_failed_flush);
     suite_add_tcase(suite, tables);
     suite_add(suite, a_missing_table_is_damage_and_not_the_end);
     suite_add(suite, tables_that_found_no_room_to_be_merged_are_merged_later);
