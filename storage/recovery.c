@@ -156,6 +156,24 @@ static int walk_place(struct walk *walk, struct chunk_place *place_out)
     return strand_find(walk->strands, walk->expected.actor, walk->expected.last, place_out);
 }
 
+// A chunk is written together with its strand record and its arrival. If only the chunk is missing,
+// the disk has lost it, and not a part of the write-ahead log. A member then fetches it, and keeps
+// the later chunks, of which it may have the only copy. WALK_DAMAGED, STRAND_NONE, ERR_*.
+static int walk_missing(struct walk *walk, const struct chunk_place *place)
+{
+    const struct store_config *config = &walk->store->config;
+    if (!config->has_peers || config->has_lost_log || config->accept_loss) {
+        return STRAND_NONE;
+    }
+    uint8_t key[ARRIVAL_KEY_LENGTH];
+    store_be64(key, place->record.ordinal);
+    int result = disk_get(walk->store->log, LOG_ARRIVALS, bytes_of(key, sizeof key), &walk->chunk);
+    if (result == DISK_NOT_FOUND) {
+        return STRAND_NONE;
+    }
+    return result == 0 || result == ERR_CORRUPT ? WALK_DAMAGED : result;
+}
+
 // The bytes under a key: mostly those before the last ones. A get is only for what the iterator
 // does not find there, and says whether it is missing or damaged. 0, STRAND_NONE, WALK_DAMAGED,
 // ERR_*.
@@ -179,7 +197,10 @@ static int walk_bytes(struct walk *walk, const struct chunk_place *place, struct
     buffer_clear(&walk->chunk);
     int result = disk_get(walk->store->log, LOG_CHUNKS, key, &walk->chunk);
     *chunk_out = buffer_bytes(&walk->chunk);
-    return result == DISK_NOT_FOUND ? STRAND_NONE : result == ERR_CORRUPT ? WALK_DAMAGED : result;
+    if (result == DISK_NOT_FOUND) {
+        return walk_missing(walk, place);
+    }
+    return result == ERR_CORRUPT ? WALK_DAMAGED : result;
 }
 
 static bool is_expected(const struct walk *walk, const struct hash128 *hash)

@@ -350,6 +350,32 @@ START_TEST(a_member_keeps_what_stands_behind_a_flipped_bit)
 }
 END_TEST
 
+START_TEST(a_member_keeps_what_stands_behind_a_missing_chunk)
+{
+    struct log_fixture fixture;
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    fixture_init(&fixture, test_seed());
+    fixture_open(&fixture);
+    for (unsigned i = 0; i < 10; i++) {
+        fixture_produce(&fixture, 3);
+    }
+    fixture_abandon(&fixture);
+    const struct model_event *missing = &fixture.events[12];
+    ck_assert_int_eq(disk_medium_remove(fixture.log_medium, LOG_CHUNKS, chunk_key(missing, key)),
+                     0);
+    fixture.config.has_peers = true;
+    fixture_open(&fixture);
+    struct event_id last = fixture.events[fixture.events_count - 1].id;
+    ck_assert(version_vector_covers(store_port_vector(fixture.port), last));
+    struct damaged_chunk damage = {0};
+    ck_assert(store_next_damage(fixture.store, damage, &damage));
+    ck_assert_uint_eq(damage.first, missing->id.counter);
+    ck_assert(!store_next_damage(fixture.store, damage, &damage));
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(a_newer_format_is_refused)
 {
     struct log_fixture fixture;
@@ -618,6 +644,7 @@ int main(void)
     suite_add(suite, without_the_newest_log_of_writes_nothing_stays_above_the_heads);
     suite_add(suite, a_flipped_bit_is_found_by_the_walk_and_by_reads);
     suite_add(suite, a_member_keeps_what_stands_behind_a_flipped_bit);
+    suite_add(suite, a_member_keeps_what_stands_behind_a_missing_chunk);
     suite_add(suite, a_newer_format_is_refused);
     suite_add(suite, a_hole_above_a_damaged_table_costs_no_more_than_both);
     suite_add(suite, a_range_that_was_given_up_behind_a_gap_is_no_hole);
