@@ -19,7 +19,7 @@ static bool is_stop_due(const struct cluster *cluster)
     return atomic_load(&cluster->node->view.must_resign) && !cluster->series.log.is_stopping;
 }
 
-static void resign(struct cluster *cluster, bool is_stopping)
+static void end_term(struct cluster *cluster, bool is_stopping)
 {
     struct series_driver *series = &cluster->series;
     struct series_status status;
@@ -56,7 +56,7 @@ void cluster_resign_if_due(struct cluster *cluster)
         is_due && leader_has_judged(cluster->leader) && !instant_reached(series->finish_by, now);
     leader_hold(cluster->leader, series->is_finishing);
     if (is_due && !series->is_finishing) {
-        resign(cluster, is_stopping);
+        end_term(cluster, is_stopping);
     }
 }
 
