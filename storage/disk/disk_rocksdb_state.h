@@ -1,6 +1,7 @@
 // The inside of the disk over RocksDB, shared by disk_rocksdb.c (what it does), disk_rocksdb_open.c
 // (how it is set up), disk_rocksdb_derived.c (how it begins anew), disk_rocksdb_health.c and
-// disk_rocksdb_tables.c (what fails behind its back, and its remedy), and nobody else.
+// disk_rocksdb_tables.c (what fails behind its back, and its remedy), disk_rocksdb_errors.c, and
+// nobody else.
 #pragma once
 
 #include <pthread.h>

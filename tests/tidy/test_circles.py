@@ -19,7 +19,7 @@ LINES_MAX = {
     "proto": (0, 0),
     "replication": (1600, 1600),
     "server": (3850, 4000),
-    "storage": (1200, 1500),
+    "storage": (900, 1500),
 }
 SLACK = 200  # a circle this much smaller than its limit lowers the limit
 LIBRARY_CALLBACKS = {"parser"}  # argp calls it; command.c only passes that call on
