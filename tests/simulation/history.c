@@ -173,7 +173,6 @@ static void take_retired(struct history *history, const struct event *event)
         strand->is_retired = true;
         strand->is_sealed = scenario == SCENARIO_REPLACE || scenario == SCENARIO_ANEW ||
                             scenario == SCENARIO_FORCED || scenario == SCENARIO_AHEAD;
-        strand->is_retired = true;
         strand->seal = member.seal > strand->seal ? member.seal : strand->seal;
         world_trace(history->world, "retired", member.actor, member.seal, 0);
     }

@@ -75,7 +75,6 @@ struct history_strand {
     bool is_saved;  // a branch whose events a rescue has stored again
     bool is_retired;
     bool is_sealed; // its owner is retired, and a backup may have more, behind the seal
-    bool is_retired;
     uint64_t seal;
     bool is_series;
     struct instant lost_at; // when its owner's disk was last lost, or went back
