@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "storage/store_state.h"
+#include "storage/sweep_state.h"
 
 enum { READERS_MAX = 64, SCRUB_CHUNKS_PER_STEP = 64, MEND_EVERY_MS = 5000, SWEEP_EVERY_MS = 500 };
 
@@ -112,6 +113,22 @@ static uint64_t monotonic_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
+// Reads and commits wait while the sweep syncs changed chunks. On a slow disk it therefore leaves
+// them half of the time.
+static void step_sweep(struct store *store)
+{
+    enum { SLOW_STEP_MS = 50 };
+    uint64_t begun_ms = monotonic_ms();
+    if (!store_step_sweep(store, begun_ms)) {
+        store_wait_sweep(store, SWEEP_EVERY_MS);
+        return;
+    }
+    uint64_t step_ms = monotonic_ms() - begun_ms;
+    if (step_ms >= SLOW_STEP_MS && store->sweep->changed_ms == begun_ms) {
+        store_wait_sweep(store, step_ms);
+    }
+}
+
 // Sweeps, mends damaged files, and looks for missing names. Mending relies on chunks that do not
 // change, so it shares the sweep's thread. Commits wait for these writes, so this is not idle work.
 static void *mend_run(void *context)
@@ -124,9 +141,7 @@ static void *mend_run(void *context)
             store_step_census(threads->store);
             mended_ms = monotonic_ms();
         }
-        if (!store_step_sweep(threads->store, monotonic_ms())) {
-            store_wait_sweep(threads->store, SWEEP_EVERY_MS);
-        }
+        step_sweep(threads->store);
     }
     return NULL;
 }
