@@ -143,26 +143,53 @@ static void strand_tell_hollow(struct read *read, const struct chunk_place *plac
     read->hollow.hash = place->record.hash;
 }
 
+// No record covers the position. Counters have gaps, so only the next chunk can tell whether the
+// disk has lost a record there. STORE_NOT_FOUND if it has not, or ERR_*.
+static int strand_check_gap(struct store *store, struct read *read, struct strand_read *strand,
+                            uint64_t before)
+{
+    struct chunk_place next;
+    struct chunk_header header;
+    struct event_id at = read->position;
+    int result = strand_find_from(strand->strands, at.actor, at.counter, &next);
+    if (result != 0 || next.record.is_hollow) {
+        return result < 0 ? result : STORE_NOT_FOUND;
+    }
+    result = chunk_load(store, at.actor, next.first, &strand->out, &header, &read->reason);
+    if (result != 0) {
+        return result;
+    }
+    return header.prev < at.counter ? STORE_NOT_FOUND
+                                    : passage_missing(at.actor, before, header.prev, &read->reason);
+}
+
 // Finds the chunk that ends at the read's position, for its hash. 0, STORE_NOT_FOUND, ERR_*. The
-// position may be inside a hollow range that is told: the reader has a part of it.
+// position may be inside a hollow range that is told: the reader has a part of it. A look-up, which
+// reads only the hash, gets zero inside a hollow range, as it does inside an empty range.
 static int strand_begin(struct store *store, struct read *read, struct strand_read *strand)
 {
     struct chunk_place place;
     if (read->position.counter == 0) {
         return 0;
     }
+    uint64_t upper = version_vector_get(&read->upper, read->position.actor);
+    bool is_look_up = read->position.counter == upper;
     int result = strand_find(strand->strands, read->position.actor, read->position.counter, &place);
-    if (result == 0 && read->tells_hollow && place.record.is_hollow &&
-        place.record.last > read->position.counter &&
-        place.record.last <= version_vector_get(&read->upper, read->position.actor)) {
+    bool is_inside = result == 0 && place.record.last > read->position.counter;
+    if (is_inside && read->tells_hollow && place.record.is_hollow && place.record.last <= upper) {
         strand_tell_hollow(read, &place);
         return 0;
     }
-    if (result == 0 && place.record.is_empty && place.record.last > read->position.counter) {
+    if (is_inside && (place.record.is_empty || (place.record.is_hollow && is_look_up))) {
         strand->range_first = place.first;
         return 0;
     }
-    if (result == STRAND_NONE || (result == 0 && place.record.last != read->position.counter)) {
+    bool is_in_gap =
+        result == STRAND_NONE || (result == 0 && place.record.last < read->position.counter);
+    if (is_in_gap && is_look_up) {
+        return strand_check_gap(store, read, strand, result == 0 ? place.record.last : 0);
+    }
+    if (is_in_gap || is_inside) {
         return STORE_NOT_FOUND;
     }
     if (result == 0) {

@@ -1,7 +1,7 @@
 // The replica asks where the last chunk of a strand ends that lies at or below a counter, and for
 // its hash. Mostly a chunk ends at that very counter. Where none does, the end of the produce
-// before it is found by the read that subscriptions start with. Inside an empty range any counter
-// is found, with a hash of zero.
+// before it is found by the read that subscriptions start with. Inside an empty or lost range any
+// counter is found, with a hash of zero.
 
 #include <stdlib.h>
 

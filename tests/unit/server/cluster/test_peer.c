@@ -6,6 +6,7 @@
 #include "proto/model/chunk.h"
 #include "proto/wire/peer_wire.h"
 #include "server/turn.h"
+#include "storage/keys.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
 #include "tests/unit/server/scripted_replica.h"
@@ -507,6 +508,50 @@ START_TEST(who_is_behind_a_range_that_is_lost_is_told_of_it)
 }
 END_TEST
 
+// A member that lags may have its head there, and any other answer would mean a fork.
+START_TEST(a_counter_inside_a_lost_range_is_found_without_a_hash)
+{
+    static struct cluster_fixture fixture;
+    const struct hash128 zero = {{0}};
+    uint64_t ends[5] = {0};
+    begin(&fixture, 2, SECRET);
+    cluster_pass_ms(&fixture, 10);
+    produce_chunks(&fixture, ends + 1, 4);
+    look_up(&fixture, ends[3]);
+    struct hash128 last_hash = scripted.found.hash;
+    lose(&fixture, ends, 1, 3);
+    cluster_part(&fixture, 0, 1, false);
+    cluster_pass_ms(&fixture, 3000);
+    look_up(&fixture, ends[2]);
+    ck_assert_uint_eq(scripted.found.counter, ends[2]);
+    ck_assert(hash128_equal(&scripted.found.hash, &zero));
+    look_up(&fixture, ends[3]); // the end of the range keeps its hash
+    ck_assert_uint_eq(scripted.found.counter, ends[3]);
+    ck_assert(hash128_equal(&scripted.found.hash, &last_hash));
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
+START_TEST(a_chunk_that_is_missing_from_the_disk_is_not_denied)
+{
+    static struct cluster_fixture fixture;
+    uint8_t key[STRAND_KEY_LENGTH];
+    uint64_t ends[3];
+    begin(&fixture, 2, SECRET);
+    cluster_pass_ms(&fixture, 10);
+    produce_chunks(&fixture, ends, 3);
+    struct disk *log = fixture.nodes[0].log;
+    struct disk_batch *batch = disk_batch_new(log);
+    strand_key_encode(1, ends[0] + 1, key);
+    disk_batch_delete(batch, LOG_STRANDS, bytes_of(key, sizeof key));
+    ck_assert_int_eq(disk_write(log, batch), 0);
+    disk_batch_free(batch);
+    look_up(&fixture, ends[1]);
+    ck_assert(scripted.found.is_unknown);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 // One that speaks the protocol by hand.
 static int say(struct frontend *frontend, const struct peer_message *message, struct instant now)
 {
@@ -742,6 +787,8 @@ int main(void)
     suite_add(suite, the_chunk_below_a_counter_is_found);
     suite_add(suite, a_range_that_is_lost_everywhere_is_passed_over);
     suite_add(suite, who_is_behind_a_range_that_is_lost_is_told_of_it);
+    suite_add(suite, a_counter_inside_a_lost_range_is_found_without_a_hash);
+    suite_add(suite, a_chunk_that_is_missing_from_the_disk_is_not_denied);
     suite_add(suite, no_chunk_is_taken_from_a_node_of_a_higher_format);
     suite_add(suite, chunks_beyond_the_credit_are_refused);
     suite_add(suite, a_hello_ahead_of_the_dialers_is_refused);
