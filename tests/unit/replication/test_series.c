@@ -234,7 +234,7 @@ START_TEST(a_lower_answer_shows_a_fork_unless_a_lost_range_can_explain_it)
     const struct peer_answer answer = {
         .token = fixture.ask[2].token, .counter = is_zero ? 0 : head - 1, .hash = {{!is_zero}}};
     fixture_send(2, (struct peer_message){PEER_ANSWER, .answer = answer});
-    bool is_forked = !is_old || (!is_sealed && !is_zero);
+    bool is_forked = !is_old;
     ck_assert_int_eq(strand_limit_of(fixture.replica, SERIES, LIMIT_FORKED) != NULL, is_forked);
     ck_assert_int_eq(series_diverged_member(fixture.replica, SERIES) != 0, is_forked);
     fixture_close();
