@@ -347,13 +347,23 @@ static void on_end_poison(struct happening *happening)
     end_poison(container_of(happening, struct faults, end_poison));
 }
 
+// A start after a crash cuts another actor's strand off at a missing chunk. That loses nothing only
+// if the strand's owner has a sound copy. The node then relies on its clock.
+static bool may_vanish(const struct machine *machine, uint16_t actor)
+{
+    const struct options *options = &machine->world->options;
+    bool is_cut = options_have_crashes(options) && actor != machine->identity.actor;
+    return options->vanishing &&
+           (!is_cut || (options->scenario != SCENARIO_LOST && !options->wrong_clock));
+}
+
 void faults_damage_chunk(struct machine *machine, struct event_id first)
 {
     struct world *world = machine->world;
     uint8_t key[EVENT_ID_KEY_LENGTH];
     event_id_encode_key(first, key);
     machine->is_rotten = true;
-    if (world->options.vanishing && world_chance(world, 40)) {
+    if (may_vanish(machine, first.actor) && world_chance(world, 40)) {
         world_trace(world, "vanished", machine->index, first.actor, first.counter);
         world_note(world, RARE_CHUNK_VANISHED);
         disk_medium_remove(machine->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key));

@@ -418,12 +418,10 @@ START_TEST(with_peers_a_hole_ends_the_strand_and_the_node_starts)
     damage(&fixture, fixture.events[12].id, true, &copies[0]);
     damage(&fixture, fixture.events[30].id, true, &copies[1]);
     fixture_abandon(&fixture);
-    for (uint64_t ordinal = 3; ordinal <= 6; ordinal += 3) { // a lost write has these too
-        uint8_t key[ARRIVAL_KEY_LENGTH];
-        store_be64(key, ordinal);
-        ck_assert_int_eq(
-            disk_medium_remove(fixture.log_medium, LOG_ARRIVALS, bytes_of(key, sizeof key)), 0);
-    }
+    uint8_t arrival[ARRIVAL_KEY_LENGTH]; // a lost write takes this too
+    store_be64(arrival, 3);
+    ck_assert_int_eq(
+        disk_medium_remove(fixture.log_medium, LOG_ARRIVALS, bytes_of(arrival, sizeof arrival)), 0);
     fixture_open(&fixture);
     ck_assert_uint_eq(version_vector_get(store_port_vector(fixture.port), 1), 12);
     ck_assert_uint_eq(version_vector_get(store_port_vector(fixture.port), 2), 0);
