@@ -46,7 +46,9 @@ struct router_link {
     uint32_t count;         // of used entries
     uint32_t live_count;    // of those that have not timed out
     size_t bytes;
-    bool is_chain_broken; // nothing is handed over until all results have come
+    // Why the chain broke, or 0. Nothing is handed over until all results have come.
+    enum wire_error chain_error;
+    struct reason chain_text;
     struct instant progress_at;
     struct numbered_request *taken; // keeps the views of the last message valid
 };
@@ -188,7 +190,7 @@ static void handed_release(struct router_link *link, struct handed *handed)
     link->live_count -= handed->request != NULL;
     link->bytes -= handed->bytes;
     if (link->count == 0) {
-        link->is_chain_broken = false;
+        link->chain_error = 0;
         link->token_refused = NO_TOKEN;
     }
     *handed = (struct handed){0};
@@ -221,8 +223,22 @@ static void abandon_requests(struct router_link *link, const char *cause)
     link->token_unsent = link->token_next;
 }
 
+// The first refusal names the cause, and the following ones only the chain.
+static void pause_term(struct router *router, struct ballot ballot, struct bytes text)
+{
+    if (ballot_equal(router->refusing, ballot) &&
+        !instant_reached(router->refusing_until, router->service->now)) {
+        return;
+    }
+    router->refusing = ballot;
+    router->refusing_until = instant_add(router->service->now, duration_ms(ROUTER_PAUSE_MS));
+    reason_set(&router->refusal, 0, "%.*s", (int)text.length,
+               text.length > 0 ? (const char *)text.data : "");
+}
+
+// `cause` is the error that broke the chain.
 static void take_error(struct router_link *link, struct numbered_request *request,
-                       const struct peer_judged *judged)
+                       const struct peer_judged *judged, enum wire_error cause)
 {
     struct router *router = link->router;
     if (judged->error != WIRE_NO_LEADER) {
@@ -232,13 +248,14 @@ static void take_error(struct router_link *link, struct numbered_request *reques
     if (request->pipeline && link->count > 0 && judged->token < link->token_refused) {
         link->token_refused = judged->token;
     }
-    // The first refusal names the cause, and the following ones only the chain.
-    if (!ballot_equal(router->refusing, request->ballot) ||
-        instant_reached(router->refusing_until, router->service->now)) {
-        router->refusing = request->ballot;
-        router->refusing_until = instant_add(router->service->now, duration_ms(ROUTER_PAUSE_MS));
-        reason_set(&router->refusal, 0, "%.*s", (int)judged->text.length,
-                   judged->text.length > 0 ? (const char *)judged->text.data : "");
+    // A native produce goes to the leader again, because it may be a repeat, which needs no space.
+    if (cause == WIRE_DISK_FULL && request->fails_alone) {
+        fail_request(router, request, WIRE_DISK_FULL, bytes_of_text(link->chain_text.text));
+        return;
+    }
+    // Other causes concern one request, and the term goes on.
+    if (cause == WIRE_NO_LEADER || cause == WIRE_UNKNOWN_OUTCOME) {
+        pause_term(router, request->ballot, judged->text);
     }
     put_back(router, request);
 }
@@ -281,6 +298,32 @@ static void take_verdict(struct router *router, struct numbered_request *request
     list_append(&router->judged, &request->queued.link);
 }
 
+// Whether an older request still waits. The verdict of `request` does not move that one up.
+static bool has_overtaken(struct router *router, const struct numbered_request *request)
+{
+    struct list_node *waiting = list_first(&router->waiting);
+    struct list_node *returned = list_first(&router->put_back);
+    return (waiting && numbered_request_of(waiting)->serial < request->serial) ||
+           (returned && numbered_request_of(returned)->serial < request->serial);
+}
+
+static void note_result(struct router_link *link, const struct numbered_request *request,
+                        const struct peer_judged *judged)
+{
+    struct router *router = link->router;
+    link->progress_at = router->service->now;
+    if (!numbered_error_breaks((enum wire_error)judged->error)) {
+        if (!request || !has_overtaken(router, request)) {
+            router->verdict_at = router->service->now;
+            reason_clear(&router->refusal);
+        }
+    } else if (link->chain_error == 0) {
+        link->chain_error = (enum wire_error)judged->error;
+        reason_set(&link->chain_text, 0, "%.*s", (int)judged->text.length,
+                   judged->text.length > 0 ? (const char *)judged->text.data : "");
+    }
+}
+
 static int take_result(struct router_link *link, const struct peer_judged *judged)
 {
     struct router *router = link->router;
@@ -293,16 +336,11 @@ static int take_result(struct router_link *link, const struct peer_judged *judge
     if (request && !judged->error && judged->results.length != numbered_results_length(request)) {
         return ERR_INVALID;
     }
-    if (numbered_error_breaks((enum wire_error)judged->error)) {
-        link->is_chain_broken = true;
-    } else {
-        router->verdict_at = router->service->now;
-        reason_clear(&router->refusal);
-    }
-    link->progress_at = router->service->now;
+    note_result(link, request, judged);
+    enum wire_error cause = link->chain_error; // the last release clears it
     handed_release(link, handed_at(link, token));
     if (request && judged->error) {
-        take_error(link, request, judged);
+        take_error(link, request, judged, cause);
     } else if (request) {
         take_verdict(router, request, judged);
     }
@@ -359,7 +397,7 @@ static uint64_t highest_counter(const struct service *service)
 
 static bool has_room(const struct router_link *link, const struct numbered_request *request)
 {
-    return !link->is_chain_broken && !handed_at(link, link->token_next)->is_used &&
+    return link->chain_error == 0 && !handed_at(link, link->token_next)->is_used &&
            jobs_have_room(link->count, link->bytes, request->events.length + request->steps.length);
 }
 

@@ -308,6 +308,56 @@ START_TEST(new_chain_begins_once_all_results_of_a_broken_chain_are_here)
 }
 END_TEST
 
+START_TEST(full_leader_refuses_a_whole_chain_without_a_pause)
+{
+    session_set_failing_alone(routed.clients[1]);
+    routed_lead(1);
+    uint64_t alone[] = {routed_produce(1), routed_produce(1), routed_produce(1)};
+    uint64_t native = routed_produce(0);
+    for (unsigned i = 0; i < 4; i++) {
+        routed_finish(i, i == 0 ? WIRE_DISK_FULL : WIRE_NO_LEADER, 0);
+    }
+    for (unsigned i = 0; i < 3; i++) {
+        assert_error(alone[i], WIRE_DISK_FULL);
+    }
+    routed_finish(4, 0, 0); // it repeats a produce that is stored already
+    assert_answer(native, REPLY_NUMBERED);
+
+    uint64_t later = routed_produce(1); // a new chain forgets the full disk
+    routed_finish(5, WIRE_NO_LEADER, 0);
+    assert_unanswered(later);
+}
+END_TEST
+
+START_TEST(failure_of_one_request_does_not_pause_the_others)
+{
+    routed_follow(1);
+    routed_produce(0);
+    uint64_t other = routed_produce(1);
+    routed_judge(0, _i == 0 ? WIRE_TOO_LARGE : WIRE_BUSY, 0);
+    routed_judge(1, WIRE_NO_LEADER, 0);
+    routed_judge(2, 0, 0);
+    assert_answer(other, REPLY_NUMBERED);
+}
+END_TEST
+
+START_TEST(later_barriers_do_not_keep_a_refused_produce_waiting)
+{
+    routed_follow(1);
+    uint64_t id = routed_produce(1);
+    unsigned judged = 0;
+    for (unsigned i = 0; i < ROUTER_TIMEOUT_MS / ROUTER_PAUSE_MS + 2; i++) {
+        routed_barrier(0);
+        for (; judged < routed.forwarded_count; judged++) {
+            bool is_barrier = (routed.forwarded[judged].flags & NUMBERED_BARRIER) != 0;
+            routed_judge(judged, is_barrier ? 0 : WIRE_NO_LEADER, 0);
+        }
+        routed_pass_ms(ROUTER_PAUSE_MS);
+    }
+    assert_error(id, WIRE_NO_LEADER);
+}
+END_TEST
+
 START_TEST(refusal_of_the_judge_stops_nothing)
 {
     routed_lead(1);
@@ -442,6 +492,9 @@ int main(void)
     tcase_add_test(test_case, large_request_gets_more_time_only_while_its_leader_leads);
     tcase_add_loop_test(test_case, connection_names_one_ballot_at_a_time, 0, 2);
     tcase_add_test(test_case, new_chain_begins_once_all_results_of_a_broken_chain_are_here);
+    tcase_add_test(test_case, full_leader_refuses_a_whole_chain_without_a_pause);
+    tcase_add_loop_test(test_case, failure_of_one_request_does_not_pause_the_others, 0, 2);
+    tcase_add_test(test_case, later_barriers_do_not_keep_a_refused_produce_waiting);
     tcase_add_test(test_case, refusal_of_the_judge_stops_nothing);
     tcase_add_test(test_case, shutdown_answers_every_request);
     tcase_add_loop_test(test_case, verdict_that_nobody_asked_for_ends_the_link, 0, 2);
