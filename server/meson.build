@@ -133,6 +133,7 @@ node_sources = files(
   'numbered/leader_steps.c',
   'numbered/request_list.c',
   'numbered/router.c',
+  'numbered/router_request.c',
   'numbered/row_cache.c',
   'numbered/slot.c',
   'numbered/trimming.c',

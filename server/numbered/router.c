@@ -13,6 +13,7 @@
 
 #include "server/numbered/jobs.h"
 #include "server/numbered/request_list.h"
+#include "server/numbered/router_state.h"
 #include "server/session/node.h"
 #include "server/session/numbered.h"
 #include "server/session/numbered_request.h"
@@ -53,130 +54,6 @@ struct router_link {
     struct numbered_request *taken; // keeps the views of the last message valid
 };
 
-struct router {
-    struct service *service;
-    struct leader *leader;
-    struct router_link *local;
-    struct list_node links;
-    struct timer timer;
-    uint64_t requests_count; // in all four places
-
-    uint64_t serial; // of the last request
-    bool is_paused;
-
-    struct list_node waiting;  // ordered by serial
-    struct list_node put_back; // likewise; they join `waiting` before it is used
-    struct instant verdict_at; // of the last verdict: waiting requests move up with each
-    bool has_broken_pipeline;  // `waiting` may hold requests that must fail
-
-    // The last term that has turned a request away. It gets no request for a moment.
-    struct ballot refusing;
-    struct instant refusing_until;
-    struct reason refusal;
-
-    struct list_node judged; // wait for their heads
-    size_t judged_bytes;
-    struct event_id held; // this node's head of the series that the first of them waits for
-    struct instant held_at;
-    struct instant answered_at; // a request last got its head
-
-    struct list_node finished;
-};
-
-// --- Finishing ---------------------------------------------------------------------------------
-
-static void finish_request(struct router *router, struct numbered_request *request)
-{
-    if (request->pipeline && request->is_handed) {
-        request->pipeline->handed_count--;
-    }
-    list_remove(&request->queued.link);
-    list_append(&router->finished, &request->queued.link);
-}
-
-static void fail_request(struct router *router, struct numbered_request *request,
-                         enum wire_error error, struct bytes text)
-{
-    // A barrier stores nothing, so it can always be repeated.
-    request->error = request->is_barrier && error == WIRE_UNKNOWN_OUTCOME ? WIRE_NO_LEADER : error;
-    request->text = strndup(text.length > 0 ? (const char *)text.data : "", text.length);
-    if (numbered_request_stops_others(request) && numbered_error_breaks(error)) {
-        request->pipeline->is_broken = true;
-        router->has_broken_pipeline = true;
-    }
-    finish_request(router, request);
-}
-
-static void fail_because(struct router *router, struct numbered_request *request,
-                         enum wire_error error, const char *cause)
-{
-    struct reason text;
-    if (request->is_barrier) {
-        reason_set(&text, 0, "a linearizable read is not possible now: %s", cause);
-    } else if (error == WIRE_UNKNOWN_OUTCOME) {
-        reason_set(&text, 0,
-                   "the events may or may not be stored: %s. Repeat the produce with the same key "
-                   "or sequence to find out",
-                   cause);
-    } else {
-        reason_set(&text, 0, "nothing was stored: %s", cause);
-    }
-    fail_request(router, request, error, bytes_of_text(text.text));
-}
-
-static void fail_waiting(struct router *router, enum wire_error error, const char *cause)
-{
-    LIST_FOR_EACH(&router->waiting, link)
-    {
-        fail_because(router, numbered_request_of(link), error, cause);
-    }
-}
-
-// Returns whether the request has failed.
-static bool fail_if_broken(struct router *router, struct numbered_request *request)
-{
-    if (!numbered_request_stops_others(request) || !request->pipeline->is_broken) {
-        return false;
-    }
-    request->error = WIRE_NO_LEADER;
-    request->text = strdup(TEXT_PIPELINE_BROKEN);
-    finish_request(router, request);
-    return true;
-}
-
-// The first loop's port holds every head already, so its own sessions are answered at once.
-static void return_finished(struct router *router)
-{
-    struct service *service = router->service;
-    struct list_node own;
-    list_init(&own);
-    LIST_FOR_EACH(&router->finished, link)
-    {
-        router->requests_count--;
-        if (numbered_request_of(link)->queued.session->service == service) {
-            list_remove(link);
-            list_append(&own, link);
-        }
-    }
-    if (!list_is_empty(&router->finished)) {
-        mailbox_return_numbered(service->node, &router->finished);
-    }
-    numbered_answer_all(&own);
-}
-
-// Takes a handed request that was not stored. The chain at the leader has stopped the later
-// requests of its connection, and is_held_back keeps it here until they are back too.
-static void put_back(struct router *router, struct numbered_request *request)
-{
-    assert(request->is_handed);
-    request->is_handed = false;
-    if (request->pipeline) {
-        request->pipeline->handed_count--;
-        router->has_broken_pipeline |= request->pipeline->is_broken;
-    }
-    request_list_insert(&router->put_back, request);
-}
-
 // --- Requests at a leader ----------------------------------------------------------------------
 
 static struct handed *handed_at(const struct router_link *link, uint64_t token)
@@ -209,15 +86,15 @@ static void abandon_requests(struct router_link *link, const char *cause)
         }
         if (token >= link->token_unsent) {
             handed_release(link, handed);
-            put_back(link->router, request);
+            router_put_back(link->router, request);
             continue;
         }
         handed->request = NULL;
         link->live_count--;
         if (request->is_barrier || (request->pipeline && token > link->token_refused)) {
-            put_back(link->router, request);
+            router_put_back(link->router, request);
         } else {
-            fail_because(link->router, request, WIRE_UNKNOWN_OUTCOME, cause);
+            router_fail_because(link->router, request, WIRE_UNKNOWN_OUTCOME, cause);
         }
     }
     link->token_unsent = link->token_next;
@@ -242,7 +119,7 @@ static void take_error(struct router_link *link, struct numbered_request *reques
 {
     struct router *router = link->router;
     if (judged->error != WIRE_NO_LEADER) {
-        fail_request(router, request, (enum wire_error)judged->error, judged->text);
+        router_fail_request(router, request, (enum wire_error)judged->error, judged->text);
         return;
     }
     if (request->pipeline && link->count > 0 && judged->token < link->token_refused) {
@@ -250,14 +127,14 @@ static void take_error(struct router_link *link, struct numbered_request *reques
     }
     // A native produce goes to the leader again, because it may be a repeat, which needs no space.
     if (cause == WIRE_DISK_FULL && request->fails_alone) {
-        fail_request(router, request, WIRE_DISK_FULL, bytes_of_text(link->chain_text.text));
+        router_fail_request(router, request, WIRE_DISK_FULL, bytes_of_text(link->chain_text.text));
         return;
     }
     // Other causes concern one request, and the term goes on.
     if (cause == WIRE_NO_LEADER || cause == WIRE_UNKNOWN_OUTCOME) {
         pause_term(router, request->ballot, judged->text);
     }
-    put_back(router, request);
+    router_put_back(router, request);
 }
 
 static struct event_id held_of(const struct router *router, const struct numbered_request *request)
@@ -282,8 +159,8 @@ static void take_verdict(struct router *router, struct numbered_request *request
                          const struct peer_judged *judged)
 {
     if (numbered_request_stops_others(request) && request->pipeline->is_given_up) {
-        fail_because(router, request, WIRE_UNKNOWN_OUTCOME,
-                     "an earlier produce on this connection has timed out");
+        router_fail_because(router, request, WIRE_UNKNOWN_OUTCOME,
+                            "an earlier produce on this connection has timed out");
         return;
     }
     request->verdict = judged->verdict;
@@ -450,7 +327,7 @@ static void hand_over(struct router_link *link, struct numbered_request *request
     const struct produce_draft draft = {.name = request->name, .steps_count = request->steps_count};
     if (jobs_submit(link->jobs, &numbered, &draft, request, true)) {
         handed_release(link, handed);
-        fail_because(router, request, WIRE_BUSY, TEXT_NO_MEMORY);
+        router_fail_because(router, request, WIRE_BUSY, TEXT_NO_MEMORY);
     }
 }
 
@@ -467,7 +344,7 @@ bool router_collect(struct router *router)
         request->waiting_since = service->now;
         request->serial = ++router->serial;
         router->requests_count++;
-        (void)fail_if_broken(router, request);
+        (void)router_fail_if_broken(router, request);
     }
     list_append_all(&router->waiting, &requests);
     request_list_merge(&router->waiting, &router->put_back);
@@ -510,8 +387,8 @@ static void refuse_if_full(struct router *router)
     {
         struct numbered_request *request = numbered_request_of(link);
         if (!request->is_barrier) {
-            fail_because(router, request, refusal == ERR_FULL ? WIRE_DISK_FULL : WIRE_NO_LEADER,
-                         cause.text);
+            router_fail_because(router, request,
+                                refusal == ERR_FULL ? WIRE_DISK_FULL : WIRE_NO_LEADER, cause.text);
         }
     }
 }
@@ -533,14 +410,15 @@ bool router_hand_over(struct router *router, const struct router_view *view)
         refuse_if_full(router);
     }
     if (!link->handed && !(link->handed = calloc(JOBS_MAX, sizeof *link->handed))) {
-        fail_waiting(router, WIRE_BUSY, TEXT_NO_MEMORY);
+        router_fail_waiting(router, WIRE_BUSY, TEXT_NO_MEMORY);
         return false;
     }
     uint64_t clock = highest_counter(router->service);
     LIST_FOR_EACH(&router->waiting, node)
     {
         struct numbered_request *request = numbered_request_of(node);
-        if (fail_if_broken(router, request) || is_held_back(request, link, view->series->ballot)) {
+        if (router_fail_if_broken(router, request) ||
+            is_held_back(request, link, view->series->ballot)) {
             continue;
         }
         if (!has_room(link, request)) {
@@ -577,7 +455,7 @@ static void finish_held(struct router *router)
         }
         router->judged_bytes -= request->events.length;
         router->answered_at = router->service->now;
-        finish_request(router, request);
+        router_finish_request(router, request);
     }
 }
 
@@ -589,13 +467,13 @@ static void give_up_on_heads(struct router *router, const char *cause)
     {
         struct numbered_request *request = numbered_request_of(link);
         if (request->fails_alone) {
-            finish_request(router, request);
+            router_finish_request(router, request);
             continue;
         }
         if (request->pipeline) {
             request->pipeline->is_given_up = true;
         }
-        fail_because(router, request, WIRE_UNKNOWN_OUTCOME, cause);
+        router_fail_because(router, request, WIRE_UNKNOWN_OUTCOME, cause);
     }
     router->judged_bytes = 0;
 }
@@ -619,9 +497,10 @@ static void expire_waiting(struct router *router, const struct router_view *view
             return;
         }
         if (is_refused) {
-            fail_request(router, request, WIRE_NO_LEADER, bytes_of_text(router->refusal.text));
+            router_fail_request(router, request, WIRE_NO_LEADER,
+                                bytes_of_text(router->refusal.text));
         } else {
-            fail_because(router, request, WIRE_NO_LEADER, cause);
+            router_fail_because(router, request, WIRE_NO_LEADER, cause);
         }
     }
 }
@@ -662,14 +541,14 @@ void router_finish(struct router *router, const struct router_view *view)
     if (router->has_broken_pipeline) {
         LIST_FOR_EACH(&router->waiting, link)
         {
-            (void)fail_if_broken(router, numbered_request_of(link));
+            (void)router_fail_if_broken(router, numbered_request_of(link));
         }
         router->has_broken_pipeline = false;
     }
     if ((has_put_back || !list_is_empty(&router->finished)) && !list_is_empty(&router->waiting)) {
         service_wake(service); // there may be room for them now
     }
-    return_finished(router);
+    router_return_finished(router);
     if (router->requests_count > 0 && !timer_is_set(&router->timer) &&
         timer_set(&service->timers, &router->timer,
                   instant_add(service->now, duration_ms(ROUTER_TICK_MS)))) {
@@ -806,8 +685,8 @@ void router_shut_down(struct router *router)
         abandon_requests(container_of(node, struct router_link, link), STOPPING);
     }
     request_list_merge(&router->waiting, &router->put_back);
-    fail_waiting(router, WIRE_SHUTTING_DOWN, STOPPING);
-    return_finished(router);
+    router_fail_waiting(router, WIRE_SHUTTING_DOWN, STOPPING);
+    router_return_finished(router);
     timer_clear(&router->service->timers, &router->timer);
 }
 

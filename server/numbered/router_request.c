@@ -1,0 +1,100 @@
+// Finishes the router's requests, or puts them back among the waiting ones.
+
+#include <assert.h>
+
+#include "server/numbered/request_list.h"
+#include "server/numbered/router_state.h"
+#include "server/session/node.h"
+#include "server/session/numbered.h"
+#include "server/session/session.h"
+
+void router_finish_request(struct router *router, struct numbered_request *request)
+{
+    if (request->pipeline && request->is_handed) {
+        request->pipeline->handed_count--;
+    }
+    list_remove(&request->queued.link);
+    list_append(&router->finished, &request->queued.link);
+}
+
+void router_fail_request(struct router *router, struct numbered_request *request,
+                         enum wire_error error, struct bytes text)
+{
+    // A barrier stores nothing, so it can always be repeated.
+    request->error = request->is_barrier && error == WIRE_UNKNOWN_OUTCOME ? WIRE_NO_LEADER : error;
+    request->text = strndup(text.length > 0 ? (const char *)text.data : "", text.length);
+    if (numbered_request_stops_others(request) && numbered_error_breaks(error)) {
+        request->pipeline->is_broken = true;
+        router->has_broken_pipeline = true;
+    }
+    router_finish_request(router, request);
+}
+
+void router_fail_because(struct router *router, struct numbered_request *request,
+                         enum wire_error error, const char *cause)
+{
+    struct reason text;
+    if (request->is_barrier) {
+        reason_set(&text, 0, "a linearizable read is not possible now: %s", cause);
+    } else if (error == WIRE_UNKNOWN_OUTCOME) {
+        reason_set(&text, 0,
+                   "the events may or may not be stored: %s. Repeat the produce with the same key "
+                   "or sequence to find out",
+                   cause);
+    } else {
+        reason_set(&text, 0, "nothing was stored: %s", cause);
+    }
+    router_fail_request(router, request, error, bytes_of_text(text.text));
+}
+
+void router_fail_waiting(struct router *router, enum wire_error error, const char *cause)
+{
+    LIST_FOR_EACH(&router->waiting, link)
+    {
+        router_fail_because(router, numbered_request_of(link), error, cause);
+    }
+}
+
+bool router_fail_if_broken(struct router *router, struct numbered_request *request)
+{
+    if (!numbered_request_stops_others(request) || !request->pipeline->is_broken) {
+        return false;
+    }
+    request->error = WIRE_NO_LEADER;
+    request->text = strdup(TEXT_PIPELINE_BROKEN);
+    router_finish_request(router, request);
+    return true;
+}
+
+// The first loop's port holds every head already, so its own sessions are answered at once.
+void router_return_finished(struct router *router)
+{
+    struct service *service = router->service;
+    struct list_node own;
+    list_init(&own);
+    LIST_FOR_EACH(&router->finished, link)
+    {
+        router->requests_count--;
+        if (numbered_request_of(link)->queued.session->service == service) {
+            list_remove(link);
+            list_append(&own, link);
+        }
+    }
+    if (!list_is_empty(&router->finished)) {
+        mailbox_return_numbered(service->node, &router->finished);
+    }
+    numbered_answer_all(&own);
+}
+
+// The chain at the leader has stopped the later requests of its connection, and is_held_back keeps
+// it here until they are back too.
+void router_put_back(struct router *router, struct numbered_request *request)
+{
+    assert(request->is_handed);
+    request->is_handed = false;
+    if (request->pipeline) {
+        request->pipeline->handed_count--;
+        router->has_broken_pipeline |= request->pipeline->is_broken;
+    }
+    request_list_insert(&router->put_back, request);
+}

@@ -1,0 +1,56 @@
+// The state of the router, shared by its files.
+#pragma once
+
+#include "server/numbered/router.h"
+#include "server/session/numbered_request.h"
+#include "server/session/service_state.h"
+
+struct router {
+    struct service *service;
+    struct leader *leader;
+    struct router_link *local;
+    struct list_node links;
+    struct timer timer;
+    uint64_t requests_count; // in all four places
+
+    uint64_t serial; // of the last request
+    bool is_paused;
+
+    struct list_node waiting;  // ordered by serial
+    struct list_node put_back; // likewise; they join `waiting` before it is used
+    struct instant verdict_at; // of the last verdict: waiting requests move up with each
+    bool has_broken_pipeline;  // `waiting` may hold requests that must fail
+
+    // The last term that has turned a request away. It gets no request for a moment.
+    struct ballot refusing;
+    struct instant refusing_until;
+    struct reason refusal;
+
+    struct list_node judged; // wait for their heads
+    size_t judged_bytes;
+    struct event_id held; // this node's head of the series that the first of them waits for
+    struct instant held_at;
+    struct instant answered_at; // a request last got its head
+
+    struct list_node finished;
+};
+
+// --- router_request.c --------------------------------------------------------------------------
+
+void router_finish_request(struct router *router, struct numbered_request *request);
+void router_fail_request(struct router *router, struct numbered_request *request,
+                         enum wire_error error, struct bytes text);
+
+// Like router_fail_request; the text also says whether anything may have been stored.
+void router_fail_because(struct router *router, struct numbered_request *request,
+                         enum wire_error error, const char *cause);
+void router_fail_waiting(struct router *router, enum wire_error error, const char *cause);
+
+// Fails the request if an earlier one of its connection has failed, and returns whether it did.
+bool router_fail_if_broken(struct router *router, struct numbered_request *request);
+
+// Gives the finished requests back to their sessions.
+void router_return_finished(struct router *router);
+
+// Takes a handed request that was not stored, so that it waits for a leader again.
+void router_put_back(struct router *router, struct numbered_request *request);
