@@ -373,6 +373,15 @@ bool router_has_open_requests(const struct router *router)
     return !list_is_empty(&router->judged);
 }
 
+// Native clients up to 0.3.0 give up after WIRE_DISK_FULL, but try another node after
+// WIRE_NO_LEADER. Only later ones announce FEATURE_ACCOUNTED.
+static enum wire_error full_error(const struct numbered_request *request)
+{
+    bool is_older = numbered_request_stops_others(request) &&
+                    !(request->queued.session->features & FEATURE_ACCOUNTED);
+    return is_older ? WIRE_NO_LEADER : WIRE_DISK_FULL;
+}
+
 // A follower that cannot store would never hold the head, so it forwards no produce.
 static void refuse_if_full(struct router *router)
 {
@@ -388,7 +397,8 @@ static void refuse_if_full(struct router *router)
         struct numbered_request *request = numbered_request_of(link);
         if (!request->is_barrier) {
             router_fail_because(router, request,
-                                refusal == ERR_FULL ? WIRE_DISK_FULL : WIRE_NO_LEADER, cause.text);
+                                refusal == ERR_FULL ? full_error(request) : WIRE_NO_LEADER,
+                                cause.text);
         }
     }
 }

@@ -320,7 +320,7 @@ unit_tests += {
       declare_dependency(
         link_args: [
           '-Wl,--wrap=cluster_series,--wrap=cluster_series_why_not,--wrap=cluster_want_series',
-          '-Wl,--wrap=cluster_propose,--wrap=leader_submit',
+          '-Wl,--wrap=cluster_propose,--wrap=leader_submit,--wrap=store_refusal',
         ],
       ),
     ],

@@ -14,6 +14,8 @@ void __wrap_cluster_series_why_not(const struct cluster *cluster, struct reason 
 void __wrap_cluster_want_series(struct cluster *cluster);
 void __wrap_cluster_propose(struct cluster *cluster, struct block *slot);
 void __wrap_leader_submit(struct leader *leader, struct leader_request *request);
+int __real_store_refusal(struct store *store, struct reason *reason);
+int __wrap_store_refusal(struct store *store, struct reason *reason);
 
 void __wrap_cluster_series(const struct cluster *cluster, struct series_status *status_out)
 {
@@ -39,6 +41,12 @@ void __wrap_leader_submit(struct leader *leader, struct leader_request *request)
 {
     ck_assert_uint_lt(routed.submitted_count, ROUTED_MAX);
     routed.submitted[routed.submitted_count++] = request;
+}
+
+int __wrap_store_refusal(struct store *store, struct reason *reason)
+{
+    return routed.is_full ? reason_set(reason, ERR_FULL, "the disk is full")
+                          : __real_store_refusal(store, reason);
 }
 
 static void listen_to_node(const struct peer_message *message)

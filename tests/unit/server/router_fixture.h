@@ -19,6 +19,7 @@ struct routed_answer {
 struct routed {
     struct series_status series;
     unsigned series_wanted;
+    bool is_full; // this node's disk
 
     struct service *second; // the other loop
     // Client 0 is in the first loop, the others in the second. Client 2 does not pipeline.

@@ -358,6 +358,25 @@ START_TEST(later_barriers_do_not_keep_a_refused_produce_waiting)
 }
 END_TEST
 
+START_TEST(full_follower_tells_older_native_clients_to_move_on)
+{
+    bool is_redis = _i == 1;
+    if (is_redis) {
+        session_set_failing_alone(routed.clients[1]);
+    } else {
+        session_set_features(routed.clients[1], FEATURE_ACCOUNTED);
+    }
+    routed_follow(1);
+    routed.is_full = true;
+    uint64_t older = routed_produce(0);
+    assert_error(older, WIRE_NO_LEADER);
+    ck_assert_ptr_nonnull(strstr(routed.answers[older].text, "the disk is full"));
+    assert_error(routed_produce(1), WIRE_DISK_FULL);
+    assert_error(routed_produce(2), WIRE_DISK_FULL);
+    ck_assert_uint_eq(routed.forwarded_count, 0);
+}
+END_TEST
+
 START_TEST(refusal_of_the_judge_stops_nothing)
 {
     routed_lead(1);
@@ -495,6 +514,7 @@ int main(void)
     tcase_add_test(test_case, full_leader_refuses_a_whole_chain_without_a_pause);
     tcase_add_loop_test(test_case, failure_of_one_request_does_not_pause_the_others, 0, 2);
     tcase_add_test(test_case, later_barriers_do_not_keep_a_refused_produce_waiting);
+    tcase_add_loop_test(test_case, full_follower_tells_older_native_clients_to_move_on, 0, 2);
     tcase_add_test(test_case, refusal_of_the_judge_stops_nothing);
     tcase_add_test(test_case, shutdown_answers_every_request);
     tcase_add_loop_test(test_case, verdict_that_nobody_asked_for_ends_the_link, 0, 2);
