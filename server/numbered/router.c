@@ -28,6 +28,7 @@ enum { ROUTER_TICK_MS = 100 }; // timeouts are checked at least so often
 // A request that was handed to a leader, until its result comes.
 struct handed {
     struct numbered_request *request; // NULL: it has timed out
+    struct instant started_at;        // see timeout_start
     uint32_t bytes;
     bool is_used;
 };
@@ -41,6 +42,7 @@ struct router_link {
     // This node's requests.
     struct handed *handed; // JOBS_MAX, indexed by token; allocated at the first use
     uint64_t token_next;
+    uint64_t token_oldest;  // no request before it is live
     uint64_t token_unsent;  // tokens from here to token_next have not left this node
     uint64_t token_chain;   // begins the current chain
     uint64_t token_refused; // the leader judges no chained request after it; or NO_TOKEN
@@ -73,31 +75,48 @@ static void handed_release(struct router_link *link, struct handed *handed)
     *handed = (struct handed){0};
 }
 
-// Gives up on all requests of the link, oldest first. Entries of sent requests stay in use, because
-// the leader still counts them.
+// The link must have a request that has not timed out.
+static struct handed *oldest_live(struct router_link *link)
+{
+    assert(link->live_count > 0);
+    if (link->token_next - link->token_oldest > JOBS_MAX) {
+        link->token_oldest = link->token_next - JOBS_MAX;
+    }
+    while (!handed_at(link, link->token_oldest)->request) {
+        link->token_oldest++;
+    }
+    return handed_at(link, link->token_oldest);
+}
+
+// The entry of a sent request stays in use, because the leader still counts it.
+static void abandon_oldest(struct router_link *link, bool repeats_barrier, const char *cause)
+{
+    struct handed *handed = oldest_live(link);
+    struct numbered_request *request = handed->request;
+    if (link->token_oldest >= link->token_unsent) {
+        link->token_unsent = link->token_oldest + 1;
+        handed_release(link, handed);
+        router_put_back(link->router, request);
+        return;
+    }
+    handed->request = NULL;
+    link->live_count--;
+    if ((request->is_barrier && repeats_barrier) ||
+        (request->pipeline && link->token_oldest > link->token_refused)) {
+        router_put_back(link->router, request);
+        return;
+    }
+    if (request->pipeline) {
+        request->pipeline->is_given_up = true;
+    }
+    router_fail_because(link->router, request, WIRE_UNKNOWN_OUTCOME, cause);
+}
+
 static void abandon_requests(struct router_link *link, const char *cause)
 {
-    uint64_t token = link->token_next > JOBS_MAX ? link->token_next - JOBS_MAX : 0;
-    for (; token < link->token_next && link->live_count > 0; token++) {
-        struct handed *handed = handed_at(link, token);
-        struct numbered_request *request = handed->request;
-        if (!request) {
-            continue;
-        }
-        if (token >= link->token_unsent) {
-            handed_release(link, handed);
-            router_put_back(link->router, request);
-            continue;
-        }
-        handed->request = NULL;
-        link->live_count--;
-        if (request->is_barrier || (request->pipeline && token > link->token_refused)) {
-            router_put_back(link->router, request);
-        } else {
-            router_fail_because(link->router, request, WIRE_UNKNOWN_OUTCOME, cause);
-        }
+    while (link->live_count > 0) {
+        abandon_oldest(link, true, cause);
     }
-    link->token_unsent = link->token_next;
 }
 
 // The first refusal names the cause, and the following ones only the chain.
@@ -303,13 +322,17 @@ static void hand_over(struct router_link *link, struct numbered_request *request
     struct router *router = link->router;
     uint64_t token = link->token_next++;
     struct handed *handed = handed_at(link, token);
-    *handed = (struct handed){request, (uint32_t)(request->events.length + request->steps.length),
-                              .is_used = true};
+    *handed = (struct handed){
+        .request = request,
+        .started_at = timeout_start(router, request),
+        .bytes = (uint32_t)(request->events.length + request->steps.length),
+        .is_used = true,
+    };
     if (link->count++ == 0) {
         link->token_chain = token;
     }
     if (link->live_count++ == 0) {
-        link->progress_at = timeout_start(router, request);
+        link->progress_at = handed->started_at;
     }
     link->bytes += handed->bytes;
     list_remove(&request->queued.link);
@@ -515,6 +538,23 @@ static void expire_waiting(struct router *router, const struct router_view *view
     }
 }
 
+// Each request has its own time, which every result on the link restarts.
+static void expire_handed(struct router_link *link, bool is_current)
+{
+    static const char LATE[] = "the leader has not answered in time";
+    size_t bytes = is_current ? link->bytes : 0;
+    if (!is_late(link->router, link->progress_at, bytes)) {
+        return;
+    }
+    while (link->live_count > 0 && is_late(link->router, oldest_live(link)->started_at, bytes)) {
+        if (link->token_oldest >= link->token_unsent) {
+            abandon_requests(link, LATE); // none has left, and none may overtake this one
+            return;
+        }
+        abandon_oldest(link, !is_current, LATE);
+    }
+}
+
 static void apply_timeouts(struct router *router, const struct router_view *view)
 {
     const struct router_link *current = leader_link(router, view);
@@ -527,10 +567,7 @@ static void apply_timeouts(struct router *router, const struct router_view *view
     LIST_FOR_EACH(&router->links, node)
     {
         struct router_link *link = container_of(node, struct router_link, link);
-        if (link->live_count > 0 &&
-            is_late(router, link->progress_at, link == current ? link->bytes : 0)) {
-            abandon_requests(link, "the leader has not answered in time");
-        }
+        expire_handed(link, link == current);
     }
     request_list_merge(&router->waiting, &router->put_back);
     expire_waiting(router, view);

@@ -377,6 +377,46 @@ START_TEST(full_follower_tells_older_native_clients_to_move_on)
 }
 END_TEST
 
+START_TEST(request_that_waited_long_does_not_shorten_the_time_of_later_ones)
+{
+    session_set_failing_alone(routed.clients[1]);
+    uint64_t oldest = routed_produce(1);
+    uint64_t barrier = routed_barrier(0);
+    routed_pass_ms(JUST_IN_TIME_MS);
+    uint64_t fresh[] = {routed_produce(1), routed_produce(0)};
+    routed_follow(1);
+    routed_pass_ms(ROUTER_GRACE_MS + 100);
+    assert_error(oldest, WIRE_UNKNOWN_OUTCOME);
+    assert_error(barrier, WIRE_NO_LEADER);
+    routed_pass_ms(JUST_IN_TIME_MS - ROUTER_GRACE_MS - 100);
+    bool is_answered = _i == 0;
+    for (unsigned i = 0; is_answered && i < 4; i++) {
+        routed_judge(i, 0, 0);
+    }
+    routed_pass_ms(A_LITTLE_MORE_MS);
+    for (unsigned i = 0; i < 2; i++) {
+        assert_answer(fresh[i], is_answered ? REPLY_NUMBERED : REPLY_ERROR);
+    }
+}
+END_TEST
+
+START_TEST(native_produce_behind_one_that_has_timed_out_is_unknown_too)
+{
+    routed_follow(1);
+    uint64_t first = routed_produce(1);
+    routed_pass_ms(JUST_IN_TIME_MS);
+    uint64_t second = routed_produce(1);
+    uint64_t other = routed_produce(0);
+    routed_pass_ms(A_LITTLE_MORE_MS);
+    assert_error(first, WIRE_UNKNOWN_OUTCOME);
+    for (unsigned i = 0; i < 3; i++) {
+        routed_judge(i, 0, 0);
+    }
+    assert_error(second, WIRE_UNKNOWN_OUTCOME);
+    assert_answer(other, REPLY_NUMBERED);
+}
+END_TEST
+
 START_TEST(refusal_of_the_judge_stops_nothing)
 {
     routed_lead(1);
@@ -515,6 +555,9 @@ int main(void)
     tcase_add_loop_test(test_case, failure_of_one_request_does_not_pause_the_others, 0, 2);
     tcase_add_test(test_case, later_barriers_do_not_keep_a_refused_produce_waiting);
     tcase_add_loop_test(test_case, full_follower_tells_older_native_clients_to_move_on, 0, 2);
+    tcase_add_loop_test(test_case, request_that_waited_long_does_not_shorten_the_time_of_later_ones,
+                        0, 2);
+    tcase_add_test(test_case, native_produce_behind_one_that_has_timed_out_is_unknown_too);
     tcase_add_test(test_case, refusal_of_the_judge_stops_nothing);
     tcase_add_test(test_case, shutdown_answers_every_request);
     tcase_add_loop_test(test_case, verdict_that_nobody_asked_for_ends_the_link, 0, 2);
