@@ -29,6 +29,7 @@ enum { ROUTER_TICK_MS = 100 }; // timeouts are checked at least so often
 struct handed {
     struct numbered_request *request; // NULL: it has timed out
     struct instant started_at;        // see timeout_start
+    struct duration waited; // for a leader; results for other connections do not give it back
     uint32_t bytes;
     bool is_used;
 };
@@ -76,7 +77,7 @@ static void handed_release(struct router_link *link, struct handed *handed)
 }
 
 // The link must have a request that has not timed out.
-static struct handed *oldest_live(struct router_link *link)
+static uint64_t oldest_live(struct router_link *link)
 {
     assert(link->live_count > 0);
     if (link->token_next - link->token_oldest > JOBS_MAX) {
@@ -85,16 +86,18 @@ static struct handed *oldest_live(struct router_link *link)
     while (!handed_at(link, link->token_oldest)->request) {
         link->token_oldest++;
     }
-    return handed_at(link, link->token_oldest);
+    return link->token_oldest;
 }
 
 // The entry of a sent request stays in use, because the leader still counts it.
-static void abandon_oldest(struct router_link *link, bool repeats_barrier, const char *cause)
+static void abandon_request(struct router_link *link, uint64_t token, bool repeats_barrier,
+                            const char *cause)
 {
-    struct handed *handed = oldest_live(link);
+    struct handed *handed = handed_at(link, token);
     struct numbered_request *request = handed->request;
-    if (link->token_oldest >= link->token_unsent) {
-        link->token_unsent = link->token_oldest + 1;
+    if (token >= link->token_unsent) {
+        assert(token == link->token_unsent);
+        link->token_unsent++;
         handed_release(link, handed);
         router_put_back(link->router, request);
         return;
@@ -102,7 +105,7 @@ static void abandon_oldest(struct router_link *link, bool repeats_barrier, const
     handed->request = NULL;
     link->live_count--;
     if ((request->is_barrier && repeats_barrier) ||
-        (request->pipeline && link->token_oldest > link->token_refused)) {
+        (request->pipeline && token > link->token_refused)) {
         router_put_back(link->router, request);
         return;
     }
@@ -115,7 +118,7 @@ static void abandon_oldest(struct router_link *link, bool repeats_barrier, const
 static void abandon_requests(struct router_link *link, const char *cause)
 {
     while (link->live_count > 0) {
-        abandon_oldest(link, true, cause);
+        abandon_request(link, oldest_live(link), true, cause);
     }
 }
 
@@ -328,6 +331,9 @@ static void hand_over(struct router_link *link, struct numbered_request *request
         .bytes = (uint32_t)(request->events.length + request->steps.length),
         .is_used = true,
     };
+    if (!request->pipeline || request->pipeline->handed_count == 0) {
+        handed->waited.ns = router->service->now.ns - handed->started_at.ns;
+    }
     if (link->count++ == 0) {
         link->token_chain = token;
     }
@@ -542,16 +548,25 @@ static void expire_waiting(struct router *router, const struct router_view *view
 static void expire_handed(struct router_link *link, bool is_current)
 {
     static const char LATE[] = "the leader has not answered in time";
+    struct router *router = link->router;
     size_t bytes = is_current ? link->bytes : 0;
-    if (!is_late(link->router, link->progress_at, bytes)) {
+    struct instant grace_end = instant_add(link->progress_at, duration_ms(ROUTER_GRACE_MS));
+    if (link->live_count == 0 || !instant_reached(grace_end, router->service->now)) {
         return;
     }
-    while (link->live_count > 0 && is_late(link->router, oldest_live(link)->started_at, bytes)) {
-        if (link->token_oldest >= link->token_unsent) {
-            abandon_requests(link, LATE); // none has left, and none may overtake this one
-            return;
+    for (uint64_t token = oldest_live(link); token < link->token_unsent; token++) {
+        const struct handed *handed = handed_at(link, token);
+        struct instant restart = {link->progress_at.ns - handed->waited.ns};
+        if (handed->request && is_late(router, handed->started_at, bytes) &&
+            is_late(router, restart, bytes)) {
+            abandon_request(link, token, !is_current, LATE);
         }
-        abandon_oldest(link, !is_current, LATE);
+    }
+    // Requests that have not left go back together, so that none overtakes another.
+    if (link->live_count > 0 && oldest_live(link) >= link->token_unsent &&
+        is_late(router, handed_at(link, link->token_oldest)->started_at, bytes) &&
+        is_late(router, link->progress_at, bytes)) {
+        abandon_requests(link, LATE);
     }
 }
 

@@ -417,6 +417,21 @@ START_TEST(native_produce_behind_one_that_has_timed_out_is_unknown_too)
 }
 END_TEST
 
+START_TEST(verdict_for_another_client_does_not_undo_the_wait_for_a_leader)
+{
+    routed_produce(1);
+    uint64_t behind = routed_produce(1);
+    uint64_t other = routed_produce(0);
+    routed_pass_ms(JUST_IN_TIME_MS);
+    routed_follow(1);
+    routed_judge(0, 0, 0);
+    routed_pass_ms(ROUTER_GRACE_MS + 100);
+    assert_error(other, WIRE_UNKNOWN_OUTCOME);
+    routed_judge(1, 0, 0); // its own client has seen progress
+    assert_answer(behind, REPLY_NUMBERED);
+}
+END_TEST
+
 START_TEST(refusal_of_the_judge_stops_nothing)
 {
     routed_lead(1);
@@ -558,6 +573,7 @@ int main(void)
     tcase_add_loop_test(test_case, request_that_waited_long_does_not_shorten_the_time_of_later_ones,
                         0, 2);
     tcase_add_test(test_case, native_produce_behind_one_that_has_timed_out_is_unknown_too);
+    tcase_add_test(test_case, verdict_for_another_client_does_not_undo_the_wait_for_a_leader);
     tcase_add_test(test_case, refusal_of_the_judge_stops_nothing);
     tcase_add_test(test_case, shutdown_answers_every_request);
     tcase_add_loop_test(test_case, verdict_that_nobody_asked_for_ends_the_link, 0, 2);
