@@ -361,7 +361,9 @@ static void ask_page(struct http *http)
 static void put_missing_keys(const struct http_stream *stream, struct json_writer *to)
 {
     const struct number_range missing = stream->missing;
-    json_write(to, stream->is_loss_uncertain ? ",\"maybe\":true" : "");
+    if (stream->is_loss_uncertain) {
+        json_write(to, ",\"maybe\":true");
+    }
     gone_json_write_numbers(to, missing);
     if (missing.last > 0 && stream->backwards == NULL) {
         json_write_format(to, ",\"first_remaining_number\":%" PRIu64, missing.last + 1);
