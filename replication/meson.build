@@ -2,6 +2,7 @@ replication_sources = files(
   'admitting.c',
   'array.c',
   'counters.c',
+  'fitness.c',
   'forking.c',
   'joining.c',
   'joining_anew.c',

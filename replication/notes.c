@@ -22,7 +22,7 @@ static uint32_t flags_for(const struct replica *replica, const struct link *link
         const struct link *other = &replica->links[i];
         is_wanted |= other != link && !other->is_ended && other->stable_wanted;
     }
-    return is_wanted ? NOTE_STABLE_WANTED : 0;
+    return (is_wanted ? NOTE_STABLE_WANTED : 0U) | replica->fitness.note_flags;
 }
 
 // What the link was not told, as much as one message takes. Returns its length; `is_cut_out`: there
@@ -275,6 +275,7 @@ void notes_received(struct replica *replica, struct link *link, const struct pee
             return;
         }
     }
+    link->note_flags = note->flags;
     link->is_noted |= (note->flags & NOTE_WHOLE) != 0;
     bool is_wanted = (note->flags & NOTE_STABLE_WANTED) != 0;
     if (link->stable_wanted != is_wanted) {

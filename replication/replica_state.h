@@ -60,6 +60,7 @@ struct link {
     uint32_t hashes_capacity;
     struct version_vector told;     // what our notes have told it
     uint32_t told_flags;            // the flags of the last note to it
+    uint32_t note_flags;            // the flags of the last note from it
     bool is_noted;                  // its whole note has come
     bool has_news;                  // its first promises were new to us: we believed it away
     struct event_id knows_us;       // a newcomer's: the admission of ours that its notes cover
@@ -89,7 +90,9 @@ struct source {
     struct instant asked;   //
     struct instant arrived; // when something came last
     struct instant behind_since;
-    uint64_t claimed;        // the highest anybody has said
+    uint64_t claimed; // the highest anybody has said
+    uint64_t awaited; // what others held at `awaited_since`; see fitness.c
+    struct instant awaited_since;
     struct instant retry_at; // nothing is asked before
     link_id avoided;         // brought nothing; 0: none
     struct instant avoided_until;
@@ -127,6 +130,12 @@ struct notes_state {
     struct instant due;         // the next changes; NEVER: nothing has changed
     struct instant ahead_since; // somebody holds more of this node's strand; NEVER: nobody
     bool is_cut;                // a note was too long: the rest follows at once
+};
+
+struct fitness_state {
+    struct instant look_at;
+    struct instant recovered_at; // until then the node says that it is behind
+    uint32_t note_flags;         // how its notes say its fitness
 };
 
 struct sources_state {
@@ -270,6 +279,7 @@ struct replica {
     struct strand_limits limits;
     struct links_state links_state;
     struct notes_state notes;
+    struct fitness_state fitness;
     struct sources_state sources;
     struct promises_state promises;
     struct counters_state counters;
@@ -382,6 +392,8 @@ void notes_received(struct replica *replica, struct link *link, const struct pee
 void notes_credit(struct replica *replica, struct link *link, const struct peer_credit *credit);
 void notes_committed(struct replica *replica);
 void notes_send_whole(struct replica *replica, struct link *link);
+
+void fitness_step(struct replica *replica); // fitness.c
 
 void sources_tick(struct replica *replica);
 struct instant sources_deadline(const struct replica *replica);

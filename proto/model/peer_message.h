@@ -105,8 +105,10 @@ struct note_entry {
 };
 
 enum peer_note_flag {
-    NOTE_WHOLE = 1 << 0,        // actors that are not named: nothing is held of them
-    NOTE_STABLE_WANTED = 1 << 1 // someone at or behind the sender reads in stable order
+    NOTE_WHOLE = 1 << 0,         // actors that are not named: nothing is held of them
+    NOTE_STABLE_WANTED = 1 << 1, // someone at or behind the sender reads in stable order
+    NOTE_BEHIND = 1 << 2,        // the sender's fitness; see replication/fitness.h
+    NOTE_CANNOT_STORE = 1 << 3,
 };
 
 struct peer_note {

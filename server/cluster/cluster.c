@@ -331,7 +331,12 @@ static void move_consumers(struct cluster *cluster)
 {
     struct replica_link links[LINKS_MAX];
     uint32_t count = replica_links(cluster->replica, links);
-    attachments_turn(cluster->attachments, links, count);
+    enum fitness fitness[LINKS_MAX];
+    for (uint32_t i = 0; i < count; i++) {
+        fitness[i] = replica_fitness(cluster->replica, links[i].id);
+    }
+    attachments_turn(cluster->attachments, links, fitness, count,
+                     replica_fitness(cluster->replica, 0));
     peers_flush_forwards(cluster);
 }
 

@@ -129,11 +129,12 @@ void cluster_check_series(struct cluster *cluster)
     }
     struct series_status status;
     cluster_series(cluster, &status);
-    if (status.actor == 0) {
-        return;
-    }
     series->check_at = instant_add(cluster->service->now, duration_ms(LOG_CHECK_MS));
     struct replica_log_state log = cluster_log_state(cluster, status.actor);
+    if (status.actor == 0 && log.is_full == series->log.is_full &&
+        log.lacks_rows == series->log.lacks_rows) {
+        return; // without a series only changes matter, for the node's fitness
+    }
     series->is_log_worse =
         leader_has_judged(cluster->leader) &&
         ((log.is_full && !series->log.is_full) || (log.lacks_rows && !series->log.lacks_rows));

@@ -96,12 +96,19 @@ static void release_ended_links(struct attachments *attachments)
 }
 
 void attachments_turn(struct attachments *attachments, const struct replica_link *links,
-                      uint32_t links_count)
+                      const enum fitness *fitness, uint32_t links_count, enum fitness own_fitness)
 {
     const struct service *service = attachments->service;
     release_ended_links(attachments);
-    if (coordinators_update(&attachments->coordinators, &node_identity(attachments->node)->node,
-                            links, links_count, store_port_vector(service->port), service->now)) {
+    struct coordinators *coordinators = &attachments->coordinators;
+    bool is_changed =
+        coordinators_update(coordinators, &node_identity(attachments->node)->node, links,
+                            links_count, store_port_vector(service->port), service->now);
+    is_changed |= coordinators_set_fitness(coordinators, 0, own_fitness);
+    for (uint32_t i = 0; i < links_count; i++) {
+        is_changed |= coordinators_set_fitness(coordinators, links[i].id, fitness[i]);
+    }
+    if (is_changed) {
         LIST_FOR_EACH(&attachments->all, link)
         {
             attachment_look_soon(container_of(link, struct attachment, link));

@@ -2,6 +2,7 @@
 // the link to the node that coordinates it. The cluster drives them; peer_forwards.h has the links.
 #pragma once
 
+#include "replication/fitness.h"
 #include "replication/replica.h"
 
 struct attachments;
@@ -25,9 +26,9 @@ void attachments_take_letter(struct attachments *attachments, struct letter *let
 void attachments_take_ask(struct attachments *attachments, struct letter *letter);
 
 // Moves consumers whose coordinator is another one; each turn of the driver. `links`: the members
-// that this node has a link to now.
+// that this node has a link to now; `fitness`: theirs, one by one.
 void attachments_turn(struct attachments *attachments, const struct replica_link *links,
-                      uint32_t links_count);
+                      const enum fitness *fitness, uint32_t links_count, enum fitness own_fitness);
 
 // After groups_shut_down: letters are refused from now on.
 void attachments_stop(struct attachments *attachments);

@@ -1,7 +1,8 @@
 // A member whose link comes up may have been away: what it does not hold yet it would hand out
 // again. So it counts once it holds what this node held when the link came up. It sees that from
 // its own side in the same way: it does not count itself before it holds what the others held.
-// Either ends after COORDINATOR_WAIT_MS, so that nobody is left out for good.
+// Either ends after COORDINATOR_WAIT_MS, so that nobody is left out for good. A member that is
+// still far behind then, or cannot store, says so itself, and ranks below the others.
 
 #include "server/durable/coordinators.h"
 
@@ -124,18 +125,39 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
     return is_changed;
 }
 
+bool coordinators_set_fitness(struct coordinators *coordinators, link_id link, enum fitness fitness)
+{
+    enum fitness *noted = link == 0 ? &coordinators->own_fitness : NULL;
+    for (uint32_t i = 0; i < coordinators->others_count && !noted; i++) {
+        if (coordinators->others[i].link == link) {
+            noted = &coordinators->others[i].fitness;
+        }
+    }
+    if (!noted || *noted == fitness) {
+        return false;
+    }
+    *noted = fitness;
+    return true;
+}
+
 link_id coordinators_choose(const struct coordinators *coordinators, struct bytes name)
 {
     uint64_t best = 0;
+    enum fitness best_fitness = FITNESS_CANNOT_STORE;
     link_id chosen = 0;
     if (coordinators->own_counts) {
         best = hash64_keyed(name, coordinators->own_seed);
+        best_fitness = coordinators->own_fitness;
     }
     for (uint32_t i = 0; i < coordinators->others_count; i++) {
         const struct coordinator *other = &coordinators->others[i];
-        uint64_t hash = other->counts ? hash64_keyed(name, other->seed) : 0;
-        if (hash > best) {
+        if (!other->counts || other->fitness > best_fitness) {
+            continue;
+        }
+        uint64_t hash = hash64_keyed(name, other->seed);
+        if (other->fitness < best_fitness || hash > best) {
             best = hash;
+            best_fitness = other->fitness;
             chosen = other->link;
         }
     }

@@ -1,8 +1,10 @@
 // Who coordinates a durable subscription, as seen from this node: of itself and the members that it
-// has a link to the one with the highest hash of the name and its uuid (docs/groups.md).
+// has a link to, the fittest, and of those the one with the highest hash of the name and its uuid
+// (docs/groups.md).
 #pragma once
 
 #include "proto/base/limits.h"
+#include "replication/fitness.h"
 #include "replication/replica.h"
 
 struct coordinator {
@@ -12,6 +14,7 @@ struct coordinator {
     uint16_t actor;
     bool counts; // it has caught up since its link came up, or has had the time to
     bool is_ahead;
+    enum fitness fitness;
     struct instant since;
     struct version_vector wanted; // what this node held then; until it counts
     struct version_vector theirs; // what it said first that it holds, until this node holds that
@@ -22,6 +25,7 @@ struct coordinator {
 struct coordinators {
     uint64_t own_seed;
     bool own_counts;
+    enum fitness own_fitness;
     struct coordinator others[LINKS_MAX];
     uint32_t others_count;
 };
@@ -33,6 +37,10 @@ void coordinators_deinit(struct coordinators *coordinators);
 bool coordinators_update(struct coordinators *coordinators, const struct uuid *self,
                          const struct replica_link *links, uint32_t count,
                          const struct version_vector *own, struct instant now);
+
+// Notes the fitness of the member at `link`; 0: of this node. True: it has changed.
+bool coordinators_set_fitness(struct coordinators *coordinators, link_id link,
+                              enum fitness fitness);
 
 // The link to the one that coordinates; 0: this node does.
 link_id coordinators_choose(const struct coordinators *coordinators, struct bytes name);

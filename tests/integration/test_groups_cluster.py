@@ -4,6 +4,7 @@ node when its coordinator is gone, and nothing is skipped."""
 
 import contextlib
 import json
+import statistics
 
 import wire
 from cluster import Cluster
@@ -278,6 +279,42 @@ def changes_can_be_made_at_any_node(folder):
             consumer.nodes = consumer.nodes[:1]
             consumer.options = {}
         party.until(lambda: all(c.error for c in party.consumers), "all are told of the deletion")
+
+
+def coordinators_of(node, names):
+    return [show(node, name).coordinator for name in names]
+
+
+@test
+def node_with_a_full_disk_stops_coordinating(folder):
+    with three_nodes(folder) as (cluster, party):
+        names = [f"jobs{n}" for n in range(12)]
+        for name in names:
+            for number in (1, 2, 3):
+                party.add(name, cluster[number], options=OPTIONS)
+                party.until_attached()
+        cluster.wait_equal()
+        full = cluster[statistics.mode(coordinators_of(cluster[1], names))]
+        one, two = (node for node in cluster.nodes.values() if node is not full)
+        for consumer in party.consumers:
+            if consumer.node is full:
+                consumer.close()
+        party.consumers = [c for c in party.consumers if c.nodes]
+        full.stop()
+        full.env = {"WEIR_DISK_RESERVE_MB": str(1 << 30)}  # more than any disk has
+        full.start()
+
+        def all_agree():
+            first, *others = (coordinators_of(node, names) for node in (one, two, full))
+            return full.number not in first and all(other == first for other in others)
+
+        party.until(all_agree, "all nodes name the same healthy coordinators")
+        producer = Producer(one, "x")
+        producer.produce(20)
+        party.until(
+            lambda: all(party.seen[data] >= len(names) for data in producer.wanted),
+            "each subscription delivers each event",
+        )
 
 
 if __name__ == "__main__":

@@ -31,7 +31,7 @@ TABLE = {
     "server/session": MODEL + ["storage/store.h", "storage/identity.h", "storage/row_lookup.h"],
     "server/durable": MODEL
     + ["storage/store.h", "server/durable/core/group.h", "server/session/"]
-    + ["replication/replica.h"],  # for the list of links that the cluster passes in
+    + ["replication/replica.h", "replication/fitness.h"],  # for the links that the cluster passes
     "server/numbered": MODEL
     + ["storage/store.h", "storage/row_lookup.h"]
     + ["replication/series_status.h", "server/session/"],
@@ -41,6 +41,7 @@ TABLE = {
     + [
         "storage/store.h",
         "storage/identity.h",
+        "replication/fitness.h",
         "replication/replica.h",
         "replication/series_status.h",
         "server/durable/core/group.h",

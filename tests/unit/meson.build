@@ -358,7 +358,7 @@ unit_tests += {
   'replication/series': {
     'folder': 'replication',
     'dependencies': [replication, model, base],
-    'names': ['leading', 'series', 'voting'],
+    'names': ['fitness', 'leading', 'series', 'voting'],
     'sources': files('replication/series_fixture.c'),
   },
 }

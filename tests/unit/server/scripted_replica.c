@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "replication/fitness.h"
 #include "replication/series_status.h"
 
 enum { SCRIPTED_LINKS = 16, SCRIPTED_ACTORS = 8, REDIAL_MS = 100 };
@@ -328,6 +329,11 @@ uint32_t replica_links(const struct replica *replica, struct replica_link links_
         }
     }
     return count;
+}
+
+enum fitness replica_fitness(const struct replica *replica, uint64_t link)
+{
+    return FITNESS_GOOD;
 }
 
 uint64_t replica_takes_up_to(const struct replica *replica, uint16_t actor)

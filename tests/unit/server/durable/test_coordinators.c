@@ -180,6 +180,26 @@ START_TEST(nobody_is_left_out_for_good)
 }
 END_TEST
 
+START_TEST(only_the_fittest_members_coordinate)
+{
+    const struct version_vector nothing = {0};
+    struct view view = {.links = {link_to(1, &nothing), link_to(2, &nothing)}, .links_count = 2};
+    struct coordinators *coordinators = &view.coordinators;
+    ck_assert(update(&view, 0));
+    unsigned share = chosen(&view, 0, 1);
+    ck_assert(coordinators_set_fitness(coordinators, view.links[0].id, FITNESS_CANNOT_STORE));
+    ck_assert(!coordinators_set_fitness(coordinators, view.links[0].id, FITNESS_CANNOT_STORE));
+    ck_assert_uint_eq(chosen(&view, 0, 1), 0);
+    ck_assert(coordinators_set_fitness(coordinators, 0, FITNESS_BEHIND));
+    ck_assert_uint_eq(chosen(&view, 0, 2), NAMES);
+    ck_assert(coordinators_set_fitness(coordinators, view.links[1].id, FITNESS_CANNOT_STORE));
+    ck_assert_uint_eq(chosen(&view, 0, 0), NAMES);
+    ck_assert(coordinators_set_fitness(coordinators, 0, FITNESS_CANNOT_STORE));
+    ck_assert_uint_eq(chosen(&view, 0, 1), share); // all are equally unfit
+    view_close(&view);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/coordinators");
@@ -189,5 +209,6 @@ int main(void)
     suite_add(suite, member_counts_once_it_holds_what_was_held_when_its_link_came_up);
     suite_add(suite, node_that_was_away_leaves_all_to_the_others_until_it_has_caught_up);
     suite_add(suite, nobody_is_left_out_for_good);
+    suite_add(suite, only_the_fittest_members_coordinate);
     return check_main(suite);
 }

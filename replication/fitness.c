@@ -1,0 +1,95 @@
+// A node is far behind if it still lacks events that others held FAR_BEHIND_MS ago. Under steady
+// load every node always lacks the newest events, so that alone means nothing.
+
+#include "replication/fitness.h"
+
+#include "replication/replica_state.h"
+
+enum {
+    LOOK_MS = 250,
+    FAR_BEHIND_MS = 5000,
+    RECOVERY_MS = 2 * FAR_BEHIND_MS, // long enough to notice that the node is still far behind
+};
+
+// The counter that two linked members hold, or the only one. If a single member cannot send its
+// events, the others are not the ones to blame.
+static uint64_t held_by_others(const struct replica *replica, uint16_t actor)
+{
+    uint64_t highest = 0;
+    uint64_t second = 0;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        if (!link_speaks_for(link, actor)) {
+            continue;
+        }
+        uint64_t theirs = version_vector_get(&link->held, actor);
+        uint64_t lower = theirs < highest ? theirs : highest;
+        second = lower > second ? lower : second;
+        highest = theirs > highest ? theirs : highest;
+        count++;
+    }
+    return count == 1 ? highest : second;
+}
+
+static bool is_far_behind(const struct replica *replica, struct source *source)
+{
+    if (source->behind_since.ns == INSTANT_NEVER.ns) {
+        source->awaited = 0;
+        return false;
+    }
+    uint64_t held = version_vector_get(&replica->held, source->actor);
+    uint64_t theirs = held_by_others(replica, source->actor);
+    if (held >= source->awaited || held >= theirs) {
+        source->awaited = theirs;
+        source->awaited_since = replica->now;
+    }
+    return instant_reached(instant_add(source->awaited_since, duration_ms(FAR_BEHIND_MS)),
+                           replica->now);
+}
+
+void fitness_step(struct replica *replica)
+{
+    struct fitness_state *state = &replica->fitness;
+    bool is_full = replica->series.log.is_full;
+    bool is_unfit = is_full;
+    if (instant_reached(state->look_at, replica->now)) {
+        state->look_at = instant_add(replica->now, duration_ms(LOOK_MS));
+        for (uint32_t i = 0; i < replica->sources.count; i++) {
+            is_unfit |= is_far_behind(replica, &replica->sources.entries[i]);
+        }
+    }
+    if (is_unfit) {
+        state->recovered_at = instant_add(replica->now, duration_ms(RECOVERY_MS));
+    }
+    uint32_t flags = instant_reached(state->recovered_at, replica->now) ? 0 : NOTE_BEHIND;
+    if (is_full) {
+        flags = NOTE_CANNOT_STORE;
+    }
+    if (flags != state->note_flags) {
+        state->note_flags = flags;
+        notes_committed(replica);
+    }
+}
+
+// Version 0.3.0, the last without PEER_READS_ACCOUNTED, is also the last that ignores fitness.
+static bool is_heeded_by_all(const struct replica *replica)
+{
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        if (link_speaks_for(link, link->actor) && !(link->abilities & PEER_READS_ACCOUNTED)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+enum fitness replica_fitness(const struct replica *replica, uint64_t link)
+{
+    const struct link *other = link != 0 ? link_find(replica, link) : NULL;
+    uint32_t flags = other ? other->note_flags : replica->fitness.note_flags;
+    if (!(flags & (NOTE_BEHIND | NOTE_CANNOT_STORE)) || !is_heeded_by_all(replica)) {
+        return FITNESS_GOOD;
+    }
+    return flags & NOTE_CANNOT_STORE ? FITNESS_CANNOT_STORE : FITNESS_BEHIND;
+}

@@ -1,0 +1,17 @@
+// How well a member keeps up with the others. Each member judges itself and says so in its notes,
+// so all come to the same view (docs/groups.md, "Who coordinates").
+#pragma once
+
+#include <stdint.h>
+
+struct replica;
+
+enum fitness { // the best first
+    FITNESS_GOOD,
+    FITNESS_BEHIND, // it was far behind, or could not store, a moment ago
+    FITNESS_CANNOT_STORE,
+};
+
+// The fitness of the member at that link; 0: of this node. While a node that ignores fitness is
+// linked, every member counts as good, so that all choose the same coordinators.
+enum fitness replica_fitness(const struct replica *replica, uint64_t link);

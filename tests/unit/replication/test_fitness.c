@@ -1,0 +1,92 @@
+// When a node says that it is far behind or cannot store.
+
+#include "replication/fitness.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/replication/series_fixture.h"
+
+static void open_among_new_nodes(void)
+{
+    fixture_open_without_series();
+    link_find(fixture.replica, 2)->abilities |= PEER_READS_ACCOUNTED;
+    link_find(fixture.replica, 3)->abilities |= PEER_READS_ACCOUNTED;
+}
+
+static enum fitness own_fitness(void)
+{
+    return replica_fitness(fixture.replica, 0);
+}
+
+static void claim(uint16_t from, uint64_t counter)
+{
+    const struct note_entry entry = {.actor = 2, .counter = counter};
+    fixture_send(from, (struct peer_message){PEER_NOTE, .note = {.entries = &entry, .count = 1}});
+}
+
+static void store(uint64_t counter)
+{
+    const struct strand_head head = {.actor = 2, .last = counter};
+    fixture_step((struct replica_event){.kind = REPLICA_COMMITTED,
+                                        .committed = {.heads = &head, .count = 1}});
+}
+
+static void set_full(bool is_full)
+{
+    fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE, .log.is_full = is_full});
+}
+
+START_TEST(a_node_is_behind_while_it_lacks_what_two_others_have_held_for_long)
+{
+    open_among_new_nodes();
+    claim(2, 1000);
+    fixture_run(8000);
+    ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
+    claim(3, 1000);
+    fixture_run(4000);
+    ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
+    fixture_run(2000);
+    ck_assert_int_eq(own_fitness(), FITNESS_BEHIND);
+    store(1000);
+    fixture_run(9000);
+    ck_assert_int_eq(own_fitness(), FITNESS_BEHIND);
+    fixture_run(2000);
+    ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_node_that_always_lacks_only_the_newest_events_is_fit)
+{
+    open_among_new_nodes();
+    for (uint64_t counter = 1000; counter < 1020; counter++) {
+        claim(2, counter + 1);
+        claim(3, counter + 1);
+        store(counter);
+        fixture_run(1000);
+        ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
+    }
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_full_disk_counts_at_once_unless_an_old_node_is_linked)
+{
+    open_among_new_nodes();
+    set_full(true);
+    ck_assert_int_eq(own_fitness(), FITNESS_CANNOT_STORE);
+    ck_assert_int_eq(replica_fitness(fixture.replica, 2), FITNESS_GOOD);
+    set_full(false);
+    ck_assert_int_eq(own_fitness(), FITNESS_BEHIND);
+    link_find(fixture.replica, 3)->abilities &= ~(uint32_t)PEER_READS_ACCOUNTED;
+    ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
+    fixture_close();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("replication/fitness");
+    suite_add(suite, a_node_is_behind_while_it_lacks_what_two_others_have_held_for_long);
+    suite_add(suite, a_node_that_always_lacks_only_the_newest_events_is_fit);
+    suite_add(suite, a_full_disk_counts_at_once_unless_an_old_node_is_linked);
+    return check_main(suite);
+}
