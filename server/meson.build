@@ -86,6 +86,7 @@ node_sources = files(
   'cluster/format_gate.c',
   'cluster/member_names.c',
   'cluster/peer.c',
+  'cluster/peer_access.c',
   'cluster/peer_check.c',
   'cluster/peer_chunk.c',
   'cluster/peer_in.c',

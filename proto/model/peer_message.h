@@ -314,6 +314,9 @@ struct peer_refuse {
 
 struct peer_heartbeat {
     uint64_t wall_ms; // the sender's clock, since 1970; 0 if it is not told
+    // Replace those of the hello, unless `access_on` is zeros.
+    struct uuid access_on;
+    struct bytes access_held;
 };
 
 struct peer_message {

@@ -355,7 +355,7 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
         message->chunks.chunks = unpack_bin(unpack, "chunks");
         return;
     case PEER_HEARTBEAT:
-        message->heartbeat.wall_ms = 0;
+        message->heartbeat = (struct peer_heartbeat){0};
         return;
     case PEER_ASK:
         unpack_ask(unpack, id, &message->ask);
@@ -433,6 +433,14 @@ static uint32_t unpack_forward_end(struct unpack *unpack, uint32_t there,
     return there < 4 ? there : 4;
 }
 
+static void unpack_access(struct unpack *unpack, struct uuid *on_out, struct bytes *held_out)
+{
+    uint32_t more = unpack_array_of(unpack, 2, "access");
+    *on_out = unpack_uuid(unpack, "access");
+    *held_out = unpack_bin(unpack, "held access events");
+    unpack_skip(unpack, more, "access");
+}
+
 // The optional elements: access, then the format. Returns how many elements were read in all.
 static uint32_t unpack_hello_tail(struct unpack *unpack, uint32_t there, struct peer_hello *hello)
 {
@@ -443,10 +451,7 @@ static uint32_t unpack_hello_tail(struct unpack *unpack, uint32_t there, struct 
     if (there == elements) {
         return elements;
     }
-    uint32_t more = unpack_array_of(unpack, 2, "access");
-    hello->access_on = unpack_uuid(unpack, "access");
-    hello->access_held = unpack_bin(unpack, "held access events");
-    unpack_skip(unpack, more, "access");
+    unpack_access(unpack, &hello->access_on, &hello->access_held);
     if (there == elements + 1) {
         return there;
     }
@@ -477,6 +482,10 @@ int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_
     } else if (out->kind == PEER_HEARTBEAT && envelope.elements > elements) {
         out->heartbeat.wall_ms = unpack_uint(&envelope.unpack, UINT64_MAX, "clock");
         elements++;
+        if (envelope.elements > elements) {
+            unpack_access(&envelope.unpack, &out->heartbeat.access_on, &out->heartbeat.access_held);
+            elements++;
+        }
     } else if (out->kind == PEER_NUMBERED && envelope.elements > elements) {
         out->numbered.steps = unpack_bin(&envelope.unpack, "steps");
         elements++;

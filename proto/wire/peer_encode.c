@@ -203,10 +203,21 @@ static void pack_proof(struct pack *pack, const struct peer_proof *proof)
     pack_bin(pack, proof->mac);
 }
 
+static uint32_t heartbeat_elements(const struct peer_heartbeat *heartbeat)
+{
+    return !uuid_is_zero(&heartbeat->access_on) ? 2 : heartbeat->wall_ms != 0;
+}
+
 static void pack_heartbeat(struct pack *pack, const struct peer_heartbeat *heartbeat)
 {
-    if (heartbeat->wall_ms != 0) {
+    uint32_t elements = heartbeat_elements(heartbeat);
+    if (elements > 0) {
         pack_uint(pack, heartbeat->wall_ms);
+    }
+    if (elements > 1) {
+        pack_array(pack, 2);
+        pack_uuid(pack, &heartbeat->access_on);
+        pack_bin(pack, heartbeat->access_held);
     }
 }
 
@@ -362,7 +373,7 @@ int peer_encode(const struct peer_message *message, struct buffer *out)
     struct pack pack;
     uint32_t elements = elements_of(message->kind);
     elements += message->kind == PEER_HELLO ? hello_tail_elements(&message->hello) : 0;
-    elements += message->kind == PEER_HEARTBEAT && message->heartbeat.wall_ms != 0;
+    elements += message->kind == PEER_HEARTBEAT ? heartbeat_elements(&message->heartbeat) : 0;
     elements += message->kind == PEER_NUMBERED && message->numbered.steps.length > 0;
     elements += message->kind == PEER_JUDGED && message->judged.results.length > 0;
     envelope_pack(&pack, out, 2 + elements, message->kind, id_of(message));

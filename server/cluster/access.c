@@ -125,17 +125,24 @@ static bool hear_members(struct cluster_access *access, bool is_on)
     for (uint32_t i = 0; i < count && !IS_PLANTED(PLANTED_ACCESS_UNHEARD); i++) {
         const struct peer *peer = cluster_peer(cluster, links[i].id);
         const struct peer_hello *hello = peer ? &peer->hello->message.hello : NULL;
-        if (!hello || uuid_is_zero(&hello->access_on)) {
+        if (!hello) {
             continue;
         }
-        if (access_fold_knows(&access->fold, &hello->access_on)) {
-            is_missing |= is_on && !is_held(access, hello->access_held);
+        const struct peer_heartbeat *repeat =
+            peer->access_heard ? &peer->access_heard->message.heartbeat : NULL;
+        const struct uuid *on = repeat ? &repeat->access_on : &hello->access_on;
+        if (uuid_is_zero(on)) {
+            continue;
+        }
+        if (access_fold_knows(&access->fold, on)) {
+            is_missing |=
+                is_on && !is_held(access, repeat ? repeat->access_held : hello->access_held);
             continue;
         }
         is_missing = true;
         if (uuid_is_zero(&access->heard) &&
             (uuid_equal(&hello->cluster, own) || uuid_is_zero(own))) {
-            set_heard(access, &hello->access_on);
+            set_heard(access, on);
         }
     }
     return is_missing;
@@ -207,7 +214,8 @@ void cluster_access_raise_alarms(const struct cluster *cluster, struct alarm_set
     if (access->is_closed) {
         alarm_raise(set, ALARM_ACCESS_CLOSED, 0,
                     "clients need a token in this cluster, but this node does not know all "
-                    "tokens yet, and serves no client: connect it to the other members");
+                    "tokens yet, and serves no client: connect it to the other members, "
+                    "or free its disk if that is full");
         return;
     }
     if (!address || address[0] == '\0') {

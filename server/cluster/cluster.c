@@ -392,6 +392,7 @@ void cluster_turn(struct cluster *cluster)
         struct peer *peer = container_of(link, struct peer, link);
         peer_must_check_tokens(peer);
         peer_return_credit(peer);
+        peer_tell_access(peer);
         peer_tell_clock(peer);
     }
     if (!cluster->is_over) {

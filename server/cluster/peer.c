@@ -12,7 +12,6 @@
 #include "proto/base/hmac.h"
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/router.h"
-#include "server/retention/retention.h"
 #include "server/session/service.h"
 
 static const char OTHER_SECRET[] = "the cluster secrets differ, or one node has none: give every "
@@ -207,7 +206,7 @@ static void send_hello(struct peer *peer)
         }
         hello->access_held = buffer_bytes(&access_held);
     }
-    peer->access_events_at_hello = access->events_taken;
+    peer->access_events_told = access->events_taken;
     peer_send(peer, &message); // nothing, if it has ended
     buffer_deinit(&access_held);
 }
@@ -224,7 +223,7 @@ void peer_sent_hello(struct peer *peer, struct bytes wire)
 static void send_proof(struct peer *peer)
 {
     const struct cluster_access *access = &peer->cluster->access;
-    if (access->is_on && access->events_taken != peer->access_events_at_hello) {
+    if (access->is_on && access->events_taken != peer->access_events_told) {
         peer_end(peer, 0, "access has changed during the greeting");
         return;
     }
@@ -463,7 +462,7 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
         err = peer_check_slot(peer, &message->voting);
         break;
     case PEER_HEARTBEAT:
-        retention_take_clock(peer->cluster->retention, peer->id, message->heartbeat.wall_ms);
+        err = peer_take_heartbeat(peer, message);
         break;
     case PEER_NOTE:
     case PEER_PROMISES:

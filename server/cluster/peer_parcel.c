@@ -100,10 +100,12 @@ static void pack_message(struct packer *packer, struct peer_message *message)
         pack(packer, &message->judged.text);
         pack(packer, &message->judged.results);
         return;
+    case PEER_HEARTBEAT:
+        pack(packer, &message->heartbeat.access_held);
+        return;
     case PEER_PULL:
     case PEER_UNPULL:
     case PEER_CREDIT:
-    case PEER_HEARTBEAT:
     case PEER_LOST:
         return;
     case PEER_CHUNKS:

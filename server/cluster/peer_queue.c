@@ -38,8 +38,8 @@ void peer_send(struct peer *peer, const struct peer_message *message)
         return;
     }
     if (message->kind == PEER_HEARTBEAT) {
-        heartbeat = (struct peer_message){
-            .kind = PEER_HEARTBEAT, .heartbeat = {service->env.wall_ms(service->env.context)}};
+        heartbeat = *message;
+        heartbeat.heartbeat.wall_ms = service->env.wall_ms(service->env.context);
         message = &heartbeat;
         peer->clock_due = instant_add(service->now, duration_ms(PEER_CLOCK_MS));
     }
@@ -96,6 +96,8 @@ void peer_release(struct peer *peer)
     buffer_deinit(&peer->own_hello);
     buffer_deinit(&peer->other_hello);
     free(peer->hello);
+    free(peer->access_to_tell);
+    free(peer->access_heard);
     free(peer->taken);
     free(peer);
 }

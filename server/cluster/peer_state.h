@@ -122,10 +122,14 @@ struct peer {
 
     struct buffer own_hello; // as they were on the wire
     struct buffer other_hello;
-    uint64_t access_events_at_hello; // cluster_access.events_taken when the own hello was made
-    struct peer_parcel *hello;       // the other side's
-    uint8_t binding[32];             // of an encrypted link
-    size_t binding_length;           // 0: it is plain
+    uint64_t access_events_told; // cluster_access.events_taken at the own hello, or its repeat
+    struct peer_parcel *hello;   // the other side's
+    uint8_t binding[32];         // of an encrypted link
+    size_t binding_length;       // 0: it is plain
+
+    struct peer_parcel *access_to_tell; // a HEARTBEAT that waits for `access_due`; NULL: none
+    struct instant access_due;
+    struct peer_parcel *access_heard; // the other side's last HEARTBEAT with access; NULL: none
 
     struct peer_in in;
     struct peer_out out;
@@ -163,6 +167,14 @@ static inline bool peer_tells_lost(const struct peer *peer)
 {
     return peer->hello && (peer->hello->message.hello.abilities & PEER_TELLS_LOST) != 0;
 }
+
+// --- peer_access.c -------------------------------------------------------------------------------
+
+// Repeats what the hello says about access, if that has changed; each turn.
+void peer_tell_access(struct peer *peer);
+
+// Takes the other side's clock, and what it repeats about access. An error ends the link.
+int peer_take_heartbeat(struct peer *peer, const struct peer_message *message) MUST_CHECK;
 
 // --- peer_queue.c ------------------------------------------------------------------------------
 

@@ -109,11 +109,12 @@ static size_t views_length(const struct peer_message *message)
         return message->removals.vector.length;
     case PEER_JUDGED:
         return message->judged.text.length + message->judged.results.length;
+    case PEER_HEARTBEAT:
+        return message->heartbeat.access_held.length;
     case PEER_PULL:
     case PEER_UNPULL:
     case PEER_CREDIT:
     case PEER_CHUNKS:
-    case PEER_HEARTBEAT:
     case PEER_FORWARD_END:
     case PEER_LOST:
         break;

@@ -354,6 +354,31 @@ def a_node_that_was_never_a_member_stays_closed_when_it_is_cut_off(folder):
 
 
 @test
+def a_node_with_a_full_disk_accepts_no_removed_token(folder):
+    with secured(folder, 3) as cluster:
+        cluster.start()
+        token = done(cluster[1], ADD, "shop", rights("/orders/**"))[4]
+        kept = done(cluster[1], ADD, "kept", rights("/orders/**"))[4]
+        done(cluster[1], ON)
+        full = cluster[3]
+        wait_until(lambda: refusal(full) == DENIED, "node 3 needs tokens")
+        full.stop()
+        full.env = {**secret(folder), "WEIR_DISK_RESERVE_MB": str(1 << 30)}
+        full.start()
+        wait_until(lambda: may(full, token), "the full node serves clients")
+        for node in (cluster[1], cluster[2]):
+            wait_until(lambda: is_linked(node, 3), f"node {node.number} is linked to it")
+        done(cluster[1], REMOVE, "shop")
+        wait_until(lambda: not may(full, token), "the full node refuses the token")
+        expect_equal(refusal(full, kept), BUSY, "error at the full node")
+        expect(may(cluster[2], kept), "a healthy node refuses a valid token")
+        full.stop()
+        full.env = secret(folder)
+        full.start()
+        wait_until(lambda: may(full, kept) and not may(full, token), "it has caught up")
+
+
+@test
 def a_rescue_keeps_what_was_changed_alone(folder):
     snapshot = os.path.join(folder, "snapshot")
     with secured(folder, 3, "--start-wait", "100ms") as cluster:

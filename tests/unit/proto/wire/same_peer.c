@@ -153,12 +153,19 @@ static void assert_same_credit(const struct peer_credit *a, const struct peer_cr
     ck_assert_uint_eq(a->counter, b->counter);
 }
 
+static void assert_same_heartbeat(const struct peer_heartbeat *a, const struct peer_heartbeat *b)
+{
+    ck_assert_uint_eq(a->wall_ms, b->wall_ms);
+    ck_assert(uuid_equal(&a->access_on, &b->access_on));
+    assert_same_text(a->access_held, b->access_held);
+}
+
 void assert_same_peer(const struct peer_message *a, const struct peer_message *b)
 {
     ck_assert_int_eq(a->kind, b->kind);
     switch (a->kind) {
     case PEER_HEARTBEAT:
-        ck_assert_uint_eq(a->heartbeat.wall_ms, b->heartbeat.wall_ms);
+        assert_same_heartbeat(&a->heartbeat, &b->heartbeat);
         return;
     case PEER_HELLO:
         assert_same_hello(&a->hello, &b->hello);

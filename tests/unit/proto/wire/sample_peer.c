@@ -248,6 +248,13 @@ static void sample_credit(struct sample *sample, struct peer_credit *credit)
                                    .counter = number(sample, 63)};
 }
 
+static void sample_heartbeat(struct sample *sample, struct peer_heartbeat *heartbeat)
+{
+    heartbeat->wall_ms = 1 + number(sample, 50);
+    heartbeat->access_on.bytes[0] = (uint8_t)(1 + number(sample, 7));
+    heartbeat->access_held = text(sample, NAME_BYTES_MAX);
+}
+
 void sample_peer(struct sample *sample, enum peer_message_kind kind,
                  struct peer_message *message_out)
 {
@@ -255,7 +262,7 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
     *message_out = (struct peer_message){.kind = kind};
     switch (kind) {
     case PEER_HEARTBEAT:
-        message_out->heartbeat.wall_ms = 1 + number(sample, 50);
+        sample_heartbeat(sample, &message_out->heartbeat);
         return;
     case PEER_HELLO:
         sample_hello(sample, &message_out->hello);
