@@ -18,14 +18,14 @@ GROUP = "workers"
 
 
 class Connection(Resp):
-    """Raises ConnectionError where a library would try again, and fails at any other error."""
+    """Raises ConnectionError where a worker would try again, and fails at any other error."""
 
     def read(self):
         try:
             reply = super().read()
         except EOFError as error:
             raise ConnectionError() from error
-        if isinstance(reply, Error) and reply.startswith("TRYAGAIN"):
+        if isinstance(reply, Error) and reply.startswith(("TRYAGAIN", "UNKNOWN")):
             raise ConnectionError(reply)
         expect(not isinstance(reply, Error) or reply == BUSY, "a command has failed", reply)
         return reply
