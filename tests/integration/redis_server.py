@@ -16,7 +16,7 @@ class RedisServer:
         self.port = free_port()
         self.options = ["--port", str(self.port), "--bind", "127.0.0.1", "--save", "", *options]
         if folder:
-            self.options += ["--dir", folder, "--appendonly", "yes"]
+            self.options += ["--dir", folder, "--appendonly", "yes", "--appendfsync", "always"]
         else:
             self.options += ["--dbfilename", ""]  # ignores a dump.rdb in the current folder
         if password:
