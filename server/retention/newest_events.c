@@ -231,7 +231,9 @@ static void drop_removed(struct newest_events *table, struct newest_entry *entry
     }
     struct newest_event *events = entry->events + entry->start;
     const struct position *position = &removal->position;
-    bool is_prefix = removal->due_ms == 0 && position->ranges_count == 0 &&
+    // A time to live may go on, and a trim leaves the events without a number.
+    bool may_leave_events = removal->due_ms != 0 || removal->trimmed.length > 0;
+    bool is_prefix = !may_leave_events && position->ranges_count == 0 &&
                      position_is_done(position, id_of(&events[0]));
     uint32_t kept = 0;
     for (uint32_t i = 0; i < entry->count; i++) {
@@ -246,8 +248,8 @@ static void drop_removed(struct newest_events *table, struct newest_entry *entry
     entry->count = kept;
     if (is_prefix) {
         entry->excess = 0;
-    } else if (entry->excess > 0 || removal->due_ms != 0) {
-        // Older events move up, or an event was dropped although its time to live may go on.
+    } else if (entry->excess > 0 || may_leave_events) {
+        // Older events move up, or an event was dropped although it may still exist.
         entry->is_partial = true;
         set_due(table, entry);
     }

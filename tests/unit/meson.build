@@ -213,7 +213,7 @@ unit_tests += {
   },
   'server/retention': {
     'dependencies': [frontend, node, storage, replication, wire, model, base],
-    'names': ['expiry', 'histogram', 'keeper', 'policies', 'timestamps'],
+    'names': ['expiry', 'histogram', 'keeper', 'newest_events', 'policies', 'timestamps'],
     'sources': files('server/cluster_fixture.c', 'server/retention/keeper_fixture.c'),
   },
   'server/cluster/failing': {
