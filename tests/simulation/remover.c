@@ -26,7 +26,6 @@ struct remover {
     struct buffer steps; // of the request
     int64_t sent_ns;
     struct version_vector held; // by the machine when the request was sent
-    uint16_t actor;             // of the machine
 };
 
 static uint64_t below(struct remover *remover, uint64_t bound)
@@ -153,7 +152,6 @@ void remover_send(struct remover *remover, unsigned machine, const struct reques
     remover->request = *request;
     remover->request.id = REQUEST_ID;
     remover->sent_ns = world->schedule.now.ns;
-    remover->actor = world->machines[machine]->identity.actor;
     memory_must(
         version_vector_copy(&remover->held, &world->machines[machine]->store->published.vector));
     if (request->kind == REQUEST_REMOVE) {
@@ -164,19 +162,17 @@ void remover_send(struct remover *remover, unsigned machine, const struct reques
     plain_client_send(&remover->client, &remover->request);
 }
 
-static void check_answered_erasure(struct remover *remover)
+static void check_answered_erasure(struct remover *remover, struct event_id removal)
 {
     struct world *world = remover->client.world;
     struct machine *machine = world->machines[remover->client.machine];
     if (machine->life != remover->client.life || !machine->is_up) {
         return;
     }
-    // An earlier request that was given up may have written a removal too, but before this one.
     for (uint32_t i = world->removals.removals_count; i > 0; i--) {
         const struct known_removal *known = &world->removals.removals[i - 1];
-        if (known->at_ns >= remover->sent_ns && known->id.actor == remover->actor &&
-            known->removal.is_erasure && known->removal.names.is_exact &&
-            !known->removal.is_behind_seals) {
+        if (known->at_ns >= remover->sent_ns && event_id_compare(known->id, removal) == 0) {
+            assert(known->removal.is_erasure);
             check_erased(machine, known, &remover->held);
             world_note(world, RARE_ERASED_NOW);
             return;
@@ -199,7 +195,7 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
         world_violation(client->world, "freed", "m%u refuses to remove events from its full disk",
                         client->machine);
     } else if (reply->kind == REPLY_REMOVED && remover->request.remove.is_now) {
-        check_answered_erasure(remover);
+        check_answered_erasure(remover, reply->removed.id);
     }
     plain_client_close(client);
 }
