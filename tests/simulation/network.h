@@ -37,6 +37,7 @@ struct path {
     int64_t ns_per_kib;           // 0: as wide as it gets
     bool is_blocked;              // nothing arrives until it is not
     struct instant blocked_until; // when it was that last
+    struct instant slow_until;    // when its latency was last made sound again
 };
 
 struct network {

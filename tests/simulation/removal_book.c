@@ -430,7 +430,8 @@ static bool is_undisturbed(struct world *world, unsigned from, unsigned to, int6
 {
     const struct path *path = network_path(&world->network, from, to);
     return world->machines[to]->frozen_until.ns < since_ns && !path->is_blocked &&
-           path->blocked_until.ns < since_ns && path->latency_ns == world->network.sound.latency_ns;
+           path->blocked_until.ns < since_ns && path->slow_until.ns < since_ns &&
+           path->latency_ns == world->network.sound.latency_ns;
 }
 
 void removal_book_check_served(struct world *world, const struct serving *serving, uint16_t actor,
