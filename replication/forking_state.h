@@ -56,7 +56,7 @@ struct rescue {
 
 // The events that this node has issued since a start at which a member did not answer.
 struct unconfirmed {
-    struct event_id above; // the end of its strand at that start; without an actor: there are none
+    struct event_id above; // the strand's end at that start; actor 0: no unconfirmed events
     bool is_confirmed;     // a member holds some of them
     bool is_spared;        // the log has the record
 };

@@ -22,7 +22,7 @@ struct expired_folder {
     struct buffer text;
     struct glob *glob;
     struct buffer list;     // empty if the removal has no list
-    struct removal summary; // replaces old removals of the folder; `due_ms` is 0 if there is none
+    struct removal summary; // replaces old removals of the folder; unused while `due_ms` is 0
     struct buffer summary_details;
 };
 

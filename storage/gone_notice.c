@@ -47,7 +47,7 @@ struct search {
 // Events that a removal takes, a lost range, or the holes whose removals have not arrived.
 struct loss {
     uint64_t serial;
-    struct event_id removal; // zero if there is none
+    struct event_id removal; // zero for a lost range or a hole
     const struct position *position;
     struct bytes names;
     uint32_t flags;

@@ -1,5 +1,5 @@
-// What a new policy does besides removing events: which policy it replaces, and which policies,
-// blobs and programs it cuts short.
+// Describes the side effects of a new policy: the policy that it replaces, and the policies, blobs
+// and programs whose events it would remove early.
 #pragma once
 
 #include "client-cli/common/command.h"

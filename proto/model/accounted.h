@@ -10,7 +10,7 @@
 // Zero-initialised, it accounts for nothing.
 struct accounted {
     struct version_vector removals; // includes the ids of the removals' events
-    uint32_t losses; // the digest of all ranges that were given up as lost, or 0 if there is none
+    uint32_t losses;                // a digest of all lost ranges; 0 if no range was lost
 };
 
 void accounted_deinit(struct accounted *accounted);

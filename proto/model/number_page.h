@@ -1,4 +1,4 @@
-// What a page of numbered events says about its range, and how the next page is asked for.
+// The range that a page of numbered events covers, and the request for the next page.
 #pragma once
 
 #include "proto/model/number_range.h"

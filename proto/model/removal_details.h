@@ -58,5 +58,5 @@ bool details_have_sources(struct bytes details);
 // Returns the entries, for details_next.
 struct bytes details_entries(struct bytes details);
 
-// Takes the next entry off the front. Returns false if there is none.
+// Decodes the next entry and advances `entries`. Returns false at the end.
 bool details_next(struct bytes *entries, struct detail *detail_out);

@@ -18,5 +18,5 @@ int newest_slices_take(struct newest_slices *slices, struct block *block,
 // Counts the events that are kept.
 uint64_t newest_slices_count(const struct newest_slices *slices);
 
-// Makes a block of the slices, or NULL if there are none. ERR_MEMORY.
+// Copies the slices into a new block. Sets *block_out to NULL if the list is empty. ERR_MEMORY.
 int newest_slices_copy(const struct newest_slices *slices, struct block **block_out) MUST_CHECK;

@@ -18,7 +18,7 @@ struct page_read {
 
     // results
     struct number_page page;
-    struct block *block;        // the slices, in ascending order; NULL if there are none
+    struct block *block;        // the slices, in ascending order; NULL for an empty page
     struct event_id version_id; // of the event that had the last number
 };
 

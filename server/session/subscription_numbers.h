@@ -11,7 +11,7 @@ struct subscription;
 struct subscription_numbers {
     uint64_t passed; // the numbers up to this one are delivered, told or before the start
     bool is_exact;   // `passed` is known to be the last such number
-    // The store's reports that are not settled yet. The names are empty if there are none.
+    // The store's unresolved reports of removals, merged. Empty names mean that no report is open.
     struct gone_report doubt;
     struct version_vector sound; // since the last report, no untold gap was found up to here
     struct number_range told;    // the last notice's numbers
