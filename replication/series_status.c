@@ -17,6 +17,13 @@ static bool can_be_replaced(const struct replica *replica)
            series_voters_available(replica, &others, VOTING_DISK_FULL | VOTING_LACKS_ROWS) > 0;
 }
 
+static bool has_slow_voters(const struct replica *replica)
+{
+    const struct voters *voters = &replica->series.term.voters;
+    return series_voters_available(replica, voters, VOTING_DISK_SLOW) < voters_majority(voters) &&
+           series_voters_available(replica, voters, 0) >= voters_majority(voters);
+}
+
 static void describe_term(const struct replica *replica, struct series_status *status)
 {
     const struct leading_state *leading = &replica->series.leading;
@@ -44,6 +51,7 @@ void replica_series(const struct replica *replica, struct series_status *status_
     status_out->phase = SERIES_LEADERLESS;
     status_out->actor = series->open;
     status_out->voters = series->term.voters;
+    status_out->has_slow_voters = has_slow_voters(replica);
     const struct link *link = link_find(replica, series->leader_link);
     if (series->leading.phase >= LEADING_OPENING) {
         describe_term(replica, status_out);

@@ -23,6 +23,8 @@ struct series_status {
     struct ballot ballot; // FOLLOWING, OPENING, LEADING: names the term; never used twice
     struct voters voters; // as of the newest TERM here
 
+    // The voters that can be reached have a majority only with one whose disk is slow.
+    bool has_slow_voters;
     // OPENING, LEADING: the other voters have a majority that can store, and one of them can lead.
     bool can_be_replaced;
 

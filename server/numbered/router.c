@@ -472,11 +472,17 @@ bool router_hand_over(struct router *router, const struct router_view *view)
 
 // --- Heads and timeouts ------------------------------------------------------------------------
 
-// `bytes` are the events that a working leader may still be busy with.
-static bool is_late(const struct router *router, struct instant progress_at, size_t bytes)
+// The extra time for a working leader, which may still be busy with `bytes` of events.
+static int64_t allowance_ms(const struct router_view *view, size_t bytes)
 {
-    int64_t timeout_ms = ROUTER_TIMEOUT_MS + (int64_t)(bytes * ROUTER_MS_PER_MIB / MIB);
-    return instant_reached(instant_add(progress_at, duration_ms(timeout_ms)), router->service->now);
+    return (int64_t)(bytes * ROUTER_MS_PER_MIB / MIB) +
+           (view->series->has_slow_voters ? ROUTER_SLOW_VOTERS_MS : 0);
+}
+
+static bool is_late(const struct router *router, struct instant progress_at, int64_t extra_ms)
+{
+    struct instant deadline = instant_add(progress_at, duration_ms(ROUTER_TIMEOUT_MS + extra_ms));
+    return instant_reached(deadline, router->service->now);
 }
 
 static void finish_held(struct router *router)
@@ -545,11 +551,12 @@ static void expire_waiting(struct router *router, const struct router_view *view
 }
 
 // Each request has its own time, which every result on the link restarts.
-static void expire_handed(struct router_link *link, bool is_current)
+static void expire_handed(struct router_link *link, const struct router_view *view)
 {
     static const char LATE[] = "the leader has not answered in time";
     struct router *router = link->router;
-    size_t bytes = is_current ? link->bytes : 0;
+    bool is_current = link == leader_link(router, view);
+    int64_t extra_ms = is_current ? allowance_ms(view, link->bytes) : 0;
     struct instant grace_end = instant_add(link->progress_at, duration_ms(ROUTER_GRACE_MS));
     if (link->live_count == 0 || !instant_reached(grace_end, router->service->now)) {
         return;
@@ -557,32 +564,30 @@ static void expire_handed(struct router_link *link, bool is_current)
     for (uint64_t token = oldest_live(link); token < link->token_unsent; token++) {
         const struct handed *handed = handed_at(link, token);
         struct instant restart = {link->progress_at.ns - handed->waited.ns};
-        if (handed->request && is_late(router, handed->started_at, bytes) &&
-            is_late(router, restart, bytes)) {
+        if (handed->request && is_late(router, handed->started_at, extra_ms) &&
+            is_late(router, restart, extra_ms)) {
             abandon_request(link, token, !is_current, LATE);
         }
     }
     // Requests that have not left go back together, so that none overtakes another.
     if (link->live_count > 0 && oldest_live(link) >= link->token_unsent &&
-        is_late(router, handed_at(link, link->token_oldest)->started_at, bytes) &&
-        is_late(router, link->progress_at, bytes)) {
+        is_late(router, handed_at(link, link->token_oldest)->started_at, extra_ms) &&
+        is_late(router, link->progress_at, extra_ms)) {
         abandon_requests(link, LATE);
     }
 }
 
 static void apply_timeouts(struct router *router, const struct router_view *view)
 {
-    const struct router_link *current = leader_link(router, view);
-    if (!list_is_empty(&router->judged) &&
-        is_late(router, router->held_at, current ? router->judged_bytes : 0)) {
+    int64_t extra_ms = leader_link(router, view) ? allowance_ms(view, router->judged_bytes) : 0;
+    if (!list_is_empty(&router->judged) && is_late(router, router->held_at, extra_ms)) {
         give_up_on_heads(router,
                          "the leader has answered, but this node has not received the newest "
                          "numbered events");
     }
     LIST_FOR_EACH(&router->links, node)
     {
-        struct router_link *link = container_of(node, struct router_link, link);
-        expire_handed(link, link == current);
+        expire_handed(container_of(node, struct router_link, link), view);
     }
     request_list_merge(&router->waiting, &router->put_back);
     expire_waiting(router, view);

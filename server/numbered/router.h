@@ -14,8 +14,9 @@ struct service;
 struct router_link;
 
 // A request fails after this time without progress. While its leader is still known to lead, it
-// gets ROUTER_MS_PER_MIB more for the events that are under way.
-enum { ROUTER_TIMEOUT_MS = 2500, ROUTER_MS_PER_MIB = 1000 };
+// gets ROUTER_MS_PER_MIB more for the events that are under way, and ROUTER_SLOW_VOTERS_MS more if
+// the votes depend on a slow disk: an answer takes up to six syncs in a row under load.
+enum { ROUTER_TIMEOUT_MS = 2500, ROUTER_MS_PER_MIB = 1000, ROUTER_SLOW_VOTERS_MS = 15000 };
 // A leader that gets a request late has at least this time to answer.
 enum { ROUTER_GRACE_MS = 300 };
 // After a term has turned a request away, it gets no other for this time. A new term gets it at

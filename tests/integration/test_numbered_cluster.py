@@ -230,9 +230,11 @@ def voters_with_slow_disks_elect_a_leader_and_keep_it(folder):
     ended_terms = leader.process.stderr.text().count("no longer leads")
     for number, node in enumerate(nodes, 3):
         append(node, number, seconds=60)
+    reply = ask(nodes[nodes.index(leader) - 1], b"6", version=5)
+    expect(reply[0] != wire.R_ERROR, "a produce needed a retry under a stable leader", reply)
     expect_equal(leader.process.stderr.text().count("no longer leads"), ended_terms, "ended terms")
     os.unlink(env["SLOW"])
-    expect_numbers(leader, 5)
+    expect_numbers(leader, 6)
 
 
 def actor_of(node):

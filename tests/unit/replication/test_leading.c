@@ -179,8 +179,10 @@ START_TEST(a_slow_leader_stays_longer_among_slow_voters)
                                                 .flags = VOTING_ABLE | VOTING_DISK_SLOW,
                                                 .incarnation = INCARNATION_2});
     propose(500); // the write never ends
+    ck_assert(!fixture_status().has_slow_voters);
     fixture_run(8000);
     ck_assert_int_eq(fixture_status().phase, SERIES_LEADING);
+    ck_assert(fixture_status().has_slow_voters);
     ck_assert_uint_eq(fixture.voting[2][VOTING_STATUS].flags, VOTING_ABLE | VOTING_DISK_SLOW);
     fixture_run(3000);
     ck_assert_int_eq(fixture_status().phase, SERIES_LEADERLESS);

@@ -255,6 +255,21 @@ START_TEST(deep_pipeline_does_not_time_out_while_verdicts_come)
 }
 END_TEST
 
+START_TEST(slow_voters_give_a_request_more_time_for_its_verdict_and_its_head)
+{
+    routed_follow(1);
+    routed.series.has_slow_voters = true;
+    uint64_t id = routed_produce(1);
+    if (_i == 1) {
+        routed_judge(0, 0, 1000);
+    }
+    routed_pass_ms(JUST_IN_TIME_MS + ROUTER_SLOW_VOTERS_MS);
+    assert_unanswered(id);
+    routed_pass_ms(A_LITTLE_MORE_MS);
+    assert_error(id, WIRE_UNKNOWN_OUTCOME);
+}
+END_TEST
+
 START_TEST(large_request_gets_more_time_only_while_its_leader_leads)
 {
     routed_follow(1);
@@ -563,6 +578,8 @@ int main(void)
     tcase_add_test(test_case, produces_that_fail_alone_let_the_later_ones_go_on);
     tcase_add_loop_test(test_case, silent_leader_makes_requests_unknown_and_may_still_answer, 0, 2);
     tcase_add_test(test_case, deep_pipeline_does_not_time_out_while_verdicts_come);
+    tcase_add_loop_test(test_case,
+                        slow_voters_give_a_request_more_time_for_its_verdict_and_its_head, 0, 2);
     tcase_add_test(test_case, large_request_gets_more_time_only_while_its_leader_leads);
     tcase_add_loop_test(test_case, connection_names_one_ballot_at_a_time, 0, 2);
     tcase_add_test(test_case, new_chain_begins_once_all_results_of_a_broken_chain_are_here);
