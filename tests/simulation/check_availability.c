@@ -34,40 +34,57 @@ bool check_is_without_member(struct world *world)
     return true;
 }
 
-static void check_is_available(const struct machine *machine)
+// Returns false, with the reason, if the machine does not serve or has an alarm without a cause.
+static bool is_available(const struct machine *machine, struct reason *why_not)
 {
     static const char *const ALARMS[] = {"a copy of actor", "diverged", "forked_strand"};
-    struct world *world = machine->world;
-    size_t alarms_count = world->options.scenario == SCENARIO_FORK ? 2 : 3;
+    size_t alarms_count = machine->world->options.scenario == SCENARIO_FORK ? 2 : 3;
     struct node *node = machine->node;
-    struct reason why = {0};
-    if (node && !atomic_load(&node->view.may_produce)) {
+    if (!node) {
+        return true;
+    }
+    if (!atomic_load(&node->view.may_produce)) {
+        struct reason why = {0};
         cluster_why_not(node, &why);
-        world_violation(world, "availability", "m%u takes no events: %.300s", machine->index,
-                        why.text);
+        reason_set(why_not, 0, "takes no events: %.300s", why.text);
+        return false;
     }
-    if (node && atomic_load(&node->view.is_catching_up)) {
-        world_violation(world, "availability", "m%u serves no reads: it has not caught up",
-                        machine->index);
+    if (atomic_load(&node->view.is_catching_up)) {
+        reason_set(why_not, 0, "serves no reads: it has not caught up");
+        return false;
     }
-    struct bytes alarms = node ? buffer_bytes(&node->cluster_alarms) : bytes_of(NULL, 0);
+    struct bytes alarms = buffer_bytes(&node->cluster_alarms);
     for (size_t i = 0; i < alarms_count && alarms.length > 0; i++) {
         if (memmem(alarms.data, alarms.length, ALARMS[i], strlen(ALARMS[i]))) {
-            world_violation(world, "availability", "m%u, where all is well, has an alarm: %s",
-                            machine->index, ALARMS[i]);
+            reason_set(why_not, 0, "has an alarm although all is well: %s", ALARMS[i]);
+            return false;
         }
     }
+    return true;
+}
+
+static void check_is_available(const struct machine *machine, bool may_be_copy)
+{
+    struct reason why_not;
+    if (is_available(machine, &why_not)) {
+        return;
+    }
+    if (may_be_copy) {
+        exception_note(machine->world, EXCEPTION_DISK_COPIED);
+        return;
+    }
+    world_violation(machine->world, "availability", "m%u %s", machine->index, why_not.text);
 }
 
 void check_availability(struct world *world)
 {
     const struct options *options = &world->options;
-    bool is_excused = options->cloned_disks || options->old_disks || options->poison ||
+    bool has_copies = options->cloned_disks || options->old_disks || options->poison ||
                       options->scenario == SCENARIO_LIE;
-    for (unsigned i = 0; i < world->machines_count && !is_excused; i++) {
-        check_is_available(world->machines[i]);
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        check_is_available(world->machines[i], has_copies);
     }
     if (world->trial) {
-        check_is_available(world->trial);
+        check_is_available(world->trial, false);
     }
 }

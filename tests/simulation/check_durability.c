@@ -45,7 +45,9 @@ void check_durability(struct world *world)
             const struct machine *machine = world->machines[m];
             bool is_held = produce->is_on_branch || branch_lacks(machine, last) || // check_rescue.c
                            version_vector_covers(&machine->store->published.vector, last);
-            if (!is_held && !is_excused(world, produce)) {
+            if (!is_held && is_excused(world, produce)) {
+                exception_note(world, EXCEPTION_ALL_COPIES_LOST);
+            } else if (!is_held) {
                 world_violation(
                     world, "durability",
                     "produce %u, acknowledged as %" PRIu64 ".%u on %u nodes, is not on m%u", i,

@@ -165,22 +165,29 @@ static void place(struct judging *judging, uint32_t index, uint32_t floor)
         }
         return;
     }
-    if (!operation_has_verdict(operation) ||
-        series_book_excuses(&judging->world->series, operation)) {
+    if (!operation_has_verdict(operation)) {
         return;
     }
-    if (operation->kind == OPERATION_PRODUCE && operation->verdict.outcome == OUTCOME_STORED) {
+    bool is_lost =
+        operation->kind == OPERATION_PRODUCE && operation->verdict.outcome == OUTCOME_STORED;
+    uint32_t state = floor;
+    while (!is_lost && state <= judging->stored_count && !fits(judging, operation, state)) {
+        state++;
+    }
+    bool is_wrong = is_lost || state > judging->stored_count;
+    const struct series_loss *loss = series_book_loss_during(&judging->world->series, operation);
+    if (loss && is_wrong) {
+        exception_note(judging->world,
+                       loss->is_admitted ? EXCEPTION_MAJORITY_LOST : EXCEPTION_READ_CUT_OFF);
+    } else if (is_lost) {
         complain(judging, index, "was acknowledged, and is not in the log", floor);
-        return;
+    } else if (is_wrong) {
+        complain(judging, index, "has an answer that is wrong at any time after it was sent",
+                 floor);
+    } else if (!loss) { // during a loss, the answer may fit by chance
+        judging->states[index] = state;
+        judging->is_placed[index] = true;
     }
-    for (uint32_t state = floor; state <= judging->stored_count; state++) {
-        if (fits(judging, operation, state)) {
-            judging->states[index] = state;
-            judging->is_placed[index] = true;
-            return;
-        }
-    }
-    complain(judging, index, "has an answer that is wrong at any time after it was sent", floor);
 }
 
 static void place_all(struct judging *judging)

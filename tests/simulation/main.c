@@ -156,6 +156,7 @@ static int run_seeds(const struct command *command)
     double virtual_s = 0;
     uint64_t violations = 0;
     struct rare_counts rare = {0};
+    struct exception_counts exceptions = {0};
     bool is_single = command->first == command->last && command->hours <= 0;
     uint64_t seed = command->first;
     for (; command->hours > 0 ? seconds(CLOCK_MONOTONIC) < until : seed <= command->last; seed++) {
@@ -165,6 +166,7 @@ static int run_seeds(const struct command *command)
         struct run_result result = run_one(command, seed);
         virtual_s += result.virtual_s;
         rare_counts_add(&rare, result.seen);
+        exception_counts_add(&exceptions, result.exceptions);
         if (command->event.counter > 0 && !result.is_violated) {
             tell_story(command, seed, &result.story);
         }
@@ -189,6 +191,7 @@ static int run_seeds(const struct command *command)
                    result.trace);
         }
     }
+    exception_counts_print(&exceptions);
     double used = used_seconds() - begun;
     printf("seeds %" PRIu64 "..%" PRIu64 ": %" PRIu64
            " violations, %.0f virtual seconds, %.1f for each second of "

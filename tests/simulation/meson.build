@@ -46,6 +46,7 @@ simulation = executable(
     'consumer.c',
     'dial.c',
     'disk_copy.c',
+    'exceptions.c',
     'faults.c',
     'group_consumer.c',
     'group_operator.c',

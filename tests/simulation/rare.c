@@ -1,7 +1,10 @@
 // The names of the situations, and the limits of their shares.
 #include "tests/simulation/rare.h"
 
+#include <assert.h>
 #include <stdio.h>
+
+static_assert(RARE_COUNT <= 64, "a run has one bit for each situation");
 
 enum { PERCENT_MIN = 1, EXCUSED_PERCENT_MAX = 15 };
 

@@ -357,6 +357,7 @@ void run_seed(const struct options *options, bool is_traced, struct run_result *
     name_actors(world, result.actors, sizeof result.actors);
     result.trace = world->trace;
     result.seen = world->seen;
+    result.exceptions = world->exceptions;
     result.virtual_s = (double)world->schedule.now.ns / 1e9;
     result.happenings = world->schedule.happened;
     result.events = world->history.events;

@@ -9,7 +9,8 @@ struct run_result {
     double at_s; // virtual
     char text[600];
     uint64_t trace;
-    uint64_t seen; // a bit for each `enum rare`
+    uint64_t seen;       // a bit for each `enum rare`
+    uint64_t exceptions; // a bit for each `enum exception`
     double virtual_s;
     double converged_s; // after healing
     uint64_t happenings;

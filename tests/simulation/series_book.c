@@ -255,14 +255,15 @@ bool series_book_has_loss(const struct series_book *book)
     return book->losses_count > 0;
 }
 
-bool series_book_excuses(const struct series_book *book, const struct operation *operation)
+const struct series_loss *series_book_loss_during(const struct series_book *book,
+                                                  const struct operation *operation)
 {
     for (uint32_t i = 0; i < book->losses_count; i++) {
         const struct series_loss *loss = &book->losses[i];
         if ((loss->is_admitted || operation->kind == OPERATION_READ) &&
             operation->answered_at.ns >= loss->from.ns && operation->sent_at.ns <= loss->until.ns) {
-            return true;
+            return loss;
         }
     }
-    return false;
+    return NULL;
 }

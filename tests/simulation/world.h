@@ -3,6 +3,7 @@
 #pragma once
 
 #include "proto/base/random.h"
+#include "tests/simulation/exceptions.h"
 #include "tests/simulation/history.h"
 #include "tests/simulation/network.h"
 #include "tests/simulation/options.h"
@@ -60,7 +61,8 @@ struct world {
     struct ambush *ambush;
     struct removal_book removals;
     struct remover *remover;
-    uint64_t seen; // a bit for each `enum rare` that has occurred
+    uint64_t seen;       // a bit for each `enum rare` that has occurred
+    uint64_t exceptions; // a bit for each `enum exception` that a checker has used
     struct reader *reader;
     struct upkeep *upkeep;
     struct ledger **ledgers; // of durable subscriptions

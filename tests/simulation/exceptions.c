@@ -1,0 +1,41 @@
+// Counts the seeds that need each exception.
+#include "tests/simulation/exceptions.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tests/simulation/world.h"
+
+static_assert(EXCEPTIONS_COUNT <= 64, "a run has one bit for each exception");
+
+static const char *const NAMES[EXCEPTIONS_COUNT] = {
+    [EXCEPTION_ALL_COPIES_LOST] = "ALL_COPIES_LOST",
+    [EXCEPTION_MAJORITY_LOST] = "MAJORITY_LOST",
+    [EXCEPTION_READ_CUT_OFF] = "READ_CUT_OFF",
+    [EXCEPTION_DISK_COPIED] = "DISK_COPIED",
+};
+
+void exception_note(struct world *world, enum exception exception)
+{
+    assert(exception < EXCEPTIONS_COUNT);
+    world->exceptions |= (uint64_t)1 << exception;
+}
+
+void exception_counts_add(struct exception_counts *counts, uint64_t used)
+{
+    counts->seeds++;
+    for (unsigned i = 0; i < EXCEPTIONS_COUNT; i++) {
+        counts->seeds_with[i] += used >> i & 1;
+    }
+}
+
+void exception_counts_print(const struct exception_counts *counts)
+{
+    for (unsigned i = 0; i < EXCEPTIONS_COUNT; i++) {
+        if (counts->seeds_with[i] > 0) {
+            printf("exception %s: %" PRIu64 " of %" PRIu64 " seeds\n", NAMES[i],
+                   counts->seeds_with[i], counts->seeds);
+        }
+    }
+}

@@ -1,0 +1,30 @@
+// The cases in which a checker accepts a broken promise, because no system could keep it. Each has
+// a row in docs/simulation.md, and the promise in the README names it.
+#pragma once
+
+#include <stdint.h>
+
+struct world;
+
+enum exception {
+    EXCEPTION_ALL_COPIES_LOST,
+    EXCEPTION_MAJORITY_LOST,
+    EXCEPTION_READ_CUT_OFF,
+    EXCEPTION_DISK_COPIED,
+    EXCEPTIONS_COUNT,
+};
+
+// A checker calls this where it would report a violation but for the exception.
+void exception_note(struct world *world, enum exception exception);
+
+// Zero-initialised is empty.
+struct exception_counts {
+    uint64_t seeds;
+    uint64_t seeds_with[EXCEPTIONS_COUNT];
+};
+
+// `used` has a bit for each exception of one run.
+void exception_counts_add(struct exception_counts *counts, uint64_t used);
+
+// Prints the number of seeds for each exception that was used.
+void exception_counts_print(const struct exception_counts *counts);
