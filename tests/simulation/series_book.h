@@ -54,6 +54,10 @@ bool series_book_had_majority(const struct series_book *book, uint16_t actor);
 // Notes that the disk of this actor's node is lost, or went back.
 void series_book_lose_disk(struct series_book *book, uint16_t actor);
 
+// Finds the losses, by what this machine holds at the end. The next two functions need that.
+void series_book_settle(struct series_book *book, const struct machine *machine);
+bool series_book_has_loss(const struct series_book *book);
+
 // The loss of events that the operation may have depended on, or NULL. Only a read can depend on
 // events that no majority held.
 const struct series_loss *series_book_loss_during(const struct series_book *book,
