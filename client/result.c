@@ -104,6 +104,7 @@ static void fill_cluster(struct asked *asked)
         .voters = cluster->voters,
         .voters_count = cluster->voters_count,
         .checksum = cluster->checksum,
+        .why_no_leader = view(cluster->why_no_leader),
     };
     asked->result.cluster = &asked->cluster;
 }
@@ -255,6 +256,9 @@ int weir_result_member(const struct weir_result *result, const struct weir_membe
     if (cluster_row_next(&asked->rest, &row) != 0) {
         return WEIR_ERR_CORRUPT;
     }
+    struct bytes alarms = {0};
+    bool knows_alarms =
+        cluster_alarms_find(asked->reply.cluster_status.member_alarms, row.actor, &alarms);
     asked->member = (struct weir_member){
         .actor = row.actor,
         .state = (enum weir_member_state)row.state,
@@ -274,6 +278,9 @@ int weir_result_member(const struct weir_result *result, const struct weir_membe
         .address = view(row.address),
         .version = view(row.version),
         .is_encrypted = row.flags & CLUSTER_ROW_ENCRYPTED,
+        .is_lag_unknown = row.flags & CLUSTER_ROW_LAG_UNKNOWN,
+        .knows_alarms = knows_alarms,
+        .alarms = view(alarms),
     };
     uuid_format(&row.node, asked->member.node);
     *row_out = &asked->member;

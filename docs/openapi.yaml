@@ -993,6 +993,11 @@ components:
         format: *integer
         leader: *integer_or_null
         voters: {type: array, items: *integer}
+        why_no_leader: {type: string, description: Empty unless requests fail for lack of a leader.}
+        unavailable:
+          description: The kinds of requests that fail at this node now.
+          type: array
+          items: {type: string, enum: [plain_produce, numbered_produce, linearizable_read]}
         members: {type: array, items: {$ref: "#/components/schemas/Member"}}
         alarms: {type: array, items: {type: object, properties: {code: *string, text: *string}}}
     Member:
@@ -1012,8 +1017,12 @@ components:
         run: *integer
         held: *integer
         claimed: *integer
-        lag: *integer
-        lag_ms: *integer
+        lag: {type: integer, description: 1 if this node is known to lack events of the member.}
+        lag_ms: {type: [integer, "null"], description: Null if the lag is unknown.}
+        alarms:
+          description: The member's alarms. Null if it has no link, or is too old to share them.
+          type: [array, "null"]
+          items: {type: object, properties: {code: *string, text: *string}}
         promised: *integer
         seal: *integer_or_null
         verified: *string

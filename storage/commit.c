@@ -329,7 +329,7 @@ static bool sync_is_put_off(const struct store *store)
            (IS_PLANTED(PLANTED_ACK_BEFORE_SYNC) && has_own);
 }
 
-// Only metrics use this clock, so it does not make a simulation differ from run to run.
+// Only monitoring uses this clock, so it does not make a simulation differ from run to run.
 static struct instant monotonic_now(void)
 {
     struct timespec now;
@@ -344,7 +344,8 @@ static int commit_write(struct store *store)
     }
     struct instant begun = monotonic_now();
     int err = disk_write_synced(store->log, store->commit.batch);
-    latency_record(&store->syncs, (struct duration){monotonic_now().ns - begun.ns});
+    store->last_sync = (struct duration){monotonic_now().ns - begun.ns};
+    latency_record(&store->syncs, store->last_sync);
     return err;
 }
 

@@ -579,6 +579,10 @@ bool store_run_commit(struct store *store);
 // How long the current store_run_commit has taken so far; 0: none is running. Any thread.
 uint64_t store_commit_ms(struct store *store);
 
+// Whether the latest syncs of store_run_commit, including a running one, took half a second each
+// and two seconds together. Any thread.
+bool store_is_disk_slow(struct store *store);
+
 // Blocks until there may be work for that step, or store_interrupt was called. After
 // store_wait_commit, the caller has the turn to commit.
 void store_wait_commit(struct store *store);

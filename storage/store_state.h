@@ -279,7 +279,10 @@ struct store {
     atomic_uint_fast64_t index_behind;   // events published, not yet found by readers of the index
     struct latency_recorder syncs;       // written by the thread that has the turn to commit
     atomic_int_fast64_t commit_since_us; // monotonic; 0: no commit is running
-    atomic_bool may_not_compress;        // somebody in the cluster could not read it
+    struct duration last_sync; // of the running commit, or 0; belongs to the thread with the turn
+    atomic_int_fast64_t slow_syncs_us;  // the sum of the latest syncs, as far as all were slow
+    atomic_int_fast64_t slow_synced_us; // monotonic: when the last of them ended
+    atomic_bool may_not_compress;       // somebody in the cluster could not read it
 };
 
 // Between these two calls the sweep changes no chunk, so iterators and gets agree with each other.

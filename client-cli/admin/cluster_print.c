@@ -109,7 +109,7 @@ enum { CELL_LENGTH = 16, OVERDUE_MS = 1000 };
 static void lag_format(const struct weir_member *row, char out[CELL_LENGTH])
 {
     if (!has_lag(row)) {
-        snprintf(out, CELL_LENGTH, "-");
+        snprintf(out, CELL_LENGTH, "%s", row->is_lag_unknown ? "unknown" : "-");
     } else {
         snprintf(out, CELL_LENGTH, "%.1f s", (double)row->lag_ms / 1000);
     }
@@ -248,6 +248,77 @@ static int print_alarms(struct output *output, const struct cluster_table *table
     return err;
 }
 
+static int print_member_alarms(struct output *output, const struct weir_member *row)
+{
+    struct bytes rest = bytes_from(row->alarms);
+    while (rest.length > 0) {
+        const uint8_t *end = memchr(rest.data, '\n', rest.length);
+        size_t length = end ? (size_t)(end - rest.data) + 1 : rest.length;
+        const struct weir_bytes line = {.data = rest.data, .length = length - (end != NULL)};
+        rest = bytes_of(rest.data + length, rest.length - length);
+        if (output_text(output, "%sALARM:%s     actor %u: ", output_paint(output, PAINT_ALARM),
+                        output_paint(output, PAINT_NONE), row->actor) != 0 ||
+            status_append_lines(&output->buffer, line) != 0) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+// Names the members whose alarms are not known, either those with a link or those without.
+static int print_unknown(struct output *output, const struct cluster_table *table,
+                         bool is_connected)
+{
+    bool is_any = false;
+    for (size_t i = 0; i < table->members_count; i++) {
+        const struct weir_member *row = &table->members[i];
+        if (row->is_self || row->knows_alarms || row->state == WEIR_MEMBER_RETIRED ||
+            row->is_connected != is_connected) {
+            continue;
+        }
+        if (output_text(output, "%s%u", is_any ? ", " : "Unknown:   the health of actor ",
+                        row->actor) != 0) {
+            return ERR_MEMORY;
+        }
+        is_any = true;
+    }
+    if (!is_any) {
+        return 0;
+    }
+    return output_text(output, " (%s)\n",
+                       is_connected ? "versions up to 0.3.0 do not share alarms" : "no link");
+}
+
+static int print_health_of_others(struct output *output, const struct cluster_table *table)
+{
+    for (size_t i = 0; i < table->members_count; i++) {
+        if (!table->members[i].is_self && print_member_alarms(output, &table->members[i]) != 0) {
+            return ERR_MEMORY;
+        }
+    }
+    int err = print_unknown(output, table, false);
+    return err != 0 ? err : print_unknown(output, table, true);
+}
+
+static int print_outage(struct output *output, const struct weir_cluster_status *cluster)
+{
+    if (cluster->why_no_leader.length == 0) {
+        return 0;
+    }
+    if (output_text(output,
+                    "%sFailing:%s   numbered produces (--expect, --key, --producer), Redis writes "
+                    "such as\n           XADD, and linearizable reads\n",
+                    output_paint(output, PAINT_ALARM), output_paint(output, PAINT_NONE)) != 0 ||
+        status_append_labelled(&output->buffer, "Cause:     ", cluster->why_no_leader) != 0) {
+        return ERR_MEMORY;
+    }
+    return output_text(
+        output, "\n%s",
+        cluster->may_produce
+            ? "Working:   plain produces, and reads and subscriptions in arrival order\n"
+            : "");
+}
+
 static int print_scrub(struct output *output, const struct weir_cluster_status *cluster)
 {
     double percent = cluster->scrub_total > 0
@@ -289,8 +360,11 @@ int cluster_print_status(struct output *output, const struct cluster_table *tabl
     err = err != 0 ? err : print_links(output, table);
     err = err != 0 ? err : print_scrub(output, cluster);
     err = err != 0 ? err : print_numbering(output, cluster);
-    err = err != 0 ? err : print_alarms(output, table);
-    if (err == 0 && cluster->text.length > 0) {
+    if (err != 0 || print_outage(output, cluster) != 0 || print_alarms(output, table) != 0 ||
+        print_health_of_others(output, table) != 0) {
+        return ERR_MEMORY;
+    }
+    if (cluster->text.length > 0) {
         err = status_append_lines(&output->buffer, cluster->text);
     }
     return err != 0 ? err : print_rows(output, table);
@@ -363,7 +437,8 @@ static struct cluster_row row_from(const struct weir_member *member)
         .flags = (member->is_self ? (uint32_t)CLUSTER_ROW_SELF : 0) |
                  (member->is_connected ? (uint32_t)CLUSTER_ROW_CONNECTED : 0) |
                  (member->is_source_direct ? (uint32_t)CLUSTER_ROW_SOURCE_DIRECT : 0) |
-                 (member->is_encrypted ? (uint32_t)CLUSTER_ROW_ENCRYPTED : 0),
+                 (member->is_encrypted ? (uint32_t)CLUSTER_ROW_ENCRYPTED : 0) |
+                 (member->is_lag_unknown ? (uint32_t)CLUSTER_ROW_LAG_UNKNOWN : 0),
         .source = member->source,
         .run = member->run,
         .held = member->held,
@@ -385,8 +460,9 @@ static void write_members(struct json_writer *to, const struct cluster_table *ta
     for (size_t i = 0; i < table->members_count; i++) {
         if (has_all || counts(&table->members[i])) {
             const struct cluster_row row = row_from(&table->members[i]);
+            const struct bytes alarms = bytes_from(table->members[i].alarms);
             json_write(to, comma);
-            status_json_write_member(to, &row);
+            status_json_write_member(to, &row, table->members[i].knows_alarms ? &alarms : NULL);
             comma = ",";
         }
     }
@@ -417,6 +493,7 @@ int cluster_print_status_json(struct output *output, const struct cluster_table 
         .text = bytes_from(status->text),
         .format = status->format,
         .leader = status->leader,
+        .why_no_leader = bytes_from(status->why_no_leader),
     };
     for (size_t i = 0; i < status->voters_count && i < VOTERS_MAX; i++) {
         reply.voters[reply.voters_count++] = status->voters[i];

@@ -193,6 +193,9 @@ struct weir_cluster_status {
     const uint16_t *voters; // their actors; none before the first numbered produce
     size_t voters_count;
     uint64_t checksum; // VERIFY: equal on nodes with equal logs; 0: the node is too old to say
+    // Why numbered produces and linearizable reads fail at this node. Empty: they have a leader or
+    // will get one, or the node is too old to say.
+    struct weir_bytes why_no_leader;
 };
 
 struct weir_access_answer; // see weir/access.h
@@ -277,7 +280,10 @@ struct weir_member {
     uint64_t diverged_since;
     struct weir_bytes address;
     struct weir_bytes version;
-    bool is_encrypted; // the connection between the node and this member
+    bool is_encrypted;   // the connection between the node and this member
+    bool is_lag_unknown; // lag_ms is 0, but the node may lack events of this member
+    bool knows_alarms;   // false: the member has no link, or it or the node is too old to tell them
+    struct weir_bytes alarms; // of this member: "code: text", separated by line feeds
 };
 
 // CLUSTER: takes the next member. The node itself is one of them.

@@ -13,6 +13,7 @@
     ROW(ALARM_CATCHING_UP, "catching_up")                                                          \
     ROW(ALARM_CERTIFICATE, "certificate")                                                          \
     ROW(ALARM_CLOCK_JUMP, "clock_jump")                                                            \
+    ROW(ALARM_CLOCK_SKEW, "clock_skew")                                                            \
     ROW(ALARM_CLUSTER_FAILED, "cluster_failed")                                                    \
     ROW(ALARM_COPY, "copy")                                                                        \
     ROW(ALARM_COUNTER_FROM_NOWHERE, "counter_from_nowhere")                                        \
@@ -22,6 +23,7 @@
     ROW(ALARM_DAMAGED_FILE, "damaged_file")                                                        \
     ROW(ALARM_DATA_DIR_REMOVED, "data_dir_removed")                                                \
     ROW(ALARM_DISK_FULL, "disk_full")                                                              \
+    ROW(ALARM_DISK_SLOW, "disk_slow")                                                              \
     ROW(ALARM_DIVERGED, "diverged")                                                                \
     ROW(ALARM_FENCED, "fenced")                                                                    \
     ROW(ALARM_FORCED_RETIREMENT, "forced_retirement")                                              \

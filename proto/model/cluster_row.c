@@ -10,6 +10,7 @@
 enum {
     FIXED_LENGTH = 84, // what stands before the address's length
     ROW_LENGTH_MIN = FIXED_LENGTH + 4,
+    ALARMS_HEAD_LENGTH = 6, // the actor, and the length of its lines
 };
 
 int cluster_row_append(struct buffer *out, const struct cluster_row *row)
@@ -90,4 +91,33 @@ int cluster_row_next(struct bytes *rest, struct cluster_row *row_out)
     *row_out = row;
     *rest = texts;
     return 0;
+}
+
+int cluster_alarms_append(struct buffer *list, uint16_t actor, struct bytes lines)
+{
+    assert(lines.length <= UINT32_MAX);
+    uint8_t head[ALARMS_HEAD_LENGTH];
+    store_be16(head, actor);
+    store_be32(head + 2, (uint32_t)lines.length);
+    if (buffer_append(list, bytes_of(head, sizeof head)) != 0) {
+        return ERR_MEMORY;
+    }
+    return buffer_append(list, lines);
+}
+
+bool cluster_alarms_find(struct bytes list, uint16_t actor, struct bytes *lines_out)
+{
+    while (list.length >= ALARMS_HEAD_LENGTH) {
+        struct bytes lines = bytes_of(list.data + ALARMS_HEAD_LENGTH, load_be32(list.data + 2));
+        size_t rest_length = list.length - ALARMS_HEAD_LENGTH;
+        if (lines.length > rest_length) {
+            return false;
+        }
+        if (load_be16(list.data) == actor) {
+            *lines_out = lines;
+            return true;
+        }
+        list = bytes_of(lines.data + lines.length, rest_length - lines.length);
+    }
+    return false;
 }

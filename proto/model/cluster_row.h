@@ -9,6 +9,7 @@ enum cluster_row_flag {
     CLUSTER_ROW_CONNECTED = 1 << 1,
     CLUSTER_ROW_SOURCE_DIRECT = 1 << 2, // its strand comes from itself
     CLUSTER_ROW_ENCRYPTED = 1 << 3,     // CONNECTED: by a link that is
+    CLUSTER_ROW_LAG_UNKNOWN = 1 << 4,   // lag_ms is 0, but this node may lack events of the member
 };
 
 enum cluster_row_state {
@@ -48,3 +49,9 @@ struct cluster_row {
 // Fixed layout, big-endian, in the order above; address and version each behind a length of 2.
 int cluster_row_append(struct buffer *out, const struct cluster_row *row) MUST_CHECK;
 int cluster_row_next(struct bytes *rest, struct cluster_row *row_out) MUST_CHECK;
+
+// Appends the alarms of one member, as "code: text" lines, to a list. ERR_MEMORY.
+int cluster_alarms_append(struct buffer *list, uint16_t actor, struct bytes lines) MUST_CHECK;
+
+// Finds the alarms of a member in such a list. Returns false if they are not known.
+bool cluster_alarms_find(struct bytes list, uint16_t actor, struct bytes *lines_out);

@@ -317,7 +317,10 @@ struct peer_heartbeat {
     // Replace those of the hello, unless `access_on` is zeros.
     struct uuid access_on;
     struct bytes access_held;
+    bool has_alarms;     // false: the last ones still stand
+    struct bytes alarms; // all alarms of the sender, as "code: text" lines
 };
+enum { PEER_ALARMS_BYTES_MAX = 128 * 1024 }; // more than a node's sets of alarms can hold
 
 struct peer_message {
     enum peer_message_kind kind;

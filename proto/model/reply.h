@@ -189,7 +189,9 @@ struct reply_cluster {
     uint16_t leader;      // of numbered produces; 0: the node knows none
     uint16_t voters[VOTERS_MAX];
     uint32_t voters_count;
-    uint64_t checksum; // VERIFY: of the node's log; 0: none
+    uint64_t checksum;          // VERIFY: of the node's log; 0: none
+    struct bytes member_alarms; // see cluster_alarms_find; empty from nodes up to 0.3.0
+    struct bytes why_no_leader; // empty: there is a leader, or one is chosen when it is needed
 };
 
 struct reply_attached {

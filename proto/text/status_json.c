@@ -2,7 +2,10 @@
 
 #include "proto/text/status_json.h"
 
+#include <assert.h>
 #include <inttypes.h>
+
+#include "proto/model/alarm.h"
 
 static void put_uuid(struct json_writer *to, const char *key, struct bytes bytes)
 {
@@ -94,7 +97,54 @@ const char *status_verdict_name(uint8_t verdict, bool is_self)
     return verdict < sizeof names / sizeof *names ? names[verdict] : "unknown";
 }
 
-void status_json_write_member(struct json_writer *to, const struct cluster_row *row)
+const char *status_service_name(enum status_service service)
+{
+    static const char *const names[SERVICES_COUNT] = {
+        [SERVICE_PLAIN_PRODUCE] = "plain_produce",
+        [SERVICE_NUMBERED_PRODUCE] = "numbered_produce",
+        [SERVICE_LINEARIZABLE_READ] = "linearizable_read",
+    };
+    assert(service < SERVICES_COUNT);
+    return names[service];
+}
+
+bool status_is_unavailable(const struct reply_cluster *cluster, enum status_service service)
+{
+    return (service != SERVICE_LINEARIZABLE_READ && !cluster->may_produce) ||
+           (service != SERVICE_PLAIN_PRODUCE && cluster->why_no_leader.length > 0);
+}
+
+static void put_unavailable(struct json_writer *to, const struct reply_cluster *cluster)
+{
+    const char *comma = "";
+    json_write(to, ",\"unavailable\":[");
+    for (enum status_service service = 0; service < SERVICES_COUNT; service++) {
+        if (status_is_unavailable(cluster, service)) {
+            json_write_format(to, "%s\"%s\"", comma, status_service_name(service));
+            comma = ",";
+        }
+    }
+    json_write(to, "]");
+}
+
+static void put_member_alarms(struct json_writer *to, const struct bytes *alarms)
+{
+    if (!alarms) {
+        json_write(to, ",\"alarms\":null");
+        return;
+    }
+    struct bytes rest = *alarms;
+    struct alarm_line alarm;
+    json_write(to, ",\"alarms\":[");
+    for (const char *comma = ""; alarm_next_line(&rest, &alarm); comma = ",") {
+        json_write(to, comma);
+        status_json_write_alarm(to, alarm.code, alarm.text);
+    }
+    json_write(to, "]");
+}
+
+void status_json_write_member(struct json_writer *to, const struct cluster_row *row,
+                              const struct bytes *alarms)
 {
     json_write_format(to, "{\"actor\":%u", row->actor);
     put_uuid(to, ",\"node\":", bytes_of(row->node.bytes, sizeof row->node.bytes));
@@ -106,11 +156,16 @@ void status_json_write_member(struct json_writer *to, const struct cluster_row *
     put_number(to, ",\"source\":", row->source);
     json_write_field(to, ",\"address\":", row->address);
     json_write_field(to, ",\"version\":", row->version);
-    json_write_format(to,
-                      ",\"run\":%" PRIu64 ",\"held\":%" PRIu64 ",\"claimed\":%" PRIu64
-                      ",\"lag\":%d,\"lag_ms\":%" PRIu64 ",\"promised\":%" PRIu64,
-                      row->run, row->held, row->claimed, row->claimed > row->held, row->lag_ms,
-                      row->promised);
+    json_write_format(
+        to, ",\"run\":%" PRIu64 ",\"held\":%" PRIu64 ",\"claimed\":%" PRIu64 ",\"lag\":%d",
+        row->run, row->held, row->claimed, row->claimed > row->held);
+    if (row->flags & CLUSTER_ROW_LAG_UNKNOWN) {
+        json_write(to, ",\"lag_ms\":null");
+    } else {
+        json_write_format(to, ",\"lag_ms\":%" PRIu64, row->lag_ms);
+    }
+    json_write_format(to, ",\"promised\":%" PRIu64, row->promised);
+    put_member_alarms(to, alarms);
     put_number(to, ",\"seal\":", row->seal);
     json_write_format(to, ",\"verified\":\"%s\",\"diverged\":",
                       status_verdict_name(row->verdict, row->flags & CLUSTER_ROW_SELF));
@@ -159,5 +214,6 @@ void status_json_open_cluster(struct json_writer *to, const struct reply_cluster
     for (uint32_t i = 0; i < cluster->voters_count; i++) {
         json_write_format(to, "%s%u", i > 0 ? "," : "", cluster->voters[i]);
     }
-    json_write(to, "]");
+    json_write_field(to, "],\"why_no_leader\":", cluster->why_no_leader);
+    put_unavailable(to, cluster);
 }

@@ -18,8 +18,19 @@ void status_json_write_numbers(struct json_writer *to, const struct reply_status
 void status_json_open_cluster(struct json_writer *to, const struct reply_cluster *cluster);
 
 // Each writes one element of `members` or `alarms`.
-void status_json_write_member(struct json_writer *to, const struct cluster_row *row);
+void status_json_write_member(struct json_writer *to, const struct cluster_row *row,
+                              const struct bytes *alarms); // lines; NULL: they are not known
 void status_json_write_alarm(struct json_writer *to, struct bytes code, struct bytes text);
+
+// What a node may be unable to do, by the names that JSON and metrics use.
+enum status_service {
+    SERVICE_PLAIN_PRODUCE,
+    SERVICE_NUMBERED_PRODUCE,
+    SERVICE_LINEARIZABLE_READ,
+    SERVICES_COUNT,
+};
+const char *status_service_name(enum status_service service);
+bool status_is_unavailable(const struct reply_cluster *cluster, enum status_service service);
 
 // Values that the text for people shows too. A value of a later version is "unknown".
 const char *status_state_name(uint8_t state);

@@ -459,6 +459,26 @@ static uint32_t unpack_hello_tail(struct unpack *unpack, uint32_t there, struct 
     return elements + 2;
 }
 
+// All elements but the first are optional. Returns how many were read.
+static uint32_t unpack_heartbeat(struct unpack *unpack, uint32_t there,
+                                 struct peer_heartbeat *heartbeat)
+{
+    heartbeat->wall_ms = unpack_uint(unpack, UINT64_MAX, "clock");
+    if (there == 1) {
+        return 1;
+    }
+    unpack_access(unpack, &heartbeat->access_on, &heartbeat->access_held);
+    if (there == 2) {
+        return 2;
+    }
+    heartbeat->has_alarms = true;
+    heartbeat->alarms = unpack_text(unpack, "alarms");
+    if (heartbeat->alarms.length > PEER_ALARMS_BYTES_MAX) {
+        unpack_fail(unpack, ERR_LIMIT, "alarms", "is too long");
+    }
+    return 3;
+}
+
 int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_message *out,
                 struct reason *reason)
 {
@@ -480,12 +500,7 @@ int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_
     if (out->kind == PEER_HELLO && !envelope.unpack.err) {
         elements = unpack_hello_tail(&envelope.unpack, envelope.elements, &out->hello);
     } else if (out->kind == PEER_HEARTBEAT && envelope.elements > elements) {
-        out->heartbeat.wall_ms = unpack_uint(&envelope.unpack, UINT64_MAX, "clock");
-        elements++;
-        if (envelope.elements > elements) {
-            unpack_access(&envelope.unpack, &out->heartbeat.access_on, &out->heartbeat.access_held);
-            elements++;
-        }
+        elements = unpack_heartbeat(&envelope.unpack, envelope.elements, &out->heartbeat);
     } else if (out->kind == PEER_NUMBERED && envelope.elements > elements) {
         out->numbered.steps = unpack_bin(&envelope.unpack, "steps");
         elements++;

@@ -205,6 +205,9 @@ static void pack_proof(struct pack *pack, const struct peer_proof *proof)
 
 static uint32_t heartbeat_elements(const struct peer_heartbeat *heartbeat)
 {
+    if (heartbeat->has_alarms) {
+        return 3;
+    }
     return !uuid_is_zero(&heartbeat->access_on) ? 2 : heartbeat->wall_ms != 0;
 }
 
@@ -218,6 +221,9 @@ static void pack_heartbeat(struct pack *pack, const struct peer_heartbeat *heart
         pack_array(pack, 2);
         pack_uuid(pack, &heartbeat->access_on);
         pack_bin(pack, heartbeat->access_held);
+    }
+    if (elements > 2) {
+        pack_text_within(pack, heartbeat->alarms, PEER_ALARMS_BYTES_MAX);
     }
 }
 

@@ -138,6 +138,8 @@ static void unpack_cluster(struct unpack *unpack, struct reply_cluster *cluster)
     cluster->leader = 0;
     cluster->voters_count = 0;
     cluster->checksum = 0;
+    cluster->member_alarms = bytes_of(NULL, 0);
+    cluster->why_no_leader = bytes_of(NULL, 0);
 }
 
 static void unpack_cluster_tail(struct unpack *unpack, struct reply_cluster *cluster)
@@ -157,6 +159,11 @@ static void unpack_cluster_tail(struct unpack *unpack, struct reply_cluster *clu
     if (more > 0) {
         cluster->checksum = unpack_u64(unpack, "checksum");
         more--;
+    }
+    if (more >= 2) {
+        cluster->member_alarms = unpack_bin(unpack, "alarms of members");
+        cluster->why_no_leader = unpack_text(unpack, "why there is no leader");
+        more -= 2;
     }
     unpack_skip(unpack, more, "format and voters");
 }

@@ -128,15 +128,20 @@ static void pack_cluster(struct pack *pack, const struct reply_cluster *cluster)
         return;
     }
     assert(cluster->voters_count <= VOTERS_MAX);
-    pack_array(pack, cluster->checksum != 0 ? 4 : 3);
+    bool has_health = cluster->member_alarms.length > 0 || cluster->why_no_leader.length > 0;
+    pack_array(pack, has_health ? 6 : 3U + (cluster->checksum != 0));
     pack_uint(pack, cluster->format);
     pack_uint(pack, cluster->leader);
     pack_array(pack, cluster->voters_count);
     for (uint32_t i = 0; i < cluster->voters_count; i++) {
         pack_uint(pack, cluster->voters[i]);
     }
-    if (cluster->checksum != 0) {
+    if (has_health || cluster->checksum != 0) {
         pack_uint(pack, cluster->checksum);
+    }
+    if (has_health) {
+        pack_bin(pack, cluster->member_alarms);
+        pack_text(pack, cluster->why_no_leader);
     }
 }
 

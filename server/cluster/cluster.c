@@ -151,6 +151,7 @@ static uint32_t members_now(struct cluster *cluster)
         cluster->members_due = instant_add(cluster->service->now, duration_ms(MEMBERS_COUNTED_MS));
         atomic_store(&cluster->node->view.members, active_members(cluster));
         cluster_publish_alarms(cluster);
+        cluster_share_alarms(cluster);
         cursor_gate_look(cluster);
         publish_seals(cluster);
     }
@@ -393,6 +394,7 @@ void cluster_turn(struct cluster *cluster)
         peer_must_check_tokens(peer);
         peer_return_credit(peer);
         peer_tell_access(peer);
+        peer_tell_alarms(peer);
         peer_tell_clock(peer);
     }
     if (!cluster->is_over) {
@@ -617,6 +619,7 @@ void cluster_free(struct service *service)
     buffer_deinit(&cluster->repair.chunk);
     version_vector_deinit(&cluster->repair.removals);
     buffer_deinit(&cluster->alarms);
+    buffer_deinit(&cluster->health.alarms);
     replica_free(cluster->replica);
     if (cluster->secret.data) {
         explicit_bzero(cluster->secret.data, cluster->secret.capacity);

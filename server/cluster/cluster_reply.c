@@ -1,4 +1,4 @@
-// Answers to requests about the cluster, and the alarms of status.
+// Answers to requests about the cluster.
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,7 +7,6 @@
 #include "server/cluster/cluster_series.h"
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/leader.h"
-#include "server/retention/retention.h"
 #include "server/session/alarms.h"
 
 // --- The state as an answer --------------------------------------------------------------------
@@ -87,7 +86,8 @@ static int row_append(struct cluster *cluster, uint32_t index, struct buffer *ou
         .flags = (member.is_self ? (uint32_t)CLUSTER_ROW_SELF : 0) |
                  (member.is_connected ? (uint32_t)CLUSTER_ROW_CONNECTED : 0) |
                  (source == member.actor ? (uint32_t)CLUSTER_ROW_SOURCE_DIRECT : 0) |
-                 (is_encrypted(cluster, &member.node) ? (uint32_t)CLUSTER_ROW_ENCRYPTED : 0),
+                 (is_encrypted(cluster, &member.node) ? (uint32_t)CLUSTER_ROW_ENCRYPTED : 0) |
+                 (cluster_is_lag_unknown(cluster, &member) ? (uint32_t)CLUSTER_ROW_LAG_UNKNOWN : 0),
         .source = source,
         .run = member.run,
         .held = member.held,
@@ -101,68 +101,6 @@ static int row_append(struct cluster *cluster, uint32_t index, struct buffer *ou
         .version = bytes_of_text(member.server_version ? member.server_version : ""),
     };
     return cluster_row_append(out, &row);
-}
-
-// The first damage, with what follows it: a chunk is given up together with its neighbour behind,
-// if that is damaged too.
-static void damage_range(const struct cluster *cluster, char *out, size_t size)
-{
-    struct damaged_chunk next = {0};
-    struct damaged_chunk range = {0};
-    while (store_next_damage(cluster->node->store, next, &next) && next.last != 0 &&
-           (range.actor == 0 || (next.actor == range.actor && next.before == range.last))) {
-        range.first = range.actor == 0 ? next.before + 1 : range.first;
-        range.actor = next.actor;
-        range.last = next.last;
-    }
-    if (range.actor != 0) {
-        (void)snprintf(out, size, "%u %llu..%llu", (unsigned)range.actor,
-                       (unsigned long long)range.first, (unsigned long long)range.last);
-    }
-}
-
-static void check_damage(const struct cluster *cluster, struct alarm_set *set)
-{
-    struct store_status status;
-    if (cluster->cannot_give_up) {
-        alarm_raise(set, ALARM_DAMAGED_CHUNK, 0,
-                    "events on this node's disk are damaged, and so is a table that leads "
-                    "to them, so they cannot be given up: replace the data directory");
-        return;
-    }
-    store_status(cluster->node->store, &status);
-    if (status.damaged_chunks == 0) {
-        return;
-    }
-    char range[64] = "ACTOR FIRST..LAST";
-    damage_range(cluster, range, sizeof range);
-    alarm_raise(set, ALARM_DAMAGED_CHUNK, 0,
-                "%u chunks are damaged on this node's disk (%u repaired so far): this node is "
-                "asking the other members for copies. If no member has one: weir cluster lost %s",
-                status.damaged_chunks, status.repaired_chunks, range);
-}
-
-void cluster_publish_alarms(struct cluster *cluster)
-{
-    struct alarm_set set = *replica_alarms(cluster->replica);
-    if (cluster->failure.text[0] != '\0') {
-        alarm_raise(&set, ALARM_CLUSTER_FAILED, 0, "%s", cluster->failure.text);
-    }
-    cluster_access_raise_alarms(cluster, &set);
-    check_damage(cluster, &set);
-    retention_raise_alarms(cluster->retention, &set);
-    buffer_clear(&cluster->alarms);
-    if (alarm_append_lines(&set, &cluster->alarms) != 0) {
-        return; // the old ones are better than half of the new
-    }
-    struct node *node = cluster->node;
-    pthread_mutex_lock(&node->why_lock);
-    if (!bytes_equal(buffer_bytes(&cluster->alarms), buffer_bytes(&node->cluster_alarms))) {
-        struct buffer old = node->cluster_alarms;
-        node->cluster_alarms = cluster->alarms;
-        cluster->alarms = old;
-    }
-    pthread_mutex_unlock(&node->why_lock);
 }
 
 static void fill_numbers(const struct cluster *cluster, struct reply_cluster *status)
@@ -214,14 +152,24 @@ static int fill_texts(struct cluster *cluster, struct reply_cluster *status, str
     if (!status->may_produce) {
         err = err ? err : buffer_append(bytes, bytes_of_text(why.text));
     }
+    size_t member_alarms_at = bytes->length;
+    if (err == 0) {
+        err = cluster_list_member_alarms(cluster, buffer_bytes(&alarms), bytes);
+    }
     buffer_deinit(&alarms);
-    if (err) {
-        return err;
+    size_t no_leader_at = bytes->length;
+    struct reason no_leader = {0};
+    cluster_find_why_no_leader(cluster, &no_leader);
+    if (err || buffer_append(bytes, bytes_of_text(no_leader.text))) {
+        return ERR_MEMORY;
     }
     status->members = bytes_of(bytes->data, rows_length);
     status->alarms = bytes_of(bytes->data + rows_length, phase_at - rows_length);
     status->phase = bytes_of(bytes->data + phase_at, why_at - phase_at);
-    status->why_not = bytes_of(bytes->data + why_at, bytes->length - why_at);
+    status->why_not = bytes_of(bytes->data + why_at, member_alarms_at - why_at);
+    status->member_alarms =
+        bytes_of(bytes->data + member_alarms_at, no_leader_at - member_alarms_at);
+    status->why_no_leader = bytes_of(bytes->data + no_leader_at, bytes->length - no_leader_at);
     return 0;
 }
 

@@ -203,6 +203,10 @@ struct cluster {
     bool has_cursor_record; // cursor_gate.c
     struct instant members_due;
     struct buffer alarms; // scratch
+    struct {
+        struct buffer alarms; // all of this node, as they are told to the members
+        uint64_t version;     // rises when they change; 0: they were not collected yet
+    } health;
 };
 
 // --- cluster.c ---------------------------------------------------------------------------------
@@ -341,6 +345,14 @@ void cluster_counts_end(struct cluster *cluster);
 
 void cluster_look_up(struct cluster *cluster, uint64_t token, struct event_id at);
 
+// --- cluster_health.c --------------------------------------------------------------------------
+
+void cluster_publish_alarms(struct cluster *cluster); // in the node, for alarms_list
+// Whether this node may lack events of the member without knowing it.
+bool cluster_is_lag_unknown(const struct cluster *cluster, const struct replica_member *member);
+// Says why numbered produces and barriers fail for lack of a leader; else leaves `why_out` alone.
+void cluster_find_why_no_leader(const struct cluster *cluster, struct reason *why_out);
+
 // --- cluster_hollow.c --------------------------------------------------------------------------
 
 void cluster_hollow(struct cluster *cluster, uint16_t actor, uint64_t first, uint64_t last);
@@ -350,6 +362,16 @@ void cluster_skip(struct cluster *cluster, const struct peer_lost *lost);
 void cluster_fill_hollow(struct cluster *cluster, const struct chunk_header *next);
 // Makes ranges hollow that end at the seal of a retired actor. Each turn.
 void cluster_fill_sealed(struct cluster *cluster);
+
+// --- peer_health.c -----------------------------------------------------------------------------
+
+// Tells the members this node's alarms if they have changed; after cluster_publish_alarms.
+void cluster_share_alarms(struct cluster *cluster);
+// Appends `own` and the alarms of each linked member that has told them (cluster_alarms_append).
+int cluster_list_member_alarms(const struct cluster *cluster, struct bytes own,
+                               struct buffer *out) MUST_CHECK;
+// Raises an alarm if this node's clock differs from those of most linked members.
+void cluster_check_clock(const struct cluster *cluster, struct alarm_set *set);
 
 // --- member_names.c ----------------------------------------------------------------------------
 
@@ -388,7 +410,6 @@ void cluster_answer(struct cluster *cluster, uint64_t token, int result, const c
 void cluster_answer_verifies(struct cluster *cluster); // once the counts are compared
 void cluster_answer_upgrades(struct cluster *cluster); // once the members have followed
 void cluster_refuse_letters(struct cluster *cluster);  // those that the replica has, at the end
-void cluster_publish_alarms(struct cluster *cluster);  // in the node, for alarms_list
 
 // Where this node's copy of a strand ends, as of the port's last refresh; NULL: nothing is held.
 static inline const struct strand_end *cluster_end(const struct cluster *cluster, uint16_t actor)

@@ -52,6 +52,9 @@ void peer_tell_access(struct peer *peer)
 int peer_take_heartbeat(struct peer *peer, const struct peer_message *message)
 {
     retention_take_clock(peer->cluster->retention, peer->id, message->heartbeat.wall_ms);
+    if (peer_take_health(peer, &message->heartbeat) != 0) {
+        return ERR_MEMORY;
+    }
     if (uuid_is_zero(&message->heartbeat.access_on)) {
         return 0;
     }

@@ -102,6 +102,7 @@ static void pack_message(struct packer *packer, struct peer_message *message)
         return;
     case PEER_HEARTBEAT:
         pack(packer, &message->heartbeat.access_held);
+        pack(packer, &message->heartbeat.alarms);
         return;
     case PEER_PULL:
     case PEER_UNPULL:

@@ -93,6 +93,7 @@ void peer_release(struct peer *peer)
     peer_out_deinit(peer);
     buffer_deinit(&peer->in.scratch);
     version_vector_deinit(&peer->in.removals);
+    buffer_deinit(&peer->alarms);
     buffer_deinit(&peer->own_hello);
     buffer_deinit(&peer->other_hello);
     free(peer->hello);

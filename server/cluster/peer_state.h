@@ -131,6 +131,13 @@ struct peer {
     struct instant access_due;
     struct peer_parcel *access_heard; // the other side's last HEARTBEAT with access; NULL: none
 
+    // peer_health.c
+    uint64_t alarms_version_told; // see cluster.health; 0: none were told
+    bool has_told_alarms;         // the other side has, over this link
+    struct buffer alarms;         // of the other side
+    uint64_t wall_ms;             // its clock at `wall_at`; 0: it has not told it
+    struct instant wall_at;
+
     struct peer_in in;
     struct peer_out out;
     struct peer_forwards forwards;
@@ -173,8 +180,17 @@ static inline bool peer_tells_lost(const struct peer *peer)
 // Repeats what the hello says about access, if that has changed; each turn.
 void peer_tell_access(struct peer *peer);
 
-// Takes the other side's clock, and what it repeats about access. An error ends the link.
+// Takes the other side's clock and alarms, and what it repeats about access. An error ends the
+// link.
 int peer_take_heartbeat(struct peer *peer, const struct peer_message *message) MUST_CHECK;
+
+// --- peer_health.c -----------------------------------------------------------------------------
+
+// Sends this node's alarms if the other side is a member and lacks the newest; each turn.
+void peer_tell_alarms(struct peer *peer);
+
+// Keeps the other side's clock and alarms. An error ends the link.
+int peer_take_health(struct peer *peer, const struct peer_heartbeat *heartbeat) MUST_CHECK;
 
 // --- peer_queue.c ------------------------------------------------------------------------------
 

@@ -25,6 +25,12 @@ static void check_writes(const struct service *service, struct alarm_set *set)
         assert(refusal == ERR_FULL);
         alarm_raise(set, ALARM_DISK_FULL, 0, "%s", why.text);
     }
+    if (store_is_disk_slow(service->node->store)) {
+        alarm_raise(set, ALARM_DISK_SLOW, 0,
+                    "the disk takes over half a second for each sync, or has stalled, and every "
+                    "produce at this node waits for it: find the other load on the disk, or "
+                    "replace it");
+    }
 }
 
 static void check_reads(const struct node *node, struct alarm_set *set)

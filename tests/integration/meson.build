@@ -37,6 +37,7 @@ integration_tests = {
   'gone': 120,
   'gone_numbers': 120,
   'hand_over': 120,
+  'health': 240,
   'http_bad_days': 180,
   'http_bodies': 120,
   'http_clients': 180,

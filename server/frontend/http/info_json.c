@@ -30,8 +30,9 @@ void info_put_status(const struct http *http, const struct reply *reply, struct 
     json_write(to, "]");
 }
 
-static void put_members(struct json_writer *to, struct bytes rows)
+static void put_members(struct json_writer *to, const struct reply_cluster *cluster)
 {
+    struct bytes rows = cluster->members;
     struct cluster_row row;
     json_write(to, ",\"members\":[");
     for (struct bytes rest = rows; rest.length > 0 && to->err == 0;) {
@@ -40,14 +41,16 @@ static void put_members(struct json_writer *to, struct bytes rows)
             to->err = ERR_INVALID;
             return;
         }
-        status_json_write_member(to, &row);
+        struct bytes alarms;
+        bool are_known = cluster_alarms_find(cluster->member_alarms, row.actor, &alarms);
+        status_json_write_member(to, &row, are_known ? &alarms : NULL);
     }
 }
 
 void info_put_cluster(const struct reply_cluster *cluster, struct json_writer *to)
 {
     status_json_open_cluster(to, cluster);
-    put_members(to, cluster->members);
+    put_members(to, cluster);
     json_write(to, "],\"alarms\":[");
     struct bytes rest = cluster->alarms;
     struct alarm_line alarm;

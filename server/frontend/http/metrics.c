@@ -10,6 +10,7 @@
 
 #include "proto/model/alarm.h"
 #include "proto/model/cluster_row.h"
+#include "proto/text/status_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/routes.h"
 #include "server/session/metrics.h"
@@ -207,45 +208,110 @@ static void put_process(struct json_writer *to, const struct http_settings *sett
     }
 }
 
+static unsigned count_alarms(struct bytes alarms, struct bytes code)
+{
+    struct alarm_line line;
+    unsigned count = 0;
+    while (alarm_next_line(&alarms, &line)) {
+        count += bytes_equal(line.code, code);
+    }
+    return count;
+}
+
 static void put_alarms(struct json_writer *to, struct bytes alarms)
 {
     put_family(to, &(struct family){"weir_alarms", "gauge", "Alarms that stand, by code."});
     for (unsigned kind = 0; kind < ALARM_KINDS_COUNT; kind++) {
         const char *code = alarm_code((enum alarm_kind)kind);
-        struct alarm_line line;
-        unsigned count = 0;
-        for (struct bytes rest = alarms; alarm_next_line(&rest, &line);) {
-            count += bytes_are(line.code, code);
-        }
+        unsigned count = count_alarms(alarms, bytes_of_text(code));
         json_write_format(to, "weir_alarms{code=\"%s\"} %u\n", code, count);
     }
 }
 
 // --- The cluster -------------------------------------------------------------------------------
 
-static void put_members(struct json_writer *to, const struct family *family, struct bytes rows,
-                        bool is_lag)
+// Writes the samples of one member.
+typedef void member_writer(struct json_writer *to, const char *name, const struct cluster_row *row,
+                           const struct bytes *alarms);
+
+static void put_member_value(struct json_writer *to, const char *name, uint16_t actor,
+                             uint64_t value)
 {
-    put_family(to, family);
+    json_write_format(to, "%s{member=\"%u\"}", name, (unsigned)actor);
+    put_value(to, value, strstr(name, "_seconds") != NULL);
+}
+
+static void put_connected(struct json_writer *to, const char *name, const struct cluster_row *row,
+                          const struct bytes *alarms)
+{
+    (void)alarms;
+    put_member_value(to, name, row->actor, (row->flags & CLUSTER_ROW_CONNECTED) != 0);
+}
+
+static void put_lag(struct json_writer *to, const char *name, const struct cluster_row *row,
+                    const struct bytes *alarms)
+{
+    (void)alarms;
+    if (!(row->flags & CLUSTER_ROW_LAG_UNKNOWN)) {
+        put_member_value(to, name, row->actor, row->lag_ms);
+    }
+}
+
+static void put_alarms_known(struct json_writer *to, const char *name,
+                             const struct cluster_row *row, const struct bytes *alarms)
+{
+    put_member_value(to, name, row->actor, alarms != NULL);
+}
+
+// The codes are taken from the lines, because a newer member may have more than this node knows.
+static void put_member_alarms(struct json_writer *to, const char *name,
+                              const struct cluster_row *row, const struct bytes *alarms)
+{
+    enum { LINES_MAX = 3 * (ALARMS_MAX + ALARM_KINDS_COUNT) }; // a node has three sets
+    struct bytes rest = alarms ? *alarms : bytes_of(NULL, 0);
+    struct alarm_line line;
+    for (unsigned i = 0; i < LINES_MAX && alarm_next_line(&rest, &line); i++) {
+        if (count_alarms(rest, line.code) == 0) { // the last line with this code
+            json_write_format(to, "%s{member=\"%u\",code=", name, (unsigned)row->actor);
+            put_label_value(to, line.code);
+            json_write_format(to, "} %u\n", count_alarms(*alarms, line.code));
+        }
+    }
+}
+
+static void put_members(struct json_writer *to, const struct reply_cluster *cluster,
+                        const char *name, member_writer *put_member, const char *help)
+{
+    struct bytes rows = cluster->members;
+    put_family(to, &(struct family){name, "gauge", help});
     while (to->err == 0 && rows.length > 0) {
         struct cluster_row row;
         to->err = cluster_row_next(&rows, &row);
         if (to->err != 0 || row.state == CLUSTER_RETIRED || (row.flags & CLUSTER_ROW_SELF)) {
             continue;
         }
-        json_write_format(to, "%s{member=\"%u\"}", family->name, (unsigned)row.actor);
-        put_value(to, is_lag ? row.lag_ms : (row.flags & CLUSTER_ROW_CONNECTED) != 0, is_lag);
+        struct bytes alarms;
+        bool are_known = cluster_alarms_find(cluster->member_alarms, row.actor, &alarms);
+        put_member(to, name, &row, are_known ? &alarms : NULL);
     }
 }
 
 static void put_cluster(struct json_writer *to, const struct reply_cluster *cluster)
 {
-    static const struct family links = {"weir_member_connected", "gauge",
-                                        "Whether this node has a link to the member."};
-    static const struct family lags = {"weir_member_lag_seconds", "gauge",
-                                       "Time for which this node has lacked events of the member."};
-    put_members(to, &links, cluster->members, false);
-    put_members(to, &lags, cluster->members, true);
+    put_members(to, cluster, "weir_member_connected", put_connected,
+                "Whether this node has a link to the member.");
+    put_members(to, cluster, "weir_member_lag_seconds", put_lag,
+                "Time for which this node has lacked events of the member.");
+    put_members(to, cluster, "weir_member_alarms_known", put_alarms_known,
+                "Whether this node knows the alarms of the member.");
+    put_members(to, cluster, "weir_member_alarms", put_member_alarms,
+                "Alarms that stand at the member, by code.");
+    put_family(to, &(struct family){"weir_unavailable", "gauge",
+                                    "Whether requests of this kind fail at this node."});
+    for (enum status_service service = 0; service < SERVICES_COUNT; service++) {
+        json_write_format(to, "weir_unavailable{service=\"%s\"} %d\n", status_service_name(service),
+                          status_is_unavailable(cluster, service));
+    }
     put_gauge(to, "weir_leader_actor", cluster->leader,
               "The leader of numbered events, or 0 if this node knows none.");
     put_gauge(to, "weir_is_leader", cluster->leader != 0 && cluster->leader == cluster->actor,

@@ -94,10 +94,19 @@ function drawChanges() {
       h(`li.${tone}`, {}, h("span", {}, text), h("time.muted", {}, clock(time)))));
 }
 
+/** @param {Member} member */
+function drawHealth({ alarms, state }) {
+  if (!alarms) {
+    return state === "retired" ? UNKNOWN : badge("quiet", "unknown");
+  }
+  const codes = [...new Set(alarms.map(({ code }) => code))];
+  return codes.length > 0 ? badge("warn", codes.join(", ")) : badge("good", "none");
+}
+
 /** @param {ClusterStatus} status */
 function drawMembers({ members, leader, voters }) {
   return table(
-    [["Node", "strong"], ["Link", ""], ["Role", ""], ["Address", "wide.mono"],
+    [["Node", "strong"], ["Link", ""], ["Alarms", ""], ["Role", ""], ["Address", "wide.mono"],
       ["Version", "wide"], ["Lag", "number"]],
     members.map((member) => {
       const { kind, tone, text } = linkOf(member, members);
@@ -108,10 +117,11 @@ function drawMembers({ members, leader, voters }) {
         String(member.actor),
         member.verified === "diverged" ? badge("bad", "diverged")
           : badge(tone, isLinked && member.is_encrypted ? "linked, encrypted" : text),
+        drawHealth(member),
         member.state === "active" ? role : member.state,
         member.address,
         member.version || UNKNOWN,
-        isLinked || member.lag_ms > 0 ? duration(member.lag_ms) : UNKNOWN,
+        isLinked || member.lag_ms ? duration(member.lag_ms) : UNKNOWN,
       ];
     }));
 }

@@ -119,8 +119,25 @@ function changesBetween(before, after) {
   return found;
 }
 
+/** Lists the alarms of this node, and then those of the other members. */
+export function allAlarms() {
+  const own = (status.value?.alarms ?? []).map((line) => {
+    const [code, ...text] = line.split(": ");
+    return { node: "This node", code, text: text.join(": ") };
+  });
+  const members = cluster.problem ? [] : cluster.value?.members ?? [];
+  const others = members.filter((member) => !member.is_self).flatMap(
+    ({ actor, alarms }) => (alarms ?? []).map((alarm) => ({ node: `Node ${actor}`, ...alarm })));
+  return [...own, ...others];
+}
+
+/** @param {Member[]} members */
+function namesOf(members) {
+  return `node${members.length > 1 ? "s" : ""} ${members.map(({ actor }) => actor).join(", ")}`;
+}
+
 /**
- * Sums up the state of the node, worst news first. Returns undefined before the first answer.
+ * Sums up the state of the cluster, worst news first. Returns undefined before the first answer.
  * @returns {{tone: Tone, title: string, detail: string} | undefined}
  */
 export function health() {
@@ -132,29 +149,46 @@ export function health() {
   if (!status.value || (!cluster.value && !cluster.problem)) {
     return undefined;
   }
-  const alarms = status.value.alarms;
-  if (!alarms) {
+  if (!status.value.alarms) {
     const detail = "This token may not read the node's health. Use a token with --monitor.";
     return { tone: "quiet", title: "Connected", detail };
   }
   if (cluster.value && !cluster.value.may_produce) {
     return { tone: "bad", title: "Refusing events", detail: sentence(cluster.value.why_not) };
   }
+  return healthOfCluster();
+}
+
+/** @returns {{tone: Tone, title: string, detail: string}} */
+function healthOfCluster() {
+  if (cluster.value?.why_no_leader) {
+    const detail = "Numbered produces (with an expected version, a key or a producer), Redis " +
+      "writes such as XADD, and linearizable reads fail at this node. Plain produces work, and " +
+      `so do reads and subscriptions in arrival order. ${sentence(cluster.value.why_no_leader)}`;
+    return { tone: "bad", title: "No leader", detail };
+  }
   const members = (cluster.value?.members ?? []).filter(({ state }) => state !== "retired");
   const lost = members.filter((member) => linkOf(member, members).kind === "lost");
   if (lost.length > 0) {
-    const detail = "This node still accepts events. Start the missing members or check the " +
-      "network: they catch up by themselves.";
+    const detail = `This node has no link to ${namesOf(lost)}. Produces work here, but reads in ` +
+      "stable order wait. Start the missing members or check the network: they catch up by " +
+      "themselves.";
     return { tone: "warn", title: `${counted(lost.length, "member")} unreachable`, detail };
   }
-  if (alarms.length > 0) {
-    const detail = "Each alarm below names its cause and what to do.";
-    return { tone: "warn", title: counted(alarms.length, "alarm"), detail };
+  const alarmsCount = allAlarms().length;
+  if (alarmsCount > 0) {
+    const detail = "Each alarm below names its node, its cause and what to do.";
+    return { tone: "warn", title: counted(alarmsCount, "alarm"), detail };
   }
   if (cluster.problem && !cluster.problem.needsToken) {
     return { tone: "warn", title: "No cluster status", detail: sentence(cluster.problem.message) };
   }
-  const isMesh = members.length > 1 && members.length <= FULL_MESH_MAX;
-  const reach = isMesh ? `All ${members.length} members are reachable. ` : "";
+  const unknown = members.filter(({ alarms }) => !alarms);
+  if (unknown.length > 0) {
+    const detail = `The health of ${namesOf(unknown)} is unknown here. A node learns the alarms ` +
+      "of the members that it is linked to, if they are newer than version 0.3.0.";
+    return { tone: "quiet", title: "No known alarms", detail };
+  }
+  const reach = members.length > 1 ? `All ${members.length} members are reachable. ` : "";
   return { tone: "good", title: "Healthy", detail: `${reach}There are no alarms.` };
 }

@@ -3,16 +3,14 @@
 import { chart } from "./chart.js";
 import { h } from "./dom.js";
 import { bytes, count, counted, duration, rate, sentence } from "./format.js";
-import { health, samples, status } from "./monitor.js";
+import { allAlarms, health, samples, status } from "./monitor.js";
 import { card, failure, loaded, loading, stat } from "./widgets.js";
 
-/** @param {string[]} alarms each as "code: text" */
+/** @param {ReturnType<typeof allAlarms>} alarms */
 function drawAlarms(alarms) {
   const hint = h("span.muted", {}, "More about each code: docs/alarms.md");
-  return card("Alarms", hint, h("ul.alarms", {}, ...alarms.map((alarm) => {
-    const [code, ...text] = alarm.split(": ");
-    return h("li", {}, h("code", {}, code), h("span", {}, sentence(text.join(": "))));
-  })));
+  return card("Alarms", hint, h("ul.alarms", {}, ...alarms.map(({ node, code, text }) =>
+    h("li", {}, h("strong", {}, node), h("code", {}, code), h("span", {}, sentence(text))))));
 }
 
 /** @param {NodeStatus} node */
@@ -47,12 +45,13 @@ function draw() {
   if (!node || !state) {
     return [status.problem ? failure(status.problem, "the status") : loading()];
   }
+  const alarms = allAlarms();
   const uptime = duration(1000 * node.uptime_seconds);
   return [
     h(`div.health.${state.tone}`, {},
       h("div", { role: "status" }, h("h1", {}, state.title), h("p.muted", {}, state.detail)),
       h("span.muted", {}, `weir ${node.version} · up ${uptime}`)),
-    !!node.alarms?.length && drawAlarms(node.alarms),
+    alarms.length > 0 && drawAlarms(alarms),
     node.alarms && drawTotals(node),
     loaded(samples, "the metrics", drawCharts),
   ];

@@ -37,8 +37,9 @@
  * @property {boolean} is_encrypted
  * @property {string} address
  * @property {string} version
- * @property {number} lag_ms
+ * @property {number | null} lag_ms null: unknown
  * @property {string} verified
+ * @property {{code: string, text: string}[] | null} alarms null: unknown
  */
 
 /**
@@ -46,6 +47,7 @@
  * @property {{actor: number}} node
  * @property {boolean} may_produce
  * @property {string} why_not
+ * @property {string} why_no_leader
  * @property {number | null} leader
  * @property {number[]} voters
  * @property {Member[]} members

@@ -118,6 +118,23 @@ START_TEST(texts_are_bounded)
 }
 END_TEST
 
+START_TEST(alarms_are_found_only_in_whole_entries)
+{
+    struct buffer list = {0};
+    struct bytes lines;
+    ck_assert_int_eq(cluster_alarms_append(&list, 1, bytes_of(NULL, 0)), 0);
+    ck_assert_int_eq(cluster_alarms_append(&list, 300, bytes_of_text("disk_full: full")), 0);
+    ck_assert(cluster_alarms_find(buffer_bytes(&list), 1, &lines) && lines.length == 0);
+    ck_assert(cluster_alarms_find(buffer_bytes(&list), 300, &lines));
+    ck_assert(bytes_equal(lines, bytes_of_text("disk_full: full")));
+    ck_assert(!cluster_alarms_find(buffer_bytes(&list), 2, &lines));
+    for (size_t length = 0; length < list.length; length++) {
+        ck_assert(!cluster_alarms_find(bytes_of(list.data, length), 300, &lines));
+    }
+    buffer_deinit(&list);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("cluster_row");
@@ -125,5 +142,6 @@ int main(void)
     suite_add(suite, rows_are_taken_one_by_one);
     suite_add(suite, every_prefix_is_refused);
     suite_add(suite, texts_are_bounded);
+    suite_add(suite, alarms_are_found_only_in_whole_entries);
     return check_main(suite);
 }

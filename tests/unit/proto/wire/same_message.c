@@ -488,6 +488,8 @@ static void assert_same_cluster(const struct reply_cluster *a, const struct repl
     ck_assert_uint_eq(a->leader, b->leader);
     ck_assert_uint_eq(a->voters_count, b->voters_count);
     ck_assert_uint_eq(a->checksum, b->checksum);
+    ck_assert(bytes_equal(a->member_alarms, b->member_alarms));
+    ck_assert(bytes_equal(a->why_no_leader, b->why_no_leader));
     for (uint32_t i = 0; i < a->voters_count; i++) {
         ck_assert_uint_eq(a->voters[i], b->voters[i]);
     }

@@ -158,6 +158,8 @@ static void assert_same_heartbeat(const struct peer_heartbeat *a, const struct p
     ck_assert_uint_eq(a->wall_ms, b->wall_ms);
     ck_assert(uuid_equal(&a->access_on, &b->access_on));
     assert_same_text(a->access_held, b->access_held);
+    ck_assert(a->has_alarms == b->has_alarms);
+    assert_same_text(a->alarms, b->alarms);
 }
 
 void assert_same_peer(const struct peer_message *a, const struct peer_message *b)

@@ -253,6 +253,8 @@ static void sample_heartbeat(struct sample *sample, struct peer_heartbeat *heart
     heartbeat->wall_ms = 1 + number(sample, 50);
     heartbeat->access_on.bytes[0] = (uint8_t)(1 + number(sample, 7));
     heartbeat->access_held = text(sample, NAME_BYTES_MAX);
+    heartbeat->has_alarms = true;
+    heartbeat->alarms = text(sample, NAME_BYTES_MAX);
 }
 
 void sample_peer(struct sample *sample, enum peer_message_kind kind,

@@ -77,6 +77,8 @@ static struct reply_cluster reply_cluster(struct sample *sample)
         .voters = {1, 2, 300, 4, (uint16_t)number(sample, 16)},
         .voters_count = (uint32_t)random_below(&sample->random, VOTERS_MAX + 1),
         .checksum = toss(sample) ? number(sample, 64) : 0,
+        .member_alarms = bytes_up_to(sample, 300),
+        .why_no_leader = bytes_up_to(sample, 300),
     };
 }
 

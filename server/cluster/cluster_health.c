@@ -1,0 +1,111 @@
+// The alarms of the cluster's driver, and what status says about the things that do not work or
+// cannot be known.
+
+#include <stdio.h>
+
+#include "replication/series_status.h"
+#include "server/cluster/cluster_state.h"
+#include "server/retention/retention.h"
+
+// The first damage, with what follows it: a chunk is given up together with its neighbour behind,
+// if that is damaged too.
+static void damage_range(const struct cluster *cluster, char *out, size_t size)
+{
+    struct damaged_chunk next = {0};
+    struct damaged_chunk range = {0};
+    while (store_next_damage(cluster->node->store, next, &next) && next.last != 0 &&
+           (range.actor == 0 || (next.actor == range.actor && next.before == range.last))) {
+        range.first = range.actor == 0 ? next.before + 1 : range.first;
+        range.actor = next.actor;
+        range.last = next.last;
+    }
+    if (range.actor != 0) {
+        (void)snprintf(out, size, "%u %llu..%llu", (unsigned)range.actor,
+                       (unsigned long long)range.first, (unsigned long long)range.last);
+    }
+}
+
+static void check_damage(const struct cluster *cluster, struct alarm_set *set)
+{
+    struct store_status status;
+    if (cluster->cannot_give_up) {
+        alarm_raise(set, ALARM_DAMAGED_CHUNK, 0,
+                    "events on this node's disk are damaged, and so is a table that leads "
+                    "to them, so they cannot be given up: replace the data directory");
+        return;
+    }
+    store_status(cluster->node->store, &status);
+    if (status.damaged_chunks == 0) {
+        return;
+    }
+    char range[64] = "ACTOR FIRST..LAST";
+    damage_range(cluster, range, sizeof range);
+    alarm_raise(set, ALARM_DAMAGED_CHUNK, 0,
+                "%u chunks are damaged on this node's disk (%u repaired so far): this node is "
+                "asking the other members for copies. If no member has one: weir cluster lost %s",
+                status.damaged_chunks, status.repaired_chunks, range);
+}
+
+void cluster_publish_alarms(struct cluster *cluster)
+{
+    struct alarm_set set = *replica_alarms(cluster->replica);
+    if (cluster->failure.text[0] != '\0') {
+        alarm_raise(&set, ALARM_CLUSTER_FAILED, 0, "%s", cluster->failure.text);
+    }
+    cluster_access_raise_alarms(cluster, &set);
+    check_damage(cluster, &set);
+    cluster_check_clock(cluster, &set);
+    retention_raise_alarms(cluster->retention, &set);
+    buffer_clear(&cluster->alarms);
+    if (alarm_append_lines(&set, &cluster->alarms) != 0) {
+        return; // the old ones are better than half of the new
+    }
+    struct node *node = cluster->node;
+    pthread_mutex_lock(&node->why_lock);
+    if (!bytes_equal(buffer_bytes(&cluster->alarms), buffer_bytes(&node->cluster_alarms))) {
+        struct buffer old = node->cluster_alarms;
+        node->cluster_alarms = cluster->alarms;
+        cluster->alarms = old;
+    }
+    pthread_mutex_unlock(&node->why_lock);
+}
+
+static bool is_mesh(const struct cluster *cluster)
+{
+    return replica_active_count(cluster->replica) <= LINKS_FULL_MESH;
+}
+
+// Only a member itself knows its newest events. In a large cluster, neighbours pass that on.
+bool cluster_is_lag_unknown(const struct cluster *cluster, const struct replica_member *member)
+{
+    if (member->holds || member->state == MEMBER_GONE || member->claimed > member->held) {
+        return false;
+    }
+    struct replica_link links[LINKS_MAX];
+    return is_mesh(cluster) || replica_links(cluster->replica, links) == 0;
+}
+
+// A cluster has no leader before its first numbered produce, which needs every member.
+void cluster_find_why_no_leader(const struct cluster *cluster, struct reason *why_out)
+{
+    struct series_status series;
+    replica_series(cluster->replica, &series);
+    if (series.phase == SERIES_LEADERLESS) {
+        replica_series_why_not(cluster->replica, why_out);
+    }
+    if (series.phase != SERIES_ABSENT || !is_mesh(cluster) ||
+        atomic_load(&cluster->node->view.format) < FORMAT_NUMBERED) {
+        return;
+    }
+    struct member_names names = {0};
+    struct replica_member member;
+    while (member_names_next(&names, cluster, &member)) {
+        if (!member.is_self && !member.is_connected) {
+            reason_set(why_out, 0,
+                       "choosing the voters needs every member, and actor %u cannot be reached: "
+                       "start it, or retire it if it is gone for good",
+                       member.actor);
+            return;
+        }
+    }
+}
