@@ -252,6 +252,11 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
     return !world->violation.check;
 }
 
+static bool has_founder_admitted(struct world *world)
+{
+    return world->machines_count == 1 || !is_founder_alone(world);
+}
+
 static void run_steady(struct world *world)
 {
     int64_t converged_ms;
@@ -259,6 +264,8 @@ static void run_steady(struct world *world)
         check_numbered(world);
         return;
     }
+    // Empty logs have converged even while the founder still waits for its peers.
+    (void)world_pass_until(world, has_founder_admitted, world->options.start_wait_ms, POLL_MS);
     world_pass(world, LINKS_SETTLE_MS);
     struct copies before = check_copies(world);
     start_producers(world);
