@@ -133,7 +133,7 @@ static void judge_in_flight(struct group_consumer *consumer)
         const struct held *held = &consumer->held[i];
         const struct ledger_item *item = ledger_item(consumer->ledger, held->place);
         count += held->attachment == consumer->attachment && held->at_ns > since_ns &&
-                 !ledger_may_be_done(item) && !ledger_may_be_refused(item);
+                 !ledger_may_be_settled(item, held->at_ns);
     }
     bool is_late = consumer->coordinator == COORDINATOR_UNKNOWN ||
                    ledger_was_held_up(world, (unsigned)consumer->coordinator,

@@ -223,7 +223,9 @@ bool ledger_give(struct ledger *ledger, const struct ledger_delivery *delivery,
 bool ledger_may_be_done(const struct ledger_item *item);
 
 // A refusal of it may have been under way when it was given last: then it is in flight no more.
-bool ledger_may_be_refused(const struct ledger_item *item);
+// Whether an acknowledgement or a refusal may have ended the delivery that came at `came_ns`.
+// Another coordinator may have delivered the event again since.
+bool ledger_may_be_settled(const struct ledger_item *item, int64_t came_ns);
 
 // A consumer has attached, or its attachment was renewed: the number of the attachment.
 uint64_t ledger_attached(struct ledger *ledger, unsigned coordinator);

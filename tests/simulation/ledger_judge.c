@@ -176,15 +176,22 @@ static void judge_again(struct ledger *ledger, const struct ledger_delivery *del
     }
 }
 
-bool ledger_may_be_done(const struct ledger_item *item)
+static bool may_be_done_since(const struct ledger_item *item, int64_t given_ns)
 {
     return item->parked_ns > 0 || item->unknown > 0 ||
-           (item->counts_until_ns > 0 && item->counts_until_ns + GRACE_NS > item->given_ns);
+           (item->counts_until_ns > 0 && item->counts_until_ns + GRACE_NS > given_ns);
 }
 
-bool ledger_may_be_refused(const struct ledger_item *item)
+bool ledger_may_be_done(const struct ledger_item *item)
 {
-    return item->nacked_ns > 0 && item->nacked_ns + GRACE_NS > item->given_ns;
+    return may_be_done_since(item, item->given_ns);
+}
+
+bool ledger_may_be_settled(const struct ledger_item *item, int64_t came_ns)
+{
+    int64_t given_ns = came_ns < item->given_ns ? came_ns : item->given_ns;
+    return may_be_done_since(item, given_ns) ||
+           (item->nacked_ns > 0 && item->nacked_ns + GRACE_NS > given_ns);
 }
 
 // Attempts may have been made of which its consumers know nothing: what a link had taken that died,
