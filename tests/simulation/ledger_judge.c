@@ -204,13 +204,15 @@ static bool may_have_gone_unseen(const struct ledger *ledger, const struct ledge
             group_consumer_attachment(ledger->consumers[item->holder]) != item->attachment);
 }
 
-// It was done by what another consumer said while it was under way, and so did not hold its key
-// when a later one was handed out.
+// The event was removed, or finished by another consumer, while it was under way. So it did not
+// hold its key when a later event was handed out.
 static bool is_overtaken_when_done(const struct ledger *ledger,
                                    const struct ledger_delivery *delivery,
                                    const struct ledger_item *item, int64_t later_ns)
 {
-    return ledger_may_be_done(item) && is_late(ledger, delivery, later_ns);
+    int64_t removed_ns = history_find(&ledger->world->history, delivery->id)->removed_ns;
+    bool was_removed = removed_ns > 0 && removed_ns < later_ns;
+    return (was_removed || ledger_may_be_done(item)) && is_late(ledger, delivery, later_ns);
 }
 
 // Of one key nothing is handed out for the first time to one consumer while another has something
