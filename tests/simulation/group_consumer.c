@@ -158,6 +158,7 @@ static void take_slice(struct group_consumer *consumer, const struct slice *slic
             .attachment = consumer->attachment,
             .asked_ns = consumer->asked_at.ns,
             .attached_ns = consumer->attached_at.ns,
+            .delay_ns = network_delay_ns(&consumer->client.endpoint),
             .life = consumer->coordinator_life,
             .attempt = attempt,
             .id = {.counter = slice->first + i, .actor = slice->actor},

@@ -180,6 +180,7 @@ static void take_slices(struct lease_worker *worker, const struct reply_taken *t
         .attachment = worker->attachment,
         .asked_ns = worker->asked_at.ns,
         .attached_ns = worker->asked_at.ns,
+        .delay_ns = network_delay_ns(&worker->client.endpoint),
         .life = worker->sighting.life,
     };
     struct bytes rest = taken->slices;

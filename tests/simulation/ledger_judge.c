@@ -11,6 +11,7 @@
 
 #define GRACE_NS LEDGER_GRACE_NS
 #define KNOWN_NS ((int64_t)50000000)         // what the log holds its node knows so much later
+#define SOUND_NS ((int64_t)1000000)          // a sound path takes less time
 #define FORWARDED_NS ((int64_t)3000000000)   // a link is dead before what it carries is so late
 #define IDLE_NS ((int64_t)9000000000)        // a group without consumers is let go a little later
 #define BEHIND_END_NS ((int64_t)10000000000) // what was sent before an end may be read so late
@@ -222,7 +223,8 @@ static void judge_owner(struct ledger *ledger, const struct ledger_delivery *del
 {
     uint32_t attempts = ledger->definition.attempts;
     bool is_forwarded = delivery->coordinator != delivery->machine;
-    int64_t until_ns = now_of(ledger) - (is_forwarded ? FORWARDED_NS : 0);
+    int64_t held_up_ns = delivery->delay_ns > SOUND_NS ? delivery->delay_ns - SOUND_NS : 0;
+    int64_t until_ns = now_of(ledger) - held_up_ns - (is_forwarded ? FORWARDED_NS : 0);
     const struct ledger_record *generation =
         ledger_generation(ledger, delivery->coordinator, INT64_MAX);
     for (uint32_t i = 0; i < ledger->open_count; i++) {

@@ -10,6 +10,7 @@
 
 struct segment {
     struct instant at;
+    struct instant written_at;
     size_t length; // 0: the end of the stream
 };
 
@@ -25,8 +26,9 @@ struct stream {
     uint32_t segments_count;
     uint32_t segments_capacity;
     struct instant busy_until;
-    bool has_ended;         // the end has arrived
-    bool is_writer_waiting; // for room
+    struct instant written_at; // of the first segment of the last arrival
+    bool has_ended;            // the end has arrived
+    bool is_writer_waiting;    // for room
 };
 
 struct connection {
@@ -159,7 +161,8 @@ static void stream_push(struct stream *stream, size_t length)
     if (stream->segments_count > 0 && at.ns < stream->segments[end - 1].at.ns) {
         at = stream->segments[end - 1].at;
     }
-    stream->segments[end] = (struct segment){.at = at, .length = length};
+    stream->segments[end] =
+        (struct segment){.at = at, .written_at = network->schedule->now, .length = length};
     stream->segments_count++;
     arm(stream);
 }
@@ -219,6 +222,9 @@ static void on_arrival(struct happening *happening)
     struct connection *connection = stream->connection;
     struct endpoint *receiver = connection->ends[1 - stream->from];
     struct instant now = connection->network->schedule->now;
+    if (stream->segments_count > 0) {
+        stream->written_at = stream->segments[stream->segments_first].written_at;
+    }
     while (stream->segments_count > 0 && stream->segments[stream->segments_first].at.ns <= now.ns) {
         struct segment segment = stream->segments[stream->segments_first];
         stream->segments_first++;
@@ -253,6 +259,11 @@ struct bytes network_readable(const struct endpoint *endpoint)
     const struct stream *stream = incoming(endpoint);
     return stream->arrived > 0 ? bytes_of(stream->bytes.data + stream->taken, stream->arrived)
                                : (struct bytes){0};
+}
+
+int64_t network_delay_ns(const struct endpoint *endpoint)
+{
+    return endpoint->connection->network->schedule->now.ns - incoming(endpoint)->written_at.ns;
 }
 
 void network_consume(struct endpoint *endpoint, size_t length)

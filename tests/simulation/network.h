@@ -71,6 +71,8 @@ void network_write(struct endpoint *endpoint, struct bytes bytes); // at most th
 
 // What has come; valid until the next call for this endpoint.
 struct bytes network_readable(const struct endpoint *endpoint);
+// Returns the time since the bytes of the last arrival were written. Only while it is connected.
+int64_t network_delay_ns(const struct endpoint *endpoint);
 void network_consume(struct endpoint *endpoint, size_t length);
 // The other side has closed and everything is read, or the connection was reset.
 bool network_has_ended(const struct endpoint *endpoint);
