@@ -287,11 +287,12 @@ void check_swept(struct world *world)
 
 static bool add_length(void *context, unsigned family, struct bytes value)
 {
-    *(uint64_t *)context += value.length;
+    *(uint64_t *)context += family == LOG_META ? 0 : value.length;
     return false;
 }
 
-// Includes the replaced values that are not compacted yet.
+// Includes the replaced values that are not compacted yet. Leaves out `meta`, where a compaction
+// notes each of its steps: these few kilobytes can exceed all that a simulated log has to free.
 static uint64_t log_bytes(const struct machine *machine)
 {
     uint64_t bytes = 0;
