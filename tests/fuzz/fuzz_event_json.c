@@ -39,7 +39,33 @@ static void check_same(const struct event_json *one, const struct event_json *tw
     assert(shown == two->attributes_count);
 }
 
-// Embedded data loses its whitespace, but any data gives a line that can be read.
+// Embedded data loses the whitespace between its tokens, and Unicode line breaks are escaped. This
+// shares no code with the writer.
+static void append_embedded(struct bytes json, struct buffer *out)
+{
+    static const char *const BREAKS[][2] = {
+        {"\xc2\x85", "\\u0085"}, {"\xe2\x80\xa8", "\\u2028"}, {"\xe2\x80\xa9", "\\u2029"}};
+    bool is_in_string = false;
+    for (size_t at = 0; at < json.length;) {
+        const uint8_t *next = json.data + at;
+        size_t length = *next == '\\' ? 2 : 1;
+        struct bytes written = bytes_of(next, length);
+        for (size_t i = 0; i < sizeof BREAKS / sizeof *BREAKS; i++) {
+            size_t break_length = strlen(BREAKS[i][0]);
+            if (break_length <= json.length - at && memcmp(next, BREAKS[i][0], break_length) == 0) {
+                length = break_length;
+                written = bytes_of_text(BREAKS[i][1]);
+            }
+        }
+        is_in_string ^= *next == '"';
+        if (is_in_string || *next > ' ') {
+            int err = buffer_append(out, written);
+            assert(err == 0);
+        }
+        at += length;
+    }
+}
+
 static void check_again(const struct event_json *read, bool embeds_json)
 {
     struct buffer encoded = {0};
@@ -54,8 +80,15 @@ static void check_again(const struct event_json *read, bool embeds_json)
     assert(outcome == 0);
     outcome = event_json_read(&again, buffer_bytes(&line), (struct event_id){0}, NULL, 0, NULL);
     assert(outcome == 0);
-    again.data = text.is_embedded ? read->data : again.data;
-    check_same(read, &again);
+    struct event_json expected = *read;
+    struct buffer embedded = {0};
+    if (text.is_embedded) {
+        assert(embeds_json);
+        append_embedded(read->data, &embedded);
+        expected.data = buffer_bytes(&embedded);
+    }
+    check_same(&expected, &again);
+    buffer_deinit(&embedded);
     event_json_deinit(&again);
     buffer_deinit(&encoded);
     buffer_deinit(&line);
