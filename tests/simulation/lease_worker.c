@@ -148,10 +148,27 @@ static bool has_leased(const struct lease_worker *worker, const struct ledger_de
     return false;
 }
 
+// The coordinator reads the events of a repeated TAKE from its log again.
+static void check_not_removed(const struct lease_worker *worker, struct event_id id)
+{
+    struct world *world = worker->client.world;
+    const struct history_event *event = history_find(&world->history, id);
+    const struct serving serving = {.machine = worker->sighting.coordinator,
+                                    .host = worker->client.machine,
+                                    .asked_ns = worker->asked_at.ns,
+                                    .who = worker->ledger->name};
+    if (event && serving.machine != COORDINATOR_UNKNOWN) {
+        removal_book_check_served(world, &serving, id.actor, event);
+    }
+}
+
 // Returns false after a violation.
 static bool take_event(struct lease_worker *worker, const struct reply_taken *taken,
                        const struct ledger_delivery *delivery, bool is_repeated)
 {
+    if (worker->is_repeating) {
+        check_not_removed(worker, delivery->id);
+    }
     if (is_repeated && !has_leased(worker, delivery)) {
         ledger_complain(worker->ledger, delivery, "leases",
                         "which the first answer to this TAKE did not have");
