@@ -358,6 +358,13 @@ void removal_book_hold(struct removal_book *book, const struct machine *machine,
 {
     const struct history_chunk *known = &strand->chunks[chunk];
     removal_book_check_holes(machine, strand, actor, chunk, gone);
+    for (uint32_t i = 0; i < book->policies_count; i++) {
+        struct known_policy *policy = &book->policies[i];
+        if (policy->id.actor == actor && policy->id.counter >= known->first &&
+            policy->id.counter <= known->last) {
+            policy->came_ns[machine->index] = book->world->schedule.now.ns;
+        }
+    }
     for (uint32_t i = 0; book->removals_count > 0 && i <= known->last - known->first; i++) {
         const struct history_event *event = &strand->events[known->event_first + i];
         if (event->kind == KIND_REMOVAL) {

@@ -33,6 +33,7 @@ struct known_policy {
     struct policy policy; // without its glob
     uint32_t chunk;       // of its strand; UINT32_MAX on a branch
     uint32_t names;
+    int64_t came_ns[HOSTS_WITH_PATHS_MAX]; // by machine: when it last arrived there, or 0
 };
 
 struct removal_book {

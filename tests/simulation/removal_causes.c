@@ -1,6 +1,6 @@
 // Each event that a new removal is the first to take needs a cause: a request, a step, a policy
-// that was ever set, a time to live, or the erasure of the original of a parked copy. The rules
-// restate docs/retention.md. Ages count from an event's timestamp to the true time.
+// that can be in force at the writer, a time to live, or the erasure of the original of a parked
+// copy. The rules restate docs/retention.md. Ages count from an event's timestamp to the true time.
 #include <inttypes.h>
 
 #include "tests/simulation/branch.h"
@@ -10,6 +10,7 @@
 enum {
     CLOCK_SLACK_MS = 2,  // for rounding
     CONFIRMED_MS = 3000, // a keeper's pass, and its commit, take less time
+    HEARD_MS = 200,      // a keeper learns of an event in its log within this time
     DAY_MS = 24 * 3600 * 1000,
 };
 
@@ -150,6 +151,35 @@ static bool is_over_limit(const struct judging *judging, const struct known_poli
            reaches_size(policy, count_survivors(judging, id));
 }
 
+// Whether the keeper must have known this version of a policy when it decided on its removal. A
+// version on a branch, after a seal or in a lost range may have ceased to count.
+static bool must_have_heard(const struct machine *writer, const struct known_policy *known)
+{
+    const struct history_strand *strand = writer->world->history.strands[known->id.actor];
+    if (known->chunk == UINT32_MAX || strand->chunks[known->chunk].is_lost ||
+        (strand->is_sealed && known->id.counter > strand->seal) ||
+        branch_lacks(writer, known->id) ||
+        !version_vector_covers(&writer->store->published.vector, known->id)) {
+        return false;
+    }
+    int64_t before_ns = writer->sweeping.queued_ns - (int64_t)HEARD_MS * 1000000;
+    return known->came_ns[writer->index] < before_ns && writer->frozen_until.ns < before_ns;
+}
+
+static bool can_be_in_force(const struct judging *judging, const struct known_policy *known)
+{
+    const struct machine *writer = judging->writer;
+    for (uint32_t i = 0; i < judging->book->policies_count; i++) {
+        const struct known_policy *other = &judging->book->policies[i];
+        if (other->names == known->names && event_id_compare(other->id, known->id) > 0 &&
+            must_have_heard(writer, other)) {
+            return false;
+        }
+    }
+    return known->came_ns[writer->index] > 0 ||
+           version_vector_covers(&writer->store->published.vector, known->id);
+}
+
 static bool has_cause(const struct judging *judging, struct event_id id,
                       const struct history_event *event)
 {
@@ -171,7 +201,8 @@ static bool has_cause(const struct judging *judging, struct event_id id,
         return is_requested(judging, id, event);
     }
     for (uint32_t i = 0; i < book->policies_count; i++) {
-        if (is_over_limit(judging, &book->policies[i], id, event)) {
+        if (is_over_limit(judging, &book->policies[i], id, event) &&
+            can_be_in_force(judging, &book->policies[i])) {
             return true;
         }
     }

@@ -123,6 +123,11 @@ void sweeping_look(struct machine *machine)
     if (!machine->world->options.forgets) {
         return;
     }
+    if (!store->queue.appends.first) {
+        sweeping->queued_ns = 0;
+    } else if (sweeping->queued_ns == 0) {
+        sweeping->queued_ns = machine->world->schedule.now.ns;
+    }
     if (store->sweep->is_woken) {
         store->sweep->is_woken = false;
         step_soon(machine);

@@ -15,6 +15,7 @@ struct sweeping {
     struct instant census_due;
     uint64_t skipped_ms;      // is added to the sweep's monotonic clock
     bool is_rebuilding;       // the index, at the last look
+    int64_t queued_ns;        // since when appends have been waiting for the commit, or 0
     int64_t ahead_ms;         // the most that the wall clock has ever been ahead
     uint32_t ahead_life;      // of the machine, when its clock first went ahead
     bool has_met_right_clock; // since its start: a linked member whose clock was never ahead
