@@ -364,6 +364,7 @@ int weir_result_subscription(const struct weir_result *result,
         .acked = row.acked,
         .parked = row.parked,
         .gone = gone->names.length > 0 ? &asked->gone : NULL,
+        .is_lag_unknown = row.flags & SUBSCRIPTION_ROW_LAG_UNKNOWN,
     };
     *row_out = &asked->subscription;
     return 0;

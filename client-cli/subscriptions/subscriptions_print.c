@@ -53,13 +53,15 @@ int subscriptions_print_head(struct output *output)
 
 int subscriptions_print_line(struct output *output, const struct weir_subscription_row *row)
 {
-    int err = output_text(output, "%12" PRIu64 " ", row->lag_events);
+    int err = row->is_lag_unknown ? output_text(output, "%12s ", "unknown")
+                                  : output_text(output, "%12" PRIu64 " ", row->lag_events);
     if (err == 0 && row->is_coordinated) {
         char lag[32];
         snprintf(lag, sizeof lag, "%" PRIu64 ".%03u s", row->lag_ms / 1000,
                  (unsigned)(row->lag_ms % 1000));
-        err = output_text(output, "%14s %9" PRIu32 " %9" PRIu64 " %9" PRIu64 "  ", lag,
-                          row->consumers, row->in_flight, row->parked);
+        err = output_text(output, "%14s %9" PRIu32 " %9" PRIu64 " %9" PRIu64 "  ",
+                          row->is_lag_unknown ? "-" : lag, row->consumers, row->in_flight,
+                          row->parked);
     } else if (err == 0) {
         err = output_text(output, "%14s %9s %9s %9s  ", "-", "-", "-", "-");
     }
@@ -174,19 +176,32 @@ static int print_gone(struct output *output, const struct weir_gone *gone)
     return output_text(output, "\n");
 }
 
+static int print_lag(struct output *output, const struct weir_subscription_row *row)
+{
+    if (row->is_lag_unknown) {
+        return output_text(output, "  lag          unknown: see weir cluster status\n");
+    }
+    if (output_text(output, "  lag          %" PRIu64 " event%s", row->lag_events,
+                    row->lag_events == 1 ? "" : "s") != 0) {
+        return ERR_MEMORY;
+    }
+    // Only a coordinator knows the time.
+    if (row->is_coordinated &&
+        (output_text(output, ", ") != 0 || seconds(output, row->lag_ms) != 0)) {
+        return ERR_MEMORY;
+    }
+    return output_text(output, "\n");
+}
+
 int subscriptions_print_whole(struct output *output, const struct weir_subscription_row *row,
                               const struct weir_result *result)
 {
     int err = print_definition(output, row);
-    err = err != 0 ? err
-                   : output_text(output, "\n  position     %s\n  lag          %" PRIu64 " event%s",
-                                 row->cursor, row->lag_events, row->lag_events == 1 ? "" : "s");
-    if (err == 0 && row->is_coordinated) { // else nobody knows the time
-        err = output_text(output, ", ");
-        err = err != 0 ? err : seconds(output, row->lag_ms);
+    if (err != 0 || output_text(output, "\n  position     %s\n", row->cursor) != 0 ||
+        print_lag(output, row) != 0) {
+        return ERR_MEMORY;
     }
-    err = err != 0 ? err : output_text(output, "\n");
-    err = err != 0 ? err : print_coordinated(output, row);
+    err = print_coordinated(output, row);
     err = err != 0 ? err : print_consumers(output, result);
     if (err == 0 && row->gone) {
         err = print_gone(output, row->gone);
@@ -288,7 +303,8 @@ int subscriptions_print_json(struct output *output, const struct weir_subscripti
         .lag_ms = row->lag_ms,
         .voids = row->voids,
         .void_last = id_from(row->void_last),
-        .flags = row->is_coordinated ? SUBSCRIPTION_ROW_COORDINATED : 0,
+        .flags = (row->is_coordinated ? (uint32_t)SUBSCRIPTION_ROW_COORDINATED : 0) |
+                 (row->is_lag_unknown ? (uint32_t)SUBSCRIPTION_ROW_LAG_UNKNOWN : 0),
         .coordinator = row->coordinator,
         .consumers = row->consumers,
         .in_flight = row->in_flight,

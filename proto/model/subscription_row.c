@@ -29,10 +29,15 @@ static void store_fixed(uint8_t *at, const struct subscription_row *row)
     store_be32(at + 100, (uint32_t)row->cursor.length);
 }
 
-void subscription_row_set_lag(struct buffer *rows, uint64_t lag_events)
+void subscription_row_set_lag(struct buffer *rows, uint64_t lag_events, bool is_complete)
 {
     assert(rows->length >= FIXED_LENGTH);
+    uint32_t flags = load_be32(rows->data + 40) & ~(uint32_t)SUBSCRIPTION_ROW_LAG_UNKNOWN;
+    if (lag_events == 0 && !is_complete) {
+        flags |= SUBSCRIPTION_ROW_LAG_UNKNOWN;
+    }
     store_be64(rows->data + 10, lag_events);
+    store_be32(rows->data + 40, flags);
 }
 
 // A name that repeats the pattern before it only marks a whole subtree (see filter_new).

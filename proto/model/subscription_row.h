@@ -7,6 +7,9 @@
 enum subscription_row_flag {
     // The node coordinates it or has asked who does; without it what stands below is 0.
     SUBSCRIPTION_ROW_COORDINATED = 1 << 0,
+    // Bit 1 belongs to the encoding; see subscription_row.c.
+    // The lag is 0, but there may be events that are not done.
+    SUBSCRIPTION_ROW_LAG_UNKNOWN = 1 << 2,
 };
 
 struct subscription_row {
@@ -49,10 +52,11 @@ int subscription_consumer_append(struct buffer *out,
 int subscription_consumer_next(struct bytes *rest,
                                struct subscription_consumer *consumer_out) MUST_CHECK;
 
+// Sets the lag of the first row. A count of 0 that is not complete makes it unknown.
+void subscription_row_set_lag(struct buffer *rows, uint64_t lag_events, bool is_complete);
+
 // Fixed layout, big-endian (docs/protocol.md). The definition must be sound. ERR_MEMORY leaves
 // `out` as it was.
-// Another lag, in events, for the first of the rows.
-void subscription_row_set_lag(struct buffer *rows, uint64_t lag_events);
 int subscription_row_append(struct buffer *out, const struct subscription_row *row) MUST_CHECK;
 
 // Takes a row off the front of *rest, into which its views point. ERR_INVALID: it is cut, or its

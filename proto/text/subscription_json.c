@@ -107,14 +107,15 @@ void subscription_json_open(struct json_writer *to, const struct subscription_ro
                             struct bytes cursor_text, bool has_lag)
 {
     bool is_known = row->flags & SUBSCRIPTION_ROW_COORDINATED;
+    bool is_lag_known = !(row->flags & SUBSCRIPTION_ROW_LAG_UNKNOWN);
     json_write_field(to, "{\"name\":", row->name);
     write_id(to, "generation", row->generation);
     write_definition(to, &row->definition);
     json_write_field(to, ",\"cursor\":", cursor_text);
-    write_number(to, "lag_events", row->lag_events, has_lag);
+    write_number(to, "lag_events", row->lag_events, has_lag && is_lag_known);
     write_number(to, "void_creations", row->voids, true);
     write_id(to, "void_last", row->void_last);
-    write_number(to, "lag_ms", row->lag_ms, is_known);
+    write_number(to, "lag_ms", row->lag_ms, is_known && is_lag_known);
     write_number(to, "coordinator", row->coordinator, is_known);
     write_number(to, "consumers", row->consumers, is_known);
     write_number(to, "in_flight", row->in_flight, is_known);

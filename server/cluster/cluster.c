@@ -163,6 +163,7 @@ static void publish_view(struct cluster *cluster)
     struct cluster_view *view = &cluster->node->view;
     bool is_wanted = false;
     uint32_t members = members_now(cluster);
+    cluster_publish_may_lack_events(cluster);
     bool compress = (replica_abilities(cluster->replica) & PEER_READS_LZ4) != 0;
     atomic_store(&view->compress, compress && cluster->node->compress);
     store_allow_compression(cluster->node->store, compress);

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "replication/fitness.h"
 #include "replication/series_status.h"
 #include "server/cluster/cluster_state.h"
 #include "server/retention/retention.h"
@@ -73,6 +74,27 @@ void cluster_publish_alarms(struct cluster *cluster)
 static bool is_mesh(const struct cluster *cluster)
 {
     return replica_active_count(cluster->replica) <= LINKS_FULL_MESH;
+}
+
+static bool may_lack_events(const struct cluster *cluster)
+{
+    uint32_t members_count = atomic_load(&cluster->node->view.members);
+    if (members_count <= 1) {
+        return false;
+    }
+    struct replica_link links[LINKS_MAX];
+    uint32_t links_count = replica_links(cluster->replica, links);
+    bool is_cut_off =
+        members_count <= LINKS_FULL_MESH ? 2 * (links_count + 1) < members_count : links_count == 0;
+    // Beside a member of version 0.3.0 every node counts as fit, even with a full disk.
+    return is_cut_off || cluster->series.log.is_full ||
+           replica_fitness(cluster->replica, 0) != FITNESS_GOOD;
+}
+
+void cluster_publish_may_lack_events(struct cluster *cluster)
+{
+    atomic_store_explicit(&cluster->node->view.may_lack_events, may_lack_events(cluster),
+                          memory_order_relaxed);
 }
 
 // Only a member itself knows its newest events. In a large cluster, neighbours pass that on.

@@ -347,7 +347,8 @@ void cluster_look_up(struct cluster *cluster, uint64_t token, struct event_id at
 
 // --- cluster_health.c --------------------------------------------------------------------------
 
-void cluster_publish_alarms(struct cluster *cluster); // in the node, for alarms_list
+void cluster_publish_alarms(struct cluster *cluster);          // in the node, for alarms_list
+void cluster_publish_may_lack_events(struct cluster *cluster); // each turn
 // Whether this node may lack events of the member without knowing it.
 bool cluster_is_lag_unknown(const struct cluster *cluster, const struct replica_member *member);
 // Says why numbered produces and barriers fail for lack of a leader; else leaves `why_out` alone.

@@ -72,6 +72,9 @@ static int append_row(const struct attachments *attachments, const struct group_
         out.acked = row->counts.acked;
         out.parked = row->counts.parked;
     }
+    if (row->open == 0 && atomic_load(&attachments->node->view.may_lack_events)) {
+        out.flags |= SUBSCRIPTION_ROW_LAG_UNKNOWN;
+    }
     err = err ? err : subscription_row_append(rows, &out);
     buffer_deinit(&cursor);
     return err;

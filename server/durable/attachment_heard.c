@@ -77,9 +77,8 @@ void ask_hear_changed(void *context, int err, const char *text)
 void ask_hear_lag(void *context, int err, uint64_t events)
 {
     struct letter *letter = context;
-    if (err == 0 || events > 0) {
-        subscription_row_set_lag(&letter->rows, events);
-    }
+    bool is_complete = err == 0 && !atomic_load(&letter->attachments->node->view.may_lack_events);
+    subscription_row_set_lag(&letter->rows, events, is_complete);
     const struct gone_notice *notice =
         err == ERR_CLOSED
             ? NULL

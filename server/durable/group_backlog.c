@@ -10,6 +10,7 @@
 #include "server/durable/coordinators.h"
 #include "server/durable/groups_state.h"
 #include "server/session/metrics.h"
+#include "server/session/node.h"
 
 enum {
     SURVEY_STEPS = 1024, // of BLOCK_BYTES_MAX; a subscription may use half of those that are left
@@ -59,7 +60,8 @@ static int append_backlog(struct durable *durable, struct buffer *out)
         uint64_t now_ms = env->wall_ms(env->context);
         uint64_t age_ms = kept->oldest_ms < now_ms ? now_ms - kept->oldest_ms : 0;
         backlog.lag_events = kept->lag_events > row.open ? kept->lag_events : row.open;
-        backlog.lag_is_exact = kept->is_exact;
+        backlog.lag_is_exact =
+            kept->is_exact && !atomic_load(&durable->groups->service->node->view.may_lack_events);
         // Without consumers nothing is read ahead, so only the survey knows the oldest event.
         backlog.lag_ms = row.consumers == 0 && age_ms > row.lag_ms ? age_ms : row.lag_ms;
     }

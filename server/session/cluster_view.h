@@ -16,6 +16,7 @@ struct cluster_view {
     _Atomic(const char *) refusal_summary; // see replica_refusal_summary
     atomic_bool is_catching_up;            // a new node that lacks events from before it joined
     atomic_bool may_lack_tokens; // it is catching up, or has just started and heard from nobody
+    atomic_bool may_lack_events; // it is unfit or cut off, so a lag of 0 means nothing
     atomic_bool compress;        // every member reads LZ4
     atomic_bool reads_accounted; // every member reads HTTP cursors with accounted removals
     atomic_uint_fast64_t frontier;

@@ -41,6 +41,11 @@ void metrics_read(struct service *service, struct node_metrics *metrics_out)
     status_fill(service, true, &metrics_out->status);
 }
 
+bool session_may_lack_events(const struct session *session)
+{
+    return atomic_load(&session->service->node->view.may_lack_events);
+}
+
 int session_ask_backlogs(struct session *session, uint64_t id)
 {
     const struct request request = {

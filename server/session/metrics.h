@@ -39,6 +39,9 @@ struct node_metrics {
     struct reply_status status; // its views are valid until the next status of this loop
 };
 
+// Whether this node is unfit or cut off from most members, so that a lag of 0 means nothing.
+bool session_may_lack_events(const struct session *session);
+
 // Needs no other loop. The caller checks session_may_monitor.
 void metrics_read(struct service *service, struct node_metrics *metrics_out);
 

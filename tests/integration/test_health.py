@@ -10,6 +10,7 @@ from cluster import Cluster, damage_tables
 from http_requests import ask
 from metrics import scrape, wait_for
 from released import Programs
+from resp_client import Resp
 from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 
 FULL = {"WEIR_DISK_RESERVE_MB": "100000000"}
@@ -218,6 +219,62 @@ def a_node_without_a_majority_says_what_fails_and_what_works(folder):
         wait_until(lambda: node.cluster_status()["unavailable"] == [], "everything works", 30)
 
 
+def lag_of(node, name="s"):
+    [row] = node.weir("subscriptions", "show", name, "--output", "json").json_lines()
+    return row["lag_events"]
+
+
+def redis_lag(node):
+    with Resp(node.port) as client:
+        [group] = client.call("XINFO", "GROUPS", "stream")
+        return dict(zip(group[::2], group[1::2]))[b"lag"]
+
+
+@test
+def a_node_that_is_cut_off_shows_an_unknown_lag_instead_of_none(folder):
+    with Cluster(folder, 3) as cluster:
+        node, series = cluster[1], 'weir_subscription_lag_{}{{subscription="{}"}}'.format
+        elect(cluster)
+        node.produce("/early", "x")
+        node.weir("subscriptions", "create", "s", "-n", "/late")
+        node.weir("subscriptions", "create", "behind", "-n", "/early")
+        with Resp(node.port) as client:
+            expect_equal(client.call("XGROUP", "CREATE", "stream", "g", "$", "MKSTREAM"), "OK")
+        cluster.wait_equal()
+        wait_until(lambda: (lag_of(node), redis_lag(node)) == (0, 0), "no lag", 30)
+
+        cluster.proxy.part([1], [2, 3])
+        cluster[2].produce("/late", "x")
+        wait_until(lambda: lag_of(node) is None, "an unknown lag", 30)
+        expect_equal(ask(node, "GET", "/subscriptions/s").json()["lag_events"], None, "over HTTP")
+        expect("lag          unknown" in node.weir("subscriptions", "show", "s").stdout, "show")
+        rows = [line.split() for line in node.weir("subscriptions", "list").lines]
+        listed = {row[-1]: row[0] for row in rows}
+        expect_equal((listed["s"], listed["behind"]), ("unknown", "1"), "lags in the list")
+        expect_equal(redis_lag(node), None, "the lag in XINFO GROUPS")
+        seen = wait_for(node, {series("exact", "s"): 0, series("events", "behind"): 1})
+        expect(not {series("events", "s"), series("seconds", "s")} & set(seen), "has a sample")
+
+        cluster.proxy.heal()
+        wait_until(lambda: (lag_of(node), redis_lag(node)) == (1, 0), "known lags", 30)
+
+
+@slow_test
+def a_full_coordinator_beside_an_old_member_shows_an_unknown_lag(folder):
+    old = Programs("3ccab51")
+    with Cluster(folder, 2, start=False) as cluster:
+        cluster[2].program = old.server
+        cluster.start()
+        names = [f"s{number}" for number in range(20)]
+        for name in names:
+            cluster[2].weir("subscriptions", "create", name, "-n", "/late")
+        cluster.wait_equal()
+        restart_with(cluster[1], FULL)
+        wait_until(lambda: row_of(cluster[2], 1)["is_connected"], "the link", 30)
+        cluster[2].produce("/late", "x")
+        wait_until(lambda: {lag_of(cluster[1], name) for name in names} == {1, None}, "lags", 30)
+
+
 @slow_test
 def a_member_of_a_version_without_shared_alarms_is_not_shown_as_healthy(folder):
     old = Programs("3ccab51")
@@ -237,6 +294,7 @@ def a_member_of_a_version_without_shared_alarms_is_not_shown_as_healthy(folder):
 def the_console_shows_the_alarms_of_others_and_what_fails(folder):
     with Cluster(folder, 3) as cluster, Browser(folder) as browser:
         elect(cluster)
+        cluster[1].weir("subscriptions", "create", "s", "-n", "/late")
         browser.open(f"http://127.0.0.1:{cluster[1].port}/")
         browser.wait_for("h1", "Healthy")
         restart_with(cluster[3], FULL)
@@ -253,6 +311,8 @@ def the_console_shows_the_alarms_of_others_and_what_fails(folder):
         browser.wait_for(".health", "XADD")
         browser.wait_for(".health", "reaches 1 of 3 voters")
         expect_equal(browser.texts(".alarms code").count("disk_full"), 0, "stale alarms")
+        browser.click("nav a", "Subscriptions")
+        browser.wait_for("td .badge", "lag unknown")
         expect_equal(browser.errors, [], "exceptions and violations of the security policy")
 
 

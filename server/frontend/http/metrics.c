@@ -350,9 +350,14 @@ static const struct backlogs *backlogs_of(const struct scrape *scrape)
 static void put_backlogs(struct json_writer *to, const struct backlog_family *column,
                          const struct backlogs *backlogs)
 {
+    bool is_lag = column->offset == offsetof(struct backlog, lag_events) ||
+                  column->offset == offsetof(struct backlog, lag_ms);
     put_family(to, &column->family);
     for (uint32_t i = 0; i < backlogs->count; i++) {
         const struct backlog *backlog = &backlogs->items[i];
+        if (is_lag && backlog->lag_events == 0 && !backlog->lag_is_exact) {
+            continue; // it is unknown
+        }
         uint64_t value;
         memcpy(&value, (const char *)backlog + column->offset, sizeof value);
         json_write_format(to, "%s{subscription=", column->family.name);

@@ -8,6 +8,7 @@
 #include "server/frontend/resp/group_request.h"
 #include "server/frontend/resp/handlers.h"
 #include "server/frontend/resp/key_groups.h"
+#include "server/session/metrics.h"
 
 enum phase {
     PHASE_SUMMARY,
@@ -101,9 +102,13 @@ static int sort_names(struct xinfo_groups *state)
 }
 
 // As in Redis, the lag is unknown while XDEL has left gaps among the undelivered entries.
-static void write_lag(struct resp_reply *reply, const struct reply_version *key, uint64_t next)
+static void write_lag(struct resp_call *call, const struct reply_version *key, uint64_t next)
 {
-    if (next == 0 || key->length == 0) {
+    struct resp_reply *reply = &call->reply;
+    bool seems_done = next == 0 || key->length == 0;
+    if (seems_done && session_may_lack_events(call->resp->session)) {
+        resp_write_null(reply);
+    } else if (seems_done) {
         resp_write_integer(reply, 0);
     } else if (next <= key->first) {
         resp_write_integer(reply, (int64_t)key->length);
@@ -134,7 +139,7 @@ static int finish_group(struct resp_call *call, struct xinfo_groups *state,
         resp_write_integer(reply, (int64_t)delivered.number);
     }
     resp_write_text(reply, "lag");
-    write_lag(reply, &state->groups.state, state->next.number);
+    write_lag(call, &state->groups.state, state->next.number);
     state->written++;
     return next_group(call, state);
 }

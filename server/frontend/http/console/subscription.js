@@ -23,6 +23,9 @@ export function wantsOf({ patterns, names }) {
 
 /** @param {Subscription} subscription */
 export function stateOf({ lag_events: lag, consumers }) {
+  if (lag === null) {
+    return badge("quiet", "lag unknown");
+  }
   if (lag === 0) {
     return badge("good", "caught up");
   }
@@ -194,7 +197,7 @@ export class SubscriptionView {
     const { lag_events: lag, lag_ms: age, attempts } = subscription;
     return h("div.stack", {},
       h("div.stats", {},
-        stat("Lag", count(lag), lag > 0 && age ? `the oldest is ${duration(age)} old` : "events"),
+        stat("Lag", count(lag), lag && age ? `the oldest is ${duration(age)} old` : "events"),
         stat("In flight", count(subscription.in_flight ?? 0),
           `ack wait ${duration(subscription.ack_wait_ms)}`),
         stat("Consumers", count(subscription.consumers ?? 0), "attached now"),

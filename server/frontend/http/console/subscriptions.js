@@ -56,7 +56,7 @@ function cellsOf(row) {
     name,
     stateOf(row),
     count(row.lag_events),
-    duration(row.lag_events > 0 ? row.lag_ms : null),
+    duration(row.lag_events ? row.lag_ms : null),
     count(row.consumers ?? 0),
     count(row.in_flight ?? 0),
     parked,

@@ -104,7 +104,7 @@
  * @property {string[]} names
  * @property {number} attempts
  * @property {number} ack_wait_ms
- * @property {number} lag_events
+ * @property {number | null} lag_events
  * @property {number | null} lag_ms
  * @property {number | null} consumers
  * @property {number | null} in_flight
