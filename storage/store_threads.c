@@ -113,8 +113,8 @@ static uint64_t monotonic_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-// Reads and commits wait while the sweep syncs changed chunks. On a slow disk it therefore leaves
-// them half of the time.
+// Commits wait while the sweep syncs changed chunks. On a slow disk it therefore leaves them half
+// of the time.
 static void step_sweep(struct store *store)
 {
     enum { SLOW_STEP_MS = 50 };

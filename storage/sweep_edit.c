@@ -1,8 +1,8 @@
 // Builds and writes one batch of the sweep.
 //
 // The batch is built without chunks_lock, because only the sweep and repairs change old chunks. It
-// is discarded if a repair came in between. It needs no sync: a crash keeps a prefix of all
-// batches, and a removal is settled only after the batches that swept its events.
+// is discarded if a repair came in between. A crash keeps a prefix of all batches, and a removal is
+// settled only after the batches that swept its events.
 //
 // Reads do not see the batch. So the targets are visited in the order of their strands, and the
 // newest empty ranges stay in memory until no further chunk can join them.
@@ -471,19 +471,19 @@ static bool lock_chunks(struct store *store)
     return true;
 }
 
+// Readers wait for the write, but not for its sync.
 static int write_chunks(struct store *store)
 {
     struct sweep *sweep = store->sweep;
     if (!lock_chunks(store)) {
         return SWEEP_AGAIN;
     }
-    int result = SWEEP_AGAIN;
-    if (atomic_load(&sweep->repairs) == sweep->edit.repairs) {
-        result = disk_write(store->log, sweep->edit.batch);
-        store->sweep_writes++;
+    if (atomic_load(&sweep->repairs) != sweep->edit.repairs) {
+        pthread_rwlock_unlock(&store->chunks_lock);
+        return SWEEP_AGAIN;
     }
-    pthread_rwlock_unlock(&store->chunks_lock);
-    return result;
+    store->sweep_writes++;
+    return disk_write_and_unlock(store->log, sweep->edit.batch, &store->chunks_lock);
 }
 
 int sweep_edit_write(struct store *store)

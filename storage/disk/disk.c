@@ -65,6 +65,19 @@ int disk_write_synced(struct disk *disk, struct disk_batch *batch)
     return result;
 }
 
+int disk_write_and_unlock(struct disk *disk, struct disk_batch *batch, pthread_rwlock_t *lock)
+{
+    assert(batch->disk == disk);
+    if (disk->ops->write_and_unlock == NULL) {
+        int result = disk_write(disk, batch);
+        pthread_rwlock_unlock(lock);
+        return result;
+    }
+    int result = disk->ops->write_and_unlock(disk, batch, lock);
+    assert(result <= 0);
+    return result;
+}
+
 int disk_sync(struct disk *disk)
 {
     int result = disk->ops->sync(disk);

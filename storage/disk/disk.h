@@ -9,6 +9,8 @@
 // iterators from any.
 #pragma once
 
+#include <pthread.h>
+
 #include "proto/base/bytes.h"
 
 struct disk;
@@ -37,6 +39,11 @@ int disk_sync(struct disk *disk) MUST_CHECK;
 
 // Both in one: for a disk that does it faster so. Errors of either.
 int disk_write_synced(struct disk *disk, struct disk_batch *batch) MUST_CHECK;
+
+// Like disk_write, but releases the caller's lock as soon as reads see the batch or the write has
+// failed. A disk that syncs each write does so afterwards, and lets no other write in before.
+int disk_write_and_unlock(struct disk *disk, struct disk_batch *batch,
+                          pthread_rwlock_t *lock) MUST_CHECK;
 
 // Appends the value to `value`. 0, DISK_NOT_FOUND, ERR_IO, ERR_CORRUPT, ERR_MEMORY.
 int disk_get(struct disk *disk, unsigned family, struct bytes key, struct buffer *value) MUST_CHECK;
@@ -143,7 +150,9 @@ struct disk_ops {
     size_t (*batch_bytes)(const struct disk_batch *batch);
     int (*write)(struct disk *disk, struct disk_batch *batch);
     int (*sync)(struct disk *disk);
-    int (*write_synced)(struct disk *disk, struct disk_batch *batch); // NULL: write, then sync
+    int (*write_synced)(struct disk *disk, struct disk_batch *batch);    // NULL: write, then sync
+    int (*write_and_unlock)(struct disk *disk, struct disk_batch *batch, // NULL: write, then unlock
+                            pthread_rwlock_t *lock);
     int (*get)(struct disk *disk, unsigned family, struct bytes key, struct buffer *value);
     int (*iterator_open)(struct disk *disk, unsigned family, enum disk_read_pattern pattern,
                          struct disk_iterator **iterator_out);

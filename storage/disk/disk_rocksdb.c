@@ -156,11 +156,19 @@ static int write_with(struct rocksdb_disk *disk, const rocksdb_writeoptions_t *o
 // Every write to a write-ahead log is synced. Unsynced pages reach the disk in any order, so a
 // power failure could otherwise tear one write and keep the next, which a start cannot tell from
 // damage. RocksDB begins a write only when the sync of the one before has returned.
+static int write_to_log(struct rocksdb_disk *disk, struct disk_batch *batch)
+{
+    pthread_rwlock_rdlock(&disk->write_lock);
+    int result = write_with(disk, disk->synced_options, batch);
+    pthread_rwlock_unlock(&disk->write_lock);
+    return result;
+}
+
 static int disk_rocksdb_write(struct disk *base, struct disk_batch *batch)
 {
     struct rocksdb_disk *disk = disk_of(base);
-    return write_with(disk, disk->has_write_log ? disk->synced_options : disk->write_options,
-                      batch);
+    return disk->has_write_log ? write_to_log(disk, batch)
+                               : write_with(disk, disk->write_options, batch);
 }
 
 // One call instead of two: 6 - 21 % less time for a commit of one chunk.
@@ -171,7 +179,7 @@ static int disk_rocksdb_write_synced(struct disk *base, struct disk_batch *batch
         return ERR_UNSUPPORTED;
     }
     write_log_space_prepare(&disk->space, disk->directory_fd, batch_bytes(batch));
-    return write_with(disk, disk->synced_options, batch);
+    return write_to_log(disk, batch);
 }
 
 static int disk_rocksdb_flush(struct disk *base)
@@ -199,6 +207,20 @@ static int disk_rocksdb_sync(struct disk *base)
     char *message = NULL;
     rocksdb_flush_wal(disk->db, true, &message);
     return settle_write(disk, message);
+}
+
+static int disk_rocksdb_write_and_unlock(struct disk *base, struct disk_batch *batch,
+                                         pthread_rwlock_t *lock)
+{
+    struct rocksdb_disk *disk = disk_of(base);
+    pthread_rwlock_wrlock(&disk->write_lock);
+    int result = write_with(disk, disk->write_options, batch);
+    pthread_rwlock_unlock(lock);
+    if (result == 0 && disk->has_write_log) {
+        result = disk_rocksdb_sync(base);
+    }
+    pthread_rwlock_unlock(&disk->write_lock);
+    return result;
 }
 
 // --- Reading
@@ -414,6 +436,7 @@ static void disk_rocksdb_close(struct disk *base)
     rocksdb_writeoptions_destroy(disk->synced_options);
     rocksdb_flushoptions_destroy(disk->flush_options);
     rocksdb_cache_destroy(disk->cache);
+    pthread_rwlock_destroy(&disk->write_lock);
     free(disk->path);
     free(disk);
 }
@@ -429,6 +452,7 @@ const struct disk_ops ROCKSDB_OPS = {
     .write = disk_rocksdb_write,
     .sync = disk_rocksdb_sync,
     .write_synced = disk_rocksdb_write_synced,
+    .write_and_unlock = disk_rocksdb_write_and_unlock,
     .get = disk_rocksdb_get,
     .iterator_open = iterator_open,
     .iterator_close = iterator_close,

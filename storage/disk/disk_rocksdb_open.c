@@ -356,6 +356,15 @@ static int open_log(struct rocksdb_disk *disk, const struct disk_rocksdb_config 
     return message ? explain(config, message, reason) : 0;
 }
 
+static void write_lock_init(struct rocksdb_disk *disk)
+{
+    pthread_rwlockattr_t attributes;
+    pthread_rwlockattr_init(&attributes);
+    pthread_rwlockattr_setkind_np(&attributes, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
+    pthread_rwlock_init(&disk->write_lock, &attributes);
+    pthread_rwlockattr_destroy(&attributes);
+}
+
 int disk_new(const struct disk_rocksdb_config *config, struct rocksdb_disk **disk_out,
              struct reason *reason)
 {
@@ -376,6 +385,7 @@ int disk_new(const struct disk_rocksdb_config *config, struct rocksdb_disk **dis
     disk->has_write_log = config->has_write_log;
     disk->families_count = config->families_count;
     disk->columns_count = config->has_write_log ? config->families_count + 1 : 1;
+    write_lock_init(disk);
     disk->cache = cache_new(config->block_cache_bytes);
     disk->flush_options = rocksdb_flushoptions_create();
     disk->write_options = rocksdb_writeoptions_create();

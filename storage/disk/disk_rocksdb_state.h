@@ -42,6 +42,8 @@ struct rocksdb_disk {
     unsigned families_count;
     bool has_write_log;
     atomic_bool has_failed;
+    // Synced writes share it. A write whose sync is a separate call holds it alone until then.
+    pthread_rwlock_t write_lock;
     rocksdb_cache_t *cache;
     rocksdb_writeoptions_t *write_options;
     rocksdb_writeoptions_t *synced_options;

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The disk stalls or fails during a commit that an I/O loop runs itself."""
+"""The disk stalls or fails during a commit that an I/O loop runs itself, or during the sweep."""
 
 import os
 import resource
@@ -11,7 +11,8 @@ from cluster import Member, wait_for_one_cluster
 from weir_test import SLOWNESS, Server, event_key, expect, expect_equal, main, test, wait_until
 
 # Syncs return at once, so that loops commit on any machine. But if the socket $GATE exists, the
-# next sync in a loop's thread connects to it, and hangs until the test closes that connection.
+# next sync in a thread named $THREAD connects to it, and hangs until the test closes that
+# connection.
 STALLING_SYNC = r"""
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +26,7 @@ int fdatasync(int fd)
     char name[16] = "";
     struct sockaddr_un gate = {.sun_family = AF_UNIX};
     prctl(PR_GET_NAME, name);
-    if (strncmp(name, "weir-io", 7) == 0) {
+    if (strstr(name, getenv("THREAD"))) {
         strncpy(gate.sun_path, getenv("GATE"), sizeof gate.sun_path - 1);
         int waiting = socket(AF_UNIX, SOCK_STREAM, 0);
         if (connect(waiting, (struct sockaddr *)&gate, sizeof gate) == 0) {
@@ -39,14 +40,15 @@ int fdatasync(int fd)
 COUNT = 2000
 
 
-def stalling_disk(folder):
+def stalling_disk(folder, thread="weir-io"):
     """The environment of a node with such a disk."""
     library = os.path.join(folder, "stall.so")
     command = ["cc", "-shared", "-fPIC", "-w", "-xc", "-", "-o", library]
     subprocess.run(command, input=STALLING_SYNC, text=True, timeout=60, check=True)
     # A node whose disk fails exits without waiting for its threads.
     sanitizer = os.environ.get("TSAN_OPTIONS", "") + ":report_thread_leaks=0"
-    return {"LD_PRELOAD": library, "GATE": os.path.join(folder, "gate"), "TSAN_OPTIONS": sanitizer}
+    gate = os.path.join(folder, "gate")
+    return {"LD_PRELOAD": library, "GATE": gate, "THREAD": thread, "TSAN_OPTIONS": sanitizer}
 
 
 def stall(node, namespace):
@@ -97,6 +99,24 @@ def reads_probes_and_links_go_on_and_no_event_is_lost(folder):
         stored = [event["data"] for event in node.events("-n", namespace)]
         expect_equal(stored, [str(i) for i in range(COUNT)], "events")
     wait_for_one_cluster(node, other)
+    node.stop()
+
+
+@test
+def reads_go_on_while_the_sweep_waits_for_a_sync(folder):
+    node = Server(folder, env=stalling_disk(folder, "weir-mend"))
+    kept = node.produce("/kept", "x")
+    node.produce_lines("/gone", [str(i) for i in range(64_000)])  # for many steps of the sweep
+    node.restart()  # so that reads need the log
+    with socket.socket(socket.AF_UNIX) as gate:
+        gate.bind(node.env["GATE"])
+        gate.listen()
+        gate.settimeout(30 * SLOWNESS)
+        removal = node.weir_start("rm", "-n", "/gone", "--yes")
+        for _ in range(3):
+            with gate.accept()[0]:
+                expect_equal([event["id"] for event in node.events("-n", "/kept")], kept, "events")
+    expect_equal(removal.wait(60), 0, "exit status of rm")
     node.stop()
 
 

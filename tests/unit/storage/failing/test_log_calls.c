@@ -331,6 +331,7 @@ END_TEST
 START_TEST(a_write_to_the_log_is_synced_before_the_next_begins)
 {
     struct disk *log;
+    pthread_rwlock_t lock = PTHREAD_RWLOCK_INITIALIZER;
     char directory[] = "/tmp/weir-log-calls-XXXXXX";
     ck_assert_ptr_nonnull(mkdtemp(directory));
     ck_assert_int_eq(open_disk(directory, "log", LOG_FAMILY_NAMES, LOG_FAMILIES, true, &log), 0);
@@ -339,6 +340,10 @@ START_TEST(a_write_to_the_log_is_synced_before_the_next_begins)
     for (unsigned i = 0; i < 20; i++) {
         uint64_t syncs = failing_calls_count(FAILING_SYNC);
         ck_assert_int_eq(disk_write(log, batch), 0);
+        ck_assert_uint_gt(failing_calls_count(FAILING_SYNC), syncs);
+        syncs = failing_calls_count(FAILING_SYNC);
+        ck_assert_int_eq(pthread_rwlock_trywrlock(&lock), 0);
+        ck_assert_int_eq(disk_write_and_unlock(log, batch, &lock), 0);
         ck_assert_uint_gt(failing_calls_count(FAILING_SYNC), syncs);
     }
     disk_batch_free(batch);
