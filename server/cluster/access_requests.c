@@ -10,6 +10,7 @@
 #include "proto/base/message.h"
 #include "proto/model/event.h"
 #include "proto/model/rights.h"
+#include "replication/fitness.h"
 #include "server/cluster/cluster_state.h"
 
 enum {
@@ -75,27 +76,48 @@ static bool do_all_linked_know(const struct cluster *cluster, struct event_id id
     return know;
 }
 
+// Whether the member cannot store the latest change, and has been told that it lacks it. A member
+// that is only slow may lose its link before it is told.
+static bool is_told_to_close(const struct cluster *cluster, const struct replica_member *member)
+{
+    const struct peer *peer = member->is_connected ? cluster_peer(cluster, member->link) : NULL;
+    return peer && cluster->access.is_on && !peer->access_to_tell &&
+           peer->access_events_told == cluster->access.events_taken &&
+           replica_fitness(cluster->replica, member->link) == FITNESS_CANNOT_STORE;
+}
+
 // "; 2 of 3 members know it. Until they are connected, these do not: actor 3 (db3:3000)"
 static void say_who_knows(const struct cluster *cluster, struct event_id id, bool is_removal,
                           struct buffer *out)
 {
     struct member_names others = {0};
+    struct member_names full = {0};
     struct replica_member member;
     while (member_names_next(&others, cluster, &member)) {
         if (!member_holds(&member, id)) {
-            member_names_add(&others, &member, "");
+            member_names_add(is_told_to_close(cluster, &member) ? &full : &others, &member, "");
         }
     }
     uint32_t members = others.members;
-    uint32_t missing = others.count;
+    uint32_t missing = others.count + full.count;
     if (missing == 0 && members > 1) {
         say_more(out, "; all %u members know it", members);
     } else if (missing > 0) {
-        say_more(out, "; %u of %u members know it. Until they are connected, these do not%s: ",
-                 members - missing, members, is_removal ? ", and accept the token" : "");
+        say_more(out, "; %u of %u members know it", members - missing, members);
+    }
+    if (others.count > 0) {
+        say_more(out, ". Until they are connected, these do not%s: ",
+                 is_removal ? ", and accept the token" : "");
         (void)!buffer_append(out, buffer_bytes(&others.text));
     }
+    if (full.count > 0) {
+        say_more(
+            out,
+            ". These cannot store it, and serve only administrators until you free disk space: ");
+        (void)!buffer_append(out, buffer_bytes(&full.text));
+    }
     buffer_deinit(&others.text);
+    buffer_deinit(&full.text);
 }
 
 // Whether clients can need a token from now on: every member must be able to check them, and have

@@ -368,7 +368,9 @@ def a_node_with_a_full_disk_accepts_no_removed_token(folder):
         wait_until(lambda: may(full, token), "the full node serves clients")
         for node in (cluster[1], cluster[2]):
             wait_until(lambda: is_linked(node, 3), f"node {node.number} is linked to it")
-        done(cluster[1], REMOVE, "shop")
+        said = done(cluster[1], REMOVE, "shop")[3]
+        expect("only administrators" in said and "actor 3" in said, "the full node's state", said)
+        expect("accept the token" not in said, "the answer warns without cause", said)
         wait_until(lambda: not may(full, token), "the full node refuses the token")
         expect_equal(refusal(full, kept), BUSY, "error at the full node")
         expect(may(cluster[2], kept), "a healthy node refuses a valid token")
