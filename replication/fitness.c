@@ -93,3 +93,9 @@ enum fitness replica_fitness(const struct replica *replica, uint64_t link)
     }
     return flags & NOTE_CANNOT_STORE ? FITNESS_CANNOT_STORE : FITNESS_BEHIND;
 }
+
+uint32_t replica_note_flags(const struct replica *replica, uint64_t link)
+{
+    const struct link *other = link_find(replica, link);
+    return other ? other->told_flags : 0;
+}

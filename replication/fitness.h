@@ -15,3 +15,7 @@ enum fitness { // the best first
 // The fitness of the member at that link; 0: of this node. While a node that ignores fitness is
 // linked, every member counts as good, so that all choose the same coordinators.
 enum fitness replica_fitness(const struct replica *replica, uint64_t link);
+
+// The flags of the newest note for that link, without NOTE_WHOLE. The driver puts them into each
+// note as it leaves, because each note replaces the flags of the one before.
+uint32_t replica_note_flags(const struct replica *replica, uint64_t link);

@@ -396,6 +396,7 @@ void cluster_turn(struct cluster *cluster)
         peer_return_credit(peer);
         peer_tell_access(peer);
         peer_tell_alarms(peer);
+        peer_tell_flags(peer);
         peer_tell_clock(peer);
     }
     if (!cluster->is_over) {

@@ -7,7 +7,7 @@
 // Actions are done in order. Those that must be durable (records, events of members, who this node
 // is) hold up everything behind them until the store has them; what is held up waits in a list,
 // with a copy of all it points to. Heartbeats alone go past: they say nothing but that this node
-// lives. Voting keeps its own order, and does not wait either.
+// lives. Voting keeps its own order, and does not wait either. Nor do the flags of notes.
 
 #include <assert.h>
 #include <stdlib.h>

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "replication/fitness.h"
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/router.h"
 
@@ -34,8 +35,15 @@ void peer_send(struct peer *peer, const struct peer_message *message)
 {
     const struct service *service = peer->cluster->service;
     struct peer_message heartbeat;
+    struct peer_message note;
     if (peer->state == PEER_ENDED) {
         return;
+    }
+    if (message->kind == PEER_NOTE) { // it may have waited for the disk, or lack the flags
+        peer->note_flags = replica_note_flags(peer->cluster->replica, peer->id);
+        note = *message;
+        note.note.flags = (message->note.flags & NOTE_WHOLE) | peer->note_flags;
+        message = &note;
     }
     if (message->kind == PEER_HEARTBEAT) {
         heartbeat = *message;
@@ -107,4 +115,12 @@ void peer_landed(struct peer *peer)
 {
     peer->in_flight--;
     peer_release(peer);
+}
+
+void peer_tell_flags(struct peer *peer)
+{
+    if (peer->state == PEER_LINKED &&
+        peer->note_flags != replica_note_flags(peer->cluster->replica, peer->id)) {
+        peer_send(peer, &(struct peer_message){.kind = PEER_NOTE});
+    }
 }

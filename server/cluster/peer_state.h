@@ -138,6 +138,8 @@ struct peer {
     uint64_t wall_ms;             // its clock at `wall_at`; 0: it has not told it
     struct instant wall_at;
 
+    uint32_t note_flags; // of the last note that was queued, without NOTE_WHOLE
+
     struct peer_in in;
     struct peer_out out;
     struct peer_forwards forwards;
@@ -193,6 +195,10 @@ void peer_tell_alarms(struct peer *peer);
 int peer_take_health(struct peer *peer, const struct peer_heartbeat *heartbeat) MUST_CHECK;
 
 // --- peer_queue.c ------------------------------------------------------------------------------
+
+// Notes wait for the disk after a record, but the other side must learn just then that this node is
+// unfit. So this sends changed flags ahead, in a note without entries; each turn.
+void peer_tell_flags(struct peer *peer);
 
 // Queues a message. Without memory, or beyond what may wait, the link ends.
 void peer_send(struct peer *peer, const struct peer_message *message);

@@ -4,16 +4,32 @@ node when its coordinator is gone, and nothing is skipped."""
 
 import contextlib
 import json
+import os
 import statistics
+import subprocess
 
 import wire
 from cluster import Cluster
 from group_consumers import Party, show
-from weir_test import expect, expect_equal, main, test, wait_until
+from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 
 IN_FLIGHT, CHECKPOINT_AFTER_MS = 9, 18
 OPTIONS = {IN_FLIGHT: 100, CHECKPOINT_AFTER_MS: 100}
 NAME = "orders"
+
+# Syncs hang while the file $STALL exists.
+STALLING_SYNC = r"""
+#include <stdlib.h>
+#include <unistd.h>
+
+int fdatasync(int fd)
+{
+    while (access(getenv("STALL"), F_OK) == 0) {
+        usleep(10000);
+    }
+    return 0;
+}
+"""
 
 
 class Producer:
@@ -315,6 +331,34 @@ def node_with_a_full_disk_stops_coordinating(folder):
             lambda: all(party.seen[data] >= len(names) for data in producer.wanted),
             "each subscription delivers each event",
         )
+
+
+@slow_test
+def node_that_is_far_behind_stops_coordinating_until_it_has_caught_up(folder):
+    library = os.path.join(folder, "stall.so")
+    command = ["cc", "-shared", "-fPIC", "-w", "-xc", "-", "-o", library]
+    subprocess.run(command, input=STALLING_SYNC, text=True, timeout=60, check=True)
+    with Cluster(folder, 3, start=False) as cluster, contextlib.closing(Party()) as party:
+        for node in cluster.nodes.values():
+            node.env = {"LD_PRELOAD": library, "STALL": f"{folder}/stall{node.number}"}
+        cluster.start()
+        coordinator, others = attach_everywhere(cluster, party, each=1)
+        cluster.wait_equal()
+
+        def named():
+            return {show(node, NAME).coordinator for node in cluster.nodes.values()}
+
+        stall = cluster[coordinator].env["STALL"]
+        with open(stall, "wb"):
+            pass
+        producer = Producer(cluster[others[0]], "x")
+        producer.produce(20)
+        party.until_seen(producer.wanted)
+        party.until(lambda: named() in ({n} for n in others), "all name one healthy coordinator")
+        os.unlink(stall)
+        party.until(lambda: named() == {coordinator}, "the node coordinates again", 60)
+        producer.produce(20)
+        party.until_seen(producer.wanted)
 
 
 if __name__ == "__main__":

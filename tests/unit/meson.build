@@ -301,7 +301,13 @@ unit_tests += {
   'server/scripted': {
     'folder': 'server',
     'dependencies': [frontend, node, storage, wire, model, base],
-    'names': ['cluster/peer', 'cluster/peer_tls', 'cluster/reissue', 'durable/forwards'],
+    'names': [
+      'cluster/note_flags',
+      'cluster/peer',
+      'cluster/peer_tls',
+      'cluster/reissue',
+      'durable/forwards',
+    ],
     'sources': files(
       'server/cluster_fixture.c',
       'server/hand.c',

@@ -150,6 +150,15 @@ static void committed(struct replica *replica, const struct replica_committed *n
     }
 }
 
+static void keep_flags(const struct peer_message *message)
+{
+    if (message->kind == PEER_NOTE && (message->note.flags & NOTE_WHOLE)) {
+        scripted.whole_flags = message->note.flags;
+    } else if (message->kind == PEER_NOTE) {
+        scripted.heard_flags = message->note.flags;
+    }
+}
+
 int replica_step(struct replica *replica, const struct replica_event *event,
                  struct replica_actions *actions)
 {
@@ -176,6 +185,7 @@ int replica_step(struct replica *replica, const struct replica_event *event,
             event->message.message->credit.counter > scripted.durable) {
             scripted.durable = event->message.message->credit.counter;
         }
+        keep_flags(event->message.message);
         if (event->message.message->kind == PEER_LOST) {
             scripted.lost++;
             act(actions, REPLICA_SKIP)->lost = event->message.message->lost;
@@ -334,6 +344,11 @@ uint32_t replica_links(const struct replica *replica, struct replica_link links_
 enum fitness replica_fitness(const struct replica *replica, uint64_t link)
 {
     return FITNESS_GOOD;
+}
+
+uint32_t replica_note_flags(const struct replica *replica, uint64_t link)
+{
+    return scripted.note_flags;
 }
 
 uint64_t replica_takes_up_to(const struct replica *replica, uint16_t actor)

@@ -21,6 +21,9 @@ struct scripted {
     unsigned reissued;
     unsigned promises;                 // messages
     unsigned lost;                     // likewise
+    uint32_t note_flags;               // what replica_note_flags returns
+    uint32_t heard_flags;              // of the last note that has arrived and is not whole
+    uint32_t whole_flags;              // of the last whole note
     link_id link;                      // of actor 1, the last that came up to actor 2
     struct replica_found found;        // the last
     const struct version_vector *held; // what every link says it holds; NULL: nothing is said
