@@ -188,15 +188,22 @@ void forking_ask(struct replica *replica, struct link *link, const struct peer_a
     answer_text(replica, link, question->token, ANSWER_LATER, "");
 }
 
+bool forking_may_be_lost(const struct link *link, const struct peer_answer *answer)
+{
+    return !(link->abilities & PEER_READS_ACCOUNTED) && answer->result == ANSWER_OK &&
+           answer->counter == 0;
+}
+
 // Whether the other side's strand goes on where this node's own ends: it has a chunk that ends
 // there, and it is this one. An empty range does not confirm events that were never passed on.
 static void own_answered(struct replica *replica, struct link *link,
                          const struct peer_answer *answer)
 {
     const struct note_entry *noted = &link->own_noted;
-    bool is_same = forking_fits_end(noted, answer->counter, &answer->hash) &&
-                   !(is_swept(answer->counter, &answer->hash) &&
-                     unconfirmed_includes(replica, noted->counter));
+    bool may_be_lost = forking_may_be_lost(link, answer);
+    bool lacks_hash = may_be_lost || is_swept(answer->counter, &answer->hash);
+    bool is_same = (may_be_lost || forking_fits_end(noted, answer->counter, &answer->hash)) &&
+                   !(lacks_hash && unconfirmed_includes(replica, noted->counter));
     link->own_asked = 0;
     if (answer->result != ANSWER_OK || noted->actor != replica->actor) {
         return; // its next note is looked at

@@ -38,17 +38,19 @@ static void compare_head(struct replica *replica, uint64_t counter, const struct
                 (unsigned)end->actor);
 }
 
-void home_answer(struct replica *replica, const struct ask *ask, const struct peer_answer *answer)
+void home_answer(struct replica *replica, const struct link *link, const struct ask *ask,
+                 const struct peer_answer *answer)
 {
     if (ask->token != replica->joining.home.token) {
         return;
     }
-    if (answer->result == ANSWER_OK) {
-        compare_head(replica, answer->counter, &answer->hash);
-    } else if (answer->result == ANSWER_REFUSED) { // by 0.1.0
+    // Version 0.1.0 refuses the question.
+    if (answer->result == ANSWER_REFUSED || forking_may_be_lost(link, answer)) {
         (void)snprintf(replica->joining.told, sizeof replica->joining.told,
                        "upgrade the members of the cluster first, so that they can compare the "
                        "backup with their events");
+    } else if (answer->result == ANSWER_OK) {
+        compare_head(replica, answer->counter, &answer->hash);
     }
 }
 
@@ -59,7 +61,8 @@ void home_found(struct replica *replica, const struct replica_found *found)
     }
 }
 
-// The member that has most of the strand; NULL: nobody has any of it.
+// The member that has most of the strand, if possible one that is newer than 0.3.0; NULL: nobody
+// has any of it.
 static struct link *link_with_most(struct replica *replica, uint16_t actor)
 {
     struct link *best = NULL;
@@ -67,7 +70,8 @@ static struct link *link_with_most(struct replica *replica, uint16_t actor)
     for (uint32_t i = 0; i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
         uint64_t theirs = version_vector_get(&link->held, actor);
-        if (!link->is_ended && link->actor != 0 && theirs > most) {
+        bool wins_tie = best && theirs == most && (link->abilities & PEER_READS_ACCOUNTED);
+        if (!link->is_ended && link->actor != 0 && (theirs > most || wins_tie)) {
             best = link;
             most = theirs;
         }

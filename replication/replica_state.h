@@ -524,10 +524,12 @@ void forking_ask(struct replica *replica, struct link *link, const struct peer_a
 void forking_answer(struct replica *replica, struct link *link, const struct ask *ask,
                     const struct peer_answer *answer);
 void forking_found(struct replica *replica, const struct replica_found *found);
-// Asks the driver for the chunk that ends at or below the counter. The token of its answer.
 // Whether the result of a look-up, here or at a peer, fits the end of a strand. Inside an empty
 // range there is no hash, so any end fits.
 bool forking_fits_end(const struct note_entry *end, uint64_t counter, const struct hash128 *hash);
+// Whether the answer may come from inside a lost range, where version 0.3.0 answers with counter 0.
+bool forking_may_be_lost(const struct link *link, const struct peer_answer *answer);
+// Asks the driver for the chunk that ends at or below the counter. The token of its answer.
 uint64_t forking_look_up(struct replica *replica, uint16_t actor, uint64_t counter);
 void forking_member_event(struct replica *replica, const struct member_event *event);
 void forking_became(struct replica *replica);

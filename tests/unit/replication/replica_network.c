@@ -66,7 +66,7 @@ static void open_side(struct network *network, uint32_t c, int side)
     struct peer_hello hello = {
         .version_min = 1,
         .version_max = 1,
-        .abilities = PEER_ABILITIES & ~other->unread,
+        .abilities = (PEER_ABILITIES | other->further) & ~other->unread,
         .server_version = bytes_of_text("weir test"),
         .cluster = other->cluster,
         .node = other->node,
@@ -413,7 +413,7 @@ static void look_up(struct network *network, int node, const struct replica_acti
         }
     }
     if (action->look_up.counter >= self->swept_first && action->look_up.counter < self->swept_end) {
-        event.found.counter = action->look_up.counter;
+        event.found.counter = self->denies_swept ? 0 : action->look_up.counter;
         event.found.hash = (struct hash128){{0}};
     }
     network_step(network, node, &event);

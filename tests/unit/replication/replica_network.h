@@ -46,6 +46,7 @@ struct network_node {
     uint64_t common[NETWORK_NODES_MAX + 1]; // behind this counter
     uint64_t swept_first;                   // look-ups from here
     uint64_t swept_end;                     // to before here find no hash
+    bool denies_swept;                      // they find counter 0, as 0.3.0 does in a lost range
     bool is_frozen;                         // takes nothing in, sends nothing
     bool cannot_dial;                       // others can dial it
     int other;                              // that answers at its address; 0: itself
@@ -55,6 +56,7 @@ struct network_node {
     struct promise promise; // the last it made
     uint16_t wanted;        // the actor that it asks for
     uint32_t unread;        // abilities that it lacks
+    uint32_t further;       // abilities beyond PEER_ABILITIES
     bool bootstrap;
     bool has_produce;         // of a client's, on its way to the log when it is to become another
     uint16_t reissued;        // the actor whose branch it issued again

@@ -159,6 +159,32 @@ START_TEST(owner_that_went_on_alone_finds_others_behind_it)
 }
 END_TEST
 
+// Version 0.3.0 answers with counter 0 inside a lost range.
+START_TEST(reverted_owner_whose_head_is_in_a_lost_range_fetches_its_strand_back)
+{
+    for (int is_old = 0; is_old < 2; is_old++) {
+        struct network *network = network_of(3);
+        for (uint32_t i = 0; i < 10; i++) {
+            network_produce(network, 2, NULL);
+        }
+        ck_assert(network_run_until(network, network_is_level, 20000));
+        network_stop(network, 2);
+        network->nodes[2].held[3] = 5;
+        for (int i = 0; i < 2; i++) {
+            network->nodes[i].swept_first = network->strands[3].counters[2];
+            network->nodes[i].swept_end = network->strands[3].counters[7];
+            network->nodes[i].denies_swept = is_old;
+            network->nodes[i].further = is_old ? 0 : PEER_READS_ACCOUNTED;
+        }
+        network_start(network, 2);
+        network_run(network, 20000);
+        ck_assert_ptr_null(alarm_text(network, 2, "forked_strand"));
+        ck_assert(network_is_level(network) && all_produce(network));
+        network_free(network);
+    }
+}
+END_TEST
+
 START_TEST(quarantine_survives_a_restart)
 {
     struct network *network = forked(10, 4);
@@ -452,6 +478,7 @@ int main(void)
     suite_add(suite, last_common_chunk_is_found);
     suite_add(suite, owner_that_went_on_alone_finds_others_behind_it);
     suite_add(suite, quarantine_survives_a_restart);
+    suite_add(suite, reverted_owner_whose_head_is_in_a_lost_range_fetches_its_strand_back);
     suite_add(suite, rescue_gives_a_new_actor_and_issues_the_branch_again);
     suite_add(suite, rescue_goes_on_after_a_crash);
     suite_add(suite, restored_directory_is_rescued);
