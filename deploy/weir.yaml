@@ -95,6 +95,10 @@ http_names: []
 # clients need a token (weir access on). open: everyone who can connect. off: nobody. [WEIR_REDIS]
 redis: local
 
+# What Redis clients read. local: XREAD, XRANGE and XLEN read this node's log, which may lag. linearizable:
+# every read sees the writes that any node has acknowledged, and fails without a majority. [WEIR_REDIS_READS]
+redis_reads: local
+
 # --- Other nodes -------------------------------------------------------------------------------
 
 # Addresses or names of other nodes of the cluster, each with or without a port (default: this node's

@@ -63,6 +63,40 @@ void replica_series(const struct replica *replica, struct series_status *status_
     }
 }
 
+// A series opens only with the consent of every member, and this node may be the last to hear of
+// it.
+static bool may_be_opening(const struct replica *replica)
+{
+    const struct joining_state *joining = &replica->joining;
+    struct replica_link links[LINKS_MAX];
+    for (uint32_t i = 0; i < joining->consents_count; i++) {
+        uint16_t actor = joining->consents[i].actor;
+        if (actor >= SERIES_ACTOR_MIN && !membership_of_actor(&replica->members, actor)) {
+            return replica_links(replica, links) + 1 >= replica_active_count(replica);
+        }
+    }
+    return false;
+}
+
+bool replica_series_has_majority(const struct replica *replica)
+{
+    const struct series_state *series = &replica->series;
+    if (series->open == 0) {
+        return may_be_opening(replica);
+    }
+    if (series_has_leftovers(replica) || strand_limit_of(replica, series->open, LIMIT_FORKED)) {
+        return false;
+    }
+    const struct link *link = link_find(replica, series->leader_link);
+    if (link && !link->is_ended) {
+        return true;
+    }
+    const struct voters *voters = &series->term.voters;
+    bool is_leader = series->leading.phase >= LEADING_OPENING;
+    return series_voters_available(replica, voters, is_leader ? 0 : VOTING_DISK_FULL) >=
+           voters_majority(voters);
+}
+
 static void say_why_absent(const struct replica *replica, struct reason *why)
 {
     const struct series_admission *admission = &replica->series.admission;

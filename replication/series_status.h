@@ -49,6 +49,10 @@ struct series_status {
 
 void replica_series(const struct replica *replica, struct series_status *status_out);
 
+// Whether this node follows a leader or reaches enough voters to have one. Without an open series,
+// it is true only while another member may have opened one.
+bool replica_series_has_majority(const struct replica *replica);
+
 // Why there is no leader now, and the remedy; for ABSENT and LEADERLESS.
 void replica_series_why_not(const struct replica *replica, struct reason *why_out);
 

@@ -145,6 +145,7 @@ static void fill_http(struct server *server)
 static void fill_resp(struct server *server)
 {
     server->resp.openness = (enum resp_openness)server->config->redis;
+    server->resp.has_linearizable_reads = server->config->redis_reads != 0;
     server->resp.has_stop_delay = server->config->stop_delay_ms > 0;
     server->resp.shared = &server->resp_shared;
     server->resp_shared.budget_bytes = server->budget.total_bytes / 4;

@@ -83,24 +83,6 @@ static uint32_t active_members(const struct cluster *cluster)
     return active > 0 ? active : 1;
 }
 
-static bool publish_held_by(struct cluster *cluster, uint32_t members)
-{
-    struct cluster_view *view = &cluster->node->view;
-    uint64_t counters[REPLICAS_MAX];
-    unsigned actor = node_identity(cluster->node)->actor;
-    bool has_changed = actor != atomic_load_explicit(&view->held_actor, memory_order_relaxed);
-    atomic_store(&view->held_actor, actor);
-    replica_held_by(cluster->replica, counters);
-    for (uint32_t nodes = 1; nodes <= REPLICAS_MAX; nodes++) {
-        uint64_t held = nodes <= members ? counters[nodes - 1] : 0;
-        if (held != atomic_load_explicit(&view->held_by[nodes], memory_order_relaxed)) {
-            atomic_store(&view->held_by[nodes], held);
-            has_changed = true;
-        }
-    }
-    return has_changed;
-}
-
 static void wake_services(struct node *node)
 {
     for (uint32_t i = 0; i < node->services_max; i++) {
@@ -167,6 +149,7 @@ static void publish_view(struct cluster *cluster)
     bool compress = (replica_abilities(cluster->replica) & PEER_READS_LZ4) != 0;
     atomic_store(&view->compress, compress && cluster->node->compress);
     store_allow_compression(cluster->node->store, compress);
+    cluster_publish_majority(cluster);
     uint64_t frontier = replica_frontier(cluster->replica);
     atomic_store(&view->waits_for, replica_frontier_waits_for(cluster->replica));
     // An event of members that the log holds and the replica was not told of yet may name somebody
@@ -176,7 +159,7 @@ static void publish_view(struct cluster *cluster)
         atomic_store(&view->frontier, frontier);
         is_wanted = atomic_load(&view->stable_readers) > 0;
     }
-    if (publish_held_by(cluster, members)) {
+    if (cluster_publish_held_by(cluster, members)) {
         is_wanted |= atomic_load(&view->replica_waiters) > 0;
     }
     if (is_wanted) {
@@ -369,6 +352,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_dispatch(cluster); // behind the news, which `after` may name
     cluster_answer_upgrades(cluster);
     retention_turn(cluster->retention);
+    member_waits_turn(&cluster->member_waits, &cluster->scan.seen);
     tell_wants(cluster);
     cluster_repair(cluster);
     cluster_answer_verifies(cluster);
@@ -527,6 +511,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
     }
     service->cluster = cluster;
     int err = make_replica(cluster, config);
+    member_waits_init(&cluster->member_waits, service, cluster->replica);
     if (err == 0 && config->admin_token_hash) {
         err = cluster_access_seed(&cluster->access, config->admin_token_hash);
     }
@@ -584,6 +569,7 @@ void cluster_shut_down(struct cluster *cluster)
     cluster_refuse_letters(cluster);
     cluster_access_answer_due(cluster);
     retention_shut_down(cluster->retention);
+    member_waits_shut_down(&cluster->member_waits);
     groups_shut_down(cluster->groups);
     attachments_stop(cluster->attachments);
     mailbox_close(cluster->node);

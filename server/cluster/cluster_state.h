@@ -10,6 +10,7 @@
 #include "proto/model/chunk.h"
 #include "server/cluster/access.h"
 #include "server/cluster/cluster.h"
+#include "server/cluster/member_waits.h"
 #include "server/cluster/peer_state.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
@@ -135,7 +136,9 @@ struct cluster {
     } foreign; // see foreign_ordinal in cluster_leader.c
     struct router *router;
     struct retention *retention;
-    struct cluster_config config; // `secret` points to the copy below, peers to nowhere
+    struct member_waits member_waits;
+    struct instant majority_until; // see cluster_publish_majority
+    struct cluster_config config;  // `secret` points to the copy below, peers to nowhere
     struct buffer secret;
     struct replica *replica;
     struct instant due;              // of the replica, since its last step
@@ -452,6 +455,11 @@ static inline void peer_mark_ready(struct peer *peer)
         service_wake(peer->cluster->service); // net asks behind each turn
     }
 }
+
+// --- cluster_publish.c ---------------------------------------------------------------------------
+
+bool cluster_publish_held_by(struct cluster *cluster, uint32_t members); // true: it has changed
+void cluster_publish_majority(struct cluster *cluster);
 
 // --- cursor_gate.c -------------------------------------------------------------------------------
 

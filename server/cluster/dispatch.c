@@ -26,6 +26,8 @@ static int route(struct cluster *cluster, struct letter *letter)
         attachments_take_letter(cluster->attachments, letter);
     } else if (cluster->is_over) {
         refuse_request(cluster, letter);
+    } else if (letter->awaited != AWAITED_NOTHING) {
+        member_waits_take_letter(&cluster->member_waits, letter);
     } else if (letter->request.kind == REQUEST_ACCESS) {
         cluster_access_take_request(cluster, letter);
     } else if (letter->request.kind == REQUEST_REMOVE || letter->request.kind == REQUEST_ERASE ||

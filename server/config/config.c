@@ -42,6 +42,7 @@ static const char *const LEVELS[] = {"error", "warning", "info", "debug", "trace
 static const char *const COMPRESSIONS[] = {"none", "lz4", NULL};
 static const char *const LINKS[] = {"auto", "required", NULL};
 static const char *const OPENNESS[] = {"local", "open", "off", NULL};
+static const char *const READS[] = {"local", "linearizable", NULL};
 
 static const char *const TRUTHS[] = {"false", "true", "no", "yes", "off", "on", "0", "1", NULL};
 
@@ -160,6 +161,12 @@ static const struct setting SETTINGS[CONFIG_KEYS] = {
                       .choices = OPENNESS,
                       .initial = "local",
                       AT(redis)},
+    [CONFIG_REDIS_READS] = {.name = "redis_reads",
+                            .environment = "WEIR_REDIS_READS",
+                            .kind = KIND_CHOICE,
+                            .choices = READS,
+                            .initial = "local",
+                            AT(redis_reads)},
     [CONFIG_PEERS] = {.name = "peers",
                       .environment = "WEIR_PEERS",
                       .flag = "--peer-addr",

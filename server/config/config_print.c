@@ -87,6 +87,8 @@ static void format_value(const struct config *config, enum config_key key,
     } else if (key == CONFIG_HTTP || key == CONFIG_REDIS) {
         static const char *const WORDS[] = {"local", "open", "off"};
         snprintf(out, size, "%s", WORDS[key == CONFIG_HTTP ? config->http : config->redis]);
+    } else if (key == CONFIG_REDIS_READS) {
+        snprintf(out, size, "%s", config->redis_reads != 0 ? "linearizable" : "local");
     } else if (key == CONFIG_CLUSTER_TLS) {
         snprintf(out, size, "%s", config->cluster_tls != 0 ? "required" : "auto");
     } else if (key == CONFIG_LOG_LEVEL) {

@@ -3,6 +3,7 @@
 
 #include "server/session/ask.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "proto/model/request_type.h"
@@ -109,6 +110,29 @@ void ask_submit(struct session *session, const struct request *request)
     if (!waits) {
         post_ask(ask);
     }
+}
+
+int session_await_members(struct session *session, uint64_t id, enum awaited awaited)
+{
+    assert(awaited != AWAITED_NOTHING);
+    const struct request request = {
+        .kind = REQUEST_SUBSCRIPTIONS, .id = id, .subscriptions.which = SUBSCRIPTIONS_LIST};
+    struct letter *letter = letter_of(LETTER_ASK, &request);
+    if (!letter || session_admit(session)) {
+        letter_free(letter);
+        return ERR_MEMORY;
+    }
+    letter->service = session->service;
+    letter->session = session;
+    letter->until = INSTANT_NEVER;
+    letter->awaited = awaited;
+    if (letter_send(session->service->node, letter)) {
+        session_launched(session);
+    } else {
+        letter_free(letter);
+        ask_answer_closed(session, id);
+    }
+    return 0;
 }
 
 void asks_cancel_takes(struct session *session, enum wire_error error, const char *text)

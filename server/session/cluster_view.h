@@ -19,6 +19,7 @@ struct cluster_view {
     atomic_bool may_lack_events; // it is unfit or cut off, so a lag of 0 means nothing
     atomic_bool compress;        // every member reads LZ4
     atomic_bool reads_accounted; // every member reads HTTP cursors with accounted removals
+    atomic_bool has_majority;    // see replica_series_has_majority
     atomic_uint_fast64_t frontier;
     atomic_uint waits_for;                          // actor, 0: none
     atomic_uint_fast64_t held_by[REPLICAS_MAX + 1]; // [n]: own counter that n nodes hold, from 1 on

@@ -66,8 +66,9 @@ struct letter {
     const char *cancel_text; // CANCEL; static
     bool is_created;
     bool more;
-    bool wants_backlogs; // ASK: see session_ask_backlogs
-    struct buffer rows;  // ANSWERED: what its views point into; ATTACHED: a cursor, the position
+    bool wants_backlogs;  // ASK: see session_ask_backlogs
+    enum awaited awaited; // ASK: see session_await_members
+    struct buffer rows;   // ANSWERED: what its views point into; ATTACHED: a cursor, the position
     struct buffer consumers; // ANSWERED; to ACCESS: its text
     struct kept_notice gone; // NOTICE; ANSWERED, to SHOW
 

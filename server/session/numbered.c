@@ -229,6 +229,9 @@ static void finish_request(struct numbered_request *request)
     struct session *session = request->queued.session;
     enum wire_error error = answer_request(request);
     session->service->numbered_count--;
+    if (!request->error) {
+        session->numbered_head = request->head;
+    }
     if (!request->is_barrier) {
         if (!request->error) {
             record_verdict(request);
@@ -252,4 +255,16 @@ void numbered_answer_all(struct list_node *requests)
         list_remove(link);
         finish_request(numbered_request_of(link));
     }
+}
+
+bool session_lacks_own_writes(const struct session *session)
+{
+    const struct event_id head = session->numbered_head;
+    return head.counter > 0 &&
+           !version_vector_covers(store_port_vector(session->service->port), head);
+}
+
+void session_inherit_writes(struct session *session, const struct session *earlier)
+{
+    session->numbered_head = earlier->numbered_head;
 }

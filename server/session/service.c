@@ -92,6 +92,17 @@ uint64_t service_wall_ms(const struct service *service)
     return service->env.wall_ms(service->env.context);
 }
 
+bool service_has_other_members(const struct service *service)
+{
+    const struct cluster_view *view = &service->node->view;
+    return atomic_load(&view->has_cluster) && atomic_load(&view->members) > 1;
+}
+
+bool service_can_ask_majority(const struct service *service)
+{
+    return service_has_other_members(service) && atomic_load(&service->node->view.has_majority);
+}
+
 bool service_members_read_accounted(const struct service *service)
 {
     const struct cluster_view *view = &service->node->view;

@@ -70,6 +70,12 @@ void service_describe(struct service *service, struct reply *hello_out);
 // Whether every member of the cluster reads HTTP cursors with accounted removals.
 bool service_members_read_accounted(const struct service *service);
 
+bool service_has_other_members(const struct service *service);
+
+// Whether other members may have acknowledged numbered events, and a barrier can find that out,
+// because this node reaches a majority of the voters.
+bool service_can_ask_majority(const struct service *service);
+
 // --- Sessions ----------------------------------------------------------------------------------
 
 int session_open(struct service *service, void *owner, struct session **session_out) MUST_CHECK;
@@ -98,6 +104,23 @@ void session_set_unpipelined(struct session *session);
 // does not stop the later ones, which keep their order. A produce whose verdict is known gets it
 // after the timeout, even if this node lacks its events.
 void session_set_failing_alone(struct session *session);
+
+// Whether this node lacks the events of a numbered produce that it has answered in this session. A
+// barrier ends that state.
+bool session_lacks_own_writes(const struct session *session);
+
+// The client goes on in a new session, whose reads must see the writes of the `earlier` session.
+void session_inherit_writes(struct session *session, const struct session *earlier);
+
+enum awaited {
+    AWAITED_NOTHING,
+    MEMBERS_HOLD_OURS, // the linked members hold the events that this node has written
+    WE_HOLD_THEIRS,    // this node holds the events that the linked members have announced
+};
+
+// Waits for that state, for two seconds at most, and not for a node that is known to be sick. The
+// reply is an empty REPLY_SUBSCRIPTIONS, also after the timeout, or an error. ERR_MEMORY.
+int session_await_members(struct session *session, uint64_t id, enum awaited awaited) MUST_CHECK;
 
 // Whether the session refuses all further numbered produces, because an earlier one has failed.
 bool session_refuses_numbered(const struct session *session);

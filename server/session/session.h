@@ -100,6 +100,7 @@ struct session {
     uint32_t plain_launched;           // produces in the store
     uint32_t numbered_launched;        // numbered produces that the router has, or is about to get
     bool has_numbered_failed;          // as "not stored" or "unknown": no further one is accepted
+    struct event_id numbered_head;     // of the last numbered produce or barrier that succeeded
     struct numbered_pipeline pipeline; // belongs to the first loop
 
     struct list_node queries;        // all

@@ -94,6 +94,7 @@ integration_tests = {
   'recipes': 240,
   'redis_eventflowdb': 120,
   'redis_meilies': 120,
+  'redis_own_writes': 300,
   'redis_reads': 180,
   'redis_writes': 120,
   'released_removals': 120,

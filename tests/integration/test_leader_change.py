@@ -11,6 +11,7 @@ import threading
 import wire
 from cluster import Cluster
 from http_requests import ask
+from redis_cluster import add_when_possible, leader_and_followers
 from resp_client import Error, Resp
 from small_disk import small_disk
 from weir_test import REDUCED, Failure, Process, expect, expect_equal, main, test, wait_until
@@ -20,24 +21,6 @@ PIPELINE = os.path.join(HERE, "redis_clients", "long_pipeline.py")
 COUNT = 20000 if REDUCED else 100000
 BARRIER, R_BARRIER = 21, 86
 MIB = 1 << 20
-
-
-def add_when_possible(node, key):
-    with Resp(node.port) as client:
-        wait_until(lambda: isinstance(client.call("XADD", key, "*", "n", 0), bytes), "a write", 60)
-
-
-def leader_and_followers(cluster):
-    def leader():
-        statuses = [node.cluster_status() for node in cluster.nodes.values()]
-        if len({status["leader"] for status in statuses}) > 1:
-            return None
-        is_complete = all(len(status["voters"]) == 3 for status in statuses)
-        return is_complete and cluster.nodes.get(statuses[0]["leader"])
-
-    add_when_possible(cluster[1], "/first")
-    found = wait_until(leader, "three voters with a leader", 60)
-    return [found] + [node for node in cluster.nodes.values() if node is not found]
 
 
 def stored_entries(node, key):

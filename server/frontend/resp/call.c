@@ -90,6 +90,7 @@ void resp_run_multi_calls(struct resp_call *call)
     while (!list_is_empty(&resp->multi_calls)) {
         struct resp_call *last = call_of(resp->multi_calls.previous);
         last->may_block = false;
+        last->has_passed_barrier = false; // it must see the writes before EXEC
         list_remove(&last->link);
         list_insert_before(call->link.next, &last->link);
     }

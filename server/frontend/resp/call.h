@@ -1,4 +1,4 @@
-// The memory of a call, and its place in the connection's queue. Only calls.c needs this header.
+// The memory of a call, and its place in the connection's queue. Handlers do not need this.
 #pragma once
 
 #include "server/frontend/resp/resp.h"

@@ -13,6 +13,7 @@
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/budget.h"
 #include "server/frontend/resp/call.h"
+#include "server/frontend/resp/cluster_wait.h"
 
 enum {
     CALLS_BYTES_MAX = 1024 * 1024, // a single call may be larger
@@ -32,7 +33,7 @@ static void stop_call(struct resp_call *call)
     resp->running_count--;
     resp->queued_count -= call->is_queued;
     call->is_queued = false;
-    if (call->command->handler->end != NULL) {
+    if (call->stage >= RESP_STAGE_HANDLER && call->command->handler->end != NULL) {
         call->command->handler->end(call);
     }
 }
@@ -214,7 +215,7 @@ static void start_call(struct resp_call *call)
     call->has_started = true;
     resp->running_count++;
     resp->running_class = class_of(call);
-    settle_call(call, call->command->handler->run(call));
+    settle_call(call, cluster_wait_run(call));
 }
 
 static bool has_room_for_answers(const struct resp *resp)
@@ -272,7 +273,7 @@ static void run_queued(struct resp *resp)
         }
         call->is_queued = false;
         resp->queued_count--;
-        settle_call(call, call->command->handler->run(call));
+        settle_call(call, cluster_wait_run(call));
         if (call->is_queued) {
             return;
         }
@@ -305,7 +306,7 @@ static void give_item(struct resp *resp, const struct session_item *item)
     if (call == resp->next_call || call->is_finished) {
         return;
     }
-    int outcome = call->command->handler->take(call, tag, item);
+    int outcome = cluster_wait_take(call, tag, item);
     bool is_growing = outcome == RESP_WAITING || outcome == RESP_AGAIN;
     if (is_growing && !call->command->handler->keeps_budget &&
         budget_is_exceeded(resp, call->reply.buffer.length)) {
@@ -374,7 +375,7 @@ void calls_expire_first(struct resp *resp)
     struct resp_call *call = calls_running_first(resp);
     assert(call != NULL);
     call->deadline = INSTANT_NEVER;
-    settle_call(call, call->command->handler->expire(call));
+    settle_call(call, cluster_wait_expire(call));
 }
 
 void calls_drop(struct resp *resp)

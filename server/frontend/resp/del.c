@@ -120,5 +120,6 @@ const struct resp_handler RESP_DEL = {
     .run = del_run,
     .take = del_take,
     .end = del_end,
+    .checks_existence = true,
     .state_size = sizeof(struct del),
 };

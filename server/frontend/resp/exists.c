@@ -52,6 +52,7 @@ const struct resp_handler RESP_EXISTS = {
     .run = run_exists,
     .take = take_exists,
     .end = end_exists,
+    .checks_existence = true,
     .state_size = sizeof(struct exists),
 };
 
@@ -59,5 +60,6 @@ const struct resp_handler RESP_TYPE = {
     .run = run_exists,
     .take = take_type,
     .end = end_exists,
+    .checks_existence = true,
     .state_size = sizeof(struct exists),
 };

@@ -110,6 +110,9 @@ int resp_use_token(struct resp *resp, struct bytes token, const struct denial **
         session_close(session);
         return err;
     }
+    if (resp->session != NULL) {
+        session_inherit_writes(session, resp->session);
+    }
     resp_drop_listener(resp);
     session_close(resp->session);
     resp->session = session;

@@ -62,6 +62,7 @@ static int delete_next(struct key_groups *groups, struct resp_call *call)
     int outcome = resp_submit(call, groups->tag, &request);
     if (outcome == RESP_WAITING) {
         groups->deleted_bytes = groups->names.length - rest.length;
+        call->has_changed_group = true;
     }
     return outcome;
 }

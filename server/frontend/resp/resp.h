@@ -59,6 +59,7 @@ struct resp_handler {
     // Whether this call, which is not checked yet, must run as RESP_ALONE. May be NULL.
     bool (*runs_alone)(const struct resp_call *call);
 
+    bool checks_existence; // the answer says whether a key or a group exists: see cluster_wait.c
     bool is_atomic;    // EXEC stores such commands together, so MULTI takes no others beside them
     bool keeps_budget; // the handler checks the budget itself, because OOM would lose entries
     size_t state_size; // of call->state
@@ -74,6 +75,13 @@ struct resp_command {
     const char *refusal;                // the reason and the remedy
 };
 
+enum resp_stage { // cluster_wait.c
+    RESP_STAGE_BARRIER,
+    RESP_STAGE_CATCHING_UP,
+    RESP_STAGE_HANDLER,
+    RESP_STAGE_SPREADING,
+};
+
 struct resp_call {
     struct resp *resp;
     const struct resp_command *command;
@@ -84,11 +92,14 @@ struct resp_call {
     void *state;             // the handler's; zeroed at first
     bool may_block;          // false inside EXEC
     bool is_blocked; // set by the handler: it waits for new entries, so closing loses nothing
+    bool has_changed_group; // set by the handler: the reply waits for the linked members
 
     // The connection's.
     struct list_node link;
     uint32_t serial;
     size_t charged_bytes;
+    enum resp_stage stage;
+    bool has_passed_barrier; // one that began after the command had arrived
     bool has_started;
     bool is_queued; // `run` is due
     bool is_finished;
@@ -131,16 +142,17 @@ struct resp {
     uint32_t queued_count;       // of those: their `run` is due
     enum resp_pipeline running_class;
     uint32_t serial;
-    struct buffer answers; // of finished calls, not yet handed to the network
-    size_t sending_bytes;  // of the answers that the network has now
-    size_t budget_bytes;   // charged to the node's budget
-    bool is_closing;       // a call ends the connection, so no later one starts
-    bool is_over;          // `answers` has the last bytes
+    uint32_t barrier_serial; // of the newest call when the last barrier began
+    struct buffer answers;   // of finished calls, not yet handed to the network
+    size_t sending_bytes;    // of the answers that the network has now
+    size_t budget_bytes;     // charged to the node's budget
+    bool is_closing;         // a call ends the connection, so no later one starts
+    bool is_over;            // `answers` has the last bytes
 };
 
 // --- call.c ------------------------------------------------------------------------------------
 
-enum { RESP_TAG_MAX = 0xffffff };
+enum { RESP_TAG_MAX = 0xffffff }; // cluster_wait.c uses the two highest tags
 
 // Submits a request, whose id it sets. Items come to the handler's `take` with `tag`, which must be
 // unique among the call's open requests. CREDIT and STOP name their subscription by its tag. Items

@@ -261,6 +261,7 @@ const struct resp_handler RESP_SCAN = {
     .run = run_scan,
     .take = take_scan,
     .end = end_scan,
+    .checks_existence = true,
     .state_size = sizeof(struct key_scan),
 };
 
@@ -268,6 +269,7 @@ const struct resp_handler RESP_KEYS = {
     .run = run_keys,
     .take = take_scan,
     .end = end_scan,
+    .checks_existence = true,
     .state_size = sizeof(struct key_scan),
 };
 
@@ -275,5 +277,6 @@ const struct resp_handler RESP_DBSIZE = {
     .run = run_dbsize,
     .take = take_scan,
     .end = end_scan,
+    .checks_existence = true,
     .state_size = sizeof(struct key_scan),
 };

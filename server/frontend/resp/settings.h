@@ -22,6 +22,7 @@ struct resp_shared {
 // Zero-initialised: the defaults.
 struct resp_settings {
     enum resp_openness openness;
+    bool has_linearizable_reads;
     bool has_stop_delay;        // the node takes new writes after SIGTERM
     struct resp_shared *shared; // NULL: there is no budget, and all client ids are 0
 };

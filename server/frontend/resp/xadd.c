@@ -182,5 +182,6 @@ const struct resp_handler RESP_XADD = {
     .end = xadd_end,
     .runs_alone = write_command_needs_key,
     .is_atomic = true,
+    .checks_existence = true,
     .state_size = sizeof(struct xadd),
 };

@@ -1,8 +1,8 @@
 // XGROUP creates, moves and deletes the subscription of a group, and adds and deletes its holders.
 //
 // A new start is chosen after a barrier, so "$" is the end of the stream even at a node that lags.
-// Every worker sends CREATE when it starts, so an existing group is reported before the barrier,
-// which would need a leader.
+// Every worker sends CREATE when it starts, so an existing group is reported even if no majority
+// can be reached.
 
 #include "proto/model/namespace.h"
 #include "server/frontend/resp/argument.h"
@@ -221,11 +221,12 @@ static int take_groups(struct resp_call *call, struct xgroup *state,
         return outcome;
     }
     bool exists = key_groups_has(&state->groups, state->group);
+    enum phase next = call->has_passed_barrier ? PHASE_FIND_START : PHASE_BARRIER;
     if (state->subcommand == CREATE) {
-        return exists ? fail_busy(call) : enter_phase(call, PHASE_BARRIER);
+        return exists ? fail_busy(call) : enter_phase(call, next);
     }
     if (exists && state->subcommand == SETID) {
-        return enter_phase(call, PHASE_BARRIER);
+        return enter_phase(call, next);
     }
     if (exists && state->subcommand == DESTROY) {
         return enter_phase(call, PHASE_CHANGE);
@@ -288,6 +289,7 @@ static int take_xgroup(struct resp_call *call, uint32_t tag, const struct sessio
     if (state->phase == PHASE_BARRIER) {
         return enter_phase(call, PHASE_FIND_START);
     }
+    call->has_changed_group = state->phase == PHASE_CHANGE;
     if (state->phase == PHASE_HOLDER) {
         resp_write_integer(&call->reply, (int64_t)item->head.pending.count);
     } else if (state->subcommand == DESTROY) {
@@ -308,5 +310,6 @@ const struct resp_handler RESP_XGROUP = {
     .run = run_xgroup,
     .take = take_xgroup,
     .end = end_xgroup,
+    .checks_existence = true,
     .state_size = sizeof(struct xgroup),
 };

@@ -165,4 +165,8 @@ static int run_xinfo(struct resp_call *call)
                      RESP_SHOWN(call->args[1]));
 }
 
-const struct resp_handler RESP_XINFO = {.run = run_xinfo, .state_size = SUBCOMMAND_STATE_BYTES_MAX};
+const struct resp_handler RESP_XINFO = {
+    .run = run_xinfo,
+    .checks_existence = true,
+    .state_size = SUBCOMMAND_STATE_BYTES_MAX,
+};

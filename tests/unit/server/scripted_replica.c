@@ -263,6 +263,11 @@ void replica_series(const struct replica *replica, struct series_status *status_
     *status_out = (struct series_status){.phase = SERIES_ABSENT};
 }
 
+bool replica_series_has_majority(const struct replica *replica)
+{
+    return false;
+}
+
 void replica_series_why_not(const struct replica *replica, struct reason *why_out)
 {
     reason_set(why_out, 0, "the scripted replica has no series");

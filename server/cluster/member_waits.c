@@ -1,0 +1,179 @@
+// The notes of the members say which events they hold. A node that has let a wait time out is not
+// waited for again until it has the events of that wait, so a sick node delays only the requests of
+// one moment.
+
+#include "server/cluster/member_waits.h"
+
+#include <stdlib.h>
+
+#include "replication/fitness.h"
+#include "replication/replica.h"
+#include "server/session/letter.h"
+#include "server/session/node.h"
+#include "server/session/service_state.h"
+
+enum { WAITS_MAX = 4096, WAIT_MS = 2000 };
+
+struct member_wait {
+    struct list_node link;
+    struct letter *letter;
+    struct instant deadline;
+    struct event_id own_last;     // MEMBERS_HOLD_OURS
+    struct version_vector theirs; // WE_HOLD_THEIRS
+};
+
+static void timer_expired(struct timer *timer)
+{
+    service_wake(container_of(timer, struct member_waits, timer)->service);
+}
+
+void member_waits_init(struct member_waits *waits, struct service *service,
+                       const struct replica *replica)
+{
+    *waits = (struct member_waits){.service = service, .replica = replica};
+    waits->timer.expired = timer_expired;
+    list_init(&waits->waits);
+}
+
+static void answer_letter(struct member_waits *waits, struct letter *letter, enum wire_error error,
+                          const char *text)
+{
+    letter->kind = LETTER_ANSWERED;
+    letter->error = error;
+    reason_set(&letter->reason, 0, "%s", text);
+    letter_reply(waits->service->node, letter);
+}
+
+static void end_wait(struct member_waits *waits, struct member_wait *wait, enum wire_error error,
+                     const char *text)
+{
+    answer_letter(waits, wait->letter, error, text);
+    list_remove(&wait->link);
+    waits->count--;
+    version_vector_deinit(&wait->theirs);
+    free(wait);
+}
+
+void member_waits_shut_down(struct member_waits *waits)
+{
+    LIST_FOR_EACH(&waits->waits, link)
+    {
+        end_wait(waits, container_of(link, struct member_wait, link), WIRE_SHUTTING_DOWN,
+                 TEXT_NODE_STOPPING);
+    }
+    timer_clear(&waits->service->timers, &waits->timer);
+    version_vector_deinit(&waits->overdue_here);
+}
+
+// Includes the events that have just arrived here, because the groups may not have taken them yet.
+// Leaves out those that this node will never take, such as the events after a seal.
+static int find_theirs(const struct member_waits *waits, struct version_vector *theirs)
+{
+    const struct replica *replica = waits->replica;
+    if (version_vector_copy(theirs, store_port_vector(waits->service->port))) {
+        return ERR_MEMORY;
+    }
+    struct replica_link links[LINKS_MAX];
+    uint32_t count = replica_links(replica, links);
+    for (uint32_t i = 0; i < count; i++) {
+        for (uint32_t k = 0; links[i].held && k < links[i].held->count; k++) {
+            const struct version_entry *entry = &links[i].held->entries[k];
+            uint64_t limit = replica_takes_up_to(replica, entry->actor);
+            uint64_t last = entry->counter < limit ? entry->counter : limit;
+            if (last > version_vector_get(theirs, entry->actor) &&
+                version_vector_set(theirs, entry->actor, last)) {
+                return ERR_MEMORY;
+            }
+        }
+    }
+    return 0;
+}
+
+void member_waits_take_letter(struct member_waits *waits, struct letter *letter)
+{
+    struct service *service = waits->service;
+    if (waits->count == WAITS_MAX) {
+        answer_letter(waits, letter, WIRE_BUSY,
+                      "too many commands wait for other nodes: try again, or use another node");
+        return;
+    }
+    struct member_wait *wait = calloc(1, sizeof *wait);
+    if (!wait) {
+        answer_letter(waits, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        return;
+    }
+    wait->letter = letter;
+    wait->deadline = instant_add(service->now, duration_ms(WAIT_MS));
+    list_init(&wait->link);
+    list_append(&waits->waits, &wait->link);
+    waits->count++;
+    if (letter->awaited == MEMBERS_HOLD_OURS) {
+        uint16_t actor = node_actor(service->node);
+        wait->own_last = (struct event_id){
+            .counter = version_vector_get(store_port_vector(service->port), actor), .actor = actor};
+    } else if (find_theirs(waits, &wait->theirs)) {
+        end_wait(waits, wait, WIRE_BUSY, TEXT_NO_MEMORY);
+    }
+}
+
+static bool has_event(const struct replica_link *link, struct event_id id)
+{
+    return id.counter == 0 || (link->held && version_vector_covers(link->held, id));
+}
+
+static bool members_hold(const struct member_waits *waits, struct event_id id)
+{
+    struct replica_link links[LINKS_MAX];
+    uint32_t count = replica_links(waits->replica, links);
+    for (uint32_t i = 0; i < count; i++) {
+        if (!has_event(&links[i], id) && has_event(&links[i], waits->overdue_there) &&
+            replica_fitness(waits->replica, links[i].id) != FITNESS_CANNOT_STORE) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_satisfied(const struct member_waits *waits, const struct member_wait *wait,
+                         const struct version_vector *seen)
+{
+    if (wait->letter->awaited == MEMBERS_HOLD_OURS) {
+        return members_hold(waits, wait->own_last);
+    }
+    return version_vector_includes(seen, &wait->theirs) ||
+           !version_vector_includes(seen, &waits->overdue_here) ||
+           store_refusal(waits->service->node->store, NULL) != 0;
+}
+
+static void note_overdue(struct member_waits *waits, struct member_wait *wait)
+{
+    if (wait->letter->awaited == MEMBERS_HOLD_OURS) {
+        waits->overdue_there = wait->own_last;
+        return;
+    }
+    version_vector_deinit(&waits->overdue_here);
+    waits->overdue_here = wait->theirs;
+    wait->theirs = (struct version_vector){0};
+}
+
+void member_waits_turn(struct member_waits *waits, const struct version_vector *seen)
+{
+    struct service *service = waits->service;
+    LIST_FOR_EACH(&waits->waits, link)
+    {
+        struct member_wait *wait = container_of(link, struct member_wait, link);
+        if (is_satisfied(waits, wait, seen)) {
+            end_wait(waits, wait, 0, "");
+        } else if (instant_reached(wait->deadline, service->now)) {
+            note_overdue(waits, wait);
+            end_wait(waits, wait, 0, "");
+        }
+    }
+    struct list_node *oldest = list_first(&waits->waits);
+    if (!oldest) {
+        timer_clear(&service->timers, &waits->timer);
+    } else if (timer_set(&service->timers, &waits->timer,
+                         container_of(oldest, struct member_wait, link)->deadline)) {
+        service_wake(service);
+    }
+}
