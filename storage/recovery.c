@@ -157,14 +157,12 @@ static int walk_place(struct walk *walk, struct chunk_place *place_out)
 }
 
 // A chunk is written together with its strand record and its arrival. If only the chunk is missing,
-// the disk has lost it, and not a part of the write-ahead log. In its own strand, a member then
-// fetches it and keeps the later chunks, of which it may have the only copy. Other strands are cut
-// and fetched again. WALK_DAMAGED, STRAND_NONE, ERR_*.
+// the disk has lost it, and not a part of the write-ahead log. A member then fetches it, and keeps
+// the later chunks, of which it may have the only copy. WALK_DAMAGED, STRAND_NONE, ERR_*.
 static int walk_missing(struct walk *walk, const struct chunk_place *place)
 {
     const struct store_config *config = &walk->store->config;
-    if (place->actor != config->actor || !config->has_peers || config->has_lost_log ||
-        config->accept_loss) {
+    if (!config->has_peers || config->has_lost_log || config->accept_loss) {
         return STRAND_NONE;
     }
     uint8_t key[ARRIVAL_KEY_LENGTH];

@@ -5,6 +5,7 @@
 
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
+#include "storage/keys.h"
 #include "tests/simulation/admin.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/consumer.h"
@@ -350,23 +351,13 @@ static void on_end_poison(struct happening *happening)
     end_poison(container_of(happening, struct faults, end_poison));
 }
 
-// A start after a crash cuts another actor's strand off at a missing chunk. That loses nothing only
-// if the strand's owner has a sound copy. The node then relies on its clock.
-static bool may_vanish(const struct machine *machine, uint16_t actor)
-{
-    const struct options *options = &machine->world->options;
-    bool is_cut = options_have_crashes(options) && actor != machine->identity.actor;
-    return options->vanishing &&
-           (!is_cut || (options->scenario != SCENARIO_LOST && !options->wrong_clock));
-}
-
 void faults_damage_chunk(struct machine *machine, struct event_id first)
 {
     struct world *world = machine->world;
     uint8_t key[EVENT_ID_KEY_LENGTH];
     event_id_encode_key(first, key);
     machine->is_rotten = true;
-    if (may_vanish(machine, first.actor) && world_chance(world, 40)) {
+    if (world->options.vanishing && world_chance(world, 40)) {
         world_trace(world, "vanished", machine->index, first.actor, first.counter);
         world_note(world, RARE_CHUNK_VANISHED);
         disk_medium_remove(machine->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key));
@@ -375,6 +366,43 @@ void faults_damage_chunk(struct machine *machine, struct event_id first)
     world_trace(world, "damage", machine->index, first.actor, first.counter);
     disk_medium_flip(machine->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key),
                      (size_t)random_below(&world->random, 640));
+}
+
+// Whether the start after a crash checks the strand down to this chunk.
+static bool is_walked(const struct machine *machine, uint16_t actor, uint32_t chunk)
+{
+    const struct history_strand *strand = history_strand(&machine->world->history, actor);
+    uint64_t bytes = (uint64_t)(strand->chunks_count - chunk) * CHUNK_HEADER_LENGTH;
+    for (uint32_t i = strand->chunks[chunk].event_first; i < strand->events_count; i++) {
+        bytes += strand->events[i].length;
+    }
+    return bytes < machine->world->options.walk_bytes / 2;
+}
+
+// The machine crashes, and a synced write of a peer's chunk is missing from its write-ahead log.
+// The start cuts that strand off there, and relies on its clock. Returns whether this happened.
+static bool tear_log(struct machine *machine, struct event_id first, uint32_t chunk)
+{
+    struct world *world = machine->world;
+    const struct options *options = &world->options;
+    struct chunk_place place;
+    if (!options->vanishing || !options_have_crashes(options) || options->wrong_clock ||
+        options->scenario != SCENARIO_NONE || first.actor == machine->identity.actor ||
+        !is_walked(machine, first.actor, chunk) || !world_chance(world, 30) ||
+        strand_place_of(machine->store, first.actor, first.counter, &place) != 0) {
+        return false;
+    }
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    uint8_t arrival[ARRIVAL_KEY_LENGTH];
+    event_id_encode_key(first, key);
+    store_be64(arrival, place.record.ordinal);
+    machine_crash(machine, true);
+    world_trace(world, "vanished", machine->index, first.actor, first.counter);
+    machine->is_rotten = true;
+    disk_medium_remove(machine->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key));
+    disk_medium_remove(machine->log_medium, LOG_ARRIVALS, bytes_of(arrival, sizeof arrival));
+    start_soon(world, machine);
+    return true;
 }
 
 // A bit of a chunk flips, of which another machine has a copy. Often it is the last of its strand,
@@ -397,7 +425,10 @@ static void fault_damage(struct faults *faults)
         uint32_t chunk =
             world_chance(world, 30) ? held - 1 : (uint32_t)random_below(&world->random, held);
         struct event_id id = {.counter = strand->chunks[chunk].first, .actor = actor};
-        faults_damage_chunk(machine, check_find_chunk(machine, id));
+        struct event_id first = check_find_chunk(machine, id);
+        if (!tear_log(machine, first, chunk)) {
+            faults_damage_chunk(machine, first);
+        }
     }
 }
 

@@ -403,6 +403,29 @@ END_TEST
 
 // --- Losses --------------------------------------------------------------------------------------
 
+// The owner of that strand may be gone, and this node may have the only copy of the later chunks.
+START_TEST(a_missing_chunk_of_another_actor_does_not_end_its_strand)
+{
+    struct log_fixture fixture;
+    struct buffer copy = {0};
+    fixture_init(&fixture, 8);
+    fixture.config.has_peers = true;
+    fixture_open(&fixture);
+    for (unsigned i = 0; i < 3; i++) {
+        fixture_replicate(&fixture, 0, 1);
+    }
+    struct event_id last = fixture.events[fixture.events_count - 1].id;
+    damage(&fixture, fixture.events[0].id, true, &copy);
+    fixture_abandon(&fixture);
+    fixture_open(&fixture);
+    ck_assert(version_vector_covers(store_port_vector(fixture.port), last));
+    ck_assert_uint_eq(status_of(&fixture).damaged_chunks, 1);
+    buffer_deinit(&copy);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(with_peers_a_hole_ends_the_strand_and_the_node_starts)
 {
     struct log_fixture fixture;
@@ -418,10 +441,12 @@ START_TEST(with_peers_a_hole_ends_the_strand_and_the_node_starts)
     damage(&fixture, fixture.events[12].id, true, &copies[0]);
     damage(&fixture, fixture.events[30].id, true, &copies[1]);
     fixture_abandon(&fixture);
-    uint8_t arrival[ARRIVAL_KEY_LENGTH]; // a lost write takes this too
-    store_be64(arrival, 3);
-    ck_assert_int_eq(
-        disk_medium_remove(fixture.log_medium, LOG_ARRIVALS, bytes_of(arrival, sizeof arrival)), 0);
+    for (uint64_t ordinal = 3; ordinal <= 6; ordinal += 3) { // a lost write has these too
+        uint8_t key[ARRIVAL_KEY_LENGTH];
+        store_be64(key, ordinal);
+        ck_assert_int_eq(
+            disk_medium_remove(fixture.log_medium, LOG_ARRIVALS, bytes_of(key, sizeof key)), 0);
+    }
     fixture_open(&fixture);
     ck_assert_uint_eq(version_vector_get(store_port_vector(fixture.port), 1), 12);
     ck_assert_uint_eq(version_vector_get(store_port_vector(fixture.port), 2), 0);
@@ -731,6 +756,7 @@ int main(void)
     suite_add(suite, a_strand_ends_before_damage_and_then_names_it);
     suite_add(suite, the_scrub_finds_what_nobody_reads);
     suite_add(suite, the_scrub_goes_on_where_it_was_after_a_restart);
+    suite_add(suite, a_missing_chunk_of_another_actor_does_not_end_its_strand);
     suite_add(suite, with_peers_a_hole_ends_the_strand_and_the_node_starts);
     suite_add(suite, a_strand_goes_on_behind_a_hollow_range);
     suite_add(suite, damage_of_which_no_copy_is_left_becomes_hollow);
