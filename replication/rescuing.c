@@ -99,7 +99,7 @@ void rescuing_command(struct replica *replica, const struct replica_command *com
         return;
     }
     bool is_sound = !fork && !starting_is_copy(replica) && !starting_is_stuck(replica);
-    if (is_sound && !is_lost) {
+    if (is_sound && !is_lost && !replica_is_comparing(replica)) {
         push_answer(replica, command->token, ERR_INVALID,
                     "nothing to rescue: the strand of this node, actor %u, is intact",
                     (unsigned)replica->actor);
@@ -117,7 +117,7 @@ void rescuing_command(struct replica *replica, const struct replica_command *com
                     (unsigned)replica->actor);
         return;
     }
-    if (!fork && is_comparing(replica)) {
+    if ((is_sound && !is_lost) || (!fork && is_comparing(replica))) {
         push_answer(replica, command->token, ERR_BUSY,
                     "this node is still comparing its events of actor %u with those of the other "
                     "members: try again",

@@ -153,6 +153,9 @@ void starting_members(struct replica *replica, struct link *link,
             }
             continue;
         }
+        if (link->is_reverted && note->actor == link->actor) {
+            continue; // a copy can have more starts than its original, and must not replace it
+        }
         const struct known_run *known = run_of(replica, note->actor, &note->node);
         const struct member *member = membership_of_actor(&replica->members, note->actor);
         if (member && !uuid_equal(&member->node, &note->node)) {
@@ -288,6 +291,7 @@ bool starting_link_up(struct replica *replica, struct link *link, const struct p
         return true;
     }
     if (known && !is_successor(hello, known->run)) {
+        link->is_reverted = true;
         tell_original(replica, link, known->run);
         take_as_copy(replica, link);
         return true;

@@ -397,6 +397,56 @@ START_TEST(copy_that_is_stopped_is_forgotten)
 }
 END_TEST
 
+// Node 1 starts once more, and is then reverted to the time before that start.
+static void revert_second(struct network *network)
+{
+    struct network_node *node = &network->nodes[1];
+    struct run run = node->run;
+    uint32_t runs_count = node->runs_count;
+    uint64_t runs[RUNS_REMEMBERED_MAX];
+    memcpy(runs, node->runs, sizeof runs);
+    network_stop(network, 1);
+    network_start(network, 1);
+    ck_assert(network_run_until(network, all_produce, 20000));
+    network_stop(network, 1);
+    node->run = run;
+    node->runs_count = runs_count;
+    memcpy(node->runs, runs, sizeof runs);
+}
+
+START_TEST(copy_with_more_starts_than_its_original_stays_a_copy)
+{
+    struct network *network = network_of(3);
+    revert_second(network);
+    network_start(network, 1);
+    network_stop(network, 1);
+    network_start(network, 1);
+    ck_assert(network_run_until(network, is_copy_known, 20000));
+    network_run(network, 3000);
+    network_stop(network, 1);
+    network_run(network, 3000);
+    network_start(network, 1);
+    network_run(network, 5000);
+    ck_assert(has_alarm(network, 0, "copy"));
+    ck_assert(has_alarm(network, 2, "copy"));
+    network_free(network);
+}
+END_TEST
+
+START_TEST(rescue_calls_no_strand_intact_before_it_is_compared)
+{
+    struct network *network = network_of(3);
+    revert_second(network);
+    network_start(network, 1);
+    struct replica_event event = {.kind = REPLICA_COMMAND};
+    event.command = (struct replica_command){.token = 77, .kind = COMMAND_RESCUE};
+    network_step(network, 1, &event);
+    ck_assert(network->nodes[1].has_answer);
+    ck_assert_int_eq(network->nodes[1].answer, ERR_BUSY);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(node_of_which_another_run_is_known_stops_producing)
 {
     struct network *network = network_of(3);
@@ -612,6 +662,8 @@ int main(void)
     suite_add(suite, node_that_lost_its_table_of_members_is_no_founder);
     suite_add(suite, restored_directory_is_a_copy_and_takes_its_events_back);
     suite_add(suite, copy_that_is_stopped_is_forgotten);
+    suite_add(suite, copy_with_more_starts_than_its_original_stays_a_copy);
+    suite_add(suite, rescue_calls_no_strand_intact_before_it_is_compared);
     suite_add(suite, node_of_which_another_run_is_known_stops_producing);
     suite_add(suite, ids_of_a_node_that_was_always_alone_jump);
     suite_add(suite, ids_do_not_jump_once_a_newcomer_was_consented_to);
