@@ -75,6 +75,7 @@ void replica_free(struct replica *replica)
     round_close(&replica->starting.round);
     round_close(&replica->retiring.retirement.round);
     version_vector_deinit(&replica->retiring.legacy);
+    round_close(&replica->leftovers.round);
     round_close(&replica->verifying.round);
     series_deinit(replica);
     free(replica->limits.entries);
@@ -186,7 +187,11 @@ static void on_ask(struct replica *replica, struct link *link, const struct peer
         break;
     case ASK_NOTE:
         notes_send_whole(replica, link);
-        answer_text(replica, link, ask->token, ANSWER_OK, "");
+        if (ask->actor == 0) {
+            answer_text(replica, link, ask->token, ANSWER_OK, "");
+        } else {
+            leftovers_ask(replica, link, ask);
+        }
         break;
     case ASK_SERIES:
         series_ask_consent(replica, link, ask);
@@ -223,6 +228,7 @@ static void on_answer(struct replica *replica, struct link *link, const struct p
         break;
     case ASK_NOTE:
         verifying_answer(replica, link, &ask);
+        leftovers_answer(replica, link, &ask, answer);
         break;
     case ASK_SERIES:
         series_consent_answered(replica, link, &ask, answer);

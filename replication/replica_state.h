@@ -217,6 +217,7 @@ struct retiring_state {
 struct leftovers_state {
     uint16_t actor; // whose are being issued again: no other reissue can begin; 0: nobody's
     uint64_t seal;
+    struct round round;       // open from the first question until the events are stored
     uint64_t members_version; // when they were looked for
     struct instant due;
 };
@@ -548,6 +549,10 @@ bool forking_gave_up(const struct replica *replica, uint16_t actor);
 void leftovers_tick(struct replica *replica);
 struct instant leftovers_deadline(const struct replica *replica);
 void leftovers_reissued(struct replica *replica);
+// ASK_NOTE with an actor: the asker wants to store that actor's events again.
+void leftovers_ask(struct replica *replica, struct link *link, const struct peer_ask *question);
+void leftovers_answer(struct replica *replica, const struct link *link, const struct ask *ask,
+                      const struct peer_answer *answer);
 
 void verifying_tick(struct replica *replica);
 struct instant verifying_deadline(const struct replica *replica);

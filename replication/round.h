@@ -14,6 +14,9 @@ struct round_member {
     uint16_t actor;
     bool is_answered;
     bool has_forgotten;  // see starting.c
+    bool is_left_out;    // see leftovers.c
+    uint64_t head;       // of its own strand, when it answered; see leftovers.c
+    uint32_t away_ms;    // for how long it has had no link; see leftovers.c
     uint64_t token;      // of the open question; 0: none
     struct instant next; // when it may be asked again
 };

@@ -278,20 +278,8 @@ static int builder_add_runs(struct builder *builder, struct append *append)
     return 0;
 }
 
-int builder_add_produce(struct builder *builder, struct append *append)
+static int builder_add_system(struct builder *builder, struct append *append)
 {
-    const struct store *store = builder->store;
-    bool is_system = append->kind == APPEND_SYSTEM;
-    append->result = store->config.actor == 0                             ? ERR_INVALID
-                     : append->events > COUNTER_MAX - store->commit.clock ? ERR_LIMIT
-                                                                          : 0;
-    if (append->result != 0) {
-        return 0;
-    }
-    builder->has_ttl |= append->has_ttl;
-    if (!is_system) {
-        return builder_add_runs(builder, append);
-    }
     int result = builder_close_chunk(builder, 0);
     builder->flags = CHUNK_HAS_SYSTEM;
     if (result == 0) {
@@ -302,6 +290,31 @@ int builder_add_produce(struct builder *builder, struct append *append)
     }
     builder->flags = 0;
     return result;
+}
+
+int builder_add_produce(struct builder *builder, struct append *append)
+{
+    const struct store *store = builder->store;
+    bool is_system = append->kind == APPEND_SYSTEM;
+    uint64_t events = (uint64_t)append->events + (append->system_event.length > 0);
+    append->result = store->config.actor == 0                     ? ERR_INVALID
+                     : events > COUNTER_MAX - store->commit.clock ? ERR_LIMIT
+                                                                  : 0;
+    if (append->result != 0) {
+        return 0;
+    }
+    builder->has_ttl |= append->has_ttl;
+    if (is_system) {
+        return builder_add_system(builder, append);
+    }
+    int result = builder_add_runs(builder, append);
+    if (result != 0 || append->system_event.length == 0) {
+        return result;
+    }
+    const struct append_run run = {.length = (uint32_t)append->system_event.length, .count = 1};
+    struct append last = {
+        .bytes = append->system_event, .runs = &run, .runs_count = 1, .events = 1};
+    return builder_add_system(builder, &last);
 }
 
 // --- Chunks of other nodes -----------------------------------------------------------------------

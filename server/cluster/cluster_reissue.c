@@ -49,6 +49,7 @@ static void piece_submit(struct cluster *cluster)
         .kind = reissue->is_system ? APPEND_SYSTEM : APPEND_PRODUCE,
         .bytes = buffer_bytes(&reissue->events),
         .runs = reissue->runs,
+        .system_event = buffer_bytes(&reissue->receipt),
         .runs_count = reissue->runs_count,
         .events = events,
         .has_ttl = true, // the commit looks for itself
@@ -207,6 +208,11 @@ void cluster_reissue(struct cluster *cluster, uint16_t actor, uint64_t above, bo
     reissue->read.position = (struct event_id){.counter = above, .actor = actor};
     reissue->read.bytes_max = REISSUE_READ_BYTES;
     reissue->read.slices_only = true;
+    reissue->read.skips_index = true;
+    if (is_shared && reissued_before_filter(&reissue->read.filter)) {
+        cluster_fail(cluster, "out of memory");
+        return;
+    }
     const struct version_vector *held = store_port_vector(cluster->service->port);
     if (is_shared ? version_vector_copy(&reissue->read.upper, held)
                   : version_vector_set(&reissue->read.upper, own, end ? end->last : 0)) {
@@ -239,6 +245,8 @@ void cluster_reissue_deinit(struct cluster *cluster)
     block_drop(reissue);
     buffer_deinit(&reissue->events);
     buffer_deinit(&reissue->attributes);
+    buffer_deinit(&reissue->chunk_hashes);
+    buffer_deinit(&reissue->receipt);
     free(reissue->before);
     free(reissue->runs);
 }

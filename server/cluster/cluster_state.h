@@ -44,8 +44,8 @@ struct member_scan {
 };
 
 struct reissued_event {
-    uint64_t counter; // of the old id
-    uint64_t hash;    // of name and data
+    uint64_t counter; // of the old id; 0 for a whole chunk that a receipt names
+    uint64_t hash;    // of name and data, or of that chunk
 };
 
 struct reissue {
@@ -70,6 +70,8 @@ struct reissue {
     uint64_t now_ms;     // when that piece is built
     struct buffer events;
     struct buffer attributes;
+    struct buffer chunk_hashes; // the data of that piece's receipt
+    struct buffer receipt;      // the encoded event; empty if the piece needs none
     struct append_run *runs;
     uint32_t runs_count;
     uint32_t runs_capacity;
@@ -316,7 +318,14 @@ int reissue_build_piece(struct reissue *reissue) MUST_CHECK;
 // --- reissued_before.c -------------------------------------------------------------------------
 
 struct event;
+// Makes the filter for the users' events and the receipts. 0 or ERR_MEMORY.
+int reissued_before_filter(struct filter **filter_out) MUST_CHECK;
 int reissued_before_note(struct reissue *reissue, struct bytes slices) MUST_CHECK;
+bool reissued_before_has_chunk(const struct reissue *reissue, struct bytes chunk);
+// Adds a chunk to the receipt of the piece. 0 or ERR_MEMORY.
+int reissued_receipt_add(struct reissue *reissue, struct bytes chunk) MUST_CHECK;
+// Encodes the receipt, if it names a chunk. 0 or ERR_MEMORY.
+int reissued_receipt_finish(struct reissue *reissue) MUST_CHECK;
 void reissued_before_sort(struct reissue *reissue);
 bool reissued_before_has(const struct reissue *reissue, uint64_t counter,
                          const struct event *event);

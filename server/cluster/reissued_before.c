@@ -1,13 +1,22 @@
 // What was issued again of a strand before: by this node until it crashed, or by another one that
 // held the same. Such an event has the old id in the attribute `was`, and the same name and data:
 // in a strand that forked, two events have one id.
+//
+// A removal can take these copies, and a later holder must not bring them back. So each piece of
+// leftovers is written together with a receipt: a system event that names the old chunks by hash.
 
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
+#include "proto/model/chunk.h"
 #include "proto/model/event.h"
+#include "proto/model/filter.h"
 #include "proto/model/slice.h"
 #include "server/cluster/cluster_state.h"
+
+#define RECEIPTS_NAMESPACE "/$weir/reissued"
+
+enum { RECEIPT_VERSION = 1, RECEIPT_HEAD_BYTES = 3, RECEIPT_HASH_BYTES = 8 };
 
 static uint64_t content_hash(const struct event *event)
 {
@@ -49,6 +58,32 @@ static int remember_event(struct reissue *reissue, struct reissued_event event)
     return 0;
 }
 
+int reissued_before_filter(struct filter **filter_out)
+{
+    const struct filter_entry entries[] = {
+        {.text = bytes_of_text("**")},
+        {.text = bytes_of_text(RECEIPTS_NAMESPACE), .is_exact = true},
+    };
+    struct reason ignored;
+    return filter_new(entries, sizeof entries / sizeof *entries, filter_out, &ignored);
+}
+
+static int remember_receipt(struct reissue *reissue, struct bytes data)
+{
+    if (data.length < RECEIPT_HEAD_BYTES || data.data[0] != RECEIPT_VERSION ||
+        load_be16(data.data + 1) != reissue->actor) {
+        return 0;
+    }
+    for (size_t at = RECEIPT_HEAD_BYTES; at + RECEIPT_HASH_BYTES <= data.length;
+         at += RECEIPT_HASH_BYTES) {
+        int err = remember_event(reissue, (struct reissued_event){0, load_be64(data.data + at)});
+        if (err) {
+            return err;
+        }
+    }
+    return 0;
+}
+
 int reissued_before_note(struct reissue *reissue, struct bytes slices)
 {
     int err = 0;
@@ -62,6 +97,8 @@ int reissued_before_note(struct reissue *reissue, struct bytes slices)
             if (counter > 0) {
                 err =
                     remember_event(reissue, (struct reissued_event){counter, content_hash(&event)});
+            } else if (err == 0 && bytes_equal(event.name, bytes_of_text(RECEIPTS_NAMESPACE))) {
+                err = remember_receipt(reissue, event.data);
             }
         }
     }
@@ -85,9 +122,41 @@ void reissued_before_sort(struct reissue *reissue)
     }
 }
 
-bool reissued_before_has(const struct reissue *reissue, uint64_t counter, const struct event *event)
+static bool is_remembered(const struct reissue *reissue, struct reissued_event wanted)
 {
-    const struct reissued_event wanted = {counter, content_hash(event)};
     return reissue->before_count > 0 && bsearch(&wanted, reissue->before, reissue->before_count,
                                                 sizeof *reissue->before, compare_events) != NULL;
+}
+
+bool reissued_before_has(const struct reissue *reissue, uint64_t counter, const struct event *event)
+{
+    return is_remembered(reissue, (struct reissued_event){counter, content_hash(event)});
+}
+
+bool reissued_before_has_chunk(const struct reissue *reissue, struct bytes chunk)
+{
+    struct hash128 hash = chunk_hash(chunk.data);
+    return is_remembered(reissue, (struct reissued_event){0, load_be64(hash.bytes)});
+}
+
+int reissued_receipt_add(struct reissue *reissue, struct bytes chunk)
+{
+    uint8_t head[RECEIPT_HEAD_BYTES] = {RECEIPT_VERSION};
+    store_be16(head + 1, reissue->actor);
+    if (reissue->chunk_hashes.length == 0 &&
+        buffer_append(&reissue->chunk_hashes, bytes_of(head, sizeof head))) {
+        return ERR_MEMORY;
+    }
+    struct hash128 hash = chunk_hash(chunk.data);
+    return buffer_append(&reissue->chunk_hashes, bytes_of(hash.bytes, RECEIPT_HASH_BYTES));
+}
+
+int reissued_receipt_finish(struct reissue *reissue)
+{
+    buffer_clear(&reissue->receipt);
+    if (reissue->chunk_hashes.length == 0) {
+        return 0;
+    }
+    return event_append_plain(&reissue->receipt, bytes_of_text(RECEIPTS_NAMESPACE),
+                              buffer_bytes(&reissue->chunk_hashes));
 }

@@ -143,6 +143,13 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
     if (is_system && !reissue->is_system) {
         return 0; // what the system said under the old actor is its business
     }
+    bool has_receipt = reissue->is_shared && !reissue->is_system;
+    if (has_receipt && reissued_before_has_chunk(reissue, chunk)) {
+        return 0;
+    }
+    if (has_receipt && reissued_receipt_add(reissue, chunk)) {
+        return ERR_MEMORY;
+    }
     int err = chunk_body(header, chunk, scratch, &body);
     for (uint16_t i = 0; i < header->count && err == 0; i++) {
         struct event event;
@@ -223,6 +230,7 @@ int reissue_build_piece(struct reissue *reissue)
     int err = 0;
     rest = bytes_of(rest.data + reissue->offset, rest.length - reissue->offset);
     buffer_clear(&reissue->events);
+    buffer_clear(&reissue->chunk_hashes);
     reissue->runs_count = 0;
     reissue->is_system = false;
     while (rest.length > 0 && err == 0) {
@@ -241,5 +249,5 @@ int reissue_build_piece(struct reissue *reissue)
         reissue->piece_end = (size_t)(rest.data - reissue->block->data);
     }
     buffer_deinit(&scratch);
-    return err;
+    return err ? err : reissued_receipt_finish(reissue);
 }

@@ -1,7 +1,10 @@
 // What a branch holds beyond the last common chunk is issued again under the new actor of its node:
 // every event of a client, once, in order, with its old id.
+#include <assert.h>
 #include <inttypes.h>
 
+#include "replication/replica_state.h"
+#include "server/cluster/cluster_state.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
 
@@ -72,4 +75,53 @@ void check_rescue(struct world *world)
             check_rescue_of(world->machines[i]);
         }
     }
+}
+
+// --- Two members with the same events after a seal -----------------------------------------------
+
+enum { APART_MS = 4900 }; // the five seconds of docs/alarms.md, less the time between two turns
+
+// The alarm stored_again names such a member.
+static bool is_left_out(const struct replica *replica, uint16_t actor)
+{
+    const struct round *round = &replica->leftovers.round;
+    for (uint32_t i = 0; replica->leftovers.actor != 0 && i < round->count; i++) {
+        if (round->members[i].actor == actor) {
+            return round->members[i].is_left_out;
+        }
+    }
+    return false;
+}
+
+void check_rescue_watch_links(struct machine *machine)
+{
+    struct world *world = machine->world;
+    const struct replica *replica = machine->service->cluster->replica;
+    assert(world->machines_count <= REISSUERS_MAX);
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        uint16_t other = world->machines[i]->identity.actor;
+        struct instant apart_at = instant_add(machine->linked_at[i], duration_ms(APART_MS));
+        if (is_left_out(replica, other) && instant_reached(apart_at, world->schedule.now)) {
+            history_strand(&world->history, replica->actor)->unreached |= (uint64_t)1 << i;
+        }
+        if (link_of_actor(replica, other)) {
+            machine->linked_at[i] = world->schedule.now;
+        }
+    }
+}
+
+static bool has_left_out(struct world *world, uint16_t actor, uint16_t other)
+{
+    uint64_t unreached = history_strand(&world->history, actor)->unreached;
+    for (unsigned i = 0; unreached != 0 && i < world->machines_count; i++) {
+        if (world->machines[i]->identity.actor == other) {
+            return unreached >> i & 1;
+        }
+    }
+    return false;
+}
+
+bool check_rescue_were_apart(struct world *world, uint16_t actor, uint16_t other)
+{
+    return has_left_out(world, actor, other) || has_left_out(world, other, actor);
 }

@@ -14,6 +14,10 @@ void check_durability(struct world *world);
 
 // Of a strand that forked: what its owner's branch held is issued again.
 void check_rescue(struct world *world);
+// After each turn: notes the members that the machine leaves out when it stores events again.
+void check_rescue_watch_links(struct machine *machine);
+// Whether one of these actors has stored events again after seconds without a link to the other.
+bool check_rescue_were_apart(struct world *world, uint16_t actor, uint16_t other);
 void check_rescue_of(struct machine *machine); // which has a branch
 
 // Subscription exactness: nobody waits for anything.

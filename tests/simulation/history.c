@@ -7,6 +7,8 @@
 #include "proto/model/member_event.h"
 #include "proto/model/subscription_event.h"
 #include "tests/simulation/access_book.h"
+#include "tests/simulation/checks.h"
+#include "tests/simulation/exceptions.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/world.h"
@@ -193,6 +195,10 @@ static void take_again(struct history *history, const struct history_event *agai
 {
     struct history_event *old = history_find(history, again->was);
     if (!old || old->produce != again->produce || old->place != again->place) {
+        return;
+    }
+    if (old->now.actor != 0 && check_rescue_were_apart(history->world, old->now.actor, actor)) {
+        exception_note(history->world, EXCEPTION_STORED_APART);
         return;
     }
     if (old->now.actor != 0) {

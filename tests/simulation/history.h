@@ -76,6 +76,7 @@ struct history_strand {
     bool is_retired;
     bool is_sealed; // its owner is retired, and a backup may have more, behind the seal
     uint64_t seal;
+    uint64_t unreached; // a bit for each machine without which its owner has stored events again
     bool is_series;
     struct instant lost_at; // when its owner's disk was last lost, or went back
 };

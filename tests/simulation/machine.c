@@ -15,6 +15,7 @@
 #include "server/turn.h"
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/branch.h"
+#include "tests/simulation/checks.h"
 #include "tests/simulation/disk_copy.h"
 #include "tests/simulation/memory.h"
 
@@ -229,6 +230,9 @@ static void on_loop(struct happening *happening)
         }
     }
     machine->is_in_turn = false;
+    if (world->options.scenario == SCENARIO_FORCED) {
+        check_rescue_watch_links(machine);
+    }
     if (world->options.access) {
         access_book_check_open(world->access, machine);
     }

@@ -12,6 +12,8 @@
 #include "tests/simulation/sweeping.h"
 #include "tests/simulation/world.h"
 
+enum { REISSUERS_MAX = 16 }; // machines in a run with a forced retirement
+
 struct machine {
     struct world *world;
     unsigned index;
@@ -51,8 +53,9 @@ struct machine {
     struct node_env env;
     struct list_node sockets;
     struct list_node dials;
-    bool has_found_loss; // at its start
-    uint64_t observed;   // ordinal
+    struct instant linked_at[REISSUERS_MAX]; // by machine: when it last had a link to it
+    bool has_found_loss;                     // at its start
+    uint64_t observed;                       // ordinal
     bool turn_wanted;
     unsigned restless; // turns in a row after which it wanted another at once
     bool is_in_turn;   // which sees by itself what is wanted

@@ -13,7 +13,7 @@
 #include "tests/simulation/memory.h"
 #include "tests/simulation/scenario.h"
 
-enum { POLL_MS = 50, BEGINS_MS = 4000, PARTED_MS_MAX = 3000 };
+enum { POLL_MS = 50, BEGINS_MS = 4000, PARTED_MS_MAX = 3000, APART_MS_MAX = 10000 };
 
 struct sealed_off {
     struct world *world;
@@ -24,6 +24,7 @@ struct sealed_off {
     uint64_t side;           // a bit for the victim, and for each witness
     uint16_t actor;
     uint64_t kept; // the witnesses or the backup have the strand up to this counter
+    struct instant apart_until;
     bool do_restart;
 };
 
@@ -74,7 +75,6 @@ static void await_reissue(struct sealed_off *sealed)
     struct world *world = sealed->world;
     uint64_t seal = history_strand(&world->history, sealed->actor)->seal;
     bool is_done = true;
-    bool is_put_off = false; // other machines with such events then wait, too
     for (unsigned i = 0; i < world->machines_count; i++) {
         struct machine *machine = world->machines[i];
         if (!machine->is_up) {
@@ -86,14 +86,13 @@ static void await_reissue(struct sealed_off *sealed)
         }
         const struct replica *replica = machine->service->cluster->replica;
         bool is_stored = strand_limit_of(replica, sealed->actor, LIMIT_GIVEN_UP);
-        is_done = false;
-        is_put_off |= is_stored && !sealed->do_restart;
+        is_done &= is_stored && !sealed->do_restart;
         if (is_stored && sealed->do_restart && !happening_is_set(&machine->crash)) {
             machine_crash(machine, true);
             start_within(machine, 200);
         }
     }
-    if (!is_done && !is_put_off) {
+    if (!is_done) {
         next_step(sealed, await_reissue, world_between(world, POLL_MS, 1000));
         return;
     }
@@ -113,10 +112,36 @@ static void meet(struct sealed_off *sealed)
     next_step(sealed, await_reissue, POLL_MS);
 }
 
+static void stay_apart(struct sealed_off *sealed)
+{
+    struct world *world = sealed->world;
+    bool is_over = world->is_calm || instant_reached(sealed->apart_until, world->schedule.now);
+    next_step(sealed, is_over ? meet : stay_apart, POLL_MS);
+}
+
+// Two witnesses learn of the seal while they cannot reach each other.
+static void meet_apart(struct sealed_off *sealed)
+{
+    struct world *world = sealed->world;
+    unsigned first = (sealed->victim->index + 1) % world->machines_count;
+    unsigned second = (first + 1) % world->machines_count;
+    if (world->is_calm || !(sealed->side >> second & 1) || world_chance(world, 40)) {
+        meet(sealed);
+        return;
+    }
+    world_trace(world, "paths are sound", 0, 0, 0);
+    scenario_mend_paths(world);
+    network_path(&world->network, first, second)->is_blocked = true;
+    network_path(&world->network, second, first)->is_blocked = true;
+    network_paths_changed(&world->network);
+    sealed->apart_until = world_after_ms(world, world_between(world, 1000, APART_MS_MAX));
+    next_step(sealed, stay_apart, POLL_MS);
+}
+
 static void await_seal(struct sealed_off *sealed)
 {
     if (admin_is_idle(sealed->world->admin)) {
-        next_step(sealed, meet, world_between(sealed->world, 0, 1500));
+        next_step(sealed, meet_apart, world_between(sealed->world, 0, 1500));
     } else {
         next_step(sealed, await_seal, POLL_MS);
     }

@@ -429,8 +429,10 @@ static void reissue(struct network *network, int node, const struct replica_acti
             network_produce(network, node, NULL);
         }
     }
-    struct replica_event event = {.kind = REPLICA_REISSUED};
-    network_step(network, node, &event);
+    if (!self->is_reissue_slow) {
+        struct replica_event event = {.kind = REPLICA_REISSUED};
+        network_step(network, node, &event);
+    }
 }
 
 static void act(struct network *network, int node, const struct replica_action *action)

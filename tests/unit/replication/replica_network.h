@@ -61,6 +61,7 @@ struct network_node {
     bool has_produce;         // of a client's, on its way to the log when it is to become another
     uint16_t reissued;        // the actor whose branch it issued again
     uint64_t reissued_above;  // this counter
+    bool is_reissue_slow;     // the test says when a reissue is done
     uint32_t hollowed;        // how often it was to give up a range
     struct peer_lost skipped; // the last range that it was to pass over
     uint64_t chunks_in;       // events that came over links, duplicates included

@@ -319,7 +319,7 @@ START_TEST(events_behind_a_seal_are_issued_again)
 END_TEST
 
 // The second one finds what the first has issued, and issues only the rest.
-START_TEST(of_two_nodes_with_the_same_backup_one_issues_first)
+START_TEST(two_nodes_with_the_same_backup_both_have_their_turn)
 {
     struct network *network = network_with_leftovers();
     struct network_node *second = &network->nodes[FRESH];
@@ -331,13 +331,9 @@ START_TEST(of_two_nodes_with_the_same_backup_one_issues_first)
         network_run(network, i == RESTORED ? 0 : SOON_MS);
     }
     ck_assert(may_produce(network, RESTORED) && may_produce(network, FRESH));
-    int first = network->nodes[RESTORED].actor < second->actor ? RESTORED : FRESH;
-    int last = RESTORED + FRESH - first;
-    ck_assert(stored_again(network, first) && !stored_again(network, last));
-    restart_with_cut(network, first);
-    network_run(network, SOON_MS);
-    ck_assert(stored_again(network, last));
-    restart_with_cut(network, last);
+    ck_assert(stored_again(network, RESTORED) && stored_again(network, FRESH));
+    restart_with_cut(network, RESTORED);
+    restart_with_cut(network, FRESH);
     network->strands[2].length = network->nodes[0].held[2];
     ck_assert(network_run_until(network, network_is_level, SOON_MS));
     network_free(network);
@@ -416,7 +412,7 @@ int main(void)
     suite_add(suite, backup_that_ends_in_a_lost_range_waits_for_an_upgraded_member);
     suite_add(suite, backup_joins_no_other_cluster);
     suite_add(suite, events_behind_a_seal_are_issued_again);
-    suite_add(suite, of_two_nodes_with_the_same_backup_one_issues_first);
+    suite_add(suite, two_nodes_with_the_same_backup_both_have_their_turn);
     suite_add(suite, new_node_founds_nothing_before_its_peer_has_said_that_it_holds_nothing);
     return check_main(suite);
 }

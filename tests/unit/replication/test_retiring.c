@@ -303,6 +303,114 @@ START_TEST(what_an_absent_member_has_behind_a_seal_is_issued_again)
 }
 END_TEST
 
+// Actor 4 is retired by actor 1 alone, while actors 2 and 3 have an event after the seal.
+static struct network *network_with_two_holders(void)
+{
+    struct network *network = network_of(4);
+    for (int i = 1; i < 4; i++) {
+        network_block(network, 0, i, true);
+    }
+    network_produce(network, 3, NULL);
+    network_run(network, 3000);
+    network_stop(network, 3);
+    command(network, 0, COMMAND_RETIRE, 4, true);
+    ck_assert(network_run_until(network, first_has_answer, 20000));
+    ck_assert_int_eq(network->nodes[0].answer, 0);
+    return network;
+}
+
+static bool has_holder_begun(struct network *network)
+{
+    return network->nodes[1].reissued != 0 || network->nodes[2].reissued != 0;
+}
+
+static bool have_holders_begun(struct network *network)
+{
+    return network->nodes[1].reissued != 0 && network->nodes[2].reissued != 0;
+}
+
+static bool says_stored_again(struct network *network, int node, const char *words)
+{
+    const struct alarm_set *set = replica_alarms(network->nodes[node].replica);
+    for (uint32_t i = 0; i < set->count; i++) {
+        if (set->alarms[i].kind == ALARM_STORED_AGAIN && strstr(set->alarms[i].text.text, words)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// The driver leaves out the events that are stored again already, if the node holds them.
+static void expect_turns(struct network *network)
+{
+    network->is_dark_actor[2] = network->is_dark_actor[3] = true;
+    ck_assert(network_run_until(network, has_holder_begun, 20000));
+    network_run(network, 10000);
+    ck_assert(!have_holders_begun(network));
+    int first = network->nodes[1].reissued != 0 ? 1 : 2;
+    network->is_dark_actor[2] = network->is_dark_actor[3] = false;
+    ck_assert(network_run_until(network, have_holders_begun, 20000));
+    ck_assert_uint_eq(network->nodes[3 - first].held[first + 1], 1);
+    ck_assert(!says_stored_again(network, 1, "could not be reached"));
+    ck_assert(!says_stored_again(network, 2, "could not be reached"));
+}
+
+START_TEST(second_holder_stores_its_events_without_a_restart_of_the_first)
+{
+    struct network *network = network_with_two_holders();
+    network_block(network, 0, 1, false);
+    network_block(network, 0, 2, false);
+    ck_assert(network_run_until(network, have_holders_begun, 20000));
+    network_free(network);
+}
+END_TEST
+
+START_TEST(holders_take_turns_after_a_short_loss_of_their_link)
+{
+    struct network *network = network_with_two_holders();
+    network_block(network, 1, 2, true);
+    network_run(network, 3000);
+    network_block(network, 0, 1, false);
+    network_block(network, 0, 2, false);
+    network_run(network, 3000);
+    ck_assert(!has_holder_begun(network));
+    network_block(network, 1, 2, false);
+    expect_turns(network);
+    network_free(network);
+}
+END_TEST
+
+START_TEST(holder_waits_for_a_higher_actor_that_is_storing)
+{
+    struct network *network = network_with_two_holders();
+    network->nodes[2].is_reissue_slow = true;
+    network_block(network, 1, 2, true);
+    network_block(network, 0, 2, false);
+    ck_assert(network_run_until(network, has_holder_begun, 20000));
+    network_block(network, 1, 2, false);
+    network_block(network, 0, 1, false);
+    network_run(network, 10000);
+    ck_assert_uint_eq(network->nodes[1].reissued, 0);
+    network_step(network, 2, &(struct replica_event){.kind = REPLICA_REISSUED});
+    ck_assert(network_run_until(network, have_holders_begun, 20000));
+    network_free(network);
+}
+END_TEST
+
+START_TEST(holders_that_cannot_reach_each_other_say_so)
+{
+    struct network *network = network_with_two_holders();
+    network_block(network, 1, 2, true);
+    network_block(network, 0, 1, false);
+    network_block(network, 0, 2, false);
+    ck_assert(network_run_until(network, have_holders_begun, 20000));
+    ck_assert(says_stored_again(network, 1, "Actor 3 could not be reached"));
+    ck_assert(says_stored_again(network, 2, "Actor 2 could not be reached"));
+    ck_assert(says_stored_again(network, 2, "may have stored them"));
+    network_free(network);
+}
+END_TEST
+
 START_TEST(nothing_behind_a_fence_is_applied_also_after_a_restart)
 {
     struct network *network = network_of(4);
@@ -594,6 +702,10 @@ int main(void)
     suite_add(suite, node_that_stops_with_its_last_events_fails_the_command_and_then_only_warns);
     suite_add(suite, absent_other_is_waited_for_unless_forced);
     suite_add(suite, what_an_absent_member_has_behind_a_seal_is_issued_again);
+    suite_add(suite, second_holder_stores_its_events_without_a_restart_of_the_first);
+    suite_add(suite, holders_take_turns_after_a_short_loss_of_their_link);
+    suite_add(suite, holder_waits_for_a_higher_actor_that_is_storing);
+    suite_add(suite, holders_that_cannot_reach_each_other_say_so);
     suite_add(suite, nothing_behind_a_fence_is_applied_also_after_a_restart);
     suite_add(suite, member_that_leaves_takes_nothing_with_it);
     suite_add(suite, member_that_leaves_passes_on_what_others_issued);

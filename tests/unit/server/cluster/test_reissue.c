@@ -189,6 +189,34 @@ START_TEST(what_was_stored_again_before_is_left_out)
 }
 END_TEST
 
+START_TEST(a_second_holder_does_not_bring_back_removed_copies)
+{
+    static struct cluster_fixture fixture;
+    const struct replica_action action = {.kind = REPLICA_REISSUE,
+                                          .reissue = {.actor = 1, .is_shared = true}};
+    begin(&fixture);
+    cluster_produce(&fixture, 0, 200, 10);
+    cluster_settle(&fixture);
+    cluster_cut(&fixture, 0, 1); // so that there is a step
+    scripted_do(2, &action, 1);
+    fixture.nodes[1].is_woken = true;
+    cluster_pass_ms(&fixture, 300);
+    ck_assert_uint_eq(events_of(&fixture, 0), 2 * 200 + 1);
+    cluster_remove(&fixture, 1, 2, 1, cluster_held(&fixture, 1, 2));
+    cluster_settle(&fixture);
+    cluster_produce(&fixture, 0, 10, 10); // only the second holder stores these
+    cluster_settle(&fixture);
+    uint64_t before = cluster_held(&fixture, 0, 1);
+    cluster_cut(&fixture, 0, 1);
+    scripted_do(1, &action, 1);
+    fixture.nodes[0].is_woken = true;
+    cluster_pass_ms(&fixture, 300);
+    ck_assert_uint_eq(scripted.reissued, 2);
+    ck_assert_uint_eq(cluster_held(&fixture, 0, 1), before + 10 + 1);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 // The removal must reach the nodes that never get the branch, but their ids name other events.
 START_TEST(a_removal_of_a_branch_is_stored_again_without_the_ids_of_the_branch)
 {
@@ -269,6 +297,7 @@ int main(void)
     suite_add(suite, many_small_events_of_a_branch_are_stored_again);
     suite_add(suite, an_event_without_room_for_its_old_id_is_stored_again);
     suite_add(suite, what_was_stored_again_before_is_left_out);
+    suite_add(suite, a_second_holder_does_not_bring_back_removed_copies);
     suite_add(suite, a_removal_of_a_branch_is_stored_again_without_the_ids_of_the_branch);
     suite_add(suite, copies_of_a_series_are_plain_and_have_no_terms);
     return check_main(suite);
