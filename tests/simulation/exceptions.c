@@ -12,6 +12,7 @@ static_assert(EXCEPTIONS_COUNT <= 64, "a run has one bit for each exception");
 static const char *const NAMES[EXCEPTIONS_COUNT] = {
     [EXCEPTION_ALL_COPIES_LOST] = "ALL_COPIES_LOST", [EXCEPTION_MAJORITY_LOST] = "MAJORITY_LOST",
     [EXCEPTION_READ_CUT_OFF] = "READ_CUT_OFF",       [EXCEPTION_DISK_COPIED] = "DISK_COPIED",
+    [EXCEPTION_STORED_APART] = "STORED_APART",       [EXCEPTION_PRODUCE_CUT] = "PRODUCE_CUT",
 };
 
 void exception_note(struct world *world, enum exception exception)

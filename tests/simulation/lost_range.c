@@ -8,6 +8,7 @@
 
 #include "storage/disk/disk.h"
 #include "tests/simulation/admin.h"
+#include "tests/simulation/exceptions.h"
 #include "tests/simulation/faults.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -88,6 +89,14 @@ static bool reports_damage(const struct lost_range *range, const struct machine 
            found.first <= range->last;
 }
 
+static bool cuts_produce(const struct lost_range *range)
+{
+    const struct history_chunk *chunks =
+        history_strand(&range->world->history, range->actor)->chunks;
+    return (range->chunk > 0 && !chunks[range->chunk - 1].is_complete) ||
+           !chunks[range->chunk + range->chunks_count - 1].is_complete;
+}
+
 static void give_up(struct lost_range *range)
 {
     struct world *world = range->world;
@@ -109,6 +118,9 @@ static void give_up(struct lost_range *range)
     }
     if (done == world->machines_count) {
         world_note(world, RARE_RANGE_GIVEN_UP);
+        if (cuts_produce(range)) {
+            exception_note(world, EXCEPTION_PRODUCE_CUT);
+        }
         world->is_recovering = false;
         return;
     }

@@ -12,6 +12,7 @@
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/checks.h"
+#include "tests/simulation/exceptions.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -254,12 +255,31 @@ static void take_arrival(struct machine *machine, uint64_t ordinal)
     buffer_deinit(&buffer);
 }
 
-// A range that is given up may have taken either half of a produce.
-static bool may_end_with(const struct history_strand *strand, uint32_t index)
+static bool is_given_up_at(struct machine *machine, uint16_t actor, uint64_t counter)
 {
+    struct chunk_place place;
+    int result = strand_place_of(machine->store, actor, counter, &place);
+    if (result == ERR_IO) { // a fault that was meant for the machine
+        result = strand_place_of(machine->store, actor, counter, &place);
+    }
+    return result == 0 && place.record.is_hollow;
+}
+
+// A strand may end inside a produce only where the operator has given up a part of that produce:
+// with the lost range itself, or right before it.
+static bool may_end_with(struct machine *machine, uint16_t actor, uint32_t index)
+{
+    const struct history_strand *strand = branch_strand(machine, actor);
     const struct history_chunk *chunk = &strand->chunks[index];
-    return chunk->is_complete || chunk->is_lost ||
-           (index + 1 < strand->chunks_count && chunk[1].is_lost);
+    if (chunk->is_complete) {
+        return true;
+    }
+    bool is_rest_lost = index + 1 < strand->chunks_count && chunk[1].is_lost;
+    if (!is_rest_lost && !(chunk->is_lost && is_given_up_at(machine, actor, chunk->last))) {
+        return false;
+    }
+    exception_note(machine->world, EXCEPTION_PRODUCE_CUT);
+    return true;
 }
 
 static void check_complete(struct machine *machine)
@@ -275,7 +295,7 @@ static void check_complete(struct machine *machine)
                             "m%u says that it holds actor %u up to %" PRIu64
                             ", its log ends at %" PRIu64,
                             machine->index, actor, vector->entries[i].counter, end);
-        } else if (held > 0 && !may_end_with(strand, held - 1)) {
+        } else if (held > 0 && !may_end_with(machine, actor, held - 1)) {
             world_violation(machine->world, "subscription",
                             "m%u shows half a produce of actor %u, up to %" PRIu64, machine->index,
                             actor, end);
