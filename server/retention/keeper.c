@@ -66,7 +66,7 @@ static enum duty_outcome step_policies(struct retention *retention, struct event
 {
     struct keeper *keeper = &retention->keeper;
     if (!keeper->current || keeper->current->round == keeper->round) {
-        keeper->current = next_enforcement(retention);
+        keeper->current = policies_are_known(retention) ? next_enforcement(retention) : NULL;
     }
     if (!keeper->current) {
         return DUTY_DONE;

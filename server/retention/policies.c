@@ -200,6 +200,28 @@ void retention_take_loss(struct retention *retention, uint16_t actor, uint64_t f
     }
 }
 
+// The start passes over damaged chunks, and one of them may delete or relax a policy.
+void policies_turn(struct retention *retention)
+{
+    struct policies *policies = &retention->policies;
+    struct damaged_chunk damage = {0};
+    if (policies->has_read_log) {
+        return;
+    }
+    policies->has_read_log = !store_next_damage(retention->service->node->store, damage, &damage);
+    if (!policies->has_read_log && policies->count > 0 && !policies->has_warned) {
+        policies->has_warned = true;
+        service_log(retention->service, LOG_WARNING,
+                    "not enforcing retention policies until the damaged chunks are repaired or "
+                    "given up, because they may change a policy: see weir cluster status");
+    }
+}
+
+bool policies_are_known(const struct retention *retention)
+{
+    return retention->policies.has_read_log;
+}
+
 bool policies_have(const struct retention *retention, struct bytes glob)
 {
     const struct policy_entry *entry = find_entry(retention, glob);

@@ -74,6 +74,7 @@ void retention_turn(struct retention *retention)
     removes_turn(retention);
     erases_turn(retention);
     keeper_clock_turn(retention);
+    policies_turn(retention);
     policy_requests_turn(retention);
     keeper_turn(retention);
 }

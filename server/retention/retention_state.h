@@ -39,6 +39,8 @@ struct policies {
     uint32_t entries_count;
     uint32_t count;            // of the policies in force
     struct event_id forgotten; // the newest deletion that has no entry any more
+    bool has_read_log;         // no chunk that the start could not read is still damaged
+    bool has_warned;           // of such a chunk
 };
 
 struct keeper {
@@ -139,6 +141,10 @@ bool policies_have(const struct retention *retention, struct bytes glob);
 int policies_list(const struct retention *retention, struct bytes name,
                   struct buffer *rows) MUST_CHECK;
 void policies_deinit(struct retention *retention);
+void policies_turn(struct retention *retention);
+
+// Returns false while a change of a policy may be in the log and unread.
+bool policies_are_known(const struct retention *retention);
 
 // --- policy_requests.c ---------------------------------------------------------------------------
 

@@ -121,6 +121,37 @@ START_TEST(a_member_that_was_away_does_not_enforce_a_deleted_policy)
 }
 END_TEST
 
+START_TEST(a_damaged_deletion_does_not_bring_its_policy_back)
+{
+    keeper_cluster_open(2);
+    set_policy(0, "/a", (struct policy){.age_ms = 20000});
+    produce_to(0, "/a", 1, 50);
+    cluster_pass_ms(&cluster, 15000);
+    for (unsigned i = 0; i < 50; i++) {
+        produce_to(0, "/a", 1, 1000); // the scan for expired events ends among these
+    }
+    ck_assert_uint_eq(delete_policy(0, "/a"), 0);
+    const struct event_id deletion = remains_of(1, RETENTION_NAMESPACE).newest;
+    set_policy(0, "/b", (struct policy){.age_ms = 10000});
+    cluster_part(&cluster, 0, 1, true);
+    cluster_lose_chunk(&cluster, 1, deletion);
+    cluster_node_close(&cluster, 1);
+    keeper_node_open(1);
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert_uint_eq(removals_of(1), 0);
+
+    cluster_part(&cluster, 0, 1, false);
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert_str_eq(list(1).globs, "/b ");
+    cluster_part(&cluster, 0, 1, true);
+    produce_to(1, "/b", 1, 100);
+    cluster_pass_ms(&cluster, 15000);
+    ck_assert_uint_eq(count_of(1, "/a"), 50050);
+    ck_assert_uint_eq(count_of(1, "/b"), 0);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(a_full_node_frees_itself_at_once)
 {
     keeper_cluster_open(2);
@@ -143,6 +174,7 @@ int main(void)
     suite_add(suite, wrong_and_surplus_policies_are_refused);
     suite_add_loop(suite, a_dry_run_counts_the_events_that_the_policy_then_takes, 0, 6);
     suite_add(suite, a_member_that_was_away_does_not_enforce_a_deleted_policy);
+    suite_add(suite, a_damaged_deletion_does_not_bring_its_policy_back);
     suite_add(suite, a_full_node_frees_itself_at_once);
     return check_main(suite);
 }
