@@ -75,6 +75,7 @@ node_sources = files(
   'cluster/cluster_leader.c',
   'cluster/cluster_look_up.c',
   'cluster/cluster_publish.c',
+  'cluster/cluster_refold.c',
   'cluster/cluster_reissue.c',
   'cluster/cluster_repair.c',
   'cluster/cluster_replica.c',

@@ -132,6 +132,9 @@ static void give_back_read(struct service *service, struct read *read)
     case READ_OF_NEWS:
         cluster_news_read(service->cluster);
         break;
+    case READ_OF_REFOLD:
+        cluster_refold_read(service->cluster);
+        break;
     case READ_OF_REISSUE:
         cluster_reissue_read(service->cluster, read);
         break;

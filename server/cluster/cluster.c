@@ -119,6 +119,7 @@ static void publish_seals(struct cluster *cluster)
         replica_member_at(cluster->replica, i, &member);
         if (member.state == MEMBER_GONE) {
             (void)!store_note_seal(cluster->node->store, member.actor, member.seal);
+            cluster_refold_note_seal(cluster, member.actor, member.seal);
         }
     }
 }
@@ -275,6 +276,7 @@ static void arm(struct cluster *cluster)
     struct instant now = cluster->service->now;
     struct instant due = instant_earlier(cluster->due, cluster_repair_deadline(cluster));
     due = instant_earlier(due, cluster->retry_at);
+    due = instant_earlier(due, cluster_refold_deadline(cluster));
     due = instant_earlier(due, cluster->upgrade_until);
     if (cluster->comparison.phase == COMPARISON_ASKING) {
         due = instant_earlier(due, cluster->comparison.until);
@@ -343,6 +345,7 @@ void cluster_turn(struct cluster *cluster)
     cluster->is_stepping = false;
     settle(cluster);
     cluster_scan(cluster);
+    cluster_refold_turn(cluster);
     cluster_take_heads(cluster);
     cluster_tell_vote(cluster);
     cluster_check_series(cluster);
@@ -601,6 +604,7 @@ void cluster_free(struct service *service)
     timer_clear(&service->timers, &cluster->timer);
     cluster_actions_clear(cluster);
     cluster_news_deinit(cluster);
+    cluster_refold_deinit(cluster);
     cluster_access_deinit(&cluster->access);
     cluster_reissue_deinit(cluster);
     cluster_counts_end(cluster);

@@ -65,6 +65,7 @@ void cluster_turn(struct cluster *cluster);
 
 // What the log has done for the cluster. Called by service_turn alone.
 void cluster_news_read(struct cluster *cluster);
+void cluster_refold_read(struct cluster *cluster);
 void cluster_counts_read(struct cluster *cluster, struct read *read);
 void cluster_look_up_read(struct read *read);
 void cluster_reissue_read(struct cluster *cluster, struct read *read);

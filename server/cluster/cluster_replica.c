@@ -19,7 +19,6 @@
 #include "proto/model/slice.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups.h"
-#include "server/retention/retention.h"
 
 enum { SCAN_READ_BYTES = 256 * 1024 };
 
@@ -49,8 +48,7 @@ static int tell_event(void *context, struct bytes space, struct event_id id, str
         return tell_term(cluster, id, data);
     }
     if (!bytes_equal(space, bytes_of_text(MEMBERS_NAMESPACE))) {
-        int err = retention_take_event(cluster->retention, space, id, data);
-        return err ? err : groups_take_event(cluster->groups, space, id, data);
+        return cluster_fold_event(cluster, space, id, data);
     }
     int err = member_event_decode(data, &event.member);
     if (err == ERR_INVALID || err == ERR_VERSION) {

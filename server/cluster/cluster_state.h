@@ -43,6 +43,16 @@ struct member_scan {
     struct buffer body; // scratch
 };
 
+// The policies and subscriptions without the events after a seal.
+struct refold {
+    struct version_vector newest; // of the events about them, also the skipped ones
+    struct version_vector ends;   // the seals of retired actors, plus one
+    struct read read;
+    struct instant next_at;
+    bool is_wanted;
+    bool is_reading;
+};
+
 struct reissued_event {
     uint64_t counter; // of the old id; 0 for a whole chunk that a receipt names
     uint64_t hash;    // of name and data, or of that chunk
@@ -188,6 +198,7 @@ struct cluster {
 
     struct cluster_access access;
     struct member_scan scan;
+    struct refold refold;
     struct reissue reissue;
     struct repair repair;
     struct comparison comparison;
@@ -269,6 +280,18 @@ void cluster_take_heads(struct cluster *cluster);
 void cluster_news_deinit(struct cluster *cluster);
 // Reads what the log holds of earlier runs; at the start.
 int cluster_read_log(struct cluster *cluster, struct reason *reason) MUST_CHECK;
+
+// --- cluster_refold.c --------------------------------------------------------------------------
+
+// Passes an event of the system to retention and to the groups, unless it changes a policy or a
+// subscription after its actor's seal. ERR_MEMORY.
+int cluster_fold_event(struct cluster *cluster, struct bytes name, struct event_id id,
+                       struct bytes data) MUST_CHECK;
+// Call it again and again for each retired actor, because it does nothing without memory.
+void cluster_refold_note_seal(struct cluster *cluster, uint16_t actor, uint64_t seal);
+void cluster_refold_turn(struct cluster *cluster);
+struct instant cluster_refold_deadline(const struct cluster *cluster);
+void cluster_refold_deinit(struct cluster *cluster);
 
 // --- cluster_series.c --------------------------------------------------------------------------
 

@@ -133,6 +133,9 @@ static int take(struct groups *groups, struct durable *durable,
     struct event_id last;
     struct event_id before = subscription_fold_generation(durable->fold);
     uint32_t voids = subscription_fold_void(durable->fold, &last);
+    if (durable->next_fold && subscription_fold_add(durable->next_fold, event)) {
+        return ERR_MEMORY;
+    }
     int err = subscription_fold_add(durable->fold, event);
     if (err) {
         return err;
@@ -186,6 +189,40 @@ int groups_take_event(struct groups *groups, struct bytes space, struct event_id
         err = durable_add(groups, name, &durable);
     }
     return err ? err : take(groups, durable, &event);
+}
+
+int groups_begin_refold(struct groups *groups)
+{
+    for (uint32_t i = 0; i < groups->durables_count; i++) {
+        struct durable *durable = groups->durables[i];
+        subscription_fold_free(durable->next_fold);
+        durable->next_fold = NULL;
+        if (subscription_fold_new(&durable->next_fold)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+void groups_end_refold(struct groups *groups)
+{
+    for (uint32_t i = 0; i < groups->durables_count; i++) {
+        struct durable *durable = groups->durables[i];
+        if (!durable->next_fold) {
+            continue;
+        }
+        struct event_id before = subscription_fold_generation(durable->fold);
+        subscription_fold_free(durable->fold);
+        durable->fold = durable->next_fold;
+        durable->next_fold = NULL;
+        if (event_id_compare(subscription_fold_generation(durable->fold), before) == 0) {
+            continue;
+        }
+        durable_reset_gone(durable);
+        if (durable->hosting) {
+            host_changed(durable->hosting, NULL);
+        }
+    }
 }
 
 // --- Creating, resetting and deleting ----------------------------------------------------------
@@ -674,6 +711,7 @@ static void durable_free(struct durable *durable)
     if (durable) {
         assert(!durable->hosting);
         subscription_fold_free(durable->fold);
+        subscription_fold_free(durable->next_fold);
         kept_notice_deinit(&durable->gone);
         free(durable);
     }

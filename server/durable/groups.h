@@ -43,6 +43,11 @@ void groups_change_appended(struct append *append);
 int groups_take_event(struct groups *groups, struct bytes space, struct event_id id,
                       struct bytes data) MUST_CHECK;
 
+// The end forgets every event that groups_take_event has not had again since the beginning. Until
+// then the subscriptions stay as they are. It may be begun again before its end. ERR_MEMORY.
+int groups_begin_refold(struct groups *groups) MUST_CHECK;
+void groups_end_refold(struct groups *groups);
+
 // --- Recipients: consumers of the groups that are coordinated here -----------------------------
 
 // A consumer of a group. Its owner keeps it and fills in the first part; the rest is the groups'.

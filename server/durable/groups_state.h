@@ -78,9 +78,10 @@ struct survey {
 struct durable {
     struct groups *groups;
     struct subscription_fold *fold;
-    struct hosting *hosting; // NULL: not coordinated here
-    struct kept_notice gone; // the last notice of removed events
-    uint64_t told_serial;    // removals up to this serial need no further notice
+    struct subscription_fold *next_fold; // while the events are folded again
+    struct hosting *hosting;             // NULL: not coordinated here
+    struct kept_notice gone;             // the last notice of removed events
+    uint64_t told_serial;                // removals up to this serial need no further notice
     struct durable_metrics metrics;
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];

@@ -200,6 +200,24 @@ void retention_take_loss(struct retention *retention, uint16_t actor, uint64_t f
     }
 }
 
+void retention_forget_policies_after(struct retention *retention, uint16_t actor, uint64_t counter)
+{
+    LIST_FOR_EACH(&retention->policies.entries, link)
+    {
+        struct policy_entry *entry = entry_of(link);
+        if (entry->id.actor == actor && entry->id.counter > counter) {
+            end_enforcement(retention, entry);
+            entry->id = (struct event_id){0};
+            retention->policies.is_refolding = true;
+        }
+    }
+}
+
+void retention_end_refold(struct retention *retention)
+{
+    retention->policies.is_refolding = false;
+}
+
 // The start passes over damaged chunks, and one of them may delete or relax a policy.
 void policies_turn(struct retention *retention)
 {
@@ -219,7 +237,7 @@ void policies_turn(struct retention *retention)
 
 bool policies_are_known(const struct retention *retention)
 {
-    return retention->policies.has_read_log;
+    return retention->policies.has_read_log && !retention->policies.is_refolding;
 }
 
 bool policies_have(const struct retention *retention, struct bytes glob)

@@ -25,6 +25,12 @@ void retention_free(struct retention *retention); // NULL is fine; nothing may b
 int retention_take_event(struct retention *retention, struct bytes name, struct event_id id,
                          struct bytes data) MUST_CHECK;
 
+// Forgets the actor's changes of policies after this counter. If that has ended a policy or a
+// deletion, no policy is enforced until retention_end_refold. Before that, the caller must pass the
+// earlier changes to retention_take_event again.
+void retention_forget_policies_after(struct retention *retention, uint16_t actor, uint64_t counter);
+void retention_end_refold(struct retention *retention);
+
 // Takes a range of events that this log has given up as lost, so that no policy counts them.
 void retention_take_loss(struct retention *retention, uint16_t actor, uint64_t first,
                          uint64_t last);

@@ -41,6 +41,7 @@ struct policies {
     struct event_id forgotten; // the newest deletion that has no entry any more
     bool has_read_log;         // no chunk that the start could not read is still damaged
     bool has_warned;           // of such a chunk
+    bool is_refolding;         // an entry may have an outdated policy
 };
 
 struct keeper {

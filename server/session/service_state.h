@@ -106,6 +106,7 @@ enum read_owner {
     READ_OF_LOOK_UP,
     READ_OF_COUNTS,
     READ_OF_NEWS,
+    READ_OF_REFOLD,
     READ_OF_REISSUE,
     READ_OF_ROWS,
     READ_OF_RETENTION,

@@ -176,6 +176,8 @@ void ledgers_miss_checkpoints(struct world *world, unsigned machine, uint16_t ac
 // soon as another member's copy has taken their place: look after each commit.
 void ledgers_begin_life(struct machine *machine);
 void ledgers_look_for_mended(struct machine *machine);
+// Call after each turn. A node takes back the changes after a seal when it learns of the seal.
+void ledgers_look_for_seals(const struct machine *machine);
 
 // The record that made the generation; NULL: there is no subscription. Of what this machine holds
 // since before `before_ns`; UINT32_MAX: of everything that is not lost.

@@ -4,14 +4,16 @@
 #include <stdlib.h>
 
 #include "proto/model/event.h"
+#include "server/cluster/cluster_state.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/stream.h"
 
-#define UNREAD_NS INT64_MAX      // its copy was damaged when the node started
-#define SWEPT_NS (INT64_MAX - 1) // a hole came in its place
+#define UNREAD_NS INT64_MAX       // its copy was damaged when the node started
+#define SWEPT_NS (INT64_MAX - 1)  // a hole came in its place
+#define SEALED_NS (INT64_MAX - 2) // it lies after a seal that the node knows
 
 static struct ledger *ledger_of(struct world *world, struct bytes space, const char *prefix)
 {
@@ -162,6 +164,40 @@ void ledgers_miss_checkpoints(struct world *world, unsigned machine, uint16_t ac
     }
 }
 
+// --- Seals -------------------------------------------------------------------------------------
+
+static bool knows_seal_before(const struct machine *machine, struct event_id id)
+{
+    const struct replica *replica = machine->service->cluster->replica;
+    for (uint32_t i = 0; i < replica_members_count(replica); i++) {
+        struct replica_member member;
+        replica_member_at(replica, i, &member);
+        if (member.actor == id.actor) {
+            return member.state == MEMBER_GONE && member.seal < id.counter;
+        }
+    }
+    return false;
+}
+
+void ledgers_look_for_seals(const struct machine *machine)
+{
+    struct world *world = machine->world;
+    for (unsigned i = 0; i < world->ledgers_count && !machine->is_trial; i++) {
+        struct ledger *ledger = world->ledgers[i];
+        for (uint32_t k = 0; k < ledger->changes.count; k++) {
+            struct ledger_record *record = &ledger->changes.items[k];
+            int64_t *held_ns = &record->held_ns[machine->index];
+            if (*held_ns > 0 && *held_ns != SEALED_NS &&
+                world->history.strands[record->id.actor]->is_sealed &&
+                knows_seal_before(machine, record->id)) {
+                *held_ns = SEALED_NS;
+                ledger->views[machine->index].changed_ns = world->schedule.now.ns;
+                ledger->views[machine->index].epoch = ++ledger->epoch;
+            }
+        }
+    }
+}
+
 // --- Damage ------------------------------------------------------------------------------------
 
 static bool is_sound(struct machine *machine, const struct ledger_record *record)
@@ -220,6 +256,12 @@ static bool is_held(const struct ledger *ledger, const struct ledger_record *rec
                record->id.counter <= machines_hold(world, record->id.actor);
     }
     const struct machine *holder = world->machines[machine];
+    const struct history_strand *strand = history_strand(&world->history, record->id.actor);
+    bool is_after_seal = strand->is_sealed && strand->seal < record->id.counter;
+    if (record->held_ns[machine] == SEALED_NS ||
+        (record->kind == SUBSCRIPTION_CHECKPOINT && is_after_seal)) {
+        return false;
+    }
     return record->id.actor < holder->held_capacity &&
            holder->held[record->id.actor] > record->chunk && record->held_ns[machine] < before_ns;
 }

@@ -17,6 +17,7 @@
 #include "tests/simulation/branch.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/disk_copy.h"
+#include "tests/simulation/ledger.h"
 #include "tests/simulation/memory.h"
 
 enum {
@@ -233,6 +234,7 @@ static void on_loop(struct happening *happening)
     if (world->options.scenario == SCENARIO_FORCED) {
         check_rescue_watch_links(machine);
     }
+    ledgers_look_for_seals(machine);
     if (world->options.access) {
         access_book_check_open(world->access, machine);
     }

@@ -152,6 +152,56 @@ START_TEST(a_damaged_deletion_does_not_bring_its_policy_back)
 }
 END_TEST
 
+static uint32_t ask_about(unsigned index, enum subscriptions_request_kind which, const char *name)
+{
+    struct request request = {.kind = REQUEST_SUBSCRIPTIONS};
+    request.subscriptions.which = which;
+    request.subscriptions.name = bytes_of_text(name);
+    request.subscriptions.start.kind = START_END;
+    subscription_definition_init(&request.subscriptions.definition);
+    return ask(index, request).error;
+}
+
+// Node 1 gets the last events of node 2, and is away when node 0 retires that one.
+START_TEST(changes_after_a_seal_are_taken_back)
+{
+    keeper_cluster_open(3);
+    set_policy(0, "/deleted", (struct policy){.events = 1});
+    set_policy(0, "/deleted", (struct policy){.events = 1000});
+    ck_assert_uint_eq(ask_about(0, SUBSCRIPTIONS_CREATE, "deleted"), 0);
+    produce_to(0, "/deleted", 1, 100);
+    cluster_pass_ms(&cluster, 1000);
+    cluster_part(&cluster, 0, 1, true);
+    cluster_part(&cluster, 0, 2, true);
+    cluster_pass_ms(&cluster, 3000);
+    ck_assert_uint_eq(delete_policy(2, "/deleted"), 0);
+    set_policy(2, "/new", (struct policy){.events = 1});
+    ck_assert_uint_eq(ask_about(2, SUBSCRIPTIONS_DELETE, "deleted"), 0);
+    ck_assert_uint_eq(ask_about(2, SUBSCRIPTIONS_CREATE, "new"), 0);
+    cluster_pass_ms(&cluster, 1000);
+    ck_assert_str_eq(list(1).globs, "/new ");
+    const struct request retire = {
+        .kind = REQUEST_CLUSTER,
+        .cluster = {CLUSTER_RETIRE, cluster.nodes[2].identity.actor, .is_forced = true}};
+    cluster_node_close(&cluster, 2);
+    ck_assert_uint_eq(ask(0, retire).error, 0);
+
+    cluster_part(&cluster, 0, 1, false);
+    cluster_pass_ms(&cluster, 5000);
+    for (unsigned i = 0; i < 2; i++) {
+        ck_assert_str_eq(list(i).globs, "/deleted ");
+        ck_assert_uint_eq(ask_about(i, SUBSCRIPTIONS_SHOW, "deleted"), 0);
+        ck_assert_uint_eq(ask_about(i, SUBSCRIPTIONS_SHOW, "new"), WIRE_NOT_FOUND);
+    }
+    ck_assert_uint_eq(count_of(1, "/deleted"), 100);
+    cluster_part(&cluster, 0, 1, true);
+    produce_to(1, "/deleted", 1, 2000);
+    cluster_pass_ms(&cluster, 5000);
+    ck_assert_uint_lt(count_of(1, "/deleted"), 1100);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(a_full_node_frees_itself_at_once)
 {
     keeper_cluster_open(2);
@@ -175,6 +225,7 @@ int main(void)
     suite_add_loop(suite, a_dry_run_counts_the_events_that_the_policy_then_takes, 0, 6);
     suite_add(suite, a_member_that_was_away_does_not_enforce_a_deleted_policy);
     suite_add(suite, a_damaged_deletion_does_not_bring_its_policy_back);
+    suite_add(suite, changes_after_a_seal_are_taken_back);
     suite_add(suite, a_full_node_frees_itself_at_once);
     return check_main(suite);
 }
