@@ -52,7 +52,7 @@ void fitness_step(struct replica *replica)
 {
     struct fitness_state *state = &replica->fitness;
     bool is_full = replica->series.log.is_full;
-    bool is_unfit = is_full;
+    bool is_unfit = is_full || replica->series.log.is_slow;
     if (instant_reached(state->look_at, replica->now)) {
         state->look_at = instant_add(replica->now, duration_ms(LOOK_MS));
         for (uint32_t i = 0; i < replica->sources.count; i++) {

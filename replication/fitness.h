@@ -8,7 +8,7 @@ struct replica;
 
 enum fitness { // the best first
     FITNESS_GOOD,
-    FITNESS_BEHIND, // it was far behind, or could not store, a moment ago
+    FITNESS_BEHIND, // it is far behind or its disk is slow, or it was unfit a moment ago
     FITNESS_CANNOT_STORE,
 };
 

@@ -243,6 +243,15 @@ void leading_vote(struct replica *replica, uint16_t actor, const struct peer_vot
 
 // --- Standing ----------------------------------------------------------------------------------
 
+// Every round waits for the leader's own disk, but only for a majority of the others.
+static bool is_quicker_elsewhere(const struct replica *replica, const struct voters *voters)
+{
+    const uint32_t bad_disk = VOTING_DISK_SLOW | VOTING_DISK_FULL;
+    return replica->series.log.is_slow &&
+           series_voters_available(replica, voters, bad_disk) >= voters_majority(voters) &&
+           series_voters_available(replica, voters, bad_disk | VOTING_LACKS_ROWS) > 0;
+}
+
 // A node that cannot serve lets another voter lead, if that voter can. Without rows the node still
 // votes for new events; with a full disk it does not, so the others need a majority without it.
 static bool should_make_way(const struct replica *replica, const struct voters *voters)
@@ -266,7 +275,7 @@ static bool may_stand(const struct replica *replica)
     return knows_terms && !series->log.is_stopping && !series->voting.writing.is_open &&
            !series_has_leftovers(replica) &&
            series_voters_available(replica, voters, 0) >= voters_majority(voters) &&
-           !should_make_way(replica, voters);
+           !should_make_way(replica, voters) && !is_quicker_elsewhere(replica, voters);
 }
 
 static void begin_candidacy(struct replica *replica)
@@ -350,7 +359,8 @@ static void check_term(struct replica *replica)
         leading_end(replica, "it is stopping");
     } else if (should_make_way(replica, &state->voters)) {
         leading_end(replica, "its disk is full, or its index or log is damaged");
-    } else if (instant_reached(stalled_at(replica), replica->now)) {
+    } else if (instant_reached(stalled_at(replica), replica->now) ||
+               is_quicker_elsewhere(replica, &state->voters)) {
         leading_end(replica, "its disk is too slow");
     }
 }

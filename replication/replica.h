@@ -182,6 +182,7 @@ struct replica_wants {
 struct replica_log_state {
     bool is_full;    // it refuses new events
     bool lacks_rows; // its index is unusable or a series is damaged, so it cannot judge requests
+    bool is_slow;    // its syncs have been slow for seconds, or one hangs
     bool is_series_damaged; // a chunk of the open series cannot be read
     bool is_stopping;       // it still votes, but does not lead any more
 };

@@ -110,6 +110,7 @@ struct replica_log_state cluster_log_state(struct cluster *cluster, uint16_t act
         .is_full = store_refusal(store, NULL) != 0,
         // Rows may be missing while any series is damaged, also a sealed one.
         .lacks_rows = store_lacks_index(store) || has_damage(store, SERIES_ACTOR_MIN, true),
+        .is_slow = store_is_disk_slow(store),
         .is_series_damaged = has_damage(store, actor, false),
         .is_stopping = cluster->series.log.is_stopping,
     };
@@ -132,12 +133,13 @@ void cluster_check_series(struct cluster *cluster)
     series->check_at = instant_add(cluster->service->now, duration_ms(LOG_CHECK_MS));
     struct replica_log_state log = cluster_log_state(cluster, status.actor);
     if (status.actor == 0 && log.is_full == series->log.is_full &&
-        log.lacks_rows == series->log.lacks_rows) {
+        log.is_slow == series->log.is_slow && log.lacks_rows == series->log.lacks_rows) {
         return; // without a series only changes matter, for the node's fitness
     }
     series->is_log_worse =
         leader_has_judged(cluster->leader) &&
-        ((log.is_full && !series->log.is_full) || (log.lacks_rows && !series->log.lacks_rows));
+        ((log.is_full && !series->log.is_full) || (log.is_slow && !series->log.is_slow) ||
+         (log.lacks_rows && !series->log.lacks_rows));
     if (!series->is_log_worse) {
         cluster_tell_log_state(cluster, log);
     }

@@ -82,11 +82,26 @@ START_TEST(a_full_disk_counts_at_once_unless_an_old_node_is_linked)
 }
 END_TEST
 
+START_TEST(a_slow_disk_counts_at_once_and_for_a_while_longer)
+{
+    open_among_new_nodes();
+    fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE, .log.is_slow = true});
+    ck_assert_int_eq(own_fitness(), FITNESS_BEHIND);
+    fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE});
+    fixture_run(9000);
+    ck_assert_int_eq(own_fitness(), FITNESS_BEHIND);
+    fixture_run(2000);
+    ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
+    fixture_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replication/fitness");
     suite_add(suite, a_node_is_behind_while_it_lacks_what_two_others_have_held_for_long);
     suite_add(suite, a_node_that_always_lacks_only_the_newest_events_is_fit);
     suite_add(suite, a_full_disk_counts_at_once_unless_an_old_node_is_linked);
+    suite_add(suite, a_slow_disk_counts_at_once_and_for_a_while_longer);
     return check_main(suite);
 }

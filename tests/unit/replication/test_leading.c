@@ -190,6 +190,26 @@ START_TEST(a_slow_leader_stays_longer_among_slow_voters)
 }
 END_TEST
 
+// Each single write may be too short to count as stalled.
+START_TEST(a_node_with_a_slow_disk_leads_only_if_the_others_have_no_quick_majority)
+{
+    fixture_open();
+    fixture_lead();
+    fixture_send_voting(2, (struct peer_voting){.step = VOTING_STATUS,
+                                                .flags = VOTING_ABLE | VOTING_DISK_SLOW,
+                                                .incarnation = INCARNATION_2});
+    fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE, .log.is_slow = true});
+    fixture_run(1000);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADING);
+    uint64_t round = fixture.voting[3][VOTING_PREPARE].ballot.round;
+    fixture_send_status(2, INCARNATION_2, (struct ballot){0});
+    fixture_run(3000);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADERLESS);
+    ck_assert_uint_eq(fixture.voting[3][VOTING_PREPARE].ballot.round, round);
+    fixture_close();
+}
+END_TEST
+
 // Actor 2 outbids this node, whose promise takes `write_ms`, and never wins. Returns the time from
 // that promise to this node's next candidacy.
 static int64_t wait_after_rival_ms(int64_t write_ms)
@@ -282,6 +302,7 @@ int main(void)
     suite_add_loop(suite, a_leader_that_cannot_serve_says_so, 0, 4);
     suite_add(suite, a_slow_leader_stays_if_the_others_have_no_majority);
     suite_add(suite, a_slow_leader_stays_longer_among_slow_voters);
+    suite_add(suite, a_node_with_a_slow_disk_leads_only_if_the_others_have_no_quick_majority);
     suite_add(suite, a_slow_voter_gives_a_rival_the_time_for_its_own_promise);
     suite_add(suite, waits_grow_with_each_failed_candidacy_until_there_is_a_leader);
     suite_add(suite, a_node_with_damage_in_the_series_does_not_stand);
