@@ -230,7 +230,7 @@ int cluster_tell(struct cluster *cluster, struct replica_event *event)
     assert(!cluster->is_stepping);
     cluster->is_stepping = true;
     event->now = cluster->service->now;
-    event->wall_ms = cluster->service->env.wall_ms(cluster->service->env.context);
+    event->wall_ms = retention_majority_time(cluster->retention);
     event->has_all_news = cluster_has_all_news(cluster);
     int err = replica_step(cluster->replica, event, cluster->actions);
     cluster->due = replica_deadline(cluster->replica); // asked for more often than it changes

@@ -5,6 +5,7 @@
 #include "replication/series_status.h"
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/leader.h"
+#include "server/retention/retention.h"
 
 // The simulator's limits are tiny, so that its short runs evict rows and wait for the index.
 enum {
@@ -107,7 +108,7 @@ static int own_refusal(void *context, struct reason *reason)
 static uint64_t wall_clock_ms(void *context)
 {
     const struct cluster *cluster = context;
-    return cluster->service->env.wall_ms(cluster->service->env.context);
+    return retention_majority_time(cluster->retention);
 }
 
 static void *allowed_compress_state(void *context)

@@ -2,6 +2,8 @@
 // that is ahead removes nothing early. A node that loses its links carries that time forward with
 // its monotonic clock. Only a node that has had no link since its start relies on its own clock. It
 // compares that with the time that it expects from the monotonic clock and the log's timestamps.
+//
+// The same readings give the majority's time, which a leader with a wrong clock uses for its slots.
 
 #include "proto/base/planted.h"
 #include "server/retention/retention_state.h"
@@ -47,6 +49,38 @@ static struct clock_reading own_reading(const struct service *service)
     return (struct clock_reading){service->env.wall_ms(service->env.context), service->now};
 }
 
+static void insert_sorted(uint64_t *times, uint32_t count, uint64_t ms)
+{
+    for (; count > 0 && times[count - 1] > ms; count--) {
+        times[count] = times[count - 1];
+    }
+    times[count] = ms;
+}
+
+// `sorted` has the clocks of the other members. One alone cannot outvote this node.
+static void note_majority(struct retention *retention, const uint64_t *sorted, uint32_t count)
+{
+    uint32_t majority = (count + 1) / 2 + 1;
+    bool has_majority = majority <= count;
+    struct instant now = retention->service->now;
+    retention->clock.low = (struct clock_reading){has_majority ? sorted[count - majority] : 0, now};
+    retention->clock.high = (struct clock_reading){has_majority ? sorted[majority - 1] : 0, now};
+}
+
+uint64_t retention_majority_time(const struct retention *retention)
+{
+    const struct keeper_clock *clock = &retention->clock;
+    struct clock_reading own = own_reading(retention->service);
+    if (clock->low.wall_ms == 0) {
+        return own.wall_ms;
+    }
+    if (lead_ms(clock->high, own) > AHEAD_MS) {
+        return reading_at(clock->high, own.at);
+    }
+    uint64_t low_ms = reading_at(clock->low, own.at);
+    return low_ms > own.wall_ms && low_ms - own.wall_ms > AHEAD_MS ? low_ms : own.wall_ms;
+}
+
 enum linked_clocks { CLOCKS_NO_LINK, CLOCKS_INCOMPLETE, CLOCKS_COMPLETE };
 
 // Updates the members' time, if a linked member has told its clock.
@@ -55,17 +89,20 @@ static enum linked_clocks read_linked_clocks(struct retention *retention)
     struct replica_link links[LINKS_MAX];
     uint32_t count = replica_links(retention->replica, links);
     if (count == 0) {
+        note_majority(retention, NULL, 0);
         return CLOCKS_NO_LINK;
     }
     struct clock_reading lowest = own_reading(retention->service);
+    uint64_t times[LINKS_MAX];
     uint32_t told = 0;
     for (uint32_t i = 0; i < count; i++) {
         uint64_t member_ms = member_time(retention, links[i].id);
         if (member_ms != 0) {
             lowest.wall_ms = member_ms < lowest.wall_ms ? member_ms : lowest.wall_ms;
-            told++;
+            insert_sorted(times, told++, member_ms);
         }
     }
+    note_majority(retention, times, told);
     retention->clock.has_had_link = true;
     if (told > 0) {
         retention->clock.members = lowest;

@@ -41,6 +41,10 @@ void retention_start_clock(struct retention *retention);
 // Takes the clock, in ms since 1970, that a HEARTBEAT has brought over a link. 0 is ignored.
 void retention_take_clock(struct retention *retention, uint64_t link, uint64_t wall_ms);
 
+// The time in ms since 1970: this node's clock, unless a majority of this node and its linked
+// members is more than a minute away from it. Then it is the nearest time of that majority.
+uint64_t retention_majority_time(const struct retention *retention);
+
 void retention_raise_alarms(const struct retention *retention, struct alarm_set *set);
 
 // Takes over a letter with REMOVE or RETENTION, and answers it, now or later.
