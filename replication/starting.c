@@ -292,8 +292,8 @@ void starting_tick(struct replica *replica)
     if (!is_enough && !instant_reached(patience, replica->now)) {
         return;
     }
-    if (!is_enough) {
-        state->lacks_answers = true;
+    state->lacks_answers |= !is_enough;
+    if (!is_enough && !state->is_copy) {
         struct reason missing = {0};
         say_missing(replica, &missing);
         push_report(replica, SEVERITY_INFO,
