@@ -24,13 +24,15 @@ class Answer:
 
 
 def ask(server, method, target, body=None, headers=None, status=200):
-    """One request on a connection of its own; Failure unless it has that status."""
+    """One request on a connection of its own; Failure unless it has that status (None: any)."""
     connection = HTTPConnection("127.0.0.1", server.port, timeout=20 * SLOWNESS)
     try:
         connection.request(method, target, body, headers or {})
         answer = Answer(connection.getresponse())
     finally:
         connection.close()
+    if status is None:
+        return answer
     expect(answer.status == status, f"{method} {target[:200]}: expected {status}", answer)
     if status >= 400:
         expect_equal(answer.headers["content-type"], "application/problem+json", "type of an error")

@@ -116,6 +116,7 @@ integration_tests = {
   'run': 120,
   'senders': 240,
   'session': 60,
+  'sickness': 1200,
   'slow': 240,
   'sse_clients': 180,
   'stale_index': 180,

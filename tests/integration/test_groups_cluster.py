@@ -4,32 +4,17 @@ node when its coordinator is gone, and nothing is skipped."""
 
 import contextlib
 import json
-import os
 import statistics
-import subprocess
 
 import wire
 from cluster import Cluster
 from group_consumers import Party, show
+from sick_node import FOREVER, adjustable_env, set_sync_ms
 from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 
 IN_FLIGHT, CHECKPOINT_AFTER_MS = 9, 18
 OPTIONS = {IN_FLIGHT: 100, CHECKPOINT_AFTER_MS: 100}
 NAME = "orders"
-
-# Syncs hang while the file $STALL exists.
-STALLING_SYNC = r"""
-#include <stdlib.h>
-#include <unistd.h>
-
-int fdatasync(int fd)
-{
-    while (access(getenv("STALL"), F_OK) == 0) {
-        usleep(10000);
-    }
-    return 0;
-}
-"""
 
 
 class Producer:
@@ -335,12 +320,9 @@ def node_with_a_full_disk_stops_coordinating(folder):
 
 @slow_test
 def node_that_is_far_behind_stops_coordinating_until_it_has_caught_up(folder):
-    library = os.path.join(folder, "stall.so")
-    command = ["cc", "-shared", "-fPIC", "-w", "-xc", "-", "-o", library]
-    subprocess.run(command, input=STALLING_SYNC, text=True, timeout=60, check=True)
     with Cluster(folder, 3, start=False) as cluster, contextlib.closing(Party()) as party:
         for node in cluster.nodes.values():
-            node.env = {"LD_PRELOAD": library, "STALL": f"{folder}/stall{node.number}"}
+            node.env = adjustable_env(node.folder)
         cluster.start()
         coordinator, others = attach_everywhere(cluster, party, each=1)
         cluster.wait_equal()
@@ -348,14 +330,12 @@ def node_that_is_far_behind_stops_coordinating_until_it_has_caught_up(folder):
         def named():
             return {show(node, NAME).coordinator for node in cluster.nodes.values()}
 
-        stall = cluster[coordinator].env["STALL"]
-        with open(stall, "wb"):
-            pass
+        set_sync_ms(cluster[coordinator].env, FOREVER)
         producer = Producer(cluster[others[0]], "x")
         producer.produce(20)
         party.until_seen(producer.wanted)
         party.until(lambda: named() in ({n} for n in others), "all name one healthy coordinator")
-        os.unlink(stall)
+        set_sync_ms(cluster[coordinator].env, 0)
         party.until(lambda: named() == {coordinator}, "the node coordinates again", 60)
         producer.produce(20)
         party.until_seen(producer.wanted)

@@ -3,7 +3,6 @@
 
 import os
 import shutil
-import subprocess
 
 from browser import Browser
 from cluster import Cluster, damage_tables
@@ -11,55 +10,16 @@ from http_requests import ask
 from metrics import scrape, wait_for
 from released import Programs
 from resp_client import Resp
+from sick_node import adjustable_env, set_clock_offset, set_sync_ms
 from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 
 FULL = {"WEIR_DISK_RESERVE_MB": "100000000"}
 NO_LEADER = ["numbered_produce", "linearizable_read"]
 
-# While the file $FAULTS/slow exists, a sync takes 2 s. `ahead` and `behind` move the clock.
-FAULTS = r"""
-#include <stdio.h>
-#include <stdlib.h>
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-
-static int has(const char *fault)
-{
-    char path[4096];
-    snprintf(path, sizeof path, "%s/%s", getenv("FAULTS"), fault);
-    return syscall(SYS_faccessat, -100, path, F_OK) == 0;
-}
-
-int fdatasync(int fd)
-{
-    return has("slow") ? usleep(2000000), 0 : 0;
-}
-
-int clock_gettime(clockid_t clock, struct timespec *time)
-{
-    int shift = clock == CLOCK_REALTIME ? 3600 * (has("ahead") - has("behind")) : 0;
-    int result = syscall(SYS_clock_gettime, clock, time);
-    time->tv_sec += shift;
-    return result;
-}
-"""
-
 
 def start_with_faults(cluster, node):
-    library = os.path.join(cluster.folder, "faults.so")
-    command = ["cc", "-shared", "-fPIC", "-w", "-xc", "-", "-o", library]
-    subprocess.run(command, input=FAULTS, text=True, timeout=60, check=True)
-    sanitizer = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
-    node.env = {"LD_PRELOAD": library, "FAULTS": cluster.folder, "ASAN_OPTIONS": sanitizer}
+    node.env = adjustable_env(cluster.folder)
     cluster.start()
-
-
-def begin_fault(cluster, name):
-    """Returns the file whose removal ends the fault."""
-    path = os.path.join(cluster.folder, name)
-    with open(path, "wb"):
-        return path
 
 
 def restart_with(node, env):
@@ -142,10 +102,10 @@ def the_health_and_the_lag_of_a_stalled_member_are_unknown(folder):
 def a_member_with_slow_syncs_is_named(folder):
     with Cluster(folder, 3, start=False) as cluster:
         start_with_faults(cluster, cluster[3])
-        fault = begin_fault(cluster, "slow")
+        set_sync_ms(cluster[3].env, 2000)
         cluster[1].produce("/a", "x")
         wait_for_codes(cluster[1], 3, ["disk_slow"])
-        os.unlink(fault)
+        set_sync_ms(cluster[3].env, 0)
         cluster[3].produce("/a", "x")
         wait_for_codes(cluster[1], 3, [])
 
@@ -154,14 +114,14 @@ def a_member_with_slow_syncs_is_named(folder):
 def only_the_member_with_the_wrong_clock_is_named(folder):
     with Cluster(folder, 3, start=False) as cluster:
         start_with_faults(cluster, cluster[3])
-        for name in ("ahead", "behind"):
+        for name, seconds in (("ahead", 3600), ("behind", -3600)):
             wait_for_codes(cluster[1], 2, [])
-            fault = begin_fault(cluster, name)
+            set_clock_offset(cluster[3].env, seconds)
             wait_for_codes(cluster[1], 3, ["clock_skew"])
             expect(f"a minute {name}" in status_text(cluster[1]), "the direction is not named")
             wait_for_codes(cluster[1], 1, [])
             wait_for_codes(cluster[1], 2, [])
-            os.unlink(fault)
+            set_clock_offset(cluster[3].env, 0)
             wait_for_codes(cluster[1], 3, [])
 
 

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Clients of healthy nodes while the leader stops, leaves, crashes or fills its disk."""
 
-import contextlib
 import os
 import signal
 import socket
@@ -13,14 +12,13 @@ from cluster import Cluster
 from http_requests import ask
 from redis_cluster import add_when_possible, leader_and_followers
 from resp_client import Error, Resp
-from small_disk import small_disk
+from sick_node import cluster_on_small_disks, fill_disk
 from weir_test import REDUCED, Failure, Process, expect, expect_equal, main, test, wait_until
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 PIPELINE = os.path.join(HERE, "redis_clients", "long_pipeline.py")
 COUNT = 20000 if REDUCED else 100000
 BARRIER, R_BARRIER = 21, 86
-MIB = 1 << 20
 
 
 def stored_entries(node, key):
@@ -120,23 +118,6 @@ def a_write_in_doubt_leaves_the_connection_open(folder):
 
 
 # --- Full disks ----------------------------------------------------------------------------------
-
-
-@contextlib.contextmanager
-def cluster_on_small_disks(folder):
-    os.makedirs(folder)
-    with contextlib.ExitStack() as stack:
-        for number in (1, 2, 3):
-            disk = stack.enter_context(small_disk(folder, 256 + number))
-            os.symlink(disk, os.path.join(folder, f"node{number}"))
-        yield stack.enter_context(Cluster(folder, 3, env={"WEIR_DISK_RESERVE_MB": "160"}))
-
-
-def fill_disk(node):
-    """Leaves less than the reserve."""
-    space = os.statvfs(node.data)
-    with open(os.path.join(os.path.dirname(node.data), "filler"), "wb") as filler:
-        os.posix_fallocate(filler.fileno(), 0, space.f_bavail * space.f_frsize - 130 * MIB)
 
 
 @test

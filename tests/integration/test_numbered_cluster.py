@@ -4,11 +4,11 @@
 import json
 import os
 import shutil
-import subprocess
 
 import wire
 from cluster import Cluster, Member, wait_for_one_cluster
 from data_files import copy_data, files, revert
+from sick_node import adjustable_env, set_sync_ms
 from weir_test import (
     SERVER, Process, expect, expect_equal, main, run_weir, slow_test, test, wait_until,
 )  # fmt: skip
@@ -19,17 +19,6 @@ NO_LEADER = 46
 STORED, REPEATED, CONFLICT = range(3)
 ANY, AT_VERSION = 1, 3
 RETRIED = (NO_LEADER, wire.UNKNOWN_OUTCOME, wire.NOT_MEMBER)
-
-# While the file $SLOW exists, every sync takes 2 s.
-SLOW_SYNC = r"""
-#include <stdlib.h>
-#include <unistd.h>
-
-int fdatasync(int fd)
-{
-    return access(getenv("SLOW"), F_OK) == 0 ? usleep(2000000), 0 : 0;
-}
-"""
 
 
 def send(connection, data, version=None, key=None):
@@ -214,12 +203,9 @@ def leaders_leave_until_one_node_is_left(folder):
 
 @slow_test
 def voters_with_slow_disks_elect_a_leader_and_keep_it(folder):
-    env = {"LD_PRELOAD": os.path.join(folder, "slow.so"), "SLOW": os.path.join(folder, "slow")}
-    command = ["cc", "-shared", "-fPIC", "-w", "-xc", "-", "-o", env["LD_PRELOAD"]]
-    subprocess.run(command, input=SLOW_SYNC, text=True, timeout=60, check=True)
+    env = adjustable_env(folder)
     nodes = start_members(folder, 3, env=env)
-    with open(env["SLOW"], "wb"):
-        pass
+    set_sync_ms(env, 2000)
     old_leader = leader_of(*nodes)
     old_leader.kill()
     others = [node for node in nodes if node is not old_leader]
@@ -233,7 +219,7 @@ def voters_with_slow_disks_elect_a_leader_and_keep_it(folder):
     reply = ask(nodes[nodes.index(leader) - 1], b"6", version=5)
     expect(reply[0] != wire.R_ERROR, "a produce needed a retry under a stable leader", reply)
     expect_equal(leader.process.stderr.text().count("no longer leads"), ended_terms, "ended terms")
-    os.unlink(env["SLOW"])
+    set_sync_ms(env, 0)
     expect_numbers(leader, 6)
 
 

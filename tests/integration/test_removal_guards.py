@@ -2,27 +2,15 @@
 """A request that cannot be undone refuses unclear parts, and says how it was read."""
 
 import os
-import subprocess
 
 from cluster import Cluster
 from http_requests import ask
+from sick_node import adjustable_env, set_clock_offset
 from weir_test import Server, expect, expect_equal, main, test, wait_until
 
 USAGE, NOT_FOUND, NOT_REACHED = 2, 5, 9
 AMBIGUOUS = ("2020-11", "2026.11", "1600000000.25", "11.2026", "21.11", "20261121-1030")
 DAY_MS = 86400_000
-FAST_CLOCK = """
-#define _GNU_SOURCE
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-int clock_gettime(clockid_t clock, struct timespec *time)
-{
-    int result = syscall(SYS_clock_gettime, clock, time);
-    time->tv_sec += clock == CLOCK_REALTIME ? 1800 : 0;
-    return result;
-}
-"""
 
 
 def data(server):
@@ -159,11 +147,9 @@ def waiting_for_an_erasure_removes_nothing_more(folder):
 
 def fast_clock(folder):
     """The environment of a process whose clock is half an hour ahead."""
-    library = os.path.join(folder, "fast_clock.so")
-    command = ["cc", "-shared", "-fPIC", "-o", library, "-x", "c", "-"]
-    subprocess.run(command, input=FAST_CLOCK, text=True, check=True)
-    sanitizer = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
-    return {"LD_PRELOAD": library, "ASAN_OPTIONS": sanitizer}
+    env = adjustable_env(folder)
+    set_clock_offset(env, 1800)
+    return env
 
 
 @test
