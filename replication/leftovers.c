@@ -214,6 +214,19 @@ void leftovers_reissued(struct replica *replica)
                 (unsigned)actor, (unsigned long long)state->seal, (unsigned)replica->actor);
 }
 
+// Chunks that were on their way to the disk when the seal arrived can end after it.
+void leftovers_committed(struct replica *replica, const struct replica_committed *committed)
+{
+    for (uint32_t i = 0; i < committed->count; i++) {
+        const struct strand_head *head = &committed->heads[i];
+        const struct member *member = membership_of_actor(&replica->members, head->actor);
+        if (member && member->is_sealed && head->last > member->seal) {
+            replica->leftovers.due = replica->now;
+            replica->limits_changed = true; // the strand may still be pulled
+        }
+    }
+}
+
 struct instant leftovers_deadline(const struct replica *replica)
 {
     const struct leftovers_state *state = &replica->leftovers;

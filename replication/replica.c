@@ -336,6 +336,7 @@ static int on_committed(struct replica *replica, const struct replica_committed 
     starting_committed(replica);
     retiring_committed(replica);
     sources_committed(replica, committed);
+    leftovers_committed(replica, committed);
     return 0;
 }
 

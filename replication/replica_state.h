@@ -549,6 +549,7 @@ bool forking_gave_up(const struct replica *replica, uint16_t actor);
 void leftovers_tick(struct replica *replica);
 struct instant leftovers_deadline(const struct replica *replica);
 void leftovers_reissued(struct replica *replica);
+void leftovers_committed(struct replica *replica, const struct replica_committed *committed);
 // ASK_NOTE with an actor: the asker wants to store that actor's events again.
 void leftovers_ask(struct replica *replica, struct link *link, const struct peer_ask *question);
 void leftovers_answer(struct replica *replica, const struct link *link, const struct ask *ask,

@@ -303,6 +303,31 @@ START_TEST(what_an_absent_member_has_behind_a_seal_is_issued_again)
 }
 END_TEST
 
+START_TEST(events_that_pass_a_known_seal_on_their_way_to_the_disk_are_issued_again)
+{
+    struct network *network = network_of(3);
+    network->is_dark[0][1] = network->is_dark[2][1] = true;
+    network_produce(network, 2, NULL);
+    network_run(network, 1000);
+    network->is_dark[2][0] = true;
+    network_produce(network, 2, NULL);
+    network_stop(network, 2);
+    command(network, 1, COMMAND_RETIRE, 3, false);
+    network_run(network, 5000);
+    ck_assert_uint_eq(member_of(network, 1, 3).seal, network->strands[3].counters[0]);
+    network->nodes[1].held[3] = 2;
+    struct strand_head head = {.actor = 3, .last = network_held(network, 1, 3)};
+    head.hash = network_hash(3, head.last, 0);
+    struct replica_event event = {.kind = REPLICA_COMMITTED};
+    event.committed = (struct replica_committed){.heads = &head, .count = 1};
+    network_step(network, 1, &event);
+    network_run(network, 1000);
+    ck_assert_uint_eq(member_of(network, 1, 3).source, 0);
+    ck_assert_uint_eq(network->nodes[1].reissued, 3);
+    network_free(network);
+}
+END_TEST
+
 // Actor 4 is retired by actor 1 alone, while actors 2 and 3 have an event after the seal.
 static struct network *network_with_two_holders(void)
 {
@@ -702,6 +727,7 @@ int main(void)
     suite_add(suite, node_that_stops_with_its_last_events_fails_the_command_and_then_only_warns);
     suite_add(suite, absent_other_is_waited_for_unless_forced);
     suite_add(suite, what_an_absent_member_has_behind_a_seal_is_issued_again);
+    suite_add(suite, events_that_pass_a_known_seal_on_their_way_to_the_disk_are_issued_again);
     suite_add(suite, second_holder_stores_its_events_without_a_restart_of_the_first);
     suite_add(suite, holders_take_turns_after_a_short_loss_of_their_link);
     suite_add(suite, holder_waits_for_a_higher_actor_that_is_storing);
