@@ -125,6 +125,15 @@ static enum member_state state_of(const struct replica *replica, const struct me
     return strand_limit_of(replica, member->actor, LIMIT_FENCED) ? MEMBER_RETIRING : MEMBER_ACTIVE;
 }
 
+// Only leftovers are hidden, because they are stored again. This node's own events and the branch
+// of a fork stay readable, so that the operator can export them.
+static bool is_tail_hidden(const struct replica *replica, const struct member *member)
+{
+    return member->is_sealed && member->actor != replica->actor &&
+           !forking_was_ours(replica, member->actor) &&
+           !strand_limit_of(replica, member->actor, LIMIT_FORKED);
+}
+
 void replica_member_at(const struct replica *replica, uint32_t index,
                        struct replica_member *member_out)
 {
@@ -142,6 +151,7 @@ void replica_member_at(const struct replica *replica, uint32_t index,
         .promised = promises_counted(replica, member->actor),
         .seal = member->is_retired ? member->seal : 0,
         .seal_hash = member->seal_hash,
+        .is_tail_hidden = is_tail_hidden(replica, member),
         .run = starting_run_of(replica, &member->node).number,
         .server_version = "",
     };

@@ -52,16 +52,22 @@ static void wake_live(struct service *service)
 static void adopt_chunks(struct service *service)
 {
     uint64_t ordinal = store_port_ordinal(service->port);
-    if (ordinal == service->ordinal) {
+    uint64_t tails_version = store_port_tails_version(service->port);
+    bool has_new_tails = tails_version != service->tails_version;
+    if (ordinal == service->ordinal && !has_new_tails) {
         frontier_wake(service, false);
         return;
     }
     service->ordinal = ordinal;
+    service->tails_version = tails_version;
     service->is_cursor_stale = true;
     if (service->live_count > 0) {
         live_blocks_update(&service->live_blocks, service->port, ordinal);
     } else {
         live_blocks_skip(&service->live_blocks, ordinal);
+    }
+    if (has_new_tails) {
+        subscriptions_adopt_tails(service);
     }
     waiters_check(service);
     wake_live(service);

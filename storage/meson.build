@@ -50,6 +50,7 @@ storage_sources = files(
   'recovery_families.c',
   'refusal.c',
   'scrub.c',
+  'sealed_tails.c',
   'source.c',
   'stamp.c',
   'status.c',

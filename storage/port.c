@@ -12,6 +12,26 @@
 // loop still validates the rest.
 enum { FLUSH_BYTES = 64 * KIB };
 
+// Adopts the published vector and all that depends on it. The caller holds published.lock.
+static int adopt_vector_locked(struct store_port *port)
+{
+    const struct store *store = port->store;
+    struct sealed_tails tails = {0};
+    if (sealed_tails_find_locked(store, &tails) ||
+        strand_ends_copy(&port->ends, &store->published.ends) ||
+        version_vector_copy(&port->vector, &store->published.vector)) {
+        sealed_tails_deinit(&tails);
+        return ERR_MEMORY;
+    }
+    port->tails_version += tails.counters != port->tails.counters ||
+                           !version_vector_equal(&tails.firsts, &port->tails.firsts);
+    sealed_tails_deinit(&port->tails);
+    port->tails = tails;
+    port->seals_version = store->published.seals_version;
+    port->ordinal = store->published.ordinal;
+    return 0;
+}
+
 int store_port_open(struct store *store, store_wake *wake, void *context,
                     struct store_port **port_out)
 {
@@ -28,12 +48,8 @@ int store_port_open(struct store *store, store_wake *wake, void *context,
     read_list_init(&port->reads_taken);
     read_list_init(&port->reads_done);
     pthread_mutex_lock(&store->published.lock);
-    int result = version_vector_copy(&port->vector, &store->published.vector);
+    int result = adopt_vector_locked(port);
     if (result == 0) {
-        result = strand_ends_copy(&port->ends, &store->published.ends);
-    }
-    if (result == 0) {
-        port->ordinal = store->published.ordinal;
         port->gone_serial = store->published.gone_serial;
         port->fatal = store->published.fatal;
         port->next = store->published.ports;
@@ -68,6 +84,7 @@ void store_port_close(struct store_port *port)
            port->appends_done.first == NULL && port->reads_done.first == NULL);
     version_vector_deinit(&port->vector);
     strand_ends_deinit(&port->ends);
+    sealed_tails_deinit(&port->tails);
     free(port);
 }
 
@@ -82,13 +99,10 @@ void store_port_refresh(struct store_port *port)
     }
     port->gone_serial = store->published.gone_serial;
     port->fatal = store->published.fatal;
-    if (port->ordinal != store->published.ordinal) {
-        if (strand_ends_copy(&port->ends, &store->published.ends) == 0 &&
-            version_vector_copy(&port->vector, &store->published.vector) == 0) {
-            port->ordinal = store->published.ordinal;
-        } else {
-            port->wake(port->context); // no memory now: once more
-        }
+    bool is_outdated = port->ordinal != store->published.ordinal ||
+                       port->seals_version != store->published.seals_version;
+    if (is_outdated && adopt_vector_locked(port)) {
+        port->wake(port->context); // no memory now: once more
     }
     pthread_mutex_unlock(&store->published.lock);
 }

@@ -1,5 +1,6 @@
 // A page of namespaces. The index counts removed events until it is rebuilt, so each row that a
-// removal may have touched is marked, and is left out if the log has no event of it any more.
+// removal may have touched is marked, and is left out if the log has no event of it any more. The
+// same holds for the hidden events after a seal.
 
 #include <stdlib.h>
 
@@ -95,6 +96,16 @@ static int find_removals(struct store *store, struct checked_page *page)
     return err ? err : find_expired(store, page);
 }
 
+static bool may_have_hidden(const struct sealed_tails *tails, const struct namespace_row *row)
+{
+    for (uint32_t i = 0; i < tails->firsts.count; i++) {
+        if (tails->firsts.entries[i].counter <= row->last.counter) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // True only if the search ends without an event. Damage and long searches leave that open.
 static bool is_empty(struct store *store, const struct read *read,
                      const struct checked_row *checked)
@@ -107,7 +118,7 @@ static bool is_empty(struct store *store, const struct read *read,
 }
 
 // Replaces the read's rows with those that have events left, and sets their flags.
-static int apply_removals(struct store *store, struct read *read)
+static int apply_removals(struct store *store, struct read *read, const struct sealed_tails *tails)
 {
     struct checked_page page = {.rows = calloc(read->page_max, sizeof *page.rows)};
     struct buffer kept = {0};
@@ -121,6 +132,7 @@ static int apply_removals(struct store *store, struct read *read)
     }
     for (size_t i = 0; i < page.count; i++) {
         struct checked_row *checked = &page.rows[i];
+        checked->is_touched |= may_have_hidden(tails, &checked->row);
         const uint8_t flags = checked->is_touched ? NAMESPACE_AT_MOST : 0;
         if (err == 0 && !(checked->is_touched && is_empty(store, read, checked)) &&
             (namespace_row_append(&kept, &checked->row) ||
@@ -152,9 +164,14 @@ int read_step_namespaces(struct store *store, struct read *read)
     if (result != 0 && result != ERR_MEMORY) {
         store_lose_index(store, result);
     }
-    if (result == 0 && read->hides_by > 0) {
-        result = apply_removals(store, read);
+    struct sealed_tails tails = {0};
+    if (result == 0) {
+        result = sealed_tails_find(store, &tails);
     }
+    if (result == 0 && (read->hides_by > 0 || tails.firsts.count > 0)) {
+        result = apply_removals(store, read, &tails);
+    }
+    sealed_tails_deinit(&tails);
     if (result == 0 && read->tells_versions) {
         result = read_step_rows(store, read);
     }

@@ -128,8 +128,13 @@ static void check_plain_names(struct remaining *remaining, struct read *read,
 int read_step_rows(struct store *store, struct read *read)
 {
     struct remaining remaining = {.store = store, .hides_by = read->hides_by};
+    struct sealed_tails tails = {0};
     struct row_reader reader;
     int result = row_reader_open(&reader, store->index);
+    if (result == 0) {
+        result = sealed_tails_find(store, &tails);
+        reader.hidden_from = &tails.firsts;
+    }
     if (result == 0) {
         result = check_coverage(store, &reader, read);
     }
@@ -146,6 +151,7 @@ int read_step_rows(struct store *store, struct read *read)
     struct version_vector indexed = reader.watermark.vector;
     reader.watermark.vector = (struct version_vector){0};
     row_reader_close(&reader);
+    sealed_tails_deinit(&tails);
     if (result == 0 && read->kind == READ_ROWS && read->hides_by > 0) {
         check_plain_names(&remaining, read, &indexed);
     }

@@ -66,6 +66,7 @@ void store_abandon(struct store *store)
     pthread_rwlock_destroy(&store->chunks_lock);
     scrub_deinit(store);
     version_vector_deinit(&store->published.vector);
+    version_vector_deinit(&store->published.after_seals);
     strand_ends_deinit(&store->published.ends);
     recent_deinit(&store->recent);
     pthread_mutex_destroy(&store->queue.lock);

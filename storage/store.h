@@ -513,6 +513,25 @@ int store_note_seal(struct store *store, uint16_t actor, uint64_t seal) MUST_CHE
 void store_hold_stubs(struct store *store);
 void store_release_stubs(struct store *store);
 
+// --- Sealed tails ------------------------------------------------------------------------------
+// A log may have events of a retired actor after its seal. It keeps them until they are stored
+// again and the next start cuts them off. They are not part of the cluster's log, so clients must
+// not see them. Rows and namespaces leave them out; all other reads rely on their upper bound.
+
+// Hides the actor's events after `seal` from clients. COUNTER_MAX hides none. A port follows at its
+// next refresh. Any thread. ERR_MEMORY.
+int store_hide_tail(struct store *store, uint16_t actor, uint64_t seal) MUST_CHECK;
+
+// Returns store_port_vector without the hidden events: the upper bound of every read for a client.
+const struct version_vector *store_port_served(const struct store_port *port);
+
+// Returns a number that changes whenever the set of hidden events does. It is 0 until an event is
+// hidden. A reader that follows the order of arrival must then go on from its cursor instead.
+uint64_t store_port_tails_version(const struct store_port *port);
+
+// Lowers the vector so that it includes no hidden event.
+void store_port_cut_tails(const struct store_port *port, struct version_vector *vector);
+
 // --- State -------------------------------------------------------------------------------------
 
 struct store_status {

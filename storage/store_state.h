@@ -15,6 +15,7 @@
 #include "storage/heads.h"
 #include "storage/index/index.h"
 #include "storage/recent.h"
+#include "storage/sealed_tails.h"
 #include "storage/store.h"
 #include "storage/strand_ends.h"
 #include "storage/ttl_list.h"
@@ -140,6 +141,9 @@ struct store_port {
     struct strand_ends ends;
     uint64_t ordinal;
     uint64_t gone_serial;
+    struct sealed_tails tails;
+    uint64_t tails_version;
+    uint64_t seals_version; // the published one that `tails` is up to date with
     int fatal;
 
     // under published.lock
@@ -213,6 +217,8 @@ struct store {
         struct totals totals;
         uint64_t commits;
         uint64_t gone_serial;
+        struct version_vector after_seals; // the first counter of each actor that is hidden
+        _Atomic uint64_t seals_version;    // rises when that vector changes
         int fatal;
     } published;
 

@@ -120,6 +120,8 @@ static void publish_seals(struct cluster *cluster)
         if (member.state == MEMBER_GONE) {
             (void)!store_note_seal(cluster->node->store, member.actor, member.seal);
             cluster_refold_note_seal(cluster, member.actor, member.seal);
+            (void)!store_hide_tail(cluster->node->store, member.actor,
+                                   member.is_tail_hidden ? member.seal : COUNTER_MAX);
         }
     }
 }

@@ -59,6 +59,8 @@ static int tell_event(void *context, struct bytes space, struct event_id id, str
         return 0;
     }
     event.member.id = id;
+    // The store must get a new seal before the frontier moves past the events after it.
+    cluster->members_due = cluster->service->now;
     return err ? err : cluster_tell(cluster, &event);
 }
 

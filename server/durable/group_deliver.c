@@ -430,7 +430,11 @@ static int prepare(struct redelivery *redelivery)
     read->filter = filter_wants_system(hosting->filter) ? filter_ref(hosting->filter) : NULL;
     read->bytes_max = BLOCK_BYTES_MAX;
     read->slices_only = true;
-    return err ? err : version_vector_set(&read->upper, run->actor, run->first + run->count - 1);
+    if (err || version_vector_set(&read->upper, run->actor, run->first + run->count - 1)) {
+        return ERR_MEMORY;
+    }
+    store_port_cut_tails(hosting->groups->service->port, &read->upper);
+    return 0;
 }
 
 static void redeliveries_launch(struct hosting *hosting)

@@ -142,6 +142,11 @@ static void check_open_events(struct hosting *hosting)
 
 void host_watch_gone(struct hosting *hosting)
 {
+    // The originals of events that are stored again count as done, like removed events.
+    if (hosting->tails_version != hosting->groups->service->tails_version) {
+        hosting->tails_version = hosting->groups->service->tails_version;
+        reader_distrust_held(hosting);
+    }
     if (hosting->gone_serial < store_port_gone_serial(hosting->groups->service->port) &&
         !IS_PLANTED(PLANTED_CACHE_KEEPS_GONE)) {
         check_open_events(hosting);

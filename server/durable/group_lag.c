@@ -128,7 +128,7 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
                        void *context)
 {
     struct groups *groups = durable->groups;
-    const struct version_vector *held = store_port_vector(groups->service->port);
+    const struct version_vector *held = store_port_served(groups->service->port);
     struct lag_count *count = groups->is_over ? NULL : calloc(1, sizeof *count);
     if (!count) {
         counted(context, groups->is_over ? ERR_CLOSED : ERR_MEMORY, 0);

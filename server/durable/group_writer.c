@@ -322,6 +322,7 @@ void writer_park(struct hosting *hosting, const struct group_action *action)
         parking_free(parking);
         return;
     }
+    store_port_cut_tails(hosting->groups->service->port, &parking->read.upper);
     hosting->in_flight++;
     service_read(hosting->groups->service, &parking->read, READ_OF_PARKING);
 }

@@ -412,7 +412,7 @@ static void find_number(struct change *change, uint64_t number)
 static void find_start(struct change *change, const struct request_start *start)
 {
     struct service *service = change->groups->service;
-    const struct version_vector *held = store_port_vector(service->port);
+    const struct version_vector *held = store_port_served(service->port);
     struct version_vector *before = &change->read.vector;
     struct bytes cursor = start->cursor;
     const char *wrong = start_is_wrong(start->kind, start->id);
@@ -452,7 +452,7 @@ static void find_before_gap(struct change *change)
     read->direction = -1;
     read->position = number_lookup_id(&change->number_rows);
     if (filter_new_with(&entry, 1, &numbered, &read->filter, &reason) ||
-        version_vector_copy(&read->upper, store_port_vector(service->port))) {
+        version_vector_copy(&read->upper, store_port_served(service->port))) {
         change_end(change, ERR_MEMORY, TEXT_NO_MEMORY);
         return;
     }

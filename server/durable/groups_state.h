@@ -137,6 +137,7 @@ struct hosting {
 
     // reading
     struct session *session; // NULL: to be opened
+    uint64_t tails_version;  // the service's, when the held blocks were last distrusted for it
     uint64_t gone_serial;    // the events that were read are checked against removals up to it
     struct instant open_at;  // not before
     uint64_t reader_at_ms;   // timestamp of what it brought last; 0: nothing

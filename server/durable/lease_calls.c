@@ -341,7 +341,7 @@ static int set_need(struct lease_call *call, struct bytes after)
         return version_vector_decode(&after, &call->job.need);
     }
     return version_vector_copy(&call->job.need,
-                               store_port_vector(call->attachments->service->port));
+                               store_port_served(call->attachments->service->port));
 }
 
 // Returns a call that has taken over the letter, or NULL without memory.

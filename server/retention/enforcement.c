@@ -82,6 +82,11 @@ int enforcement_begin_scan(struct enforcement *enforcement, bool tells_events,
     const struct filter_entry names = {.text = enforcement->policy.glob};
     int err = tally_scan_begin(&enforcement->scan, &names, tells_events, lower,
                                enforcement->retention->heard);
+    if (err == 0) {
+        // The events after a seal would count twice, because they are stored again.
+        store_port_cut_tails(enforcement->retention->service->port,
+                             &enforcement->scan.reading.read.upper);
+    }
     set_deadline(enforcement);
     return err;
 }

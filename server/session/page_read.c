@@ -120,7 +120,7 @@ static int start_at(struct page_read *page, struct read *read, const struct serv
                     struct event_id id)
 {
     id.actor--;
-    if (vector_through(store_port_vector(service->port), id, &page->before)) {
+    if (vector_through(store_port_served(service->port), id, &page->before)) {
         return ERR_MEMORY;
     }
     return version_vector_copy(&read->lower, &page->before);
@@ -144,7 +144,7 @@ static int take_rows(struct page_read *page, struct read *read, const struct ser
     struct event_id end = number_lookup_end_id(&page->rows);
     if (prepare_read(page, read, READ_CANONICAL, window->first) ||
         start_at(page, read, service, begin) ||
-        vector_through(store_port_vector(service->port), end, &read->upper)) {
+        vector_through(store_port_served(service->port), end, &read->upper)) {
         return ERR_MEMORY;
     }
     uint64_t numbers = window->last - window->first + 1;

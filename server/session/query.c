@@ -122,7 +122,10 @@ static int query_prepare(struct query *query)
     query->read.tells_versions = query->kind == REQUEST_NAMESPACES &&
                                  session_takes_numbers(query->session) &&
                                  service_may_hold_numbers(service);
-    return version_vector_copy(&query->read.upper, store_port_vector(service->port));
+    // A backup gets the events after a seal too, because they may not be stored again yet.
+    return version_vector_copy(&query->read.upper, query->kind == REQUEST_STRAND
+                                                       ? store_port_vector(service->port)
+                                                       : store_port_served(service->port));
 }
 
 void queries_start(struct session *session)

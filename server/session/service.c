@@ -66,6 +66,7 @@ int service_new(struct node *node, const struct node_env *env, struct service **
         return err;
     }
     service->ordinal = store_port_ordinal(service->port);
+    service->tails_version = store_port_tails_version(service->port);
     access_unref(service_take_access(service));
     node_add_service(node, service);
     *service_out = service;
@@ -77,7 +78,7 @@ struct bytes service_cursor(struct service *service)
     if (service->is_cursor_stale) {
         buffer_clear(&service->cursor);
         service->is_cursor_stale =
-            version_vector_encode(store_port_vector(service->port), &service->cursor) != 0;
+            version_vector_encode(store_port_served(service->port), &service->cursor) != 0;
     }
     return buffer_bytes(&service->cursor);
 }

@@ -27,8 +27,9 @@ struct service {
     struct node_counters *counters;
     struct node_env env;
     struct store_port *port;
-    struct instant now; // of the last call that told it
-    uint64_t ordinal;   // of the newest chunk that this turn knows
+    struct instant now;     // of the last call that told it
+    uint64_t ordinal;       // of the newest chunk that this turn knows
+    uint64_t tails_version; // the port's, adopted together with the ordinal
     bool is_shutting_down;
     atomic_bool is_catching_up; // the view's, read before the port was refreshed
     uint64_t in_flight;         // appends and reads in the store

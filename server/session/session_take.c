@@ -100,6 +100,17 @@ static void fill_head(struct session *session, struct session_item *item)
     }
 }
 
+// A backup goes up to the cursor of a status. It must include the hidden events after a seal,
+// because they may not be stored again yet.
+static void use_held_cursor(struct session *session, struct reply *head)
+{
+    buffer_clear(&session->item_cursor);
+    if (version_vector_encode(store_port_vector(session->service->port), &session->item_cursor)) {
+        buffer_clear(&session->item_cursor);
+    }
+    head->cursor = buffer_bytes(&session->item_cursor);
+}
+
 static void take_answer(struct session *session, struct session_item *item_out)
 {
     session_next_answer(session);
@@ -107,6 +118,9 @@ static void take_answer(struct session *session, struct session_item *item_out)
         .head = {.kind = session->taken.kind, .id = session->taken.id},
     };
     item_out->head.cursor = session_cursor(session);
+    if (item_out->head.kind == REPLY_STATUS && !session->denied) {
+        use_held_cursor(session, &item_out->head);
+    }
     fill_head(session, item_out);
     if (item_out->head.kind == REPLY_EVENTS || item_out->head.kind == REPLY_TAKEN ||
         item_out->head.kind == REPLY_PENDING) {

@@ -337,6 +337,9 @@ static bool has_item(const struct subscription *subscription)
 
 void subscription_advance(struct subscription *subscription)
 {
+    if (subscription->tails_version != subscription->session->service->tails_version) {
+        subscription_adopt_tails(subscription);
+    }
     // Until SUBSCRIBED is taken nothing is done: its cursor is the start.
     if (!subscription->is_subscribed_due) {
         if (subscription->state == SUBSCRIPTION_REPLAY) {

@@ -71,6 +71,7 @@ struct subscription {
     struct version_vector upper;  // REPLAY, and LIVE where it reads: up to here
     struct version_vector ahead;  // a start beyond what is here: what it covers is not delivered
     uint64_t ordinal_next;        // LIVE
+    uint64_t tails_version;       // the service's, when `upper` and `ordinal_next` were set
     uint64_t gone_serial;         // removals and losses up to this serial need no notice
     struct accounted accounted;   // neither do these; the client gets them with its cursor
     uint32_t searches_repeated;   // for the start, because of removals
@@ -93,10 +94,11 @@ struct subscription {
 
     // reading
     struct read read;
-    bool is_reading;     // a step is in the store
-    bool is_read_done;   // no further step
-    bool is_catching_up; // LIVE: chunks that are not cached any more are read
-    bool holds_place;    // of the session's places to read
+    bool is_reading;        // a step is in the store
+    bool is_read_done;      // no further step
+    bool must_replay_again; // before it goes live, because the sealed tails have changed
+    bool is_catching_up;    // LIVE: chunks that are not cached any more are read
+    bool holds_place;       // of the session's places to read
     uint32_t place_steps;
     struct subscription_step step;
     bool is_rewound;   // what was read and not taken was dropped, to be read again
@@ -151,6 +153,9 @@ void subscription_check_rights(struct subscription *subscription);
 // The next item of one that was in the list of those that are ready (and is taken out of it).
 // Puts itself back if there may be more. May free the subscription.
 bool subscription_take(struct subscription *subscription, struct session_item *item_out);
+
+// Call after the service has adopted a new version of the sealed tails.
+void subscriptions_adopt_tails(struct service *service);
 
 // Aborts unless what is always true of them between turns is so. For tests.
 void subscriptions_check(const struct service *service);
@@ -237,6 +242,12 @@ bool subscription_await_removals(struct subscription *subscription);
 void subscription_holes_resolved(struct waiter *waiter, int result);
 // Whether a removal that came after the waiting step was read may take one of its events.
 bool subscription_step_is_stale(struct subscription *subscription);
+
+// events after a seal
+// Drops the events that were read and goes on from the cursor, as soon as no step is in the store.
+void subscription_adopt_tails(struct subscription *subscription);
+// Prepares a replay from the cursor up to the newest event. Failing ends the subscription.
+void subscription_replay_again(struct subscription *subscription);
 
 // replay
 void subscription_begin_replay(struct subscription *subscription);

@@ -82,7 +82,8 @@ static bool may_begin_again(const struct subscription *subscription)
     bool is_fresh = subscription->start == START_AT_TIME ||
                     (subscription->start == START_BEGINNING && subscription->number_min == 0);
     return is_fresh && subscription->state == SUBSCRIPTION_REPLAY && !subscription->is_stable &&
-           subscription->delivered == 0 && !(subscription->read.gone.flags & GONE_LOST) &&
+           !subscription->has_caught_up && subscription->delivered == 0 &&
+           !(subscription->read.gone.flags & GONE_LOST) &&
            version_vector_includes(&subscription->upper, &subscription->read.gone.up_to);
 }
 
@@ -91,7 +92,7 @@ static void begin_again(struct subscription *subscription)
 {
     const struct service *service = subscription->session->service;
     subscription->ordinal_next = service->ordinal + 1;
-    if (version_vector_copy(&subscription->upper, store_port_vector(service->port)) ||
+    if (version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
         subscription_prepare_replay(subscription)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     } else {

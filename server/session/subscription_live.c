@@ -276,7 +276,7 @@ static void begin_catching_up(struct subscription *subscription)
     read->slices_only = subscription->slices_only;
     read->ordinal = subscription->ordinal_next + IS_PLANTED(PLANTED_LIVE_GAP);
     read->ordinal_end = service->ordinal;
-    if (version_vector_copy(&subscription->upper, store_port_vector(service->port)) ||
+    if (version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
         subscription_bound_upper(subscription) ||
         version_vector_copy(&read->lower, IS_PLANTED(PLANTED_LIVE_GAP) ? &subscription->upper
                                                                        : &subscription->cursor) ||

@@ -234,7 +234,7 @@ static int begin_page(struct subscription *subscription, struct number_check *ch
 
 static int begin_anchor(struct subscription *subscription, struct number_check *check)
 {
-    const struct version_vector *held = store_port_vector(subscription->session->service->port);
+    const struct version_vector *held = store_port_served(subscription->session->service->port);
     const struct filter_entry entry = {.text = check->request.name, .is_exact = true};
     const struct filter_conditions numbered = {.number_min = 1};
     struct read *read = &subscription->read;

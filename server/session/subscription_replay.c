@@ -200,6 +200,11 @@ static void step_completed(struct subscription *subscription)
         subscription_fail(subscription, wire_error_of(read->result), read->reason.text);
         return;
     }
+    bool is_outdated = subscription->tails_version != subscription->session->service->tails_version;
+    if (is_outdated && !subscription->numbers.check) {
+        subscription_advance(subscription); // it reads the step again
+        return;
+    }
     if (subscription_note_gone(subscription)) {
         return;
     }
@@ -419,6 +424,14 @@ void subscription_replay(struct subscription *subscription)
         subscription_finish(subscription, END_REACHED);
         return;
     }
-    subscription->is_caught_up_due = true;
-    subscription_begin_live(subscription);
+    subscription->is_caught_up_due |= !subscription->has_caught_up;
+    subscription->has_caught_up = true;
+    if (!subscription->must_replay_again) {
+        subscription_begin_live(subscription);
+        return;
+    }
+    subscription_replay_again(subscription);
+    if (subscription->state == SUBSCRIPTION_REPLAY) {
+        subscription_read_next(subscription);
+    }
 }

@@ -114,7 +114,7 @@ void subscription_patience_expired(struct timer *timer)
     }
     uint16_t waits_for = (uint16_t)atomic_load(&view_of(service)->waits_for);
     bool is_behind =
-        !version_vector_includes(&subscription->cursor, store_port_vector(service->port));
+        !version_vector_includes(&subscription->cursor, store_port_served(service->port));
     if (is_behind && waits_for != subscription->waits_told) {
         subscription->waits_told = waits_for;
         subscription->is_waiting_due = waits_for != 0;
@@ -138,7 +138,7 @@ static void begin_round(struct subscription *subscription)
     read->start = START_STABLE;
     read->position =
         (struct event_id){.counter = subscription->round_frontier, .actor = ACTORS_MAX};
-    if (version_vector_copy(&read->upper, store_port_vector(service->port))) {
+    if (version_vector_copy(&read->upper, store_port_served(service->port))) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return;
     }

@@ -117,8 +117,10 @@ void subscription_begin(struct subscription *subscription)
     const struct service *service = subscription->session->service;
     subscription->state = SUBSCRIPTION_STARTING;
     subscription->ordinal_next = service->ordinal + 1;
+    subscription->tails_version = service->tails_version;
+    store_port_cut_tails(service->port, &subscription->end_cursor);
     if (subscription_account_start(subscription, is_fresh(subscription)) ||
-        version_vector_copy(&subscription->upper, store_port_vector(service->port)) ||
+        version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
         end_before_id(subscription)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return;

@@ -30,9 +30,16 @@ void row_reader_close(struct row_reader *reader)
     buffer_deinit(&reader->value);
 }
 
+static bool is_hidden(const struct row_reader *reader, const struct row *row)
+{
+    uint64_t first =
+        reader->hidden_from ? version_vector_get(reader->hidden_from, row->id.actor) : 0;
+    return first != 0 && row->id.counter >= first;
+}
+
 static bool is_visible(const struct row_reader *reader, const struct row *row)
 {
-    return version_vector_covers(&reader->watermark.vector, row->id);
+    return version_vector_covers(&reader->watermark.vector, row->id) && !is_hidden(reader, row);
 }
 
 static int iterator_prepare(struct row_reader *reader)
@@ -71,6 +78,16 @@ static int find_newest(struct row_reader *reader, const struct row_key *key, str
     return result;
 }
 
+// As row_at, but moves to higher numbers past hidden rows: a later series uses their numbers again.
+static int row_from(struct row_reader *reader, const struct row_key *key, struct row *row_out)
+{
+    int result;
+    while ((result = row_at(reader, key, row_out)) == 0 && is_hidden(reader, row_out)) {
+        disk_iterator_previous(reader->iterator);
+    }
+    return result;
+}
+
 static int find_version(struct row_reader *reader, struct bytes name, struct row *row_out)
 {
     struct row_key key;
@@ -88,7 +105,7 @@ static int find_number(struct row_reader *reader, struct bytes name, uint64_t nu
     }
     row_key_of_number(&key, name, number);
     disk_iterator_seek_for_prev(reader->iterator, row_key_bytes(&key));
-    result = row_at(reader, &key, row);
+    result = row_from(reader, &key, row);
     if (result != 0) {
         return result;
     }
@@ -169,6 +186,10 @@ static int find_older(struct row_reader *reader, const struct row_key *key,
         if (result != 0) {
             return result == ROW_NONE ? 0 : result;
         }
+        if (is_hidden(reader, &row)) {
+            row.sequence = newer;
+            continue;
+        }
         if (row.epoch != lookup->epoch || row.sequence >= newer) {
             return 0;
         }
@@ -182,7 +203,8 @@ static int find_older(struct row_reader *reader, const struct row_key *key,
 
 static bool is_stale(const struct row_reader *reader, const struct row *row)
 {
-    return reader->has_rows && !reader->has_rows(reader->context, row->id);
+    return is_hidden(reader, row) ||
+           (reader->has_rows && !reader->has_rows(reader->context, row->id));
 }
 
 static int find_producer(struct row_reader *reader, struct row_lookup *lookup)
@@ -258,7 +280,7 @@ int row_reader_runs(struct row_reader *reader, struct bytes name, struct number_
     row_key_of_number(&key, name, runs->last + 1);
     disk_iterator_seek_for_prev(reader->iterator, row_key_bytes(&key));
     while (runs->rows.length < NUMBER_RUNS_MAX * sizeof row &&
-           (result = row_at(reader, &key, &row)) == 0 && is_visible(reader, &row)) {
+           (result = row_from(reader, &key, &row)) == 0 && is_visible(reader, &row)) {
         if (buffer_append(&runs->rows, bytes_of(&row, sizeof row))) {
             return ERR_MEMORY;
         }
@@ -275,7 +297,8 @@ int row_reader_find_run(struct row_reader *reader, struct bytes name, uint64_t f
     struct row run;
     row_key_of_number(&key, name, 0);
     int result = find_newest(reader, &key, &run);
-    while (result == 0 && run.number > floor && !matches(context, &run)) {
+    while (result == 0 && run.number > floor &&
+           (is_hidden(reader, &run) || !matches(context, &run))) {
         disk_iterator_next(reader->iterator);
         result = row_at(reader, &key, &run);
     }

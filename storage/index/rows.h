@@ -43,6 +43,8 @@ struct row_reader {
     // unless `has_rows` returns true for their event.
     bool (*has_rows)(void *context, struct event_id id);
     void *context;
+    // The caller may set this too: the first counter of each actor whose rows are ignored.
+    const struct version_vector *hidden_from;
 };
 
 // ERR_MEMORY. The reader must be closed after a failure too.

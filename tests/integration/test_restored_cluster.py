@@ -11,6 +11,7 @@ from weir_test import (
     SERVER, Process, event_key, expect, expect_equal, main, run_weir, test, wait_until,
 )  # fmt: skip
 
+NOT_FOUND = 5
 NOT_CURRENT = 9
 
 
@@ -170,7 +171,11 @@ def events_that_only_the_backup_has_reach_every_member(folder):
     first, restored, known = lose_one_that_knows_more(folder, count)
     restored.start_with(first)
     wait_until(lambda: restored.has_alarm("stored_again"), "all are stored again", 60)
-    restored.weir("get", known)  # what has its old id can still use it
+    missing = restored.weir("get", known, status=NOT_FOUND)
+    expect("has no event" in missing.stderr, "the old id is served", missing)
+    check_all_once(restored, count)
+    stable = restored.events("-n", "/a", "--order", "stable")
+    expect_equal(len(stable), count + 5, "events in stable order")
     cursor = ("consume", "-n", "/a", "--output", "raw", "--cursor-file", os.path.join(folder, "c"))
     restored.weir(*cursor, seconds=60)
     again = os.path.join(folder, "again")
@@ -181,12 +186,12 @@ def events_that_only_the_backup_has_reach_every_member(folder):
     for node in (first, restored):
         check_all_once(node, count)
     first.produce("/b", "new")
-    expect_equal(first.weir(*cursor).lines, [], "what a consumer gets that has read the old ids")
+    expect_equal(first.weir(*cursor).lines, [], "what a consumer gets that changes nodes")
     first.produce("/a", "new")
     expect_equal(first.weir(*cursor).lines, ["new"], "what comes next")
     first.stop()
     restored.stop()
-    # It has them twice, as the node had when the backup was made.
+    # The backup has the hidden events too.
     anew = member(folder, "anew")
     path = os.path.dirname(SERVER) + ":" + os.environ["PATH"]
     run_weir("restore", again, "--data-dir", anew.data, env={"PATH": path})

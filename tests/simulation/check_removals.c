@@ -190,7 +190,8 @@ static struct remainder find_remainder(const struct machine *machine, uint32_t n
     uint64_t by_name[NAMES_COUNT + 1] = {0};
     for (uint32_t k = 0; k < held->count; k++) {
         const struct history_strand *strand = branch_strand(machine, held->entries[k].actor);
-        uint32_t count = history_event_above(strand, held->entries[k].counter);
+        uint64_t seal = history_seal_in(&machine->world->history, held->entries[k].actor, held);
+        uint32_t count = history_event_above(strand, MIN(held->entries[k].counter, seal));
         for (const struct history_event *event = strand->events; count-- > 0; event++) {
             if (event->removed_ns > 0 || !(names >> event->name & 1)) {
                 continue;

@@ -165,7 +165,7 @@ struct history_event history_event_read(const struct event *event, uint64_t coun
 
 // Nobody takes anything of its strand behind that end; the highest of several counts. Only with a
 // backup may a node have more.
-static void take_retired(struct history *history, const struct event *event)
+static void take_retired(struct history *history, struct event_id id, const struct event *event)
 {
     struct member_event member;
     if (bytes_equal(event->name, bytes_of_text(MEMBERS_NAMESPACE)) &&
@@ -176,8 +176,25 @@ static void take_retired(struct history *history, const struct event *event)
         strand->is_sealed = scenario == SCENARIO_REPLACE || scenario == SCENARIO_ANEW ||
                             scenario == SCENARIO_FORCED || scenario == SCENARIO_AHEAD;
         strand->seal = member.seal > strand->seal ? member.seal : strand->seal;
+        assert(strand->seals_count < HISTORY_SEALS_MAX);
+        strand->seals[strand->seals_count++] = (struct history_seal){id, member.seal};
         world_trace(history->world, "retired", member.actor, member.seal, 0);
     }
+}
+
+uint64_t history_seal_in(const struct history *history, uint16_t actor,
+                         const struct version_vector *held)
+{
+    const struct history_strand *strand =
+        actor < history->strands_count ? history->strands[actor] : NULL;
+    uint64_t seal = COUNTER_MAX;
+    for (uint32_t i = 0; strand && i < strand->seals_count; i++) {
+        const struct history_seal *known = &strand->seals[i];
+        if (version_vector_covers(held, known->id) && (seal == COUNTER_MAX || known->seal > seal)) {
+            seal = known->seal;
+        }
+    }
+    return seal;
 }
 
 struct history_event *history_find(const struct history *history, struct event_id id)
@@ -266,7 +283,7 @@ void history_add_chunk(struct history *history, const struct machine *writer,
             struct event_id id = {.counter = added->counter, .actor = header->actor};
             ledgers_take_event(history->world, id, strand->chunks_count - 1, &event);
             access_book_take(history->world->access, id, strand->chunks_count - 1, &event);
-            take_retired(history, &event);
+            take_retired(history, id, &event);
             series_book_take(&history->world->series, id, &event);
         } else if (!strand->is_branch) {
             take_again(history, added, header->actor);

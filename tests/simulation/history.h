@@ -9,6 +9,7 @@
 #include "proto/model/chunk.h"
 #include "proto/model/event_id.h"
 #include "proto/model/numbered.h"
+#include "proto/model/version_vector.h"
 #include "tests/simulation/producer.h"
 
 struct event;
@@ -63,6 +64,13 @@ struct history_chunk {
     uint32_t machines;       // that did
 };
 
+// An event RETIRED. Several members may write one for the same actor.
+struct history_seal {
+    struct event_id id;
+    uint64_t seal;
+};
+enum { HISTORY_SEALS_MAX = 16 };
+
 struct history_strand {
     struct history_chunk *chunks;
     uint32_t chunks_count;
@@ -77,6 +85,8 @@ struct history_strand {
     bool is_sealed; // its owner is retired, and a backup may have more, behind the seal
     uint64_t seal;
     uint64_t unreached; // a bit for each machine without which its owner has stored events again
+    struct history_seal seals[HISTORY_SEALS_MAX];
+    uint32_t seals_count;
     bool is_series;
     struct instant lost_at; // when its owner's disk was last lost, or went back
 };
@@ -140,6 +150,10 @@ void history_lose_chunk(struct history_strand *strand, uint32_t chunk);
 
 // Of this strand only so many chunks are left anywhere; ids go on above what was lost.
 void history_lose_rest(struct history *history, uint16_t actor, uint32_t chunks);
+
+// Returns the actor's seal according to the events in `held`, or COUNTER_MAX if they name none.
+uint64_t history_seal_in(const struct history *history, uint16_t actor,
+                         const struct version_vector *held);
 
 // Whether this part of a strand lies behind its seal, and all that clients wrote there is issued
 // again.

@@ -207,6 +207,7 @@ void question_choose(struct question *question, struct world *world, struct mach
     struct request *request = &question->request;
     request->id = id;
     memory_must(version_vector_copy(&question->floor, floor));
+    memory_must(version_vector_copy(&question->settled, floor));
     wanted_choose(&question->wanted, random, kind >= 4,
                   world->wall_ms + (uint64_t)(world->schedule.now.ns / 1000000));
     if (kind == 0) {
@@ -240,6 +241,7 @@ void question_choose(struct question *question, struct world *world, struct mach
 void question_end(struct question *question)
 {
     version_vector_deinit(&question->floor);
+    version_vector_deinit(&question->settled);
     version_vector_deinit(&question->after);
     version_vector_deinit(&question->start);
     version_vector_deinit(&question->end);
@@ -307,6 +309,37 @@ static bool take_error(struct question *question, const struct reply *reply)
     return true;
 }
 
+// The node need not serve the events after a seal that it has by now.
+static void cut_floor_at_seals(struct question *question)
+{
+    struct version_vector now = {0};
+    machine_holding(question->machine, &now);
+    for (uint32_t i = question->floor.count; i > 0; i--) {
+        struct version_entry entry = question->floor.entries[i - 1];
+        uint64_t seal = history_seal_in(&question->world->history, entry.actor, &now);
+        if (seal < entry.counter) {
+            memory_must(version_vector_set(&question->floor, entry.actor, seal));
+        }
+    }
+    version_vector_deinit(&now);
+}
+
+void question_check_seal(const struct question *question, struct event_id id)
+{
+    const struct machine *machine = question->machine;
+    struct world *world = question->world;
+    if (!history_strand(&world->history, id.actor)->is_sealed || machine->branch ||
+        machine->identity.actor == id.actor ||
+        id.counter <= history_seal_in(&world->history, id.actor, &question->settled) ||
+        id.counter <= history_strand(&world->history, id.actor)->seal) {
+        return;
+    }
+    world_violation(world, "reads",
+                    "%s at m%u gets event %" PRIu64
+                    ".%u, which lies after a seal that the node has",
+                    question->who, machine->index, id.counter, id.actor);
+}
+
 bool question_take(struct question *question, const struct reply *reply)
 {
     if (reply->kind == REPLY_ERROR && take_error(question, reply)) {
@@ -315,6 +348,7 @@ bool question_take(struct question *question, const struct reply *reply)
     if (!question->has_begun) { // it was served: so the node holds what `after` says
         memory_must(version_vector_merge(&question->floor, &question->after));
     }
+    cut_floor_at_seals(question);
     if (question->request.kind == REQUEST_SUBSCRIBE) {
         return question_judge_stream(question, reply);
     }

@@ -21,9 +21,10 @@ struct question {
     struct request request; // its views point into the question
     struct wanted wanted;
     struct instant asked_at;
-    bool was_catching_up;        // the node, when it was asked
-    struct version_vector floor; // it holds all of this when it answers
-    struct version_vector after; // and this, or refuses after so long
+    bool was_catching_up;          // the node, when it was asked
+    struct version_vector settled; // it had held this for a moment when it was asked
+    struct version_vector floor;   // it serves all of this when it answers
+    struct version_vector after;   // and this, or refuses after so long
     uint32_t after_ms;
     struct buffer after_encoded;
     const char *after_name; // NAMESPACES
@@ -52,6 +53,9 @@ void question_end(struct question *question);
 
 // Returns whether it is over.
 bool question_take(struct question *question, const struct reply *reply);
+
+// Checks that an event of the answer does not lie after a seal that the node had before.
+void question_check_seal(const struct question *question, struct event_id id);
 
 // A sound node answers in time.
 void question_check_patience(const struct question *question);

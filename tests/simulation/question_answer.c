@@ -19,6 +19,7 @@ static void check_not_removed(const struct question *question, struct event_id i
                                     .who = question->who};
     removal_book_check_served(question->world, &serving, id.actor,
                               history_find(&question->world->history, id));
+    question_check_seal(question, id);
 }
 
 // The events of the answer, none of which may be more than `events_max`.
@@ -149,6 +150,7 @@ static void judge_last(struct question *question, const struct reply *reply)
     }
     for (uint32_t i = 0; i < count && !world->violation.check; i++) {
         stream_take(&question->stream, &events[i]);
+        question_check_seal(question, events[i].id);
         if (i > 0 && event_id_compare(events[i - 1].id, events[i].id) >= 0) {
             world_violation(world, "reads", "%s at m%u gets %" PRIu64 ".%u out of order",
                             question->who, question->machine->index, events[i].id.counter,

@@ -191,6 +191,7 @@ static void take_event(struct question *question, const struct received_event *e
     }
     question->received++;
     stream_take(&question->stream, event);
+    question_check_seal(question, event->id);
     if (!question->is_live && event_id_compare(event->id, question->last) <= 0) {
         what = "out of order";
     } else if (subscribe->limit > 0 && question->received > subscribe->limit) {

@@ -111,6 +111,7 @@ unit_tests += {
       'session/service_query',
       'session/service_session',
       'session/service_stable',
+      'session/service_tails',
       'session/service_subscribe',
       'session/timer',
     ],

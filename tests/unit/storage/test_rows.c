@@ -577,6 +577,34 @@ START_TEST(a_page_of_namespaces_tells_their_versions)
 }
 END_TEST
 
+// The next series uses the numbers again that the hidden events have.
+START_TEST(rows_after_a_seal_are_ignored)
+{
+    struct world world;
+    world_init(&world, 1, DISK_KIND_MEMORY);
+    commit_keyed(&world, 2);
+    uint64_t seal = world.clock;
+    struct stored_request hidden = *commit_keyed(&world, 2);
+    commit_keyed(&world, 5);
+    ck_assert_int_eq(store_hide_tail(world.log.store, SERIES_ACTOR_MIN, seal), 0);
+    struct row_lookup lookup = producer_lookup(&hidden);
+    ck_assert_int_ge(look_up(&world, &lookup, 1, true), 0);
+    ck_assert(!lookup.is_found);
+    ck_assert_uint_eq(version_of(&world, true), 2);
+    world.count = world.committed = 1;
+    world.head = (struct chunk_header){.actor = SERIES_ACTOR_MIN + 1};
+    struct event_id last = commit_keyed(&world, 4)->row.id;
+    ck_assert_uint_eq(version_of(&world, true), 6);
+    lookup = version_lookup(SPACE_NAMES[0]);
+    lookup.kind = ROW_NUMBER;
+    lookup.number = 3;
+    ck_assert_int_ge(look_up(&world, &lookup, 1, true), 0);
+    ck_assert(lookup.is_found && lookup.row.number == 3);
+    ck_assert_uint_eq(lookup.row.id.counter, last.counter - 3);
+    world_deinit(&world);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("storage/rows");
@@ -591,5 +619,6 @@ int main(void)
     suite_add(suite, an_index_that_cannot_be_made_fails_lookups);
     suite_add(suite, rows_of_chunks_that_the_log_no_longer_has_are_dropped);
     suite_add(suite, a_page_of_namespaces_tells_their_versions);
+    suite_add(suite, rows_after_a_seal_are_ignored);
     return check_main(suite);
 }

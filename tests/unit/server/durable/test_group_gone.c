@@ -152,6 +152,32 @@ START_TEST(a_new_subscription_gets_no_notice_of_earlier_removals)
 }
 END_TEST
 
+// The seal comes before the group reads the events, or while they wait for their turn.
+START_TEST(events_after_a_seal_do_not_go_out)
+{
+    for (unsigned is_read = 0; is_read < 2; is_read++) {
+        begin(0, GROUP_KEY_NONE);
+        if (is_read) {
+            taker_attach(&fixture, &taker, 2);
+        }
+        ck_assert_int_eq(store_hide_tail(fixture.nodes[0].store, 1, base + 4), 0);
+        cluster_pass_ms(&fixture, 10);
+        if (!is_read) {
+            taker_attach(&fixture, &taker, 2);
+        }
+        for (uint32_t i = 0; i < taker.count; i++) {
+            ck_assert_uint_eq(taker_ack(&taker, i, 1), 1);
+            cluster_pass_ms(&fixture, 10);
+        }
+        ck_assert_uint_eq(taker.count, 4);
+        ck_assert_uint_eq(taker.notices, 0);
+        ck_assert_uint_eq(count_lag(&fixture), 0);
+        taker_deinit(&taker);
+        groups_close(&fixture);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("group_gone");
@@ -161,5 +187,6 @@ int main(void)
     suite_add(suite, a_removed_event_is_not_parked);
     suite_add(suite, the_removal_of_finished_events_causes_no_notice);
     suite_add(suite, a_new_subscription_gets_no_notice_of_earlier_removals);
+    suite_add(suite, events_after_a_seal_do_not_go_out);
     return check_main(suite);
 }

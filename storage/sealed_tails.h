@@ -1,0 +1,20 @@
+// The events after the seals of retired actors that a log has and hides (store_hide_tail).
+#pragma once
+
+#include "proto/model/version_vector.h"
+
+struct store;
+
+// The hidden events at one moment. Zero-initialised means that there are none.
+struct sealed_tails {
+    struct version_vector firsts; // the first hidden counter of each actor that has hidden events
+    struct version_vector served; // the log's vector without them; empty if `firsts` is
+    uint64_t counters;            // the sum of the lengths of the tails
+};
+
+void sealed_tails_deinit(struct sealed_tails *tails);
+
+// Fills zero-initialised tails as of the published state. The caller deinitialises them, also after
+// ERR_MEMORY. The first function needs published.lock, and the second takes it.
+int sealed_tails_find_locked(const struct store *store, struct sealed_tails *tails) MUST_CHECK;
+int sealed_tails_find(struct store *store, struct sealed_tails *tails) MUST_CHECK;
