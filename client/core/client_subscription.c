@@ -53,6 +53,7 @@ void client_subscription_free(struct client_subscription *subscription)
         version_vector_deinit(&subscription->cursor);
         version_vector_deinit(&subscription->held);
         version_vector_deinit(&subscription->replayed);
+        version_vector_deinit(&subscription->round);
         buffer_deinit(&subscription->accounted);
         free(subscription);
     }
@@ -73,6 +74,9 @@ int client_subscription_take_position(struct client_subscription *subscription,
     if (err == 0 && reply->kind == REPLY_SUBSCRIBED) {
         err = merge(&subscription->replayed, reply->subscribed.replayed);
     }
+    if (err == 0 && reply->kind == DELIVERY_MARK) {
+        err = merge(&subscription->round, reply->mark.round);
+    }
     if (err != 0 || reply->accounted.length == 0) {
         return err;
     }
@@ -87,6 +91,8 @@ void client_subscription_note_events(struct client_subscription *subscription,
     if (events->taken > 0 && events->err == 0) {
         (void)!version_vector_merge_up_to(&subscription->cursor, &subscription->replayed,
                                           events->next - 2);
+        const struct event_id last = {.counter = events->next - 1, .actor = events->actor};
+        (void)!version_vector_merge_before(&subscription->cursor, &subscription->round, last);
     }
 }
 

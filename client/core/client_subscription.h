@@ -13,6 +13,7 @@ struct client_subscription {
     struct version_vector cursor;
     struct buffer accounted;        // belongs to the cursor
     struct version_vector replayed; // as in SUBSCRIBED
+    struct version_vector round;    // as in MARK
     bool ends_now;                  // with what the node holds when it begins
     struct version_vector held;     // that, as far as it is known, and what `after` names
     bool is_attachment;             // to a durable subscription: the cursor stays on the servers

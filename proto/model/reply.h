@@ -320,6 +320,9 @@ struct reply {
             uint64_t passed;         // events looked at so far, for progress
             struct event_id at;      // FRONTIER, WAITING
             struct gone_notice gone; // GONE
+            // Stable order: a cursor, encoded, or empty. A client that gets an event has passed all
+            // events of this cursor that precede it.
+            struct bytes round;
         } mark;
         struct {
             uint32_t reason;    // enum end_reason

@@ -171,6 +171,21 @@ int version_vector_merge_up_to(struct version_vector *to, const struct version_v
     return err;
 }
 
+int version_vector_merge_before(struct version_vector *to, const struct version_vector *from,
+                                struct event_id id)
+{
+    assert(id.counter > 0);
+    for (uint32_t i = 0; i < from->count; i++) {
+        const struct version_entry *entry = &from->entries[i];
+        uint64_t before = id.counter - (entry->actor >= id.actor);
+        if (version_vector_raise(to, entry->actor,
+                                 entry->counter < before ? entry->counter : before)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
 bool version_vector_includes(const struct version_vector *a, const struct version_vector *b)
 {
     uint32_t at = 0;

@@ -49,6 +49,10 @@ int version_vector_merge(struct version_vector *to, const struct version_vector 
 int version_vector_merge_up_to(struct version_vector *to, const struct version_vector *from,
                                uint64_t counter) MUST_CHECK;
 
+// Merges the events of `from` that precede the id in canonical order. ERR_MEMORY.
+int version_vector_merge_before(struct version_vector *to, const struct version_vector *from,
+                                struct event_id id) MUST_CHECK;
+
 // Whether `id` is in the set.
 static inline bool version_vector_covers(const struct version_vector *vector, struct event_id id)
 {

@@ -270,6 +270,7 @@ static void unpack_mark(struct unpack *unpack, struct reply *reply)
     reply->mark.passed = unpack_u64(unpack, "passed");
     reply->mark.at = (struct event_id){0};
     reply->mark.gone = (struct gone_notice){0};
+    reply->mark.round = (struct bytes){0};
 }
 
 // The kind's name and how many elements it has behind kind and id; NULL: unknown.
@@ -488,6 +489,10 @@ int reply_decode(struct bytes message, struct reply *reply_out, struct reason *r
     }
     if (!envelope.unpack.err && envelope.elements > elements) {
         elements += unpack_third_tail(&envelope.unpack, reply_out);
+    }
+    if (!envelope.unpack.err && envelope.elements > elements && reply_out->kind == DELIVERY_MARK) {
+        reply_out->mark.round = unpack_map_encoded(&envelope.unpack, "the end of the round");
+        elements++;
     }
     return envelope_close(&envelope, elements, name, reason);
 }

@@ -163,10 +163,11 @@ static void pack_gone(struct pack *pack, const struct gone_notice *gone)
 
 static void pack_mark(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
-    bool has_accounted = reply->accounted.length > 0;
+    bool has_round = reply->mark.round.length > 0;
+    bool has_accounted = has_round || reply->accounted.length > 0;
     bool has_gone = has_accounted || reply->mark.kind == MARK_GONE;
     bool has_id = has_gone || !event_id_is_none(reply->mark.at);
-    pack_front(pack, reply, 2 + has_id + has_gone + has_accounted, out);
+    pack_front(pack, reply, 2 + has_id + has_gone + has_accounted + has_round, out);
     pack_uint(pack, reply->mark.kind);
     pack_uint(pack, reply->mark.passed);
     if (has_id) {
@@ -179,6 +180,9 @@ static void pack_mark(struct pack *pack, const struct reply *reply, struct buffe
     }
     if (has_accounted) {
         pack_bin(pack, reply->accounted);
+    }
+    if (has_round) {
+        pack_raw(pack, reply->mark.round);
     }
 }
 

@@ -143,9 +143,10 @@ static size_t views_length(const struct reply *reply)
     case REPLY_SETTLED:
         return reply->settled.outcomes.length;
     case DELIVERY_MARK:
-        return reply->mark.kind == MARK_GONE
-                   ? reply->mark.gone.names.length + reply->mark.gone.up_to.length
-                   : 0;
+        return reply->mark.round.length +
+               (reply->mark.kind == MARK_GONE
+                    ? reply->mark.gone.names.length + reply->mark.gone.up_to.length
+                    : 0);
     case REPLY_ACCESS:
         return reply->access.text.length + reply->access.token.length + reply->access.rows.length;
     case REPLY_SUBSCRIBED:

@@ -273,6 +273,10 @@ static bool take_item(struct subscription *subscription, struct session_item *it
         }
         return true;
     }
+    if (subscription->is_round_due && subscription->step.block) {
+        subscription_fill_mark(subscription, MARK_PROGRESS, item_out);
+        return true;
+    }
     if (take_events(subscription, item_out)) {
         return true;
     }

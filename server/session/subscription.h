@@ -110,6 +110,7 @@ struct subscription {
     bool is_gone_due; // the notice is in `read.gone`, and nothing is read until it is taken
     bool is_heartbeat_due;
     bool is_progress_due;
+    bool is_round_due; // a mark with the end of the round must precede its events
     bool is_frontier_due;
     bool is_waiting_due;
     bool is_live_due;          // the next chunk may hold something
@@ -202,6 +203,8 @@ static inline bool subscription_has_end(const struct subscription *subscription)
 void subscription_fill_subscribed(struct subscription *subscription, struct session_item *item_out);
 void subscription_fill_mark(struct subscription *subscription, enum mark_kind kind,
                             struct session_item *item_out);
+// Whether the client's cursor needs the end of this round to pass the removed events in it.
+bool subscription_must_tell_round(const struct subscription *subscription);
 // Fills the MARK_GONE that is due. ERR_MEMORY.
 int subscription_fill_gone(struct subscription *subscription,
                            struct session_item *item_out) MUST_CHECK;

@@ -73,6 +73,30 @@ static struct bytes encode_accounted(struct subscription *subscription)
     return buffer_bytes(encoded);
 }
 
+// A client raises its cursor only by the events that it gets. If it changed nodes in the middle of
+// a round, a node that lacks a removal would then deliver the removed events, and out of order.
+bool subscription_must_tell_round(const struct subscription *subscription)
+{
+    const struct session *session = subscription->session;
+    bool knows_removals = store_port_gone_serial(session->service->port) > 0 ||
+                          !accounted_is_empty(&subscription->accounted);
+    return subscription->is_stable && subscription->state == SUBSCRIPTION_REPLAY &&
+           (session->features & FEATURE_ACCOUNTED) && subscription->upper.count > 1 &&
+           knows_removals && needs_accounted(subscription);
+}
+
+// Without memory the client's cursor stays lower, which is still true.
+static struct bytes encode_round(struct subscription *subscription)
+{
+    struct buffer *encoded = &subscription->session->item_replayed;
+    buffer_clear(encoded);
+    if (!subscription_must_tell_round(subscription) ||
+        version_vector_encode(&subscription->upper, encoded)) {
+        return (struct bytes){0};
+    }
+    return buffer_bytes(encoded);
+}
+
 void subscription_fill_mark(struct subscription *subscription, enum mark_kind kind,
                             struct session_item *item_out)
 {
@@ -83,6 +107,10 @@ void subscription_fill_mark(struct subscription *subscription, enum mark_kind ki
     item_out->head.accounted = encode_accounted(subscription);
     item_out->head.mark.kind = kind;
     item_out->head.mark.passed = subscription->passed;
+    if (subscription->is_round_due || kind == MARK_GONE) {
+        item_out->head.mark.round = encode_round(subscription);
+        subscription->is_round_due = false;
+    }
     if (kind == MARK_FRONTIER) {
         item_out->head.mark.at =
             (struct event_id){.counter = subscription->frontier_told, .actor = ACTORS_MAX};

@@ -194,5 +194,7 @@ void subscription_bounded(struct subscription *subscription)
     subscription->state = SUBSCRIPTION_REPLAY;
     subscription->is_read_done =
         version_vector_includes(&subscription->cursor, &subscription->upper);
+    subscription->is_round_due =
+        !subscription->is_read_done && subscription_must_tell_round(subscription);
     subscription_advance(subscription);
 }

@@ -92,11 +92,8 @@ static bool may_be_left_out(const struct stream *stream, uint16_t actor,
     if (!wanted_has(stream->wanted, event)) {
         return true;
     }
-    // Events after a seal are not part of the cluster's log, so their removal has no notice.
-    const struct history_strand *strand = history_strand(&stream->world->history, actor);
     return event->removed_ns > 0 &&
            (event->removed_ns <= stream->fresh_ns || stream->may_begin_again ||
-            (strand->is_sealed && event->counter > strand->seal) ||
             event->counter <= version_vector_get(&stream->told[event->name], actor));
 }
 
@@ -220,9 +217,7 @@ void stream_take(struct stream *stream, const struct received_event *event)
             narrate_events(world, event->id, event->id.counter, "comes to %s at m%u", stream->who,
                            stream->machine);
         }
-        // A member that lacks the removal still serves an event that another member has left out.
-        if (stream->is_stable &&
-            (next->removed_ns == 0 || event_id_compare(event->id, stream->last) > 0)) {
+        if (stream->is_stable) {
             check_stable(stream, event->id);
         }
     }

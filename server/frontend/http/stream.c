@@ -36,7 +36,8 @@ struct http_stream {
     struct version_vector cursor;   // all in it is written, or did not match
     struct buffer accounted;        // belongs to the cursor
     struct version_vector replayed; // as in SUBSCRIBED
-    uint64_t last_counter;          // of the last event that was begun, or 0
+    struct version_vector round;    // as in MARK
+    struct event_id last_id;        // of the last event that was begun, or none
     uint64_t left;                  // events that may still come, of the limit
     uint64_t taken;                 // bytes whose credit was not given back
     struct instant tell_at;         // when lines between events, too, say where the client is
@@ -103,6 +104,7 @@ void http_stream_end(struct http *http)
     if (stream != NULL) {
         version_vector_deinit(&stream->cursor);
         version_vector_deinit(&stream->replayed);
+        version_vector_deinit(&stream->round);
         buffer_deinit(&stream->accounted);
         buffer_deinit(&stream->end);
         block_unref(stream->block);
@@ -138,9 +140,11 @@ static int take_position(struct http *http, const struct reply *reply)
 
 static void put_cursor(struct http_stream *stream, struct json_writer *to)
 {
-    if (to->err == 0 && stream->last_counter > 0) {
-        to->err = version_vector_merge_up_to(&stream->cursor, &stream->replayed,
-                                             stream->last_counter - 1);
+    if (to->err == 0 && !event_id_is_none(stream->last_id) &&
+        (version_vector_merge_up_to(&stream->cursor, &stream->replayed,
+                                    stream->last_id.counter - 1) ||
+         version_vector_merge_before(&stream->cursor, &stream->round, stream->last_id))) {
+        to->err = ERR_MEMORY;
     }
     if (to->err == 0) {
         to->err =
@@ -265,7 +269,7 @@ static void begin_event(struct http_stream *stream, struct json_writer *to)
     struct slice *slice = &stream->slice;
     const struct event_id id = {.counter = slice->first++, .actor = slice->actor};
     to->err = version_vector_raise(&stream->cursor, id.actor, id.counter);
-    stream->last_counter = id.counter;
+    stream->last_id = id;
     stream->left -= stream->left > 0;
     if (stream->options.format == HTTP_SSE) {
         json_write(to, "data: ");
@@ -646,10 +650,15 @@ static void take_mark(struct http *http, const struct reply *reply)
     }
     struct json_writer to = http_piece(http);
     to.err = to.err != 0 ? to.err : take_position(http, reply);
+    struct bytes round = reply->mark.round;
+    bool has_round = round.length > 0;
+    if (to.err == 0 && has_round) {
+        to.err = version_vector_decode(&round, &stream->round);
+    }
     put_off_telling(http);
     if (kind == MARK_CAUGHT_UP && stream->options.is_followed) {
         put_place(stream, PLACE_CAUGHT_UP, &to);
-    } else if (kind == MARK_HEARTBEAT || kind == MARK_PROGRESS) {
+    } else if (kind == MARK_HEARTBEAT || (kind == MARK_PROGRESS && !has_round)) {
         put_place(stream, PLACE_ON_THE_WAY, &to);
     } else if (kind == MARK_GONE) {
         put_gone(stream, &reply->mark.gone, &to);

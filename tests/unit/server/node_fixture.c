@@ -135,6 +135,7 @@ void client_open(struct client *client, struct node_fixture *fixture)
 static void stream_deinit(struct stream *stream)
 {
     version_vector_deinit(&stream->start);
+    version_vector_deinit(&stream->round);
     version_vector_deinit(&stream->cursor);
     free(stream->events);
 }
@@ -239,6 +240,10 @@ static void record_gone(struct stream *stream, const struct gone_notice *gone)
 static void record_mark(struct stream *stream, const struct reply *head)
 {
     merge_cursor(stream, head->cursor);
+    if (head->mark.round.length > 0) {
+        decode_cursor(head->mark.round, &stream->round);
+        stream->round_at = stream->count;
+    }
     switch ((enum mark_kind)head->mark.kind) {
     case MARK_CAUGHT_UP:
         ck_assert(!stream->is_caught_up);

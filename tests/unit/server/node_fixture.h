@@ -57,6 +57,8 @@ struct stream {
     uint32_t error;
     struct version_vector start;  // of SUBSCRIBED
     struct version_vector cursor; // as a client keeps it
+    struct version_vector round;  // of the last mark that had one
+    size_t round_at;              // events before that mark
     struct stream_event *events;
     size_t count;
     size_t capacity;

@@ -589,6 +589,7 @@ static void assert_same_mark_reply(const struct reply *a, const struct reply *b)
     ck_assert_uint_eq(a->mark.passed, b->mark.passed);
     assert_same_id(a->mark.at, b->mark.at);
     assert_same_gone(&a->mark.gone, &b->mark.gone);
+    assert_same_bytes(a->mark.round, b->mark.round);
 }
 
 static void assert_same_namespaces_reply(const struct reply *a, const struct reply *b)

@@ -193,6 +193,7 @@ static void sample_mark(struct sample *sample, struct reply *reply_out)
     if (reply_out->mark.kind == MARK_GONE) {
         reply_out->mark.gone = sample_gone(sample);
     }
+    reply_out->mark.round = toss(sample) ? cursor(sample) : (struct bytes){0};
 }
 
 static void sample_taken(struct sample *sample, struct reply_taken *taken)

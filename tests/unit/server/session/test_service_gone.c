@@ -1,5 +1,6 @@
 // A subscription never passes removed events in silence, and never delivers them.
 
+#include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
@@ -253,6 +254,36 @@ START_TEST(the_wait_for_a_removal_ends_after_five_seconds_without_progress)
 }
 END_TEST
 
+// With a fresh start, and with a notice. A subscription that is past the removal needs no mark.
+START_TEST(stable_order_tells_the_end_of_a_round_before_it_leaves_out_events)
+{
+    begin(FEATURE_GONE | FEATURE_ACCOUNTED);
+    fixture_replicate(&fixture.log, 0, 3);
+    remove_kind0();
+    fixture_produce(&fixture.log, 3);
+    node_settle(&fixture);
+    for (unsigned id = 1; id <= 2; id++) {
+        struct request request = subscribe_request(id, NULL);
+        request.subscribe.is_stable_order = true;
+        if (id == 2) {
+            request.subscribe.start = START_AT_CURSOR;
+            request.subscribe.start_cursor = bytes_of_text("\x80");
+        }
+        const struct stream *stream = client_subscribe(&client, &request);
+        client_run(&client);
+        ck_assert_uint_gt(stream->count, 0);
+        ck_assert(version_vector_equal(&stream->round, store_port_vector(fixture.service->port)));
+    }
+    size_t count = client_stream(&client, 1)->count;
+    fixture_produce(&fixture.log, 3);
+    client_run(&client);
+    ck_assert_uint_eq(client_stream(&client, 1)->count, count + 3);
+    ck_assert_uint_eq(client_stream(&client, 1)->round_at, 0);
+    ck_assert_uint_eq(client_stream(&client, 2)->round_at, 0);
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("service_gone");
@@ -267,5 +298,6 @@ int main(void)
     suite_add(suite, last_is_complete_although_a_removal_comes_between_its_steps);
     suite_add(suite, the_wait_for_a_removal_ends_when_a_seal_cuts_it_off);
     suite_add(suite, the_wait_for_a_removal_ends_after_five_seconds_without_progress);
+    suite_add(suite, stable_order_tells_the_end_of_a_round_before_it_leaves_out_events);
     return check_main(suite);
 }

@@ -2,6 +2,7 @@
 
 #include "proto/model/namespace_row.h"
 #include "server/session/node.h"
+#include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
