@@ -41,6 +41,7 @@ struct search {
     uint64_t found_count;
     struct version_vector covered; // up to here, every event that the filter matches is gone
     struct version_vector seals;   // as in struct gone; empty without a report
+    struct sealed_tails tails;     // empty without a report
     struct accounted checked;      // the removals and losses up to `newest`
 };
 
@@ -383,11 +384,16 @@ static bool meets_holes(const struct search *search, const struct gone_state *st
            position_reach(search, &holes) == REACH_NOW;
 }
 
-static bool is_behind_a_seal(const struct gone *gone, const struct version_vector *needed)
+// Whether a needed removal lies after a seal, and is not in this log's own tail of that actor.
+static bool is_behind_a_seal(const struct gone *gone, const struct sealed_tails *tails,
+                             const struct version_vector *needed)
 {
     for (uint32_t i = 0; i < needed->count; i++) {
-        uint64_t after_seal = version_vector_get(&gone->seals, needed->entries[i].actor);
-        if (after_seal != 0 && needed->entries[i].counter >= after_seal) {
+        const struct version_entry *entry = &needed->entries[i];
+        uint64_t after_seal = version_vector_get(&gone->seals, entry->actor);
+        bool is_held = version_vector_get(&tails->firsts, entry->actor) != 0 &&
+                       version_vector_get(&gone->state.ids, entry->actor) >= entry->counter;
+        if (after_seal != 0 && entry->counter >= after_seal && !is_held) {
             return true;
         }
     }
@@ -402,7 +408,7 @@ static int search_holes_locked(struct search *search, const struct gone *gone,
     if (holes == HOLES_IGNORED || !meets_holes(search, state)) {
         return 0;
     }
-    if (holes == HOLES_AWAITED && !is_behind_a_seal(gone, &state->needed)) {
+    if (holes == HOLES_AWAITED && !is_behind_a_seal(gone, &search->tails, &state->needed)) {
         return version_vector_copy(&search->report->awaited, &state->needed);
     }
     const struct position position = {.vector = state->unexplained};
@@ -498,20 +504,40 @@ static int search_disk(struct search *search, struct store *store)
     return result;
 }
 
-// A hole may be a superseded removal whose successor has not arrived. So while a removal is
-// missing, only the removals of actors without such holes count as checked. None counts while a
-// removal is postponed. ERR_MEMORY.
-static int note_checked_locked(struct search *search, const struct gone_state *state)
+// Whether the missing removals are all of retired actors, and one of them never arrives.
+static bool misses_only_sealed(const struct search *search, const struct gone *gone)
 {
+    const struct version_vector *needed = &gone->state.needed;
+    for (uint32_t i = 0; i < needed->count; i++) {
+        const struct version_entry *entry = &needed->entries[i];
+        if (version_vector_get(&gone->state.ids, entry->actor) < entry->counter &&
+            version_vector_get(&gone->seals, entry->actor) == 0) {
+            return false;
+        }
+    }
+    return is_behind_a_seal(gone, &search->tails, needed);
+}
+
+// A hole may be a superseded removal whose successor has not arrived. So while a removal is
+// missing, only the removals of actors without such holes count as checked. A removal after a seal
+// is missing for good, so it holds back only its own actor. None counts while a removal is
+// postponed. ERR_MEMORY.
+static int note_checked_locked(struct search *search, const struct gone *gone)
+{
+    const struct gone_state *state = &gone->state;
     search->checked.losses = state->losses;
     if (state->serial <= search->after || state->has_postponed) {
         return 0;
     }
     bool are_holes_accounted =
         version_vector_includes(&search->accounted->removals, &state->needed);
+    bool is_only_sealed = misses_only_sealed(search, gone);
     for (uint32_t i = 0; i < state->ids.count; i++) {
         const struct version_entry *entry = &state->ids.entries[i];
-        if (!are_holes_accounted && version_vector_get(&state->unexplained, entry->actor) > 0) {
+        bool has_all =
+            is_only_sealed && entry->counter >= version_vector_get(&state->needed, entry->actor);
+        if (!are_holes_accounted && !has_all &&
+            version_vector_get(&state->unexplained, entry->actor) > 0) {
             continue;
         }
         if (version_vector_set(&search->checked.removals, entry->actor, entry->counter)) {
@@ -525,11 +551,14 @@ static int note_checked_locked(struct search *search, const struct gone_state *s
 static int search_all(struct search *search, struct store *store, enum read_holes holes)
 {
     struct gone *gone = &store->gone;
+    if (sealed_tails_find(store, &search->tails)) {
+        return ERR_MEMORY;
+    }
     pthread_rwlock_rdlock(&gone->lock);
     int result = search_holes_locked(search, gone, holes);
     bool waits = search->report->awaited.count > 0;
     if (result == 0 && !waits) {
-        result = note_checked_locked(search, &gone->state);
+        result = note_checked_locked(search, gone);
     }
     if (result == 0 && !waits) {
         result = search_memory_locked(search, gone);
@@ -596,6 +625,7 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
     }
     version_vector_deinit(&search.covered);
     version_vector_deinit(&search.seals);
+    sealed_tails_deinit(&search.tails);
     accounted_deinit(&search.checked);
     return result;
 }
@@ -678,7 +708,7 @@ bool store_port_passes_a_seal(struct store_port *port, const struct version_vect
 {
     struct gone *gone = &port->store->gone;
     pthread_rwlock_rdlock(&gone->lock);
-    bool passes = is_behind_a_seal(gone, vector);
+    bool passes = is_behind_a_seal(gone, &port->tails, vector);
     pthread_rwlock_unlock(&gone->lock);
     return passes;
 }

@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "tests/simulation/exceptions.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/stream.h"
@@ -209,14 +210,37 @@ static bool has_waited_in_vain(const struct stream *stream)
     return false;
 }
 
-static bool has_removal_behind_seal(const struct stream *stream)
+// Whether the node lacks a removal that never arrives under its id.
+static bool lacks_sealed_removal(const struct stream *stream)
 {
     const struct removal_book *book = &stream->world->removals;
     for (uint32_t i = 0; i < book->removals_count; i++) {
-        struct event_id id = book->removals[i].id;
-        const struct history_strand *strand = history_strand(&stream->world->history, id.actor);
-        if (strand->is_retired && id.counter > strand->seal) {
+        const struct known_removal *known = &book->removals[i];
+        const struct history_strand *strand =
+            history_strand(&stream->world->history, known->id.actor);
+        if (strand->is_retired && known->id.counter > strand->seal &&
+            known->came_ns[stream->machine] == 0) {
             return true;
+        }
+    }
+    return false;
+}
+
+// Whether a new `rm` of these names has a retired actor's removals as sources. A reader cannot
+// account for those while one of them is missing.
+static bool repeats_sealed_removal(const struct stream *stream, uint32_t names)
+{
+    const struct removal_book *book = &stream->world->removals;
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        const struct known_removal *known = &book->removals[i];
+        if (is_accounted(stream, i) || !(known->names & names) || !reaches_reader(stream, known)) {
+            continue;
+        }
+        for (uint32_t k = 0; k < known->sources.count; k++) {
+            if (history_strand(&stream->world->history, known->sources.entries[k].actor)
+                    ->is_retired) {
+                return true;
+            }
         }
     }
     return false;
@@ -239,11 +263,18 @@ static int64_t check_notice(const struct stream *stream, uint32_t named, uint32_
         return 0; // a range that was given up has no names
     }
     bool may_be_holes = is_maybe && has_words(text, "**") && !has_words(text, "/**");
-    if (may_be_holes && (has_waited_in_vain(stream) || has_removal_behind_seal(stream))) {
+    if (may_be_holes && has_waited_in_vain(stream)) {
         return 0;
     }
     uint32_t names = names_of_reader(stream) & (is_maybe ? UINT32_MAX : named);
     int64_t first_ns = find_first_cause(stream, names, is_maybe);
+    if (is_maybe && (may_be_holes || first_ns == INT64_MAX) && lacks_sealed_removal(stream) &&
+        (may_be_holes || repeats_sealed_removal(stream, names))) {
+        if (first_ns == INT64_MAX) {
+            exception_note(world, EXCEPTION_REMOVAL_SEALED_OFF);
+        }
+        return 0;
+    }
     if (first_ns == INT64_MAX) {
         char wanted[200];
         wanted_describe(stream->wanted, wanted, sizeof wanted);

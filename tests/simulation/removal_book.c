@@ -22,6 +22,7 @@ void removal_book_deinit(struct removal_book *book)
 {
     for (uint32_t i = 0; i < book->removals_count; i++) {
         removal_deinit(&book->removals[i].removal);
+        version_vector_deinit(&book->removals[i].sources);
     }
     free(book->removals);
     free(book->policies);
@@ -195,6 +196,18 @@ static bool knew_all(const struct removal_book *book, const struct machine *writ
     return writer->frozen_until.ns < before_ns;
 }
 
+static void find_sources(struct known_removal *known)
+{
+    struct bytes entries = details_entries(known->removal.details);
+    struct detail detail;
+    while (details_next(&entries, &detail)) {
+        if (detail.kind == DETAIL_SOURCE) {
+            memory_must(
+                version_vector_raise(&known->sources, detail.range.actor, detail.range.last));
+        }
+    }
+}
+
 static void take_removal(struct removal_book *book, const struct machine *writer,
                          struct known_removal known, struct bytes data)
 {
@@ -202,6 +215,7 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     known.names = names_matching(&known.removal.names);
     known.may_be_vague = may_be_vague(&known.removal, writer);
     known.has_sources = details_have_sources(known.removal.details);
+    find_sources(&known);
     known.branch_actor = writer->branch ? writer->branch_actor : 0;
     known.writer_knew_all = knew_all(book, writer);
     if (known.removal.due_ms != 0 && known.has_sources) {

@@ -15,8 +15,9 @@ struct machine;
 
 struct known_removal {
     struct event_id id;
-    struct removal removal; // without its names
-    uint32_t names;         // a bit for each of HISTORY_NAMES; NAME_SYSTEM stands for parked events
+    struct version_vector sources; // as in its details
+    struct removal removal;        // without its names
+    uint32_t names; // a bit for each of HISTORY_NAMES; NAME_SYSTEM stands for parked events
     bool is_on_branch;
     bool is_loss;          // the operator has given up a range
     bool may_be_vague;     // it may cause a notice that events may be gone

@@ -323,6 +323,42 @@ START_TEST(removed_events_behind_a_seal_are_no_loss)
 }
 END_TEST
 
+// The holes lie before the reader's position, and their removal is event 7 of actor 9.
+START_TEST(a_removal_after_a_seal_does_not_keep_other_removals_unaccounted)
+{
+    begin();
+    struct gone_state *state = &fixture.store->gone.state;
+    state->serial = state->unexplained_serial = 1;
+    ck_assert_int_eq(version_vector_set(&state->unexplained, 1, 40), 0);
+    ck_assert_int_eq(version_vector_set(&state->needed, 9, 7), 0);
+    remove_range("/a", 60, 60);
+    ck_assert_str_eq(report(NULL, 50, 100, 0), "/a");
+    ck_assert_uint_eq(version_vector_get(&step.accounted.removals, 1), 0);
+    ck_assert_int_eq(store_note_seal(fixture.store, 9, 6), 0);
+    ck_assert_str_eq(report(NULL, 50, 100, 0), "/a");
+    ck_assert_uint_gt(version_vector_get(&step.accounted.removals, 1), 100);
+    end();
+}
+END_TEST
+
+// The log has the needed removal of actor 1, after its seal. That of actor 9 is on its way.
+START_TEST(a_removal_in_the_own_tail_does_not_end_the_wait_for_others)
+{
+    begin();
+    remove_range("/a", 60, 60);
+    struct gone_state *state = &fixture.store->gone.state;
+    state->unexplained_serial = state->serial;
+    ck_assert_int_eq(version_vector_set(&state->unexplained, 1, 40), 0);
+    ck_assert_int_eq(version_vector_copy(&state->needed, &state->ids), 0);
+    ck_assert_int_eq(version_vector_set(&state->needed, 9, 7), 0);
+    ck_assert_int_eq(store_note_seal(fixture.store, 1, 100), 0);
+    ck_assert_int_eq(store_hide_tail(fixture.store, 1, 100), 0);
+    ck_assert_str_eq(report(NULL, 0, 100, 0), "");
+    ck_assert_uint_eq(version_vector_get(&step.gone.awaited, 9), 7);
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("gone_notice");
@@ -337,5 +373,7 @@ int main(void)
     suite_add(suite, a_later_removal_does_not_make_the_earlier_ones_new);
     suite_add(suite, a_removal_that_is_put_off_is_not_accounted_for_until_it_is_told);
     suite_add(suite, removed_events_behind_a_seal_are_no_loss);
+    suite_add(suite, a_removal_after_a_seal_does_not_keep_other_removals_unaccounted);
+    suite_add(suite, a_removal_in_the_own_tail_does_not_end_the_wait_for_others);
     return check_main(suite);
 }

@@ -110,10 +110,48 @@ START_TEST(a_cut_after_a_hole_removes_the_record_of_the_voter)
 }
 END_TEST
 
+static uint64_t removal_named_to_peers(struct log_fixture *fixture)
+{
+    struct read read;
+    read_init(&read, READ_STRAND);
+    read.position.actor = 1;
+    ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
+    fixture_read(fixture, &read);
+    ck_assert_int_eq(read.result, 0);
+    uint64_t counter = version_vector_get(&read.removals, 2);
+    read_deinit(&read);
+    return counter;
+}
+
+START_TEST(holes_do_not_wait_for_a_removal_that_was_cut_off_at_a_seal)
+{
+    struct log_fixture fixture;
+    fixture_init(&fixture, 1);
+    fixture_open(&fixture);
+    fixture_produce(&fixture, 10);
+    fixture_replicate(&fixture, 0, 1);
+    uint64_t seal = fixture.peers[0].last;
+    fixture_replicate(&fixture, 0, 1);
+    uint64_t removal = fixture.peers[0].last;
+    ck_assert_int_eq(version_vector_set(&fixture.store->gone.state.ids, 2, removal), 0);
+    fixture_remove_held(&fixture, "/**");
+    ck_assert_int_eq(store_note_seal(fixture.store, 2, seal), 0);
+    ck_assert_uint_eq(removal_named_to_peers(&fixture), removal); // it may not be stored again yet
+    cut(&fixture, seal);
+    fixture_close(&fixture);
+    fixture_open(&fixture);
+    ck_assert_int_eq(store_note_seal(fixture.store, 2, seal), 0);
+    ck_assert_uint_eq(removal_named_to_peers(&fixture), seal);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("log_cut");
     suite_add(suite, a_branch_that_was_given_up_makes_room_for_the_other);
     suite_add_loop(suite, a_cut_after_a_hole_removes_the_record_of_the_voter, 0, 2);
+    suite_add(suite, holes_do_not_wait_for_a_removal_that_was_cut_off_at_a_seal);
     return check_main(suite);
 }
