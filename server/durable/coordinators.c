@@ -8,12 +8,16 @@
 
 #include "proto/base/hash.h"
 
-enum { COORDINATOR_WAIT_MS = 60000 };
+enum {
+    COORDINATOR_WAIT_MS = 60000,
+    BEHIND_MS = 2000, // under steady load every member lacks the newest events
+};
 
 static void forget(struct coordinator *other)
 {
     version_vector_deinit(&other->wanted);
     version_vector_deinit(&other->theirs);
+    version_vector_deinit(&other->awaited);
 }
 
 void coordinators_deinit(struct coordinators *coordinators)
@@ -103,6 +107,19 @@ static bool judge(struct coordinator *other, const struct replica_link *link,
     return other->counts != counted;
 }
 
+// Version 0.3.0, the last without PEER_READS_ACCOUNTED, coordinates even while it cannot store.
+static void watch_old_member(struct coordinator *other, const struct replica_link *link,
+                             const struct version_vector *own, struct instant now)
+{
+    if ((link->abilities & PEER_READS_ACCOUNTED) || !link->held ||
+        (other->lacks_awaited && !version_vector_includes(link->held, &other->awaited))) {
+        return;
+    }
+    other->awaited_since = now;
+    other->lacks_awaited =
+        !version_vector_includes(link->held, own) && version_vector_copy(&other->awaited, own) == 0;
+}
+
 bool coordinators_update(struct coordinators *coordinators, const struct uuid *self,
                          const struct replica_link *links, uint32_t count,
                          const struct version_vector *own, struct instant now)
@@ -117,6 +134,7 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
         struct coordinator *other = find_or_add(coordinators, &links[i], own, now);
         if (other) {
             is_changed |= judge(other, &links[i], own, now);
+            watch_old_member(other, &links[i], own, now);
             own_counts = own_counts && !(other->is_ahead && other->counts);
         }
     }
@@ -138,6 +156,19 @@ bool coordinators_set_fitness(struct coordinators *coordinators, link_id link, e
     }
     *noted = fitness;
     return true;
+}
+
+bool coordinators_is_behind(const struct coordinators *coordinators, link_id link,
+                            struct instant now)
+{
+    for (uint32_t i = 0; i < coordinators->others_count; i++) {
+        const struct coordinator *other = &coordinators->others[i];
+        if (other->link == link) {
+            return other->lacks_awaited &&
+                   instant_reached(instant_add(other->awaited_since, duration_ms(BEHIND_MS)), now);
+        }
+    }
+    return false;
 }
 
 link_id coordinators_choose(const struct coordinators *coordinators, struct bytes name)

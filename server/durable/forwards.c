@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "proto/model/event.h"
+#include "proto/model/subscription_row.h"
 #include "server/durable/attachments_state.h"
 
 // What a coordinator may send beyond the credit that the client has left: one delivery may begin
@@ -204,6 +205,18 @@ static struct letter *take_asked(struct peer_forwards *peer, uint64_t channel)
     return NULL;
 }
 
+// A coordinator counts the lag in its own log.
+static void doubt_lag(const struct peer_forwards *peer, struct buffer *rows)
+{
+    const struct attachments *attachments = peer->attachments;
+    struct bytes rest = buffer_bytes(rows);
+    struct subscription_row row;
+    if (coordinators_is_behind(&attachments->coordinators, peer->id, attachments->service->now) &&
+        rest.length > 0 && subscription_row_next(&rest, &row) == 0) {
+        subscription_row_set_lag(rows, row.lag_events, false);
+    }
+}
+
 static void take_ask_reply(struct peer_forwards *peer, struct letter *letter,
                            const struct reply *reply)
 {
@@ -216,6 +229,7 @@ static void take_ask_reply(struct peer_forwards *peer, struct letter *letter,
         attachments_show(peer->attachments, letter, 0);
         return;
     }
+    doubt_lag(peer, &letter->rows);
     letter->more = reply->subscriptions.more;
     attachments_answer_ask(peer->attachments, letter);
 }

@@ -236,6 +236,23 @@ def a_full_coordinator_beside_an_old_member_shows_an_unknown_lag(folder):
 
 
 @slow_test
+def the_lag_that_a_full_coordinator_of_an_old_version_counts_is_unknown(folder):
+    old = Programs("3ccab51")
+    with Cluster(folder, 2, start=False) as cluster:
+        cluster[2].program = old.server
+        cluster.start()
+        names = [f"s{number}" for number in range(20)]
+        for name in names:
+            cluster[1].weir("subscriptions", "create", name, "-n", "/late")
+        cluster.wait_equal()
+        restart_with(cluster[2], FULL)
+        wait_until(lambda: row_of(cluster[1], 2)["is_connected"], "the link", 30)
+        wait_until(lambda: {lag_of(cluster[1], name) for name in names} == {0}, "no lag", 30)
+        cluster[1].produce("/late", "x")
+        wait_until(lambda: {lag_of(cluster[1], name) for name in names} == {1, None}, "lags", 30)
+
+
+@slow_test
 def a_member_of_a_version_without_shared_alarms_is_not_shown_as_healthy(folder):
     old = Programs("3ccab51")
     with Cluster(folder, 3, start=False) as cluster:
