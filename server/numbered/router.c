@@ -411,16 +411,25 @@ static enum wire_error full_error(const struct numbered_request *request)
     return is_older ? WIRE_NO_LEADER : WIRE_DISK_FULL;
 }
 
-// A follower that cannot store would never hold the head, so it forwards no produce.
-static void refuse_if_full(struct router *router)
+// Returns as store_refusal.
+static int find_refusal(const struct router *router, struct reason *cause_out)
 {
     struct reason why;
     int refusal = store_refusal(router->service->node->store, &why);
+    if (refusal != 0) {
+        reason_set(cause_out, 0, "at this node, %s. Use another node", why.text);
+    }
+    return refusal;
+}
+
+// A follower that cannot store would never hold the head, so it forwards no produce.
+static void refuse_if_full(struct router *router)
+{
+    struct reason cause;
+    int refusal = find_refusal(router, &cause);
     if (refusal == 0) {
         return;
     }
-    struct reason cause;
-    reason_set(&cause, 0, "at this node, %s. Use another node", why.text);
     LIST_FOR_EACH(&router->waiting, link)
     {
         struct numbered_request *request = numbered_request_of(link);
@@ -501,6 +510,25 @@ static void finish_held(struct router *router)
         router->judged_bytes -= request->events.length;
         router->answered_at = router->service->now;
         router_finish_request(router, request);
+    }
+}
+
+// A follower that cannot store will not get the head, so its barriers need not wait for the
+// timeout.
+static void fail_barriers_if_full(struct router *router, const struct router_view *view)
+{
+    struct list_node *first = list_first(&router->judged);
+    struct reason cause;
+    if (!first || !numbered_request_of(first)->is_barrier ||
+        view->series->phase != SERIES_FOLLOWING || find_refusal(router, &cause) == 0) {
+        return;
+    }
+    LIST_FOR_EACH(&router->judged, link)
+    {
+        struct numbered_request *request = numbered_request_of(link);
+        if (request->is_barrier && held_of(router, request).counter < request->head.counter) {
+            router_fail_because(router, request, WIRE_NO_LEADER, cause.text);
+        }
     }
 }
 
@@ -604,6 +632,7 @@ void router_finish(struct router *router, const struct router_view *view)
     take_local_results(router);
     bool has_put_back = !list_is_empty(&router->put_back);
     finish_held(router);
+    fail_barriers_if_full(router, view);
     apply_timeouts(router, view);
     if (router->has_broken_pipeline) {
         LIST_FOR_EACH(&router->waiting, link)

@@ -392,6 +392,21 @@ START_TEST(full_follower_tells_older_native_clients_to_move_on)
 }
 END_TEST
 
+START_TEST(full_follower_fails_a_barrier_at_once_unless_it_holds_the_head)
+{
+    uint64_t head = store_plain_event();
+    routed_follow(1);
+    routed.is_full = true;
+    uint64_t lacking = routed_barrier(0);
+    routed_judge(0, 0, head + 1);
+    assert_error(lacking, WIRE_NO_LEADER);
+    ck_assert_ptr_nonnull(strstr(routed.answers[lacking].text, "the disk is full"));
+    uint64_t held = routed_barrier(0);
+    routed_judge(1, 0, head);
+    assert_answer(held, REPLY_BARRIER);
+}
+END_TEST
+
 START_TEST(request_that_waited_long_does_not_shorten_the_time_of_later_ones)
 {
     session_set_failing_alone(routed.clients[1]);
@@ -586,6 +601,7 @@ int main(void)
     tcase_add_test(test_case, full_leader_refuses_a_whole_chain_without_a_pause);
     tcase_add_loop_test(test_case, failure_of_one_request_does_not_pause_the_others, 0, 2);
     tcase_add_test(test_case, later_barriers_do_not_keep_a_refused_produce_waiting);
+    tcase_add_test(test_case, full_follower_fails_a_barrier_at_once_unless_it_holds_the_head);
     tcase_add_loop_test(test_case, full_follower_tells_older_native_clients_to_move_on, 0, 2);
     tcase_add_loop_test(test_case, request_that_waited_long_does_not_shorten_the_time_of_later_ones,
                         0, 2);
