@@ -134,15 +134,36 @@ static bool members_hold(const struct member_waits *waits, struct event_id id)
     return true;
 }
 
+// Overdue events count only while a linked member announces them: they may never come otherwise.
+static bool lacks_overdue(const struct member_waits *waits, const struct member_wait *wait,
+                          const struct version_vector *seen)
+{
+    for (uint32_t i = 0; i < waits->overdue_here.count; i++) {
+        const struct version_entry *overdue = &waits->overdue_here.entries[i];
+        uint64_t counter = version_vector_get(seen, overdue->actor);
+        if (counter < overdue->counter &&
+            counter < version_vector_get(&wait->theirs, overdue->actor)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool cannot_catch_up(const struct member_waits *waits, const struct member_wait *wait,
+                            struct reason *why_out)
+{
+    const struct service *service = waits->service;
+    return !version_vector_includes(store_port_vector(service->port), &wait->theirs) &&
+           store_refusal(service->node->store, why_out) != 0;
+}
+
 static bool is_satisfied(const struct member_waits *waits, const struct member_wait *wait,
                          const struct version_vector *seen)
 {
     if (wait->letter->awaited == MEMBERS_HOLD_OURS) {
         return members_hold(waits, wait->own_last);
     }
-    return version_vector_includes(seen, &wait->theirs) ||
-           !version_vector_includes(seen, &waits->overdue_here) ||
-           store_refusal(waits->service->node->store, NULL) != 0;
+    return version_vector_includes(seen, &wait->theirs) || lacks_overdue(waits, wait, seen);
 }
 
 static void note_overdue(struct member_waits *waits, struct member_wait *wait)
@@ -162,7 +183,10 @@ void member_waits_turn(struct member_waits *waits, const struct version_vector *
     LIST_FOR_EACH(&waits->waits, link)
     {
         struct member_wait *wait = container_of(link, struct member_wait, link);
-        if (is_satisfied(waits, wait, seen)) {
+        struct reason why;
+        if (cannot_catch_up(waits, wait, &why)) {
+            end_wait(waits, wait, WIRE_DISK_FULL, why.text);
+        } else if (is_satisfied(waits, wait, seen)) {
             end_wait(waits, wait, 0, "");
         } else if (instant_reached(wait->deadline, service->now)) {
             note_overdue(waits, wait);

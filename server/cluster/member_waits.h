@@ -31,5 +31,6 @@ void member_waits_shut_down(struct member_waits *waits);
 // Takes over the letter. member_waits_turn must follow in the same turn.
 void member_waits_take_letter(struct member_waits *waits, struct letter *letter);
 
-// Answers the requests that are due. `seen` covers the events that the groups have taken.
+// Answers the requests that are due. `seen` covers the events that the groups have taken. A wait
+// for events that this node cannot store fails at once with WIRE_DISK_FULL.
 void member_waits_turn(struct member_waits *waits, const struct version_vector *seen);

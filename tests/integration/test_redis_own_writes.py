@@ -208,6 +208,26 @@ def a_member_that_stores_nothing_does_not_hold_up_groups(folder):
 
 
 @test
+def a_full_node_does_not_deny_a_group_that_it_cannot_store(folder):
+    with Cluster(folder, 3) as cluster:
+        leader, full, _ = leader_and_followers(cluster)
+        cluster.wait_equal()
+        full.env = {"WEIR_DISK_RESERVE_MB": str(1 << 30)}
+        full.restart()
+        wait_until(lambda: full.cluster_status()["leader"], "the full node follows", 60)
+        expect_equal(ask(leader, "XGROUP", "CREATE", "a", "g", 0, "MKSTREAM"), "OK")
+        with Resp(full.port) as client:
+
+            def names_the_disk(*words):
+                reply = client.call(*words)
+                return fails_with("TRYAGAIN ")(reply) and "the disk is full" in reply
+
+            wait_until(lambda: names_the_disk("XINFO", "GROUPS", "a"), "a refusal", 30)
+            add(leader, "b")
+            wait_until(lambda: names_the_disk("EXISTS", "b"), "a refusal of the barrier", 30)
+
+
+@test
 def a_node_that_returns_knows_the_groups_that_it_has_missed(folder):
     def exists(cluster):
         leader, away, third = leader_and_followers(cluster)
@@ -221,6 +241,48 @@ def a_node_that_returns_knows_the_groups_that_it_has_missed(folder):
         return ask(away, "EXISTS", "a")
 
     expect_in_a_new_cluster(folder, exists)
+
+
+@test
+def a_node_without_a_link_to_the_creator_catches_up_before_it_answers_nogroup(folder):
+    def finds_all_groups(cluster):
+        leader, asked, creator = leader_and_followers(cluster)
+        cluster.proxy.part([asked.number], [creator.number])
+        # A node tries an unknown group for half a second anyway.
+        cluster.proxy.rule(leader.number, asked.number, delay=0.6)
+
+        def finds(group):
+            expect_equal(ask(creator, "XGROUP", "CREATE", "a", group, 0, "MKSTREAM"), "OK")
+            return ask(asked, "XREADGROUP", "GROUP", group, "w", "STREAMS", "a", ">") is None
+
+        # The events of the creator must first take the way through the leader.
+        creator.produce("/plain", "x")
+        wait_until(lambda: asked.events("-n", "/plain"), "the other way", 60)
+        return all(map(finds, range(6)))  # the asked node coordinates about half of them
+
+    expect_in_a_new_cluster(folder, finds_all_groups)
+
+
+@test
+def a_missing_group_is_reported_once_in_a_pipeline_and_a_transaction(folder):
+    commands = [
+        "XREADGROUP GROUP g w BLOCK 0 NOACK STREAMS a >",
+        "XREADGROUP GROUP g w NOACK STREAMS a b > 0",
+        "XPENDING a g",
+        "XCLAIM a g w 0 1-1 1-2",
+        "XAUTOCLAIM a g w 0 0",
+    ]
+    pipeline = [command.split() for command in commands]
+    with Cluster(folder, 3) as cluster:
+        _, follower, _ = leader_and_followers(cluster)
+        with Resp(follower.port) as client:
+
+            def are_all_missing():
+                replies = client.pipeline([*pipeline, ["MULTI"], pipeline[0], ["EXEC"], ["PING"]])
+                expect_equal(replies[-1], "PONG")
+                return all(map(fails_with("NOGROUP "), replies[: len(pipeline)] + replies[-2]))
+
+            wait_until(are_all_missing, "NOGROUP for each command", 60)
 
 
 @test

@@ -303,6 +303,7 @@ unit_tests += {
     'folder': 'server',
     'dependencies': [frontend, node, storage, wire, model, base],
     'names': [
+      'cluster/member_waits',
       'cluster/note_flags',
       'cluster/peer',
       'cluster/peer_tls',

@@ -3,10 +3,12 @@
 // changes a group waits for its linked members, and a node that was away waits for their events.
 //
 // A barrier counts for all commands that had arrived when it began, so a pipeline needs few.
+// Commands that workers poll with wait only if they find no group, and then run once more.
 
 #include "server/frontend/resp/cluster_wait.h"
 
 #include <assert.h>
+#include <string.h>
 
 #include "server/frontend/resp/call.h"
 
@@ -36,6 +38,11 @@ static bool is_read(const struct resp_call *call)
     return call->command->right == RESP_RIGHT_CONSUME && call->command->pipeline == RESP_ALONE;
 }
 
+static bool checks_existence(const struct resp_call *call)
+{
+    return call->command->handler->checks_existence || call->is_repeated;
+}
+
 static bool needs_barrier(const struct resp_call *call)
 {
     const struct resp *resp = call->resp;
@@ -49,14 +56,13 @@ static bool needs_barrier(const struct resp_call *call)
         return false;
     }
     return resp->settings->has_linearizable_reads ||
-           (call->command->handler->checks_existence &&
-            service_can_ask_majority(resp->config.service));
+           (checks_existence(call) && service_can_ask_majority(resp->config.service));
 }
 
 // Of the XADDs, only those with NOMKSTREAM run alone.
 static bool needs_groups(const struct resp_call *call)
 {
-    return call->command->handler->checks_existence && call->resp->running_class == RESP_ALONE &&
+    return checks_existence(call) && call->resp->running_class == RESP_ALONE &&
            service_has_other_members(call->resp->config.service);
 }
 
@@ -140,6 +146,45 @@ static int await_spreading(struct resp_call *call)
     return outcome < 0 ? RESP_DONE : outcome;
 }
 
+static bool must_repeat(const struct resp_call *call)
+{
+    return call->has_missed_group && !call->is_repeated &&
+           service_has_other_members(call->resp->config.service);
+}
+
+// The handler has no open requests, and has delivered nothing.
+static int repeat_call(struct resp_call *call)
+{
+    const struct resp_handler *handler = call->command->handler;
+    if (handler->end != NULL) {
+        handler->end(call);
+    }
+    memset(call->state, 0, handler->state_size);
+    buffer_clear(&call->reply.buffer);
+    call->reply.failure = 0;
+    call->is_blocked = false;
+    call->is_repeated = true;
+    call->stage = RESP_STAGE_BARRIER;
+    return cluster_wait_run(call);
+}
+
+static int take_catching_up(struct resp_call *call, const struct reply *reply)
+{
+    if (reply->kind != REPLY_ERROR) {
+        return run_handler(call);
+    }
+    if (reply->error.code != WIRE_DISK_FULL) {
+        return fail_wait(call, reply);
+    }
+    // A write gets the handler's refusal, and without a majority the node's own log counts.
+    if (!is_read(call) || !service_can_ask_majority(call->resp->config.service)) {
+        return run_handler(call);
+    }
+    return resp_fail(call,
+                     "TRYAGAIN this node may lack keys and groups, because %.*s. Use another node",
+                     (int)reply->error.text.length, (const char *)reply->error.text.data);
+}
+
 int cluster_wait_take(struct resp_call *call, uint32_t tag, const struct session_item *item)
 {
     const struct reply *reply = &item->head;
@@ -148,11 +193,11 @@ int cluster_wait_take(struct resp_call *call, uint32_t tag, const struct session
     }
     if (call->stage == RESP_STAGE_HANDLER) {
         int outcome = call->command->handler->take(call, tag, item);
+        if (outcome == RESP_DONE && must_repeat(call)) {
+            return repeat_call(call);
+        }
         return outcome == RESP_DONE && call->has_changed_group ? await_spreading(call) : outcome;
     }
     assert(tag == TAG_MEMBERS);
-    if (call->stage == RESP_STAGE_SPREADING) {
-        return RESP_DONE;
-    }
-    return reply->kind == REPLY_ERROR ? fail_wait(call, reply) : run_handler(call);
+    return call->stage == RESP_STAGE_SPREADING ? RESP_DONE : take_catching_up(call, reply);
 }

@@ -45,6 +45,7 @@ int group_fail_with(struct resp_call *call, const struct reply *error)
     if (!group_is_missing(error)) {
         return resp_fail_with(call, error);
     }
+    call->has_missed_group = true;
     return resp_fail(call, "NOGROUP No such key '%.*s' or consumer group '%.*s'",
                      RESP_SHOWN(call->args[1]), RESP_SHOWN(call->args[2]));
 }

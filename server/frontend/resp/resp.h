@@ -93,6 +93,7 @@ struct resp_call {
     bool may_block;          // false inside EXEC
     bool is_blocked; // set by the handler: it waits for new entries, so closing loses nothing
     bool has_changed_group; // set by the handler: the reply waits for the linked members
+    bool has_missed_group;  // set by the handler with NOGROUP: it may run again, with a new state
 
     // The connection's.
     struct list_node link;
@@ -100,6 +101,7 @@ struct resp_call {
     size_t charged_bytes;
     enum resp_stage stage;
     bool has_passed_barrier; // one that began after the command had arrived
+    bool is_repeated;        // after has_missed_group
     bool has_started;
     bool is_queued; // `run` is due
     bool is_finished;

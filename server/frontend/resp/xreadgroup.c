@@ -151,6 +151,7 @@ static int submit_due(struct resp_call *call, struct xreadgroup *state)
 static int answer_error(struct resp_call *call, const struct xreadgroup *state)
 {
     if (state->error == WIRE_NOT_FOUND) {
+        call->has_missed_group = true;
         return resp_fail(call,
                          "NOGROUP No such key '%.*s' or consumer group '%.*s' in XREADGROUP with "
                          "GROUP option",
