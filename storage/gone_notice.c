@@ -231,7 +231,10 @@ static int search_add(struct search *search, const struct loss *loss)
     if (err) {
         return err;
     }
-    bool is_enough = search->found_count >= MERGED_MAX && (search->report->flags & GONE_SEVERAL);
+    // `weir rm` takes all that the report of its name includes, so that report must be exact.
+    struct bytes name;
+    bool is_enough = search->found_count >= MERGED_MAX && (search->report->flags & GONE_SEVERAL) &&
+                     !(search->filter && filter_only_name(search->filter, &name));
     return search->is_due && is_enough ? SEARCH_OVER : 0;
 }
 

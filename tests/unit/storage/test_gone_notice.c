@@ -146,6 +146,19 @@ START_TEST(a_notice_that_is_cut_short_includes_all_removals)
 }
 END_TEST
 
+START_TEST(a_notice_of_one_name_includes_no_removal_of_other_names)
+{
+    begin();
+    for (unsigned i = 1; i <= 80; i++) {
+        remove_range(i % 2 ? "/a" : "/*", i, i);
+    }
+    remove_range("/b", 95, 95);
+    ck_assert_str_ne(report("/a", 0, 100, 0), "");
+    ck_assert_uint_eq(version_vector_get(&step.gone.up_to, 1), 80);
+    end();
+}
+END_TEST
+
 // Gives up the ten counters after the log's end, with the member event that says so.
 static void give_up(void)
 {
@@ -365,6 +378,7 @@ int main(void)
     suite_add(suite, pending_and_settled_removals_are_told_to_the_filters_that_they_overlap);
     suite_add(suite, a_removal_beyond_the_bound_is_told_by_a_later_read);
     suite_add(suite, a_notice_that_is_cut_short_includes_all_removals);
+    suite_add(suite, a_notice_of_one_name_includes_no_removal_of_other_names);
     suite_add(suite, a_lost_range_is_told_even_if_an_older_version_gave_it_up);
     suite_add(suite, a_read_waits_at_holes_for_their_removals_unless_these_cannot_come);
     suite_add(suite, a_reader_is_not_told_of_what_it_has_accounted_for);
