@@ -237,6 +237,20 @@ static void leave_alone(struct faults *faults, const struct machine *machine)
     schedule_set(&world->schedule, &faults->mend_paths, world_after_ms(world, ALONE_MS));
 }
 
+// Whether another member knows of a start of this machine that the backup lacks.
+static bool was_seen_since(const struct machine *machine, const struct snapshot *backup)
+{
+    const struct world *world = machine->world;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        const struct replica *other = world->machines[i]->service->cluster->replica;
+        if (i != machine->index &&
+            starting_run_of(other, &machine->identity.node).number > backup->identity.run) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // A backup is made, and put back later, when everybody is there to see it: what was issued
 // meanwhile is known to the others, and the node may not issue any more under its old name.
 static bool fault_old_disk(struct faults *faults)
@@ -263,7 +277,11 @@ static bool fault_old_disk(struct faults *faults)
     struct machine *machine = world->machines[faults->snapshot_machine];
     uint16_t actor = machine->identity.actor;
     bool is_alone = world->machines_count == 1;
-    world->lone = !is_alone && check_is_only_member(world, machine) ? machine : NULL;
+    bool is_lone = !is_alone && check_is_only_member(world, machine);
+    if (!is_alone && !is_lone && !was_seen_since(machine, faults->snapshot)) {
+        return false;
+    }
+    world->lone = is_lone ? machine : NULL;
     machine_crash(machine, true);
     machine_restore(machine, faults->snapshot);
     machine->may_have_lost = true;
