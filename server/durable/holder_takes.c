@@ -6,6 +6,7 @@
 #include <assert.h>
 
 #include "proto/base/hash.h"
+#include "proto/model/numbered.h"
 #include "server/durable/holders.h"
 
 enum {
@@ -61,6 +62,24 @@ static bool has_seen_everything(const struct lease_job *job)
     return hosting->groups->has_all_news && !hosting->is_short &&
            (is_reader_blocked(hosting) ||
             version_vector_includes(group_read(hosting->group), &job->need));
+}
+
+// The client of a named holder may just have deleted or trimmed events. Those removals are in the
+// newest series of its node, and must be here before the job selects any event.
+static bool lacks_client_writes(const struct lease_job *job)
+{
+    const struct request *request = &job->letter->request;
+    bool selects_events = is_named_take(job) || (request->kind == REQUEST_PENDING &&
+                                                 request->pending.which != PENDING_ACK);
+    struct event_id newest = {0};
+    for (uint32_t i = 0; selects_events && i < job->need.count; i++) {
+        const struct version_entry *entry = &job->need.entries[i];
+        if (entry->actor >= SERIES_ACTOR_MIN && entry->counter > newest.counter) {
+            newest = (struct event_id){.counter = entry->counter, .actor = entry->actor};
+        }
+    }
+    return !event_id_is_none(newest) &&
+           !version_vector_covers(store_port_vector(job->hosting->groups->service->port), newest);
 }
 
 // --- Answers -----------------------------------------------------------------------------------
@@ -304,6 +323,17 @@ static struct instant wait_for_events(struct lease_job *job)
     return INSTANT_NEVER;
 }
 
+static struct instant wait_for_log(struct lease_job *job)
+{
+    if (is_out_of_patience(job)) {
+        finish_job(job, WIRE_TIMEOUT,
+                   "the coordinator lacks events that this node has: try again, and look at weir "
+                   "cluster status if this lasts");
+        return INSTANT_NEVER;
+    }
+    return next_poll(job);
+}
+
 static struct instant try_settle(struct lease_job *job)
 {
     bool is_early =
@@ -380,18 +410,19 @@ void holders_submit(struct groups *groups, struct lease_job *job)
     job->hosting = hosting;
     job->since = job->read_at = groups->service->now;
     job->gone_serial = store_port_gone_serial(groups->service->port);
+    job->is_early = lacks_client_writes(job);
     buffer_clear(&job->runs);
     list_append(&hosting->jobs, &job->link);
     hosting->has_leased = true;
     host_keep_open(hosting);
     if (request->kind == REQUEST_SETTLE) {
         (void)try_settle(job);
-    } else if (request->kind == REQUEST_PENDING) {
+    } else if (request->kind == REQUEST_PENDING && !job->is_early) {
         (void)try_pending(job);
     } else if (is_named_take(job) &&
                holder_admit_named(job, request->take.holder, &named, &reason)) {
         finish_job(job, WIRE_BUSY, reason.text);
-    } else if (is_first) {
+    } else if (is_first && !job->is_early) {
         (void)!find_place(job, &reason); // holders_turn tries again, and reports a failure
     }
 }
@@ -436,7 +467,13 @@ struct instant holders_turn(struct hosting *hosting)
         struct lease_job *job = container_of(link, struct lease_job, link);
         list_remove(link);
         list_append(&hosting->jobs, link);
-        if (job->letter->request.kind == REQUEST_SETTLE) {
+        if (job->is_early && !lacks_client_writes(job)) {
+            job->is_early = false;
+            job->gone_serial = store_port_gone_serial(hosting->groups->service->port);
+        }
+        if (job->is_early) {
+            due = instant_earlier(due, wait_for_log(job));
+        } else if (job->letter->request.kind == REQUEST_SETTLE) {
             due = instant_earlier(due, try_settle(job));
         } else if (job->letter->request.kind == REQUEST_PENDING) {
             due = instant_earlier(due, try_pending(job));

@@ -27,6 +27,7 @@ struct lease_job {
     struct hosting *hosting; // NULL: the job is not waiting
     struct holder *holder;   // collects the answer's events; NULL while the group has no place
     struct instant since;    // of holders_submit
+    bool is_early;           // it waits for numbered events that the client's node has
     uint64_t gone_serial;    // PENDING: leases must be checked against the removals up to it
     struct buffer runs;      // PENDING: each a struct group_run, to be read for the answer
     struct instant read_at;  // PENDING: after a failed read, the runs are read again then

@@ -388,6 +388,46 @@ START_TEST(a_resend_that_cannot_be_read_fails)
 }
 END_TEST
 
+// Two voters store a slot at the same time, so the forwarding node only pretends to be ahead.
+static void ask_from_ahead(bool is_take)
+{
+    const struct version_vector *held = store_port_vector(fixture.nodes[first.node].service->port);
+    struct version_entry *series = &held->entries[held->count - 1];
+    struct request claim = {REQUEST_PENDING, .pending = {.name = bytes_of_text(GROUP_NAME),
+                                                         .which = PENDING_CLAIM_RANGE,
+                                                         .holder = bytes_of_text("b"),
+                                                         .last = HIGHEST,
+                                                         .events_max = 1}};
+    ck_assert_uint_ge(series->actor, SERIES_ACTOR_MIN);
+    series->counter++;
+    if (is_take) {
+        ask_named(&first, "b", 1, 0);
+    } else {
+        submit(&first, &claim);
+    }
+    cluster_settle(&fixture);
+    series->counter--;
+    EXPECT(named_answer(&first), "open");
+}
+
+START_TEST(a_coordinator_waits_for_the_deletes_that_the_forwarding_node_has)
+{
+    begin_named(true, 4);
+    EXPECT(take_named("a", 2), "1 2 ");
+    ask_from_ahead(false);
+    delete_event(1);
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(named_answer(&first), "2 ");
+    ask_from_ahead(true);
+    delete_event(3);
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(named_answer(&first), "4 ");
+    ask_from_ahead(false);
+    cluster_pass_ms(&fixture, 2 * READER_PATIENCE_MS);
+    EXPECT(named_answer(&first), "timeout");
+}
+END_TEST
+
 START_TEST(bad_requests_are_refused)
 {
     char name[LEASE_HOLDER_NAME_BYTES_MAX + 2] = {0};
@@ -448,6 +488,7 @@ int main(void)
         the_next_coordinator_accepts_acknowledgements,
         pending_events_and_holders_are_limited,
         a_resend_that_cannot_be_read_fails,
+        a_coordinator_waits_for_the_deletes_that_the_forwarding_node_has,
         a_numbered_subscription_needs_one_name_no_key_and_the_new_format,
     };
     return run_worker_tests("pending", prepare_numbered, at_both_nodes,
