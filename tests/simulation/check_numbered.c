@@ -208,7 +208,7 @@ static void check_operation(struct world *world, const struct finding *findings,
         complain(world, index, "is in the log, although its answer says that it is not");
     } else if (operation->error == WIRE_REFUSED && !series_book_has_loss(&world->series)) {
         complain(world, index, "is refused, although its namespace began with a numbered event");
-    } else if (found > 0 || operation_has_verdict(operation)) {
+    } else if (!operation->is_redis && (found > 0 || operation_has_verdict(operation))) {
         check_pipeline(world, findings, index);
     }
 }

@@ -19,6 +19,7 @@
 #include "tests/simulation/disk_copy.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/memory.h"
+#include "tests/simulation/redis_clients.h"
 
 enum {
     TURN_NS_MAX = 20000,
@@ -238,6 +239,7 @@ static void on_loop(struct happening *happening)
     if (world->options.access) {
         access_book_check_open(world->access, machine);
     }
+    redis_clients_look(world->redis, machine);
     machine->restless = machine->turn_wanted ? machine->restless + 1 : 0;
     if (machine->restless > RESTLESS_MAX) {
         world_violation(world, "liveness", "the loop of m%u spins", machine->index);

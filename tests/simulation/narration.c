@@ -366,6 +366,7 @@ const char *check_meaning(const char *check)
         {"start", "a subscription begins where it was asked to"},
         {"subscription", "a subscription gets each event that it wants, once, and no other"},
         {"numbers", "a read by number is told of exactly the numbers that it does not get"},
+        {"redis", "Redis clients get the entries and replies that docs/redis.md promises"},
         {"trial", "a cluster notices nothing of a backup of it that is tried"},
         {"transient", "a transient subscription writes no position"},
     };

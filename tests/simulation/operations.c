@@ -69,8 +69,9 @@ void operation_describe(const struct operations *operations, uint32_t index, str
     (void)reason_set(out, 0,
                      "operation %u (%s, %s, expects %s %" PRIu64 ", %s %u/%" PRIu64 "/%" PRIu64
                      ", sent to m%u at %.6f s; %s)",
-                     index, KINDS[operation->kind], HISTORY_NAMES[intent->name],
-                     EXPECTS[intent->expect], intent->version, PRODUCERS[intent->producer_kind],
-                     intent->producer, intent->epoch, intent->sequence, operation->machine,
-                     (double)operation->sent_at.ns / 1e9, answer);
+                     index, operation->is_redis ? "XADD" : KINDS[operation->kind],
+                     HISTORY_NAMES[intent->name], EXPECTS[intent->expect], intent->version,
+                     PRODUCERS[intent->producer_kind], intent->producer, intent->epoch,
+                     intent->sequence, operation->machine, (double)operation->sent_at.ns / 1e9,
+                     answer);
 }

@@ -31,6 +31,7 @@ struct operation {
     uint32_t count;       // of events
     unsigned machine;
     uint32_t previous; // the numbered produce before it on its connection, or NO_OPERATION
+    bool is_redis;     // an XADD, which may be stored although an earlier one has failed
     struct instant sent_at;
     struct instant answered_at;     // INSTANT_NEVER: no answer came
     enum wire_error error;          // 0: none

@@ -264,6 +264,15 @@ static void choose_short(struct options *options)
     options->ambushes &= options->numbered > 0;
 }
 
+// Redis clients share the namespaces and the checkers of the numbered clients.
+static void choose_redis(struct options *options, enum run_kind kind)
+{
+    struct random random;
+    random_init(&random, options->seed ^ 0x4e5bULL);
+    options->redis = options->numbered > 0 && chance(&random, kind == RUN_FORGETTING ? 60 : 30);
+    options->linearizable_reads = chance(&random, 30);
+}
+
 static void choose_by_kind(struct options *options, enum run_kind kind)
 {
     uint64_t seed = options->seed;
@@ -280,12 +289,14 @@ static void choose_by_kind(struct options *options, enum run_kind kind)
     if (kind == RUN_FORGETTING) {
         choose_short(options);
     }
+    choose_redis(options, kind);
 }
 
 void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind)
 {
     if (kind == RUN_NUMBERED) {
         choose_voting(options, seed, nodes);
+        choose_redis(options, kind);
         return;
     }
     struct random random;

@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { SIMULATION_NODES_MAX = 1000 };
+enum { SIMULATION_NODES_MAX = 1000, REDIS_CLIENTS = 2 };
 
 // A sequence of faults that aims at one promise (scenario.h).
 enum scenario_kind {
@@ -70,7 +70,9 @@ struct options {
     int64_t start_wait_ms;
     bool compress;
     bool has_secret;
-    bool is_large; // many nodes: convergence is measured, there are no faults
+    bool linearizable_reads; // the setting for Redis clients
+    bool redis;              // clients (redis_clients.h)
+    bool is_large;           // many nodes: convergence is measured, there are no faults
     uint64_t recent_bytes;
     uint64_t walk_bytes;
     enum scenario_kind scenario;

@@ -128,6 +128,10 @@ static const char *const NAMES[PLANTED_COUNT] = {
     NAME(ERASURE_UNFLUSHED),
     NAME(NUMBERS_RESTART),
     NAME(NEIGHBOUR_TOLD),
+    NAME(UNKNOWN_AS_TRYAGAIN),
+    NAME(XREAD_SKIPS),
+    NAME(ALWAYS_NOACK),
+    NAME(MAXLEN_ONE_SHORT),
 };
 
 const char *plant_name(enum planted plant)

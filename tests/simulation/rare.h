@@ -23,6 +23,12 @@ enum rare {
     RARE_SERIES_SEALED,
     RARE_SERIES_CONTINUED,
     RARE_TAIL_CUT,
+    RARE_REDIS_UNKNOWN,
+    RARE_REDIS_REFUSED,
+    RARE_REDIS_WOKEN,
+    RARE_REDIS_CLAIMED,
+    RARE_REDIS_DELIVERED_AGAIN,
+    RARE_REDIS_ACK_SAVED,
     // The checks are weaker in runs with this situation, so it must not be frequent.
     RARE_LOSS_EXCUSED,
     // The rest occurs only in runs that forget.
@@ -44,6 +50,8 @@ enum rare {
     RARE_ERASED_NOW,
     RARE_TTL_ENDED,
     RARE_TRIMMED,
+    RARE_REDIS_TRIMMED,
+    RARE_REDIS_GAP_READ,
     RARE_KEEPER_CLOCK_AHEAD,
     RARE_BACKUP_WITH_HOLES,
     RARE_FULL_DISK_FREED,

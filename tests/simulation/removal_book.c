@@ -37,6 +37,14 @@ void removal_book_note_step(struct removal_book *book, const struct step *step)
     book->steps[book->steps_count++] = *step;
 }
 
+void removal_book_end_steps(struct removal_book *book, uint32_t first, uint32_t count)
+{
+    assert(first + count <= book->steps_count);
+    for (uint32_t i = first; i < first + count; i++) {
+        book->steps[i].name = bytes_of_text("");
+    }
+}
+
 void removal_book_note_request(struct removal_book *book, const struct request_remove *request)
 {
     book->requests = memory_grow(book->requests, &book->requests_capacity, book->requests_count + 1,

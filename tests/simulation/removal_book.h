@@ -48,7 +48,7 @@ struct removal_book {
     struct request_remove *requests; // all that were sent
     uint32_t requests_count;
     uint32_t requests_capacity;
-    struct step *steps; // all trims and deletes that were sent
+    struct step *steps; // all trims and deletes that were sent; answered ones have no name
     uint32_t steps_count;
     uint32_t steps_capacity;
     bool has_losses;      // a range was given up, perhaps of a series
@@ -59,6 +59,8 @@ void removal_book_deinit(struct removal_book *book);
 
 void removal_book_note_request(struct removal_book *book, const struct request_remove *request);
 void removal_book_note_step(struct removal_book *book, const struct step *step);
+// Notes that these steps are answered, so that they explain no later removal.
+void removal_book_end_steps(struct removal_book *book, uint32_t first, uint32_t count);
 
 // Takes an event that `writer` is the first to hold. It must be the last one of its strand.
 void removal_book_take(struct removal_book *book, const struct machine *writer,

@@ -23,7 +23,9 @@ struct remover {
     struct random random;
     struct happening next;
     struct request request;
-    struct buffer steps; // of the request
+    struct buffer steps;  // of the request
+    uint32_t steps_first; // their place in the removal book
+    uint32_t steps_count;
     int64_t sent_ns;
     struct version_vector held; // by the machine when the request was sent
 };
@@ -103,7 +105,9 @@ static struct request choose_steps(struct remover *remover)
                           : below(remover, 2) ? STEP_TRIM_LENGTH
                                               : STEP_TRIM_BEFORE;
     buffer_clear(&remover->steps);
-    for (uint64_t left = 1 + below(remover, kind == STEP_DELETE ? 8 : 2); left > 0; left--) {
+    remover->steps_first = remover->client.world->removals.steps_count;
+    remover->steps_count = 1 + (uint32_t)below(remover, kind == STEP_DELETE ? 8 : 2);
+    for (uint32_t i = 0; i < remover->steps_count; i++) {
         unsigned name = NAMES_PLAIN + (unsigned)below(remover, NAMES_NUMBERED);
         struct event_number chosen = kind == STEP_TRIM_LENGTH
                                          ? (struct event_number){.number = below(remover, 30)}
@@ -190,6 +194,10 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
     world_trace(client->world, "remover's answer", client->machine, code, 0);
     if (code != 0 && client->world->is_traced) {
         printf("    %.*s\n", (int)reply->error.text.length, reply->error.text.data);
+    }
+    if (remover->request.kind == REQUEST_NUMBERED && code != WIRE_UNKNOWN_OUTCOME) {
+        removal_book_end_steps(&client->world->removals, remover->steps_first,
+                               remover->steps_count);
     }
     if (code == WIRE_DISK_FULL && remover->request.kind != REQUEST_NUMBERED) {
         world_violation(client->world, "freed", "m%u refuses to remove events from its full disk",

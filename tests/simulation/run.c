@@ -27,6 +27,7 @@
 #include "tests/simulation/pauses.h"
 #include "tests/simulation/producer.h"
 #include "tests/simulation/reader.h"
+#include "tests/simulation/redis_clients.h"
 #include "tests/simulation/remover.h"
 #include "tests/simulation/restores.h"
 #include "tests/simulation/scenario.h"
@@ -69,6 +70,7 @@ static void start_producers(struct world *world)
         numbered_client_start(world->numbered[i]);
     }
     number_reader_start(world->number_reader);
+    redis_clients_start(world->redis);
 }
 
 static void start_all(struct world *world)
@@ -88,7 +90,7 @@ static void start_all(struct world *world)
     for (unsigned i = 0; i < world->ledgers_count; i++) {
         ledger_start(world->ledgers[i]);
     }
-    if (world->ledgers_count > 0) {
+    if (world->ledgers_count > 0 || world->options.redis) {
         look_at_groups(&world->look);
     }
 }
@@ -102,6 +104,7 @@ static void stop_producers(struct world *world)
         numbered_client_stop(world->numbered[i]);
     }
     number_reader_stop(world->number_reader);
+    redis_clients_stop(world->redis);
 }
 
 static bool is_operated(struct world *world)
@@ -193,11 +196,14 @@ static bool bring_groups_to_rest(struct world *world)
 {
     int64_t ms = GROUPS_MS + (int64_t)(world->history.events / 20);
     int64_t again_ms;
+    if (world->options.redis && !redis_clients_drain(world->redis)) {
+        return false;
+    }
     if (world_pass_until(world, check_groups_are_done, ms, POLL_MS) < 0) {
         check_groups_failed(world, ms);
         return false;
     }
-    return world->ledgers_count == 0 || converge(world, &again_ms);
+    return (world->ledgers_count == 0 && !world->options.redis) || converge(world, &again_ms);
 }
 
 // Everybody must come to hold the same, and every consumer to have it.
@@ -262,6 +268,7 @@ static void run_steady(struct world *world)
     int64_t converged_ms;
     if (world->options.scenario == SCENARIO_VOTING) { // these runs are to be cheap
         check_numbered(world);
+        redis_clients_check(world->redis);
         return;
     }
     // Empty logs have converged even while the founder still waits for its peers.
@@ -277,6 +284,7 @@ static void run_steady(struct world *world)
         upgrade_check_done(world);
         check_reading(world);
         check_numbered(world);
+        redis_clients_check(world->redis);
         check_space_returns(world);
     }
 }

@@ -9,6 +9,7 @@
 #include "proto/wire/frame.h"
 #include "proto/wire/peer_wire.h"
 #include "server/frontend/frontend.h"
+#include "server/frontend/resp/settings.h"
 #include "server/turn.h"
 #include "tests/simulation/ambush.h"
 #include "tests/simulation/checks.h"
@@ -57,7 +58,13 @@ static const struct endpoint_ops SOCKET_OPS = {.readable = on_readable, .writabl
 
 static void open_frontend(struct socket *socket, const struct frontend_ops *ops)
 {
+    static const struct resp_settings LOCAL = {.openness = RESP_OPEN};
+    static const struct resp_settings LINEARIZABLE = {.openness = RESP_OPEN,
+                                                      .has_linearizable_reads = true};
+    const struct resp_settings *redis =
+        socket->machine->world->options.linearizable_reads ? &LINEARIZABLE : &LOCAL;
     const struct frontend_config config = {
+        .settings = ops == &FRONTEND_RESP ? redis : NULL,
         .service = socket->machine->service,
         .peer_name = "simulated",
         .owner = socket,

@@ -26,6 +26,7 @@ struct number_reader;
 struct numbered_client;
 struct ambush;
 struct remover;
+struct redis_clients;
 
 enum { MESSAGE_KINDS = 128 };
 
@@ -56,6 +57,7 @@ struct world {
     unsigned numbered_count;
     struct number_reader *number_reader;
     struct operations operations; // of the numbered clients
+    struct redis_clients *redis;
     struct series_book series;
     struct voting_watch voting;
     struct ambush *ambush;

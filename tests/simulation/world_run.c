@@ -15,6 +15,7 @@
 #include "tests/simulation/numbered_client.h"
 #include "tests/simulation/producer.h"
 #include "tests/simulation/reader.h"
+#include "tests/simulation/redis_clients.h"
 #include "tests/simulation/remover.h"
 #include "tests/simulation/tokens.h"
 #include "tests/simulation/upkeep.h"
@@ -55,6 +56,7 @@ struct world *world_new(const struct options *options, bool is_traced)
         world->numbered[i] = numbered_client_new(world, i);
     }
     world->number_reader = number_reader_new(world);
+    world->redis = redis_clients_new(world);
     world->reader = reader_new(world);
     world->upkeep = upkeep_new(world);
     world->ledgers = memory_new(options->ledgers, sizeof *world->ledgers);
@@ -77,6 +79,7 @@ void world_free(struct world *world)
         numbered_client_free(world->numbered[i]);
     }
     number_reader_free(world->number_reader);
+    redis_clients_free(world->redis);
     reader_free(world->reader);
     remover_free(world->remover);
     tokens_free(world->tokens);

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 
+#include "proto/base/planted.h"
 #include "proto/model/namespace.h"
 #include "server/frontend/resp/key_state.h"
 
@@ -111,6 +112,9 @@ int write_fail_with(struct resp_call *call, const struct reply *error)
 int write_batch_fail(struct resp_call *call, const struct reply *error)
 {
     assert(error->kind == REPLY_ERROR);
+    if (error->error.code == WIRE_UNKNOWN_OUTCOME && IS_PLANTED(PLANTED_UNKNOWN_AS_TRYAGAIN)) {
+        return resp_fail(call, "TRYAGAIN nothing was stored");
+    }
     if (error->error.code == WIRE_UNKNOWN_OUTCOME) {
         return resp_fail(call, "UNKNOWN the write may or may not be stored, because the leader did "
                                "not confirm it: read the stream before you repeat the command");

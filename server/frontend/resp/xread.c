@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "proto/base/planted.h"
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/entry.h"
 #include "server/frontend/resp/entry_id.h"
@@ -134,7 +135,8 @@ static bool find_wanted(struct wanted *wanted, struct entry_walk *walk, struct e
         if (wanted->is_new_only) {
             *wanted = (struct wanted){.start = entry_out->id};
         }
-        if (event_number_compare(entry_out->id, wanted->start) >= 0) {
+        if (event_number_compare(entry_out->id, wanted->start) >= 0 &&
+            !(IS_PLANTED(PLANTED_XREAD_SKIPS) && entry_out->id.number == wanted->start.number)) {
             return true;
         }
     }
