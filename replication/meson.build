@@ -20,6 +20,7 @@ replication_sources = files(
   'membership.c',
   'notes.c',
   'promises.c',
+  'promises_record.c',
   'proposal.c',
   'replica.c',
   'replica_state.c',

@@ -12,11 +12,7 @@
 #include "replication/array.h"
 #include "replication/replica_state.h"
 
-#define PROMISES_KEY "promises"
-
 enum {
-    RECORD_ENTRY_BYTES = 18, // actor 2, counter 8, head 8
-    RECORD_MS = 1000,
     NEWS_MS = 2500, // an actor of which nothing was heard for so long was believed away
 };
 
@@ -335,53 +331,10 @@ static struct instant make_at(const struct replica *replica)
                        duration_ms(is_stable_wanted(replica) ? PROMISE_STABLE_MS : PROMISE_MS));
 }
 
-static struct instant save_at(const struct replica *replica)
+void promises_restore(struct replica *replica, const struct promise *promise)
 {
-    const struct promises_state *state = &replica->promises;
-    return state->is_unsaved ? instant_add(state->save_at, duration_ms(RECORD_MS)) : INSTANT_NEVER;
-}
-
-static void promises_save(struct replica *replica)
-{
-    struct promises_state *state = &replica->promises;
-    uint8_t *value = step_alloc(replica, (size_t)state->count * RECORD_ENTRY_BYTES);
-    if (!value) {
-        return;
-    }
-    size_t length = 0;
-    for (uint32_t i = 0; i < state->count; i++) {
-        const struct promise *promise = &state->entries[i].counted;
-        if (promise->counter > 0) {
-            store_be16(value + length, promise->actor);
-            store_be64(value + length + 2, promise->counter);
-            store_be64(value + length + 10, promise->head);
-            length += RECORD_ENTRY_BYTES;
-        }
-    }
-    push(replica, REPLICA_RECORD)->record = (struct replica_record){
-        .key = bytes_of_text(PROMISES_KEY), .value = bytes_of(value, length)};
-    state->is_unsaved = false;
-    state->save_at = replica->now;
-}
-
-// What counted before a restart counts again, as far as its head is held.
-void promises_record(struct replica *replica, struct bytes key, struct bytes value)
-{
-    if (!bytes_equal(key, bytes_of_text(PROMISES_KEY)) || IS_PLANTED(PLANTED_PROMISES_FORGOTTEN)) {
-        return;
-    }
-    for (size_t at = 0; at + RECORD_ENTRY_BYTES <= value.length; at += RECORD_ENTRY_BYTES) {
-        struct promise promise = {
-            .actor = load_be16(value.data + at),
-            .counter = load_be64(value.data + at + 2),
-            .head = load_be64(value.data + at + 10),
-        };
-        bool was_away = false;
-        if (promise.actor != 0 && promise.counter <= COUNTER_MAX) {
-            (void)promise_hear(replica, &promise, &was_away);
-        }
-    }
-    replica->promises.is_unsaved = false;
+    bool was_away = false;
+    (void)promise_hear(replica, promise, &was_away);
 }
 
 void promises_tick(struct replica *replica)
@@ -398,15 +351,11 @@ void promises_tick(struct replica *replica)
             (void)promises_tell(replica, link);
         }
     }
-    // After the messages, which would otherwise wait for the disk.
-    if (has_room(replica) && instant_reached(save_at(replica), replica->now)) {
-        promises_save(replica);
-    }
 }
 
 struct instant promises_deadline(const struct replica *replica)
 {
-    struct instant due = instant_earlier(make_at(replica), save_at(replica));
+    struct instant due = make_at(replica);
     for (uint32_t i = 0; i < replica->links_count; i++) {
         due = instant_earlier(due, tell_at(replica, &replica->links[i]));
     }

@@ -423,6 +423,7 @@ static int take_event(struct replica *replica, const struct replica_event *event
         return 0;
     case REPLICA_SAVED:
         retiring_saved(replica, event->saved.key);
+        promises_saved(replica, event->saved.key);
         return 0;
     case REPLICA_BECAME:
         on_became(replica);
@@ -470,11 +471,17 @@ struct file_clock {
 };
 
 static const struct file_clock clocks[] = {
-    {links_tick, links_deadline},         {joining_tick, joining_deadline},
-    {starting_tick, starting_deadline},   {retiring_tick, retiring_deadline},
-    {forking_tick, forking_deadline},     {leftovers_tick, leftovers_deadline},
-    {verifying_tick, verifying_deadline}, {notes_tick, notes_deadline},
-    {promises_tick, promises_deadline},   {sources_tick, sources_deadline},
+    {links_tick, links_deadline},
+    {joining_tick, joining_deadline},
+    {starting_tick, starting_deadline},
+    {retiring_tick, retiring_deadline},
+    {forking_tick, forking_deadline},
+    {leftovers_tick, leftovers_deadline},
+    {verifying_tick, verifying_deadline},
+    {notes_tick, notes_deadline},
+    {promises_tick, promises_deadline},
+    {promises_record_tick, promises_record_deadline}, // after the promises, which would wait for it
+    {sources_tick, sources_deadline},
 };
 
 static void tick_files(struct replica *replica)

@@ -156,6 +156,7 @@ struct promises_state {
     bool is_changed;        // something happened since the last promise of this node was asked for
     struct instant make_at; // not before
     bool is_unsaved;        // counted promises that are not in the record
+    bool is_saving;         // the last record is not durable yet
     struct instant save_at; // not before
     uint64_t frontier;      // as computed last
     uint16_t waits_for;     // the actor that has the lowest counted promise; 0: none
@@ -410,7 +411,11 @@ void sources_lost(struct replica *replica, struct link *link, const struct peer_
 
 void promises_tick(struct replica *replica);
 struct instant promises_deadline(const struct replica *replica);
+void promises_restore(struct replica *replica, const struct promise *promise); // of the record
+void promises_record_tick(struct replica *replica);
+struct instant promises_record_deadline(const struct replica *replica);
 void promises_record(struct replica *replica, struct bytes key, struct bytes value);
+void promises_saved(struct replica *replica, struct bytes key);
 void promises_link_up(struct replica *replica, struct link *link);
 void promises_received(struct replica *replica, struct link *link,
                        const struct peer_promises *promises);

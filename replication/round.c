@@ -82,6 +82,28 @@ static struct link *round_link(const struct replica *replica, const struct round
     return link && !link->is_copy ? link : NULL;
 }
 
+// An open question is repeated with its token, so that a late answer still counts. A slow disk may
+// delay every answer by more than ASK_MS.
+static uint64_t ask_member(struct replica *replica, const struct round *round, struct link *link,
+                           struct ask *open)
+{
+    struct peer_ask question = {
+        .kind = round->kind,
+        .actor = round->actor,
+        .counter = round->counter,
+        .node = round->node,
+    };
+    if (open && open->link == link->id) {
+        question.token = open->token;
+        push_send(replica, link, &(struct peer_message){.kind = PEER_ASK, .ask = question});
+        return open->token;
+    }
+    if (open) {
+        ask_free(open);
+    }
+    return ask_send(replica, link, &question);
+}
+
 int round_tick(struct replica *replica, struct round *round)
 {
     if (!round->is_open) {
@@ -99,16 +121,7 @@ int round_tick(struct replica *replica, struct round *round)
             !(is_cut || instant_reached(member->next, replica->now))) {
             continue;
         }
-        if (old) {
-            ask_free(old);
-        }
-        struct peer_ask question = {
-            .kind = round->kind,
-            .actor = round->actor,
-            .counter = round->counter,
-            .node = round->node,
-        };
-        member->token = ask_send(replica, link, &question);
+        member->token = ask_member(replica, round, link, old);
         member->next = instant_add(replica->now, duration_ms(ASK_MS));
         sent++;
     }

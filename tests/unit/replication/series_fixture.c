@@ -56,6 +56,8 @@ static bool carry_out(const struct replica_action *action, struct replica_event 
         keep_record(action->record.value);
         *next = (struct replica_event){.kind = REPLICA_SAVED, .saved = {key}};
         return true;
+    } else if (action->kind == REPLICA_RECORD) {
+        fixture.promise_records += bytes_equal(action->record.key, bytes_of_text("promises"));
     }
     return false;
 }

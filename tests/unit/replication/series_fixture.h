@@ -19,6 +19,7 @@ struct series_fixture {
     struct term_event term; // the newest in the log; counter 0: none
     bool is_writing;
     struct replica_vote write;
+    uint32_t promise_records; // that the replica has begun; only the test makes them durable
 
     // the last that the replica has sent to each actor
     struct peer_voting voting[4][VOTING_VOTE + 1]; // by step; `slot` points into `slots`

@@ -96,6 +96,26 @@ START_TEST(a_slow_disk_counts_at_once_and_for_a_while_longer)
 }
 END_TEST
 
+START_TEST(records_of_promises_do_not_pile_up_before_a_slow_disk)
+{
+    fixture_open_without_series();
+    for (uint64_t second = 1; second <= 5; second++) {
+        struct promise promise = {.actor = 2, .counter = 1000 * second};
+        fixture_send(2, (struct peer_message){.kind = PEER_PROMISES,
+                                              .promises = {.entries = &promise, .count = 1}});
+        fixture_run(1000);
+    }
+    ck_assert_uint_eq(fixture.promise_records, 1);
+    fixture_step(
+        (struct replica_event){.kind = REPLICA_SAVED, .saved = {bytes_of_text("promises")}});
+    fixture_run(900); // messages leave at once meanwhile
+    ck_assert_uint_eq(fixture.promise_records, 1);
+    fixture_run(200);
+    ck_assert_uint_eq(fixture.promise_records, 2);
+    fixture_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replication/fitness");
@@ -103,5 +123,6 @@ int main(void)
     suite_add(suite, a_node_that_always_lacks_only_the_newest_events_is_fit);
     suite_add(suite, a_full_disk_counts_at_once_unless_an_old_node_is_linked);
     suite_add(suite, a_slow_disk_counts_at_once_and_for_a_while_longer);
+    suite_add(suite, records_of_promises_do_not_pile_up_before_a_slow_disk);
     return check_main(suite);
 }

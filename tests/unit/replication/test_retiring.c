@@ -67,6 +67,18 @@ static struct replica_member member_of(struct network *network, int node, uint16
     return member;
 }
 
+START_TEST(answer_that_comes_after_the_question_was_repeated_counts)
+{
+    struct network *network = network_of(3);
+    network_stop(network, 2);
+    network->latency_ms = 700;
+    command(network, 0, COMMAND_RETIRE, 3, false);
+    ck_assert(network_run_until(network, first_has_answer, 20000));
+    ck_assert_msg(network->nodes[0].answer == 0, "%s", network->nodes[0].answer_text.text);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(absent_member_is_retired_and_holds_nothing_back)
 {
     struct network *network = network_of(3);
@@ -744,5 +756,6 @@ int main(void)
     suite_add(suite, member_that_fenced_itself_answers_also_after_a_restart);
     suite_add(suite, two_that_retire_each_other_issue_nothing_behind_their_seals);
     suite_add(suite, only_member_does_not_leave);
+    suite_add(suite, answer_that_comes_after_the_question_was_repeated_counts);
     return check_main(suite);
 }
