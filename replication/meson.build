@@ -31,6 +31,7 @@ replication_sources = files(
   'round.c',
   'series.c',
   'series_admitting.c',
+  'series_check.c',
   'series_comparing.c',
   'series_sealing.c',
   'series_status.c',

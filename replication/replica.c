@@ -580,6 +580,7 @@ void replica_check(const struct replica *replica)
 {
     joining_check(replica);
     strand_limits_check(replica);
+    series_check(replica);
 }
 
 struct instant replica_deadline(const struct replica *replica)

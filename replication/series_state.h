@@ -156,6 +156,7 @@ void series_take(struct replica *replica, const struct replica_event *event); //
 void series_message(struct replica *replica, struct link *link, const struct peer_voting *message);
 // Runs in every step, after the event: nearly every event can change who may vote or lead.
 void series_step(struct replica *replica);
+void series_check(const struct replica *replica); // see replica_check; in series_check.c
 
 // --- series_view.c -----------------------------------------------------------------------------
 
