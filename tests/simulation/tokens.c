@@ -92,36 +92,52 @@ static enum access_request_kind choose_change(struct tokens *tokens)
                        : ACCESS_OFF;
 }
 
+static void administer(struct visitor *visitor, enum access_request_kind which, unsigned number)
+{
+    struct tokens *tokens = visitor->tokens;
+    struct buffer rights = {0};
+    struct request request = {.kind = REQUEST_ACCESS, .id = REQUEST_ID};
+    request.access.which = which;
+    visitor->token = &tokens->known[number];
+    snprintf(visitor->token->name, sizeof visitor->token->name, "t%u", number);
+    if (which <= ACCESS_REMOVE) {
+        request.access.name = bytes_of_text(visitor->token->name);
+    }
+    if (which <= ACCESS_CHANGE) {
+        choose_rights(tokens, &rights);
+        request.access.rights = buffer_bytes(&rights);
+    }
+    world_trace(tokens->world, "administer", which, number, visitor->client.machine);
+    plain_client_send(&visitor->client, &request);
+    buffer_deinit(&rights);
+}
+
+static bool go_to_any_machine(struct visitor *visitor)
+{
+    struct tokens *tokens = visitor->tokens;
+    plain_client_close(&visitor->client);
+    if (tokens->world->is_calm) {
+        return false;
+    }
+    set_next(visitor, PATIENCE_MS);
+    return plain_client_connect(&visitor->client, below(tokens, tokens->world->machines_count));
+}
+
 static void on_administer(struct happening *happening)
 {
     struct visitor *visitor = container_of(happening, struct visitor, next);
     struct tokens *tokens = visitor->tokens;
-    struct world *world = tokens->world;
-    struct buffer rights = {0};
-    plain_client_close(&visitor->client);
-    if (world->is_calm) {
+    if (!go_to_any_machine(visitor)) {
         return;
     }
-    set_next(visitor, PATIENCE_MS);
-    if (!plain_client_connect(&visitor->client, below(tokens, world->machines_count))) {
-        return;
+    enum access_request_kind which = choose_change(tokens);
+    unsigned number = which == ACCESS_ADD ? tokens->count++ : below(tokens, tokens->count);
+    administer(visitor, which, number);
+    // The other administrator changes the token at the same moment, and the removal must win.
+    struct visitor *other = &tokens->visitors[visitor == tokens->visitors];
+    if (which == ACCESS_REMOVE && below(tokens, 100) < 70 && go_to_any_machine(other)) {
+        administer(other, ACCESS_CHANGE, number);
     }
-    struct request request = {.kind = REQUEST_ACCESS, .id = REQUEST_ID};
-    request.access.which = choose_change(tokens);
-    unsigned number =
-        request.access.which == ACCESS_ADD ? tokens->count++ : below(tokens, tokens->count);
-    visitor->token = &tokens->known[number];
-    snprintf(visitor->token->name, sizeof visitor->token->name, "t%u", number);
-    if (request.access.which <= ACCESS_REMOVE) {
-        request.access.name = bytes_of_text(visitor->token->name);
-    }
-    if (request.access.which <= ACCESS_CHANGE) {
-        choose_rights(tokens, &rights);
-        request.access.rights = buffer_bytes(&rights);
-    }
-    world_trace(world, "administer", request.access.which, number, visitor->client.machine);
-    plain_client_send(&visitor->client, &request);
-    buffer_deinit(&rights);
 }
 
 static void administrator_take(struct plain_client *client, const struct reply *reply)
