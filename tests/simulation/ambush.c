@@ -58,6 +58,7 @@ void ambush_see_answer(struct ambush *ambush, const struct operation *operation)
 {
     if (ambush->on_answer && operation->verdict.outcome == OUTCOME_STORED) {
         ambush->answered = operation->machine;
+        ambush->name = operation->intent.name;
         ambush_after(ambush, ambush->on_answer, 0);
     }
 }
@@ -210,6 +211,15 @@ void ambush_visit(struct ambush *ambush, unsigned machine)
     numbered_client_visit(world->numbered[ambush_below(ambush, world->numbered_count)], machine);
 }
 
+void ambush_read(struct ambush *ambush, unsigned machine, enum rare situation)
+{
+    struct world *world = ambush->world;
+    struct numbered_client *client = world->numbered[ambush_below(ambush, world->numbered_count)];
+    if (numbered_client_read(client, machine, ambush->name)) {
+        world_note(world, situation);
+    }
+}
+
 // --- Life --------------------------------------------------------------------------------------
 
 struct ambush *ambush_new(struct world *world)
@@ -217,6 +227,7 @@ struct ambush *ambush_new(struct world *world)
     struct ambush *ambush = memory_new(1, sizeof *ambush);
     ambush->world = world;
     ambush->next.happen = on_next;
+    ambush->name = NAMES_PLAIN;
     random_init(&ambush->random, world->options.seed ^ RANDOM_SALT);
     return ambush;
 }

@@ -70,6 +70,9 @@ static void strike_begin(struct ambush *ambush);
 static void strike_visit_old(struct ambush *ambush)
 {
     ambush_visit(ambush, ambush->target);
+    if (ambush_chance(ambush, 50)) {
+        ambush_read(ambush, ambush->target, RARE_READ_AT_FORMER_LEADER);
+    }
     ambush_after(ambush, ambush_finish, between(ambush, 50, 600) * MS);
 }
 
@@ -292,6 +295,14 @@ static void delayed_begin(struct ambush *ambush)
 
 // --- A crash right after an answer -------------------------------------------------------------
 
+static void answered_read(struct ambush *ambush)
+{
+    unsigned machine =
+        ambush_chance(ambush, 50) ? ambush->answered : first_of(ambush_pick(ambush, EVERYBODY, 1));
+    ambush_read(ambush, machine, RARE_READ_AFTER_RESTART);
+    ambush_after(ambush, ambush_chance(ambush, 60) ? answered_read : ambush_finish, 100 * MS);
+}
+
 static void answered_crash(struct ambush *ambush)
 {
     struct world *world = ambush->world;
@@ -304,13 +315,92 @@ static void answered_crash(struct ambush *ambush)
                          world_after_ms(world, between(ambush, 1, 200)));
         }
     }
-    ambush_after(ambush, ambush_finish, 300 * MS);
+    ambush_after(ambush, answered_read, between(ambush, 20, 300) * MS);
 }
 
 static void answered_begin(struct ambush *ambush)
 {
     ambush_after(ambush, ambush_finish, WAIT);
     ambush->on_answer = answered_crash;
+}
+
+// --- A read at a node that lacks the last answer's events --------------------------------------
+
+static void behind_read(struct ambush *ambush)
+{
+    ambush_read(ambush, ambush->other, RARE_READ_AT_LAGGING_NODE);
+    // The leader may fall during the read's round.
+    if (ambush_chance(ambush, 30)) {
+        ambush_after(ambush, strike_fall, ambush_below(ambush, APPENDED));
+    } else {
+        ambush_after(ambush, ambush_finish, between(ambush, 5, 200) * MS);
+    }
+}
+
+// Either the node's log or its index lags behind.
+static void behind_begin(struct ambush *ambush)
+{
+    ambush->other = first_of(ambush_pick(ambush, ~only(ambush->target), 1));
+    if (ambush_chance(ambush, 30)) {
+        machine_stall_index(machine_at(ambush, ambush->other), between(ambush, 100, 600));
+    } else {
+        ambush_lose(ambush, EVERYBODY, only(ambush->other), LOST_ACCEPT | LOST_CHUNKS);
+    }
+    ambush_after(ambush, ambush_finish, WAIT);
+    ambush->on_answer = behind_read;
+    ambush_visit(ambush, ambush->target);
+}
+
+// --- A voter restarts between its promise and the old leader's ACCEPT --------------------------
+
+static void promised_hear(struct ambush *ambush, unsigned from, const struct peer_voting *message)
+{
+    if (message->step == VOTING_VOTE && (message->flags & VOTING_GRANTED) && ambush->serial != 0) {
+        world_note(ambush->world, RARE_CRASH_AFTER_PROMISE);
+        ambush_crash(ambush, from, 1);
+        ambush_hold(ambush, ambush->target, EVERYBODY, false);
+        ambush_after(ambush, strike_visit_old, between(ambush, 2, 100) * MS);
+    }
+    if (message->step == VOTING_PREPARE) {
+        ambush->serial = message->serial;
+    }
+}
+
+// The followers lose their links to the leader, which does not notice it.
+static void promised_begin(struct ambush *ambush)
+{
+    ambush_isolate(ambush, only(ambush->target), false);
+    ambush_listen(ambush, promised_hear, ambush_finish, WAIT);
+}
+
+// --- The power fails while the voters write a slot ---------------------------------------------
+
+static void outage_hear(struct ambush *ambush, unsigned from, const struct peer_voting *message)
+{
+    if (has_slot(message)) {
+        ambush->answered = from;
+        ambush_after(ambush, answered_crash, ambush_below(ambush, APPENDED));
+    }
+}
+
+static void outage_begin(struct ambush *ambush)
+{
+    ambush_listen(ambush, outage_hear, ambush_finish, WAIT);
+    ambush_visit(ambush, ambush->target);
+}
+
+// --- The leader's clock is wrong by years ------------------------------------------------------
+
+static void misdated_begin(struct ambush *ambush)
+{
+    const int64_t YEARS_MS = 10LL * 365 * 24 * 3600 * 1000;
+    bool is_ahead = ambush_chance(ambush, 50);
+    world_trace(ambush->world, "wrong clock", ambush->target, is_ahead ? YEARS_MS / 3600000 : 0,
+                !is_ahead);
+    world_note(ambush->world, RARE_LEADER_CLOCK_WRONG);
+    machine_set_clock(machine_at(ambush, ambush->target), is_ahead ? YEARS_MS : -YEARS_MS);
+    ambush_visit(ambush, ambush->target);
+    ambush_after(ambush, strike_begin, 5 * MS);
 }
 
 // --- The operator seals a series that is in use ------------------------------------------------
@@ -472,7 +562,10 @@ static void forgetful_restore(struct ambush *ambush)
         snapshot->identity = machine->identity;
         machine_restore(machine, snapshot);
         ambush->snapshot = NULL;
-        machine->may_have_lost = machine->is_restored = true;
+        machine->may_have_lost = true;
+        // A node cannot notice a snapshot of its volume, so the operator tells it.
+        machine->is_last = !world->options.clock_jumps && ambush_chance(ambush, 30);
+        machine->is_restored = !machine->is_last;
         world_trace(world, "restored", machine->index, 0, 0);
     }
     ambush_crash(ambush, ambush->target, 1);
@@ -544,7 +637,8 @@ static bool are_all_settled(const struct ambush *ambush)
     bool are_settled = admin_is_idle(world->admin);
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
-        are_settled &= machine->is_up && machine->identity.actor != 0 && !machine->is_restored;
+        are_settled &= machine->is_up && machine->identity.actor != 0 && !machine->is_restored &&
+                       !machine->is_last;
     }
     return are_settled;
 }
@@ -557,12 +651,17 @@ void ambush_begin_plot(struct ambush *ambush)
     unsigned others = (unsigned)__builtin_popcount(followers(ambush));
     bool is_short_run = ambush->world->options.scenario == SCENARIO_VOTING;
     bool may_seal = ambush_voters(ambush) != 0 && admin_is_idle(ambush->world->admin);
-    bool may_lose = is_short_run && others > 0 && are_all_settled(ambush);
+    bool may_lose =
+        is_short_run && others > 0 && !ambush->world->options.damage && are_all_settled(ambush);
     const struct {
         plot_step *begin;
         unsigned weight;
     } plots[] = {
         {answered_begin, 2},
+        {outage_begin, 1},
+        {behind_begin, others > 0 ? 2 : 0},
+        {promised_begin, others > 1 ? 1 : 0},
+        {misdated_begin, others > 0 && is_short_run && ambush->world->options.clock_jumps ? 2 : 0},
         {strike_begin, others > 0 ? 8 : 0},
         {strike_with_late_votes, others > 1 ? 2 : 0},
         {strike_with_slow_indexes, others > 0 && is_short_run ? 1 : 0},

@@ -35,6 +35,7 @@ struct ambush {
     unsigned target; // the leader when the plot began
     unsigned other;
     unsigned answered; // gave the last answer
+    uint8_t name;      // of the last produce that was answered
     unsigned lucky;    // the set that gets the leader's ACCEPT
     unsigned rounds;   // with a slot, until the leader falls
     uint64_t serial;   // of the leader's last round
@@ -79,6 +80,8 @@ void ambush_mend(struct ambush *ambush);
 void ambush_crash(struct ambush *ambush, unsigned machine, int64_t down_ms);
 // A client sends some requests to this machine now.
 void ambush_visit(struct ambush *ambush, unsigned machine);
+// A client reads the namespace of the last answer at this machine now, which is that situation.
+void ambush_read(struct ambush *ambush, unsigned machine, enum rare situation);
 
 // --- ambush_plots.c ----------------------------------------------------------------------------
 

@@ -14,7 +14,7 @@
 #include "tests/simulation/plain_client.h"
 #include "tests/simulation/world_run.h"
 
-enum { READING_MS = 10000, POLL_MS = 5, SUBSCRIPTION_ID = 2, AVAILABLE_MS = 12000 };
+enum { READING_MS = 10000, POLL_MS = 5, SUBSCRIPTION_ID = 2 };
 
 struct found_event {
     struct event_id id;
@@ -249,20 +249,28 @@ static bool is_probed(struct world *world)
     return !numbered_client_probe_trouble(world->numbered[0]);
 }
 
+void check_numbered_is_available_at(const struct machine *machine, int ms, const char *when)
+{
+    struct world *world = machine->world;
+    if (world->numbered_count == 0 || world->violation.check) {
+        return;
+    }
+    numbered_client_probe(world->numbered[0], machine->index);
+    if (world_pass_until(world, is_probed, ms, POLL_MS) < 0) {
+        world_violation(world, "availability", "m%u takes no numbered produce for %d ms, %s: %s",
+                        machine->index, ms, when,
+                        numbered_client_probe_trouble(world->numbered[0]));
+    }
+}
+
 void check_numbered_is_available(struct world *world)
 {
-    for (unsigned i = 0; i < world->machines_count && world->numbered_count > 0; i++) {
+    for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
-        if (!machine->is_up || !atomic_load(&machine->node->view.may_produce) ||
-            identity_format(&machine->identity) < FORMAT_NUMBERED) {
-            continue; // check_availability and upgrade_check_done judge that
-        }
-        numbered_client_probe(world->numbered[0], i);
-        if (world_pass_until(world, is_probed, AVAILABLE_MS, POLL_MS) < 0) {
-            world_violation(world, "availability",
-                            "m%u takes no numbered produce for %d ms, after all was healed: %s", i,
-                            AVAILABLE_MS, numbered_client_probe_trouble(world->numbered[0]));
-            return;
+        // check_availability and upgrade_check_done judge the others.
+        if (machine->is_up && atomic_load(&machine->node->view.may_produce) &&
+            identity_format(&machine->identity) >= FORMAT_NUMBERED) {
+            check_numbered_is_available_at(machine, NUMBERED_AVAILABLE_MS, "after all was healed");
         }
     }
 }

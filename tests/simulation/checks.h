@@ -52,6 +52,9 @@ void check_reading(struct world *world);
 void check_numbered(struct world *world);
 // Every member that takes plain events takes numbered ones too. Lets time pass.
 void check_numbered_is_available(struct world *world);
+enum { NUMBERED_AVAILABLE_MS = 12000 };
+// The same for one machine, within `ms`. `when` describes the situation in the violation.
+void check_numbered_is_available_at(const struct machine *machine, int ms, const char *when);
 
 // Damage: every chunk on every disk is sound again.
 bool check_are_mended(struct world *world);

@@ -5,6 +5,7 @@
 
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
+#include "server/session/node.h"
 #include "storage/keys.h"
 #include "tests/simulation/admin.h"
 #include "tests/simulation/checks.h"
@@ -68,15 +69,8 @@ static void mend_paths_later(struct faults *faults, int64_t ms_max)
                  world_after_ms(world, world_between(world, 50, ms_max)));
 }
 
-// Either two sides, or one machine alone, or single directions.
-static void fault_partition(struct faults *faults)
+static void block_across(struct world *world, uint64_t side, bool is_one_way)
 {
-    struct world *world = faults->world;
-    uint64_t side = random_u64(&world->random);
-    bool is_one_way = world_chance(world, 30);
-    if (world_chance(world, 40)) {
-        side = (uint64_t)1 << random_below(&world->random, world->machines_count);
-    }
     world_trace(world, "partition", side & 0xffff, is_one_way, 0);
     for (unsigned a = 0; a < world->machines_count; a++) {
         for (unsigned b = 0; b < world->machines_count; b++) {
@@ -88,7 +82,42 @@ static void fault_partition(struct faults *faults)
         }
     }
     network_paths_changed(&world->network);
+}
+
+// Either two sides, or one machine alone, or single directions.
+static void fault_partition(struct faults *faults)
+{
+    struct world *world = faults->world;
+    uint64_t side = random_u64(&world->random);
+    bool is_one_way = world_chance(world, 30);
+    if (world_chance(world, 40)) {
+        side = (uint64_t)1 << random_below(&world->random, world->machines_count);
+    }
+    block_across(world, side, is_one_way);
     mend_paths_later(faults, world_chance(world, 30) ? 8000 : 2500);
+}
+
+// Two newcomers ask for an actor at the same time, on the two sides of a partition.
+static bool fault_rival_joins(struct faults *faults)
+{
+    const uint64_t EVERY_SECOND = 0x5555;
+    struct world *world = faults->world;
+    unsigned founders = world->machines_count - world->options.latecomers;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        const struct machine *machine = world->machines[i];
+        bool is_ready = i < founders
+                            ? machine->is_up && atomic_load(&machine->node->view.may_produce)
+                            : machine->life == 0 && !happening_is_set(&machine->start);
+        if (!is_ready) {
+            return false;
+        }
+    }
+    block_across(world, EVERY_SECOND, false);
+    for (unsigned i = founders; i < world->machines_count; i++) {
+        schedule_set(&world->schedule, &world->machines[i]->start, world->schedule.now);
+    }
+    mend_paths_later(faults, 8000);
+    return true;
 }
 
 void faults_slow_commits(struct faults *faults)
@@ -432,6 +461,10 @@ static void fault_damage(struct faults *faults)
     struct machine *machine = world->machines[index];
     struct machine *other = world->machines[random_below(&world->random, index)];
     uint16_t actor = any_machine(world)->identity.actor;
+    const struct term_event *term = series_book_newest(&world->series);
+    if (term && (world->options.scenario == SCENARIO_VOTING || world_chance(world, 30))) {
+        actor = term->id.actor;
+    }
     if (!machine->is_up || actor == 0 || actor >= machine->held_capacity ||
         actor >= other->held_capacity) {
         return;
@@ -444,6 +477,9 @@ static void fault_damage(struct faults *faults)
             world_chance(world, 30) ? held - 1 : (uint32_t)random_below(&world->random, held);
         struct event_id id = {.counter = strand->chunks[chunk].first, .actor = actor};
         struct event_id first = check_find_chunk(machine, id);
+        if (strand->is_series) {
+            world_note(world, RARE_SERIES_DAMAGED);
+        }
         if (!tear_log(machine, first, chunk)) {
             faults_damage_chunk(machine, first);
         }
@@ -475,8 +511,10 @@ static void fault_small(struct faults *faults, unsigned kind)
         int64_t ms = world_between(world, 5, world_chance(world, 30) ? 6000 : 800);
         world_trace(world, "freeze", machine->index, (uint64_t)ms, 0);
         machine_freeze(machine, ms * NS_PER_MS);
+    } else if (kind == 1 && world->options.slow_syncs) {
+        machine_slow_syncs(machine, world_chance(world, 40) ? world_between(world, 1000, 6000) : 1);
     } else if (kind == 1 && world->options.slow_disks) {
-        machine->commit_ns = world_chance(world, 50) ? 300000 : SLOW_COMMIT_NS;
+        machine->commit_ns = world_chance(world, 50) ? QUICK_COMMIT_NS : SLOW_COMMIT_NS;
     } else if (kind == 2 && world->options.clock_jumps) {
         machine_set_clock(machine, world_between(world, -86400000, 86400000));
     }
@@ -489,8 +527,11 @@ static void on_next(struct happening *happening)
     const struct options *options = &world->options;
     uint64_t kind = random_below(&world->random, 100);
     int64_t pause_ms = world_between(world, 10, 700);
-    if ((options->old_disks && kind >= 60 && kind < 84 && fault_old_disk(faults)) ||
-        (options->cloned_disks && kind >= 84 && kind < 90 && fault_clone(faults))) {
+    if (options->latecomers > 0 && options->scenario == SCENARIO_NONE &&
+        fault_rival_joins(faults)) {
+        pause_ms = 2000;
+    } else if ((options->old_disks && kind >= 60 && kind < 84 && fault_old_disk(faults)) ||
+               (options->cloned_disks && kind >= 84 && kind < 90 && fault_clone(faults))) {
         pause_ms = 7000; // nothing else meanwhile
     } else if (options->poison && kind >= 90 && kind < 94 && fault_poison(faults)) {
         pause_ms = 5000;
@@ -558,7 +599,7 @@ void faults_end(struct faults *faults)
     reset_paths(world);
     // Groups must come to rest also where their last checkpoints take a while.
     int64_t commit_ns =
-        world->ledgers_count > 0 && world_chance(world, 50) ? SLOW_COMMIT_NS : 300000;
+        world->ledgers_count > 0 && world_chance(world, 50) ? SLOW_COMMIT_NS : QUICK_COMMIT_NS;
     for (unsigned i = 0; i < world->machines_count; i++) {
         struct machine *machine = world->machines[i];
         machine_thaw(machine);

@@ -236,6 +236,7 @@ static void on_loop(struct happening *happening)
         check_rescue_watch_links(machine);
     }
     ledgers_look_for_seals(machine);
+    machine->is_last &= !atomic_load(&machine->node->view.may_produce);
     if (world->options.access) {
         access_book_check_open(world->access, machine);
     }
@@ -341,7 +342,7 @@ struct machine *machine_new(struct world *world, unsigned index)
     struct machine *machine = memory_new(1, sizeof *machine);
     machine->world = world;
     machine->index = index;
-    machine->commit_ns = 300000;
+    machine->commit_ns = QUICK_COMMIT_NS;
     machine->gets_forged = world->options.damage;
     machine->loop.happen = on_loop;
     machine->commit.happen = on_commit;
@@ -427,7 +428,8 @@ static void open_cluster(struct machine *machine)
         .secret = world->options.has_secret ? bytes_of_text("a secret of the simulation")
                                             : bytes_of(NULL, 0),
         .is_restored = machine->is_restored,
-        .has_lost = machine->has_found_loss,
+        .is_last = machine->is_last,
+        .has_lost = machine->has_found_loss || machine->has_torn_log,
         .save_identity = save_identity,
         .own_directory = own_directory,
         .save_access = save_access,
@@ -479,6 +481,8 @@ void machine_start(struct machine *machine)
     memory_must(node_new(&config, &machine->node));
     memory_must(service_new(machine->node, &machine->env, &machine->service));
     open_cluster(machine);
+    voting_watch_start(&world->voting, machine);
+    machine->has_torn_log = false;
     sweeping_start(machine);
     if (world->options.damage) {
         step_after(machine, &machine->scrub, SCRUB_NS);
@@ -533,6 +537,15 @@ static void lose_unsynced(struct machine *machine, struct disk_medium *medium)
     disk_medium_crash(medium, world_chance(machine->world, 50) ? unsynced : dropped);
 }
 
+// A disk may keep the unsynced pages of a write-ahead log in any order. Recovery stops at the first
+// gap, so a prefix of the batches remains, but it needs the operator's --drop-torn-log.
+static bool tears_log(const struct machine *machine)
+{
+    bool is_writing =
+        machine->store->queue.appends.first || disk_medium_unsynced(machine->log_medium) > 0;
+    return machine->world->options.torn_logs && is_writing && world_chance(machine->world, 50);
+}
+
 void machine_crash(struct machine *machine, bool has_power)
 {
     struct world *world = machine->world;
@@ -541,6 +554,7 @@ void machine_crash(struct machine *machine, bool has_power)
     }
     world_trace(world, "crash", machine->index, has_power, 0);
     voting_watch_crash(&world->voting, machine->index);
+    machine->has_torn_log = !has_power && tears_log(machine);
     machine->is_up = false;
     machine->keeps_power = false;
     clear_steps(machine);
@@ -593,6 +607,13 @@ void machine_stall_index(struct machine *machine, int64_t ms)
     }
 }
 
+void machine_slow_syncs(struct machine *machine, int64_t ms_max)
+{
+    world_trace(machine->world, "slow syncs", machine->index, (uint64_t)ms_max, 0);
+    machine->world->has_slow_syncs = true;
+    machine->commit_ns = ms_max * 1000000;
+}
+
 void machine_thaw(struct machine *machine)
 {
     struct schedule *schedule = &machine->world->schedule;
@@ -620,6 +641,7 @@ static void media_replace(struct machine *machine, struct disk_medium *log,
     machine->index_medium = index;
     machine->disk_life++;
     machine->observed = 0;
+    voting_watch_lose_disk(&machine->world->voting, machine->index);
     branch_drop(machine);
     history_strand(&machine->world->history, machine->identity.actor)->is_lossy = true;
     series_book_lose_disk(&machine->world->series, machine->identity.actor);

@@ -13,6 +13,7 @@
 #include "tests/simulation/world.h"
 
 enum { REISSUERS_MAX = 16 }; // machines in a run with a forced retirement
+enum { QUICK_COMMIT_NS = 300000 };
 
 struct machine {
     struct world *world;
@@ -36,6 +37,8 @@ struct machine {
     bool has_lost_events; // with its disk: those that were acknowledged for it alone
     uint32_t disk_life;   // counts how often its disks were lost, or went back
     bool is_restored;     // by somebody, and it does not know yet what it has issued since
+    bool is_last;         // it starts with --last-member, until it takes events
+    bool has_torn_log;    // its next start needs --drop-torn-log
     bool may_fork;        // its disk lied, and nobody told it so
     struct history_strand *branch; // branch.h; NULL: there is none
     uint32_t branch_common;        // its chunks that others hold too
@@ -97,7 +100,8 @@ void machine_crash(struct machine *machine, bool has_power);
 void machine_plan_crash(struct machine *machine, struct instant at, int64_t down_ns);
 void machine_freeze(struct machine *machine, int64_t ns);
 void machine_stall_index(struct machine *machine, int64_t ms);
-void machine_thaw(struct machine *machine); // what was put off happens now
+void machine_slow_syncs(struct machine *machine, int64_t ms_max); // each takes at least an eighth
+void machine_thaw(struct machine *machine);                       // what was put off happens now
 
 // While it is down: everything is lost; as if it was never there.
 void machine_wipe(struct machine *machine);

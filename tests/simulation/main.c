@@ -165,7 +165,7 @@ static int run_seeds(const struct command *command)
         }
         struct run_result result = run_one(command, seed);
         virtual_s += result.virtual_s;
-        rare_counts_add(&rare, result.seen);
+        rare_counts_add(&rare, &result.seen);
         exception_counts_add(&exceptions, result.exceptions);
         if (command->event.counter > 0 && !result.is_violated) {
             tell_story(command, seed, &result.story);

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 
 #include "client/core/events.h"
+#include "server/cluster/cluster_state.h"
+#include "server/numbered/router_state.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -18,7 +20,8 @@ enum {
     REQUEST_ID_FIRST = 16,
     PRODUCER_NAMES = 2,
     RECENT_OPERATIONS = 12,
-    ANSWER_MS = 3500, // a node promises 3 s
+    ANSWER_MS = 3500,                   // a node promises 3 s
+    SLOW_ANSWER_MS = ANSWER_MS + 15000, // if the votes depend on a slow disk
     PROBE_MS = 100,
 };
 
@@ -218,9 +221,9 @@ static bool repeat_any(struct numbered_client *client)
     return count > 0 && repeat(client, count - 1 - below(client, range < count ? range : count));
 }
 
-static void read_version(struct numbered_client *client)
+static void read_version(struct numbered_client *client, uint8_t name)
 {
-    struct intent intent = {.name = choose_name(client)};
+    struct intent intent = {.name = name};
     if (chance(client, 50)) {
         intent.producer_kind = PRODUCER_NAMED;
         intent.producer = below(client, PRODUCER_NAMES);
@@ -242,7 +245,7 @@ static void send_one(struct numbered_client *client)
     }
     struct intent plain = {.name = choose_name(client)};
     if (kind < 15) {
-        read_version(client);
+        read_version(client, plain.name);
     } else if (kind < 18 && client->beliefs[plain.name].version > 0) {
         produce(client, OPERATION_PLAIN, plain, 1);
     } else if (kind < 80 || !repeat_any(client)) {
@@ -438,24 +441,38 @@ static const struct plain_client_ops OPS = {.take = on_reply, .closed = on_close
 
 // --- Life --------------------------------------------------------------------------------------
 
+// Requests move up with each verdict that their node gets, which starts their time again. Only a
+// few can be ahead of one.
+static bool has_moved_up(const struct machine *machine, struct instant since, int ms)
+{
+    struct instant now = machine->world->schedule.now;
+    if (!machine->is_up || instant_reached(instant_add(since, duration_ms(3 * ms)), now)) {
+        return false;
+    }
+    const struct router *router = machine->service->cluster->router;
+    return !instant_reached(instant_add(router->verdict_at, duration_ms(ms)), now);
+}
+
 static void check_patience(struct numbered_client *client)
 {
     struct world *world = client->client.world;
     const struct machine *machine = world->machines[client->client.machine];
     const struct path *path = network_path(&world->network, machine->index, machine->index);
     struct instant since = client->waits_since;
+    int ms = world->has_slow_syncs ? SLOW_ANSWER_MS : ANSWER_MS;
     if (client->outstanding_count == 0 ||
-        !instant_reached(instant_add(since, duration_ms(ANSWER_MS)), world->schedule.now)) {
+        !instant_reached(instant_add(since, duration_ms(ms)), world->schedule.now) ||
+        has_moved_up(machine, since, ms)) {
         return;
     }
     bool is_undisturbed = machine->is_up && machine->life == client->client.life &&
                           machine->frozen_until.ns < since.ns &&
                           path->latency_ns == world->network.sound.latency_ns &&
                           path->blocked_until.ns < since.ns - (int64_t)ANSWER_MS * 1000000;
-    if (is_undisturbed && operation_at(client, client->outstanding[0])->kind == OPERATION_PRODUCE) {
+    if (is_undisturbed && operation_at(client, client->outstanding[0])->kind != OPERATION_PLAIN) {
         struct reason text;
         operation_describe(&world->operations, client->outstanding[0], &text);
-        world_violation(world, "liveness", "no answer in %d ms: %s", ANSWER_MS, text.text);
+        world_violation(world, "liveness", "no answer in %d ms: %s", ms, text.text);
     }
     disconnect(client);
 }
@@ -537,18 +554,33 @@ void numbered_client_stop(struct numbered_client *client)
     client->is_stopped = true;
 }
 
-void numbered_client_visit(struct numbered_client *client, unsigned machine)
+// Returns false if the client is stopped, or the machine is down.
+static bool move_to(struct numbered_client *client, unsigned machine)
 {
     if (client->is_stopped) {
-        return;
+        return false;
     }
     if (client->client.machine != machine || client->outstanding_count > 0) {
         disconnect(client);
     }
-    if (plain_client_is_connected(&client->client) ||
-        plain_client_connect(&client->client, machine)) {
+    return plain_client_is_connected(&client->client) ||
+           plain_client_connect(&client->client, machine);
+}
+
+void numbered_client_visit(struct numbered_client *client, unsigned machine)
+{
+    if (move_to(client, machine)) {
         send_some(client);
     }
+}
+
+bool numbered_client_read(struct numbered_client *client, unsigned machine, uint8_t name)
+{
+    if (!move_to(client, machine)) {
+        return false;
+    }
+    read_version(client, name);
+    return true;
 }
 
 void numbered_client_probe(struct numbered_client *client, unsigned machine)

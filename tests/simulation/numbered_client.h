@@ -12,6 +12,8 @@ void numbered_client_stop(struct numbered_client *client); // answers are still 
 
 // Sends a request to this machine now, unless the client is stopped.
 void numbered_client_visit(struct numbered_client *client, unsigned machine);
+// The same with a linearizable read of this namespace. Returns false if none was sent.
+bool numbered_client_read(struct numbered_client *client, unsigned machine, uint8_t name);
 
 // Sends produces to this machine alone, one after the other, until the leader has judged one.
 void numbered_client_probe(struct numbered_client *client, unsigned machine);

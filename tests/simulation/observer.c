@@ -121,6 +121,26 @@ static void pass_empty(struct machine *machine, struct history_strand *strand,
     }
 }
 
+// Returns true if the series has forked, now or before, in a run that allows it.
+static bool notes_fork(struct machine *machine, const struct chunk_header *header,
+                       const struct hash128 *hash)
+{
+    struct series_book *book = &machine->world->series;
+    const struct history_strand *strand = branch_strand(machine, header->actor);
+    uint32_t held = *held_of(machine, header->actor);
+    if (book->may_fork && !book->is_forked && strand->is_series && held < strand->chunks_count &&
+        !hash128_equal(hash, &strand->chunks[held].hash)) {
+        world_trace(machine->world, "forked", machine->index, header->actor, header->first);
+        book->is_forked = true;
+        book->fork = (struct series_fork){
+            .common = header->prev,
+            .first = {.counter = header->first, .actor = header->actor},
+            .hash = *hash,
+        };
+    }
+    return book->is_forked;
+}
+
 // One chunk that a machine holds from now on.
 static void take_chunk(struct machine *machine, const struct chunk_header *header,
                        struct bytes chunk)
@@ -128,6 +148,9 @@ static void take_chunk(struct machine *machine, const struct chunk_header *heade
     struct world *world = machine->world;
     uint32_t *held = held_of(machine, header->actor);
     struct hash128 hash = chunk_hash(chunk.data);
+    if (notes_fork(machine, header, &hash)) {
+        return;
+    }
     branch_look(machine, header, &hash);
     struct history_strand *strand = branch_strand(machine, header->actor);
     uint64_t end = *held > 0 ? strand->chunks[*held - 1].last : 0;
@@ -326,8 +349,8 @@ void observe_appends(const struct machine *machine)
 void observe_commit(struct machine *machine)
 {
     struct store *store = machine->store;
-    if (machine->is_trial) {
-        return; // its events are those of another cluster
+    if (machine->is_trial || machine->world->series.is_forked) {
+        return; // its events are those of another cluster, or perhaps of another history
     }
     ledgers_look_for_mended(machine);
     if (machine->observed == store->published.ordinal) {
@@ -342,8 +365,10 @@ void observe_commit(struct machine *machine)
             take_arrival(machine, machine->observed + 1);
         }
     }
-    removal_book_check_commit(&machine->world->removals, machine);
-    check_complete(machine);
+    if (!machine->world->series.is_forked) {
+        removal_book_check_commit(&machine->world->removals, machine);
+        check_complete(machine);
+    }
 }
 
 // --- Recovery ----------------------------------------------------------------------------------
@@ -425,7 +450,7 @@ static void check_recovered(struct machine *machine, uint16_t actor)
 void observe_recovery(struct machine *machine)
 {
     const struct version_vector *vector = &machine->store->published.vector;
-    if (machine->is_trial) {
+    if (machine->is_trial || machine->world->series.is_forked) {
         return;
     }
     if (machine->store->published.ordinal < machine->observed && !machine->is_rotten) {

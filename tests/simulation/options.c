@@ -165,6 +165,27 @@ static void choose_numbered(struct options *options)
     }
 }
 
+// A node that has forgotten its ids relies on its clock. Only the numbered clients can follow a
+// revert.
+static enum long_fault choose_long_fault(const struct options *options, struct random *random)
+{
+    uint64_t dice = random_below(random, 100);
+    bool may_revert = options->producers == 0 && !options->clock_jumps;
+    if (dice < 4) {
+        return LONG_FAULT_SLOW_DISK;
+    }
+    if (dice < 7) {
+        return LONG_FAULT_SLOW_DISKS;
+    }
+    if (dice < 10) {
+        return LONG_FAULT_FULL_DISK;
+    }
+    if (dice < 20 && may_revert) {
+        return LONG_FAULT_UNNOTICED_REVERT;
+    }
+    return dice < 25 && may_revert ? LONG_FAULT_LAST_MEMBER : LONG_FAULT_NONE;
+}
+
 static void choose_voting(struct options *options, uint64_t seed, unsigned nodes)
 {
     static const unsigned SIZES[] = {1, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6};
@@ -197,6 +218,12 @@ static void choose_voting(struct options *options, uint64_t seed, unsigned nodes
     options->slow_disks = chance(&random, 30);
     options->disk_faults = chance(&random, 15);
     options->clock_jumps = chance(&random, 20);
+    options->slow_syncs = chance(&random, 10);
+    options->torn_logs = chance(&random, 30);
+    options->clean_stops = chance(&random, 15);
+    options->full_disks = chance(&random, 10);
+    options->damage = options->nodes >= 2 && chance(&random, 12);
+    options->long_fault = choose_long_fault(options, &random);
 }
 
 // A node that is alone relies on its clock after a restore, and so does a new cluster.
@@ -269,8 +296,26 @@ static void choose_redis(struct options *options, enum run_kind kind)
 {
     struct random random;
     random_init(&random, options->seed ^ 0x4e5bULL);
-    options->redis = options->numbered > 0 && chance(&random, kind == RUN_FORGETTING ? 60 : 30);
+    bool is_reverted = options->long_fault >= LONG_FAULT_UNNOTICED_REVERT;
+    options->redis =
+        options->numbered > 0 && !is_reverted && chance(&random, kind == RUN_FORGETTING ? 60 : 30);
     options->linearizable_reads = chance(&random, 30);
+}
+
+// Few, and only where no scenario or operator needs the machines as they are.
+static void choose_rare_faults(struct options *options)
+{
+    struct random random;
+    random_init(&random, options->seed ^ 0x107f5ULL);
+    if (options->is_large || options->scenario != SCENARIO_NONE || options->upgrades ||
+        options->wiped_disks || options->old_disks || options->cloned_disks || options->poison) {
+        return;
+    }
+    options->torn_logs = chance(&random, 30);
+    options->latecomers = options->nodes >= 4 && chance(&random, 15) ? 2 : 0;
+    if (chance(&random, 10)) {
+        options->long_fault = LONG_FAULT_SLOW_DISK + (unsigned)random_below(&random, 3);
+    }
 }
 
 static void choose_by_kind(struct options *options, enum run_kind kind)
@@ -351,6 +396,7 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
         choose_upgrade(options);
     }
     choose_by_kind(options, kind);
+    choose_rare_faults(options);
     // Not where a strand forks: its owner must meet the others and be rescued.
     if (options->nodes > 8 && options->scenario != SCENARIO_FORK) {
         options->faults_ms /= 2;

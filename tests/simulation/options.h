@@ -28,6 +28,16 @@ enum scenario_kind {
     SCENARIOS,
 };
 
+// A fault that comes alone, after the others have been healed.
+enum long_fault {
+    LONG_FAULT_NONE,
+    LONG_FAULT_SLOW_DISK, // long_faults.h
+    LONG_FAULT_SLOW_DISKS,
+    LONG_FAULT_FULL_DISK,
+    LONG_FAULT_UNNOTICED_REVERT, // reverts.h
+    LONG_FAULT_LAST_MEMBER,
+};
+
 // What is told of a run while it goes on (narration.h): the way of one event, and what happens to
 // the cluster.
 struct story {
@@ -55,7 +65,7 @@ static inline const char *run_kind_option(enum run_kind kind)
 struct options {
     uint64_t seed;
     unsigned nodes;
-    unsigned latecomers; // the ambush starts the last machines, which the others do not know
+    unsigned latecomers; // a fault starts the last machines, which the others do not know
     unsigned producers;
     unsigned consumers;
     unsigned numbered; // clients
@@ -76,6 +86,7 @@ struct options {
     uint64_t recent_bytes;
     uint64_t walk_bytes;
     enum scenario_kind scenario;
+    enum long_fault long_fault;
     // which faults there are
     bool crashes;
     bool partitions;
@@ -83,6 +94,8 @@ struct options {
     bool slow_paths;
     bool freezes;
     bool slow_disks;
+    bool slow_syncs; // of seconds
+    bool torn_logs;  // a power failure may leave a later write without an earlier one
     bool disk_faults;
     bool clock_jumps;
     bool wiped_disks;

@@ -274,7 +274,7 @@ static bool is_excused(const struct question *question, uint32_t code)
 {
     const struct options *options = &question->world->options;
     if (code == WIRE_INTERNAL && question->request.kind == REQUEST_NAMESPACES &&
-        options->full_disks) {
+        (options->full_disks || options->long_fault == LONG_FAULT_FULL_DISK)) {
         return true; // the index had no room
     }
     if (code == WIRE_BUSY) {

@@ -1,10 +1,7 @@
 // The names of the situations, and the limits of their shares.
 #include "tests/simulation/rare.h"
 
-#include <assert.h>
 #include <stdio.h>
-
-static_assert(RARE_COUNT <= 64, "a run has one bit for each situation");
 
 enum { PERCENT_MIN = 1, EXCUSED_PERCENT_MAX = 15 };
 
@@ -30,6 +27,18 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_REDIS_CLAIMED] = "a Redis worker gets a pending entry",
     [RARE_REDIS_DELIVERED_AGAIN] = "another coordinator repeats an entry for a Redis worker",
     [RARE_REDIS_ACK_SAVED] = "all nodes get the checkpoint after an XACK",
+    [RARE_READ_AT_FORMER_LEADER] = "a former leader gets a read after its successor has answered",
+    [RARE_READ_AT_LAGGING_NODE] = "a node that lacks an acknowledged event gets a read",
+    [RARE_READ_AFTER_RESTART] = "a node gets a read right after its start",
+    [RARE_CRASH_AFTER_PROMISE] = "a voter restarts right after its promise to a candidate",
+    [RARE_TORN_LOG] = "a voter drops the torn end of its log",
+    [RARE_SERIES_DAMAGED] = "a chunk of a series is damaged",
+    [RARE_LEADER_CLOCK_WRONG] = "the leader's clock is wrong by years",
+    [RARE_ONE_DISK_SLOW] = "the syncs of one node take seconds",
+    [RARE_ALL_DISKS_SLOW] = "the syncs of all nodes take seconds",
+    [RARE_FULL_FOR_MINUTES] = "a disk is full for minutes",
+    [RARE_SERIES_FORKED] = "a reverted voter forks the series",
+    [RARE_LAST_MEMBER] = "a cluster goes on with --last-member",
     [RARE_LOSS_EXCUSED] = "excused: a majority of the voters lost their disks, and events",
     [RARE_THIN_RECEIVED] = "a node receives a thin chunk",
     [RARE_RANGE_RECEIVED] = "a node receives an empty range of several chunks",
@@ -62,11 +71,11 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_LEFTOVER_REMOVED] = "an event after a seal is removed, and not stored again",
 };
 
-void rare_counts_add(struct rare_counts *counts, uint64_t seen)
+void rare_counts_add(struct rare_counts *counts, const struct rare_set *seen)
 {
     counts->seeds++;
     for (unsigned i = 0; i < RARE_COUNT; i++) {
-        counts->seeds_with[i] += seen >> i & 1;
+        counts->seeds_with[i] += seen->has[i];
     }
 }
 

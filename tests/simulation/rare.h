@@ -29,6 +29,18 @@ enum rare {
     RARE_REDIS_CLAIMED,
     RARE_REDIS_DELIVERED_AGAIN,
     RARE_REDIS_ACK_SAVED,
+    RARE_READ_AT_FORMER_LEADER,
+    RARE_READ_AT_LAGGING_NODE,
+    RARE_READ_AFTER_RESTART,
+    RARE_CRASH_AFTER_PROMISE,
+    RARE_TORN_LOG,
+    RARE_SERIES_DAMAGED,
+    RARE_LEADER_CLOCK_WRONG,
+    RARE_ONE_DISK_SLOW,
+    RARE_ALL_DISKS_SLOW,
+    RARE_FULL_FOR_MINUTES,
+    RARE_SERIES_FORKED,
+    RARE_LAST_MEMBER,
     // The checks are weaker in runs with this situation, so it must not be frequent.
     RARE_LOSS_EXCUSED,
     // The rest occurs only in runs that forget.
@@ -64,14 +76,18 @@ enum rare {
     RARE_COUNT,
 };
 
+// The situations that have occurred in one run.
+struct rare_set {
+    bool has[RARE_COUNT];
+};
+
 // Zero-initialised is empty.
 struct rare_counts {
     uint64_t seeds;
     uint64_t seeds_with[RARE_COUNT];
 };
 
-// `seen` has a bit for each situation of one run.
-void rare_counts_add(struct rare_counts *counts, uint64_t seen);
+void rare_counts_add(struct rare_counts *counts, const struct rare_set *seen);
 
 // Prints the share of each situation of this kind of run. Returns false if one is too rare, or an
 // excuse too frequent.

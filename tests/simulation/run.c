@@ -18,6 +18,7 @@
 #include "tests/simulation/consumer.h"
 #include "tests/simulation/faults.h"
 #include "tests/simulation/ledger.h"
+#include "tests/simulation/long_faults.h"
 #include "tests/simulation/lost_range.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -30,6 +31,7 @@
 #include "tests/simulation/redis_clients.h"
 #include "tests/simulation/remover.h"
 #include "tests/simulation/restores.h"
+#include "tests/simulation/reverts.h"
 #include "tests/simulation/scenario.h"
 #include "tests/simulation/sealed_off.h"
 #include "tests/simulation/tokens.h"
@@ -289,6 +291,32 @@ static void run_steady(struct world *world)
     }
 }
 
+// Returns false if nothing more can be checked.
+static bool run_long_fault(struct world *world)
+{
+    int64_t converged_ms;
+    switch (world->options.long_fault) {
+    case LONG_FAULT_NONE:
+        return true;
+    case LONG_FAULT_SLOW_DISK:
+    case LONG_FAULT_SLOW_DISKS:
+    case LONG_FAULT_FULL_DISK:
+        start_producers(world);
+        long_faults_run(world);
+        break;
+    case LONG_FAULT_UNNOTICED_REVERT:
+        check_numbered(world); // the revert excuses nothing that came before it
+        reverts_run_unnoticed(world);
+        break;
+    case LONG_FAULT_LAST_MEMBER:
+        check_numbered(world);
+        reverts_run_last_member(world);
+        break;
+    }
+    return !world->violation.check && !world->series.is_forked &&
+           come_to_rest(world, &converged_ms);
+}
+
 // In half of the runs producers stop before the faults do. What comes last is then hit by them too,
 // and nothing follows that would make up for it. Not where a backup is put back: a node that has
 // issued nothing since is what it was, and needs no operator.
@@ -344,7 +372,8 @@ static void run_course(struct world *world, struct run_result *result)
     world->is_calm = true;
     bool goes_on =
         !world->lone || (world_pass(world, CONVERGE_MS) && !check_is_without_member(world));
-    if (goes_on && !world->violation.check && come_to_rest(world, &converged_ms)) {
+    if (goes_on && !world->violation.check && come_to_rest(world, &converged_ms) &&
+        run_long_fault(world)) {
         result->converged_s = (double)converged_ms / 1000;
         run_steady(world);
     }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "tests/simulation/options.h"
+#include "tests/simulation/rare.h"
 
 struct run_result {
     bool is_violated;
@@ -9,7 +10,7 @@ struct run_result {
     double at_s; // virtual
     char text[600];
     uint64_t trace;
-    uint64_t seen;       // a bit for each `enum rare`
+    struct rare_set seen;
     uint64_t exceptions; // a bit for each `enum exception`
     double virtual_s;
     double converged_s; // after healing

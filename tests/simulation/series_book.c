@@ -229,6 +229,7 @@ static struct instant next_that_stayed(const struct machine *machine, struct ins
 void series_book_settle(struct series_book *book, const struct machine *machine)
 {
     const struct history *history = &book->world->history;
+    book->losses_count = 0;
     for (uint32_t actor = 1; actor < history->strands_count; actor++) {
         const struct history_strand *strand = history->strands[actor];
         for (uint32_t i = 0; strand && strand->is_series && i < strand->chunks_count; i++) {

@@ -19,8 +19,18 @@ struct series_promise {
     unsigned machine; // that sent it first
 };
 
+// The first chunk of a second history.
+struct series_fork {
+    uint64_t common; // the end of the last chunk that both have
+    struct event_id first;
+    struct hash128 hash;
+};
+
 struct series_book {
     struct world *world;
+    bool may_fork;  // a voter was reverted, and does not know it
+    bool is_forked; // the observer has stopped, because it follows only one history
+    struct series_fork fork;
     struct term_event *terms; // also the admissions, usually with a counter of 0
     uint32_t terms_count;
     uint32_t terms_capacity;

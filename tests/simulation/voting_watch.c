@@ -1,9 +1,12 @@
-// Only messages are looked at, never the state of a replica.
+// Only messages are looked at, and the record that a voter reads at its start.
 #include "tests/simulation/voting_watch.h"
 
 #include "proto/model/chunk.h"
 #include "proto/wire/peer_wire.h"
+#include "replication/replica_state.h"
+#include "server/cluster/cluster_state.h"
 #include "tests/simulation/ambush.h"
+#include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/world.h"
 
@@ -20,13 +23,25 @@ static void take_slot(struct voting_watch *watch, const struct peer_voting *acce
         if (old->series != slot.series || old->head != slot.head) {
             continue;
         }
+        bool is_same = hash128_equal(&old->hash, &slot.hash);
         if (ballot_equal(old->ballot, slot.ballot)) {
+            if (!is_same) {
+                world_violation(watch->world, "numbered", "one ballot has two slots after %llu.%u",
+                                (unsigned long long)slot.head, slot.series);
+            }
             return;
         }
-        bool is_same = hash128_equal(&old->hash, &slot.hash);
         world_note(watch->world, is_same ? RARE_SLOT_PROPOSED_AGAIN : RARE_RIVAL_SLOTS);
     }
     watch->slots[watch->slots_count++ % WATCHED_SLOTS] = slot;
+}
+
+static void take_vote(struct watched_vote *highest, const struct peer_voting *vote)
+{
+    if (highest->series != vote->series || highest->incarnation != vote->incarnation ||
+        ballot_compare(vote->ballot, highest->ballot) > 0) {
+        *highest = (struct watched_vote){vote->series, vote->incarnation, vote->ballot};
+    }
 }
 
 static void take_voting(struct voting_watch *watch, unsigned from, unsigned to,
@@ -37,6 +52,7 @@ static void take_voting(struct voting_watch *watch, unsigned from, unsigned to,
         take_slot(watch, voting);
     } else if (voting->step == VOTING_VOTE && (voting->flags & VOTING_GRANTED)) {
         watch->voted_at[from] = world->schedule.now;
+        take_vote(&watch->votes[from], voting);
     } else if (voting->step == VOTING_VOTE && ballot_compare(voting->other, voting->ballot) > 0) {
         world_note(world, RARE_OLD_BALLOT_REFUSED);
     }
@@ -49,8 +65,8 @@ void voting_watch_message(struct voting_watch *watch, unsigned from, unsigned to
     struct peer_scratch scratch = {0};
     struct peer_message decoded;
     struct reason reason;
-    if (from >= watch->world->machines_count) {
-        return; // the trial of a backup is another cluster
+    if (from >= watch->world->machines_count || watch->world->series.is_forked) {
+        return; // the trial of a backup is another cluster, and the book has only one history
     }
     memory_must(peer_decode(message, &scratch, &decoded, &reason));
     if (decoded.kind == PEER_VOTING) {
@@ -83,5 +99,30 @@ void voting_watch_crash(struct voting_watch *watch, unsigned machine)
     }
     if (is_right_after(watch->world, watch->answered_at[machine])) {
         world_note(watch->world, RARE_CRASH_AFTER_ANSWER);
+    }
+}
+
+void voting_watch_lose_disk(struct voting_watch *watch, unsigned machine)
+{
+    if (machine < HOSTS_WITH_PATHS_MAX) {
+        watch->votes[machine] = (struct watched_vote){0};
+    }
+}
+
+void voting_watch_start(struct voting_watch *watch, const struct machine *machine)
+{
+    if (machine->is_trial || machine->index >= HOSTS_WITH_PATHS_MAX || !machine->service->cluster) {
+        return;
+    }
+    const struct vote_record *record = &machine->service->cluster->replica->series.voting.saved;
+    struct watched_vote *vote = &watch->votes[machine->index];
+    if (machine->has_torn_log && vote->incarnation != 0) {
+        world_note(watch->world, RARE_TORN_LOG);
+    }
+    if (record->incarnation == vote->incarnation && record->series == vote->series &&
+        ballot_compare(record->promised, vote->ballot) < 0) {
+        world_violation(watch->world, "numbered",
+                        "m%u has voted in round %llu, and does not know that after its start",
+                        machine->index, (unsigned long long)vote->ballot.round);
     }
 }

@@ -5,6 +5,7 @@
 #include "proto/model/series_event.h"
 #include "tests/simulation/network.h"
 
+struct machine;
 struct operation;
 struct world;
 
@@ -17,12 +18,20 @@ struct watched_slot {
     struct ballot ballot;
 };
 
+// The highest ballot that a machine has voted for.
+struct watched_vote {
+    uint16_t series;
+    uint64_t incarnation;
+    struct ballot ballot;
+};
+
 struct voting_watch {
     struct world *world;
     struct watched_slot slots[WATCHED_SLOTS]; // a ring of the last that were proposed
     uint32_t slots_count;
     struct instant voted_at[HOSTS_WITH_PATHS_MAX]; // by machine
     struct instant answered_at[HOSTS_WITH_PATHS_MAX];
+    struct watched_vote votes[HOSTS_WITH_PATHS_MAX];
 };
 
 // A machine is about to send this message of the kind VOTING or PROMISES.
@@ -31,3 +40,6 @@ void voting_watch_message(struct voting_watch *watch, unsigned from, unsigned to
 // A client has got the leader's verdict.
 void voting_watch_answer(struct voting_watch *watch, const struct operation *operation);
 void voting_watch_crash(struct voting_watch *watch, unsigned machine);
+void voting_watch_lose_disk(struct voting_watch *watch, unsigned machine);
+// Checks that a voter that has started still knows the ballots that it has voted for.
+void voting_watch_start(struct voting_watch *watch, const struct machine *machine);

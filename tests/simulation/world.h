@@ -63,7 +63,7 @@ struct world {
     struct ambush *ambush;
     struct removal_book removals;
     struct remover *remover;
-    uint64_t seen;       // a bit for each `enum rare` that has occurred
+    struct rare_set seen;
     uint64_t exceptions; // a bit for each `enum exception` that a checker has used
     struct reader *reader;
     struct upkeep *upkeep;
@@ -79,12 +79,13 @@ struct world {
     struct history history;
     struct messages_sent sent;
     struct violation violation;
-    uint32_t clusters;  // how often one was founded from a backup, when all disks were lost
-    bool is_calm;       // no more faults, everything is healed
-    bool is_recovering; // the operator has not finished with a loss
-    bool is_traced;     // printed as it happens
-    uint64_t trace;     // hash of all that happened
-    uint64_t wall_ms;   // of instant 0
+    uint32_t clusters;   // how often one was founded from a backup, when all disks were lost
+    bool is_calm;        // no more faults, everything is healed
+    bool is_recovering;  // the operator has not finished with a loss
+    bool has_slow_syncs; // of seconds, now or earlier
+    bool is_traced;      // printed as it happens
+    uint64_t trace;      // hash of all that happened
+    uint64_t wall_ms;    // of instant 0
 };
 
 // The first violation counts; the run ends with it.
@@ -96,7 +97,7 @@ void world_trace(struct world *world, const char *what, uint64_t a, uint64_t b, 
 
 static inline void world_note(struct world *world, enum rare situation)
 {
-    world->seen |= (uint64_t)1 << situation;
+    world->seen.has[situation] = true;
 }
 
 static inline struct instant world_after(const struct world *world, int64_t ns)
