@@ -125,13 +125,9 @@ foreach name, seeds : simulated_seeds
   test(name, simulation, args: ['--seeds', seeds], suite: 'simulation', timeout: 900)
 endforeach
 
-test(
-  'forgetting',
-  simulation,
-  args: ['--forgetting', '--seeds', '1..100'],
-  suite: 'simulation',
-  timeout: 900,
-)
+foreach mode, seeds : {'plain': '1..20', 'numbered': '1..300', 'forgetting': '1..100'}
+  test(mode, simulation, args: ['--' + mode, '--seeds', seeds], suite: 'simulation', timeout: 900)
+endforeach
 
 # The checkers can fail: many seeds find these bugs. tests/simulation/long searches for all others.
 test(
@@ -200,5 +196,14 @@ test(
   files('find_planted'),
   args: [simulation, removal_bugs],
   suite: ['simulation', 'planted'],
+  timeout: 900,
+)
+
+# Each commit searches another tenth of all planted bugs, so that none goes unchecked for long.
+test(
+  'planted, chosen by the commit',
+  files('find_planted'),
+  args: [simulation, '--one-in', '10'],
+  suite: ['planted', 'slow'],
   timeout: 900,
 )
