@@ -453,6 +453,17 @@ static void open_cluster(struct machine *machine)
     }
 }
 
+void machine_raise_to_held(const struct machine *machine, struct version_vector *vector)
+{
+    for (uint32_t actor = 1; actor < machine->held_capacity; actor++) {
+        uint32_t held = machine->held[actor];
+        if (held > 0) {
+            uint64_t last = machine->world->history.strands[actor]->chunks[held - 1].last;
+            memory_must(version_vector_raise(vector, (uint16_t)actor, last));
+        }
+    }
+}
+
 void machine_start(struct machine *machine)
 {
     struct world *world = machine->world;
@@ -556,6 +567,7 @@ void machine_crash(struct machine *machine, bool has_power)
     voting_watch_crash(&world->voting, machine->index);
     machine->has_torn_log = !has_power && tears_log(machine);
     machine->is_up = false;
+    machine_raise_to_held(machine, &machine->held_earlier);
     machine->keeps_power = false;
     clear_steps(machine);
     dials_drop(machine);
@@ -719,6 +731,7 @@ void machine_free(struct machine *machine)
     disk_medium_free(machine->index_medium);
     branch_drop(machine);
     free(machine->held);
+    version_vector_deinit(&machine->held_earlier);
     free(machine);
 }
 

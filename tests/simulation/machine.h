@@ -32,6 +32,7 @@ struct machine {
     uint64_t received_clock; // while a backup is stored: its highest counter
     uint32_t *held;          // by actor: how many chunks of its strand were published here
     uint32_t held_capacity;
+    struct version_vector held_earlier; // the most that it held at the end of any earlier life
     bool may_have_lost;   // its disk was damaged or went back: less may be found than was there
     bool is_rotten;       // chunks of it are damaged
     bool has_lost_events; // with its disk: those that were acknowledged for it alone
@@ -157,3 +158,6 @@ void sockets_close(struct machine *machine, bool tells); // the process is gone
 void machine_dial(void *context, uint64_t dial, const char *address);
 void dials_hasten(struct machine *machine); // those that were put off end now
 void dials_drop(struct machine *machine);
+
+// Raises the vector to the events that were published at this machine.
+void machine_raise_to_held(const struct machine *machine, struct version_vector *vector);

@@ -27,12 +27,14 @@ static bool is_catching_up(const struct machine *machine)
 void machine_holding(const struct machine *machine, struct version_vector *out)
 {
     version_vector_clear(out);
-    for (uint32_t actor = 1; actor < machine->held_capacity; actor++) {
-        uint32_t held = machine->held[actor];
-        if (held > 0) {
-            const struct history_strand *strand = machine->world->history.strands[actor];
-            memory_must(version_vector_set(out, (uint16_t)actor, strand->chunks[held - 1].last));
-        }
+    machine_raise_to_held(machine, out);
+}
+
+void question_most_held(const struct question *question, struct version_vector *out)
+{
+    machine_holding(question->machine, out);
+    if (question->machine->life != question->life) {
+        memory_must(version_vector_merge(out, &question->machine->held_earlier));
     }
 }
 

@@ -46,6 +46,10 @@ struct question {
 // What the machine holds now, as its commits were seen.
 void machine_holding(const struct machine *machine, struct version_vector *out);
 
+// The most that the node can have held when it answered. An answer may arrive after a restart in
+// which the node has lost its last chunks.
+void question_most_held(const struct question *question, struct version_vector *out);
+
 // Zero-initialised is none. `floor` is what the machine has held for a moment.
 void question_choose(struct question *question, struct world *world, struct machine *machine,
                      uint64_t id, const struct version_vector *floor, struct random *random);

@@ -275,7 +275,7 @@ static void judge_namespaces(struct question *question, const struct reply *repl
     struct glob *glob;
     struct reason reason;
     memory_must(glob_compile(question->request.namespaces.pattern, &glob, &reason));
-    machine_holding(question->machine, &now);
+    question_most_held(question, &now);
     count_names(question->world, &question->floor, false, low);
     count_names(question->world, &now, true, high);
     judge_rows(question, reply, glob, low, high);

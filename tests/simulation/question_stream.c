@@ -161,7 +161,7 @@ static void begin(struct question *question, const struct reply *reply)
     struct version_vector start = {0};
     struct version_vector now = {0};
     decode_cursor(reply->cursor, &start);
-    machine_holding(question->machine, &now);
+    question_most_held(question, &now);
     judge_start(question, &start, &now);
     stream_pass(&question->stream, &start);
     question->has_begun = true;
@@ -187,7 +187,7 @@ static void take_event(struct question *question, const struct received_event *e
     const char *what = NULL;
     if (question->stream.may_begin_again && subscribe->end == END_NOW &&
         question->world->options.forgets) {
-        machine_holding(question->machine, &question->end);
+        question_most_held(question, &question->end);
     }
     question->received++;
     stream_take(&question->stream, event);
