@@ -161,6 +161,20 @@ static bool repeats_vague_removal(const struct stream *stream, uint32_t removal)
     return has_vague && has_new;
 }
 
+// Holes have no names until their removals arrive, so an `rm` must include them. Only a reader that
+// has accounted for those removals can tell them from its own events.
+static bool includes_unknown_holes(const struct stream *stream, const struct known_removal *known)
+{
+    const struct removal_book *book = &stream->world->removals;
+    for (uint32_t i = 0; known->had_unknown_holes && i < book->removals_count; i++) {
+        if (version_vector_covers(&known->sources, book->removals[i].id) &&
+            !is_accounted(stream, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_cause(const struct stream *stream, uint32_t removal, uint32_t names, bool is_maybe)
 {
     const struct known_removal *known = &stream->world->removals.removals[removal];
@@ -172,7 +186,8 @@ static bool is_cause(const struct stream *stream, uint32_t removal, uint32_t nam
         return false;
     }
     if (is_maybe) {
-        return known->may_be_vague || repeats_vague_removal(stream, removal);
+        return known->may_be_vague || repeats_vague_removal(stream, removal) ||
+               includes_unknown_holes(stream, known);
     }
     return takes_from_reader(stream, removal, names) || reaches_by_branch(stream, known);
 }

@@ -204,6 +204,22 @@ static bool knew_all(const struct removal_book *book, const struct machine *writ
     return writer->frozen_until.ns < before_ns;
 }
 
+static bool lacked_a_source(const struct removal_book *book, const struct machine *writer,
+                            const struct version_vector *sources)
+{
+    int64_t before_ns = book->world->schedule.now.ns - IN_FLIGHT_NS;
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        const struct known_removal *source = &book->removals[i];
+        int64_t came_ns = source->came_ns[writer->index];
+        if (source->id.actor != writer->identity.actor &&
+            source->id.counter == version_vector_get(sources, source->id.actor) &&
+            (came_ns == 0 || came_ns > before_ns)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void find_sources(struct known_removal *known)
 {
     struct bytes entries = details_entries(known->removal.details);
@@ -224,6 +240,8 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     known.may_be_vague = may_be_vague(&known.removal, writer);
     known.has_sources = details_have_sources(known.removal.details);
     find_sources(&known);
+    known.had_unknown_holes =
+        known.removal.is_erasure && lacked_a_source(book, writer, &known.sources);
     known.branch_actor = writer->branch ? writer->branch_actor : 0;
     known.writer_knew_all = knew_all(book, writer);
     if (known.removal.due_ms != 0 && known.has_sources) {

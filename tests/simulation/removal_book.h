@@ -19,11 +19,12 @@ struct known_removal {
     struct removal removal;        // without its names
     uint32_t names; // a bit for each of HISTORY_NAMES; NAME_SYSTEM stands for parked events
     bool is_on_branch;
-    bool is_loss;          // the operator has given up a range
-    bool may_be_vague;     // it may cause a notice that events may be gone
-    bool has_sources;      // it names the removals that took its events before
-    bool writer_knew_all;  // its writer had got all earlier removals a while before
-    uint16_t branch_actor; // its writer had a branch of this actor, and may mean those events
+    bool is_loss;           // the operator has given up a range
+    bool may_be_vague;      // it may cause a notice that events may be gone
+    bool has_sources;       // it names the removals that took its events before
+    bool had_unknown_holes; // an `rm` names a source that its writer had not got when it counted
+    bool writer_knew_all;   // its writer had got all earlier removals a while before
+    uint16_t branch_actor;  // its writer had a branch of this actor, and may mean those events
     int64_t at_ns;
     int64_t came_ns[HOSTS_WITH_PATHS_MAX]; // as `held_ns`, but also if it has been swept since
     int64_t held_ns[HOSTS_WITH_PATHS_MAX]; // by machine; 0 if it does not hold the removal
