@@ -151,10 +151,25 @@ static void answer_with_events(struct lease_job *job)
     }
 }
 
+// A removal ends the leases of its events, but a holder that still collects has their copies.
+static bool has_stale_deliveries(struct holder *holder)
+{
+    uint64_t count = 0;
+    LIST_FOR_EACH(&holder->deliveries, link)
+    {
+        count += container_of(link, struct letter, link)->count;
+    }
+    return count > holder_in_flight(holder);
+}
+
 // The holder's reads are back. A job that got nothing from them looks for a place again.
 static void end_collecting(struct holder *holder)
 {
     struct lease_job *job = holder->job;
+    if (job && is_named_take(job) && has_stale_deliveries(holder)) {
+        groups_give_back_last(&holder->recipient, UINT32_MAX);
+        holder_drop_deliveries(holder);
+    }
     bool is_incomplete = holder->recipient.is_passive && holder->recipient.has_missed;
     if (job && (is_incomplete || list_is_empty(&holder->deliveries))) {
         job->holder = NULL;

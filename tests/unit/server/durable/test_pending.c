@@ -428,6 +428,26 @@ START_TEST(a_coordinator_waits_for_the_deletes_that_the_forwarding_node_has)
 }
 END_TEST
 
+START_TEST(an_event_that_is_deleted_while_a_take_collects_is_left_out)
+{
+    begin_named(true, 2);
+    // The take waits for more, because its node seems to have events that the coordinator lacks.
+    const struct version_vector *held = store_port_vector(fixture.nodes[first.node].service->port);
+    ck_assert_uint_lt(held->entries[0].actor, SERIES_ACTOR_MIN);
+    held->entries[0].counter += 1000;
+    ask_named(&first, "a", 3, 0);
+    cluster_settle(&fixture);
+    held->entries[0].counter -= 1000;
+    EXPECT(named_answer(&first), "open");
+    delete_event(1);
+    cluster_pass_ms(&fixture, 100);
+    add_events(3);
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(named_answer(&first), "2 3 4 ");
+    EXPECT(take_named("a", 3), "5 ");
+}
+END_TEST
+
 START_TEST(bad_requests_are_refused)
 {
     char name[LEASE_HOLDER_NAME_BYTES_MAX + 2] = {0};
@@ -489,6 +509,7 @@ int main(void)
         pending_events_and_holders_are_limited,
         a_resend_that_cannot_be_read_fails,
         a_coordinator_waits_for_the_deletes_that_the_forwarding_node_has,
+        an_event_that_is_deleted_while_a_take_collects_is_left_out,
         a_numbered_subscription_needs_one_name_no_key_and_the_new_format,
     };
     return run_worker_tests("pending", prepare_numbered, at_both_nodes,
