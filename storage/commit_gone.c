@@ -62,10 +62,27 @@ int commit_add_removals(struct store *store, const struct chunk_header *header, 
     return err;
 }
 
+// Whether the log holds these removals. One that arrived as a hole does not count until the later
+// removal of the same actor that superseded it is here too.
+static bool holds_removals(const struct store *store, const struct version_vector *removals)
+{
+    const struct gone_state *state = &store->gone.state;
+    for (uint32_t i = 0; i < removals->count; i++) {
+        uint16_t actor = removals->entries[i].actor;
+        uint64_t held = version_vector_get(&store->published.vector, actor);
+        bool may_be_hole = version_vector_get(&state->unexplained, actor) > 0 &&
+                           held < version_vector_get(&state->needed, actor);
+        if (held < removals->entries[i].counter || may_be_hole) {
+            return false;
+        }
+    }
+    return true;
+}
+
 int commit_add_hole(struct store *store, const struct append *append, struct event_id last)
 {
     if (!append->removals || IS_PLANTED(PLANTED_HOLE_UNMARKED) ||
-        version_vector_includes(&store->published.vector, append->removals)) {
+        holds_removals(store, append->removals)) {
         return 0;
     }
     struct gone_state *state = commit_change_gone(store);

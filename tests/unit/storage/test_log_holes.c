@@ -147,6 +147,34 @@ START_TEST(a_hole_is_unexplained_until_its_removal_arrives_also_when_it_is_relay
 }
 END_TEST
 
+START_TEST(a_removal_that_arrived_as_a_hole_explains_no_other_hole)
+{
+    struct pair pair;
+    struct log_fixture late;
+    setup(&pair);
+    fixture_init(&late, 7);
+    late.config.actor = 8;
+    fixture_open(&late);
+    remove_counters(&pair.origin, 3, 3);
+    produce_chunks(&pair.origin, 1);
+    pull(&pair.origin, 1, &pair.copy);
+    pull(&pair.origin, 11, &pair.copy);
+    remove_counters(&pair.origin, 3, 4); // supersedes the first removal
+    while (store_step_sweep(pair.origin.store, 1)) {
+    }
+    pull(&pair.origin, 1, &late);
+    expect_chunks(&late, 1, "1-1:0 ");
+    pull(&pair.copy, 11, &late);
+    const struct gone_state *state = &late.store->gone.state;
+    ck_assert_uint_eq(version_vector_get(&state->unexplained, ORIGIN), 11);
+    pull(&pair.origin, 12, &late);
+    ck_assert_uint_eq(state->unexplained.count, 0);
+    fixture_close(&late);
+    fixture_deinit(&late);
+    teardown(&pair);
+}
+END_TEST
+
 START_TEST(a_head_inside_an_empty_range_gets_the_rest_of_it)
 {
     struct pair pair;
@@ -424,6 +452,7 @@ static Suite *suite(void)
     Suite *suite = suite_create("log_holes");
     suite_add(suite, removed_events_do_not_leave_the_log);
     suite_add(suite, a_hole_is_unexplained_until_its_removal_arrives_also_when_it_is_relayed);
+    suite_add(suite, a_removal_that_arrived_as_a_hole_explains_no_other_hole);
     suite_add(suite, a_head_inside_an_empty_range_gets_the_rest_of_it);
     suite_add(suite, duplicates_with_other_holes_are_not_forks);
     suite_add(suite, an_empty_range_is_cut_at_a_seal);
