@@ -465,6 +465,11 @@ static void hollow_put(struct store *store, const struct append *append, const u
     memcpy(value + STRAND_VALUE_LENGTH, hash, sizeof(struct hash128));
     disk_batch_put(store->commit.batch, LOG_STRANDS, bytes_of(key, sizeof key),
                    bytes_of(value, sizeof value));
+    // A hollow range has no arrival record from which a start could recover the ordinal.
+    uint8_t ordinal[ARRIVAL_KEY_LENGTH];
+    store_be64(ordinal, store->commit.ordinal);
+    disk_batch_put(store->commit.batch, LOG_META, bytes_of_text(META_ORDINAL),
+                   bytes_of(ordinal, sizeof ordinal));
     store->commit.must_write = true;
 }
 
@@ -574,11 +579,11 @@ static int hollow_at_head(struct builder *builder, const struct append *append)
     if (head == NULL) {
         return ERR_MEMORY;
     }
-    hollow_put(store, append, append->bytes.data, head->timestamp_ms_max);
     head->last = append->last;
     memcpy(head->hash.bytes, append->bytes.data, sizeof head->hash.bytes);
     store->commit.ordinal++; // so that whoever follows the order of arrival sees that it moved
     builder->block = NULL;   // ordinals in a block follow by one
+    hollow_put(store, append, append->bytes.data, head->timestamp_ms_max);
     if (head->last > store->commit.clock) {
         store->commit.clock = head->last;
     }

@@ -104,19 +104,23 @@ static int recover_heads(struct store *store)
 
 static int recover_ordinal(struct store *store)
 {
+    store->commit.ordinal = 0;
+    int result = meta_get_u64(store, META_ORDINAL, &store->commit.ordinal);
+    if (result < 0) {
+        return result;
+    }
     struct disk_iterator *iterator;
-    int result = disk_iterator_open(store->log, LOG_ARRIVALS, DISK_READ_POINT, &iterator);
+    result = disk_iterator_open(store->log, LOG_ARRIVALS, DISK_READ_POINT, &iterator);
     if (result != 0) {
         return result;
     }
-    store->commit.ordinal = 0;
     disk_iterator_seek_to_last(iterator);
     if (disk_iterator_is_valid(iterator)) {
         struct bytes key = disk_iterator_key(iterator);
-        if (key.length == ARRIVAL_KEY_LENGTH) {
-            store->commit.ordinal = load_be64(key.data);
-        } else {
+        if (key.length != ARRIVAL_KEY_LENGTH) {
             result = ERR_CORRUPT;
+        } else if (load_be64(key.data) > store->commit.ordinal) {
+            store->commit.ordinal = load_be64(key.data);
         }
     }
     if (result == 0) {

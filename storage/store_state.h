@@ -31,6 +31,7 @@ enum { LOG_FORMAT = 1 };
 #define META_BORN "born" // when the log was made, in ms since 1970; older versions wrote none
 #define META_GIVEN_UP "given up" // the index may know events that were given up since
 #define META_DROPPED "dropped"   // a range in which deleted chunks may have come back (mend.c)
+#define META_ORDINAL "ordinal"   // the newest ordinal at the time when a range was last given up
 #define META_RECORD "record/"
 enum { RECORD_PREFIX_LENGTH = 7, RECORD_KEY_BYTES_MAX = 200 };
 #define META_SYSTEM "system/" // and the key of a chunk with CHUNK_HAS_SYSTEM

@@ -175,6 +175,27 @@ START_TEST(a_removal_that_arrived_as_a_hole_explains_no_other_hole)
 }
 END_TEST
 
+START_TEST(the_ordinal_of_a_lost_range_at_the_head_survives_a_restart)
+{
+    struct pair pair;
+    const struct hash128 hash = {{1}};
+    struct append lost = {.kind = APPEND_HOLLOW,
+                          .actor = ORIGIN,
+                          .first = 11,
+                          .last = 20,
+                          .bytes = bytes_of(hash.bytes, sizeof hash.bytes)};
+    setup(&pair);
+    produce_chunks(&pair.origin, 1);
+    pull(&pair.origin, 10, &pair.copy);
+    ck_assert_int_eq(fixture_submit(&pair.copy, &lost), 0);
+    ck_assert_uint_eq(store_port_ordinal(pair.copy.port), 2);
+    fixture_close(&pair.copy);
+    fixture_open(&pair.copy);
+    ck_assert_uint_eq(store_port_ordinal(pair.copy.port), 2);
+    teardown(&pair);
+}
+END_TEST
+
 START_TEST(a_head_inside_an_empty_range_gets_the_rest_of_it)
 {
     struct pair pair;
@@ -453,6 +474,7 @@ static Suite *suite(void)
     suite_add(suite, removed_events_do_not_leave_the_log);
     suite_add(suite, a_hole_is_unexplained_until_its_removal_arrives_also_when_it_is_relayed);
     suite_add(suite, a_removal_that_arrived_as_a_hole_explains_no_other_hole);
+    suite_add(suite, the_ordinal_of_a_lost_range_at_the_head_survives_a_restart);
     suite_add(suite, a_head_inside_an_empty_range_gets_the_rest_of_it);
     suite_add(suite, duplicates_with_other_holes_are_not_forks);
     suite_add(suite, an_empty_range_is_cut_at_a_seal);
