@@ -10,7 +10,11 @@
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 
-enum { PATIENCE_MS = 8000, PAUSE_MS = 200 };
+enum {
+    PATIENCE_MS = 8000,       // during faults, so that some commands are abandoned and repeated
+    CALM_PATIENCE_MS = 12000, // a retirement names the missing members only after 10 s
+    PAUSE_MS = 200,
+};
 
 struct order {
     enum cluster_request_kind which;
@@ -18,7 +22,8 @@ struct order {
     unsigned machine;
     uint64_t first; // LOST
     uint64_t last;
-    bool is_forced; // RETIRE
+    bool is_forced;        // RETIRE
+    bool is_force_advised; // by an answer
 };
 
 struct admin {
@@ -69,6 +74,7 @@ static void take_reply(struct admin *admin, const struct reply *reply)
     if (admin->world->is_traced) {
         printf("    %s\n", admin->answer);
     }
+    order->is_force_advised |= strstr(admin->answer, "--force") != NULL;
     is_done |= is_rescued(admin, order);
     // A node that never became a member has nothing that could be retired.
     is_done |= admin->world->is_calm && strstr(admin->answer, "no member has actor") != NULL;
@@ -130,7 +136,7 @@ static unsigned whom(const struct admin *admin, const struct order *order)
 static bool needs_force(const struct admin *admin, const struct order *order)
 {
     struct world *world = admin->world;
-    return order->which == CLUSTER_RETIRE && world->is_calm && strstr(admin->answer, "--force") &&
+    return order->which == CLUSTER_RETIRE && world->is_calm && order->is_force_advised &&
            history_strand(&world->history, order->actor)->is_lossy &&
            series_book_had_majority(&world->series, order->actor);
 }
@@ -166,7 +172,8 @@ static void on_next(struct happening *happening)
         network_write(&admin->endpoint, buffer_bytes(&out));
         buffer_deinit(&out);
         world_trace(world, "order", order->which, order->actor, machine);
-        schedule_set(&world->schedule, happening, world_after_ms(world, PATIENCE_MS));
+        schedule_set(&world->schedule, happening,
+                     world_after_ms(world, world->is_calm ? CALM_PATIENCE_MS : PATIENCE_MS));
     }
 }
 
