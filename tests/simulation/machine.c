@@ -458,7 +458,7 @@ void machine_raise_to_held(const struct machine *machine, struct version_vector 
     for (uint32_t actor = 1; actor < machine->held_capacity; actor++) {
         uint32_t held = machine->held[actor];
         if (held > 0) {
-            uint64_t last = machine->world->history.strands[actor]->chunks[held - 1].last;
+            uint64_t last = branch_strand(machine, (uint16_t)actor)->chunks[held - 1].last;
             memory_must(version_vector_raise(vector, (uint16_t)actor, last));
         }
     }
