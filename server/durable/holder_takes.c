@@ -82,6 +82,16 @@ static bool lacks_client_writes(const struct lease_job *job)
            !version_vector_covers(store_port_vector(job->hosting->groups->service->port), newest);
 }
 
+// The client's node may lag, so the reader must also pass the events that are here. An early job
+// comes from a node that is ahead, and lacks_client_writes needs that node's cursor unchanged.
+static int require_own_events(struct lease_job *job)
+{
+    if (job->is_early || job->letter->request.kind == REQUEST_SETTLE) {
+        return 0;
+    }
+    return version_vector_merge(&job->need, store_port_served(job->hosting->groups->service->port));
+}
+
 // --- Answers -----------------------------------------------------------------------------------
 
 static uint32_t lease_ms(const struct holder *holder)
@@ -420,12 +430,17 @@ void holders_submit(struct groups *groups, struct lease_job *job)
         return;
     }
     struct hosting *hosting = durable->hosting;
+    job->hosting = hosting;
+    job->is_early = lacks_client_writes(job);
+    if (require_own_events(job)) {
+        job->hosting = NULL;
+        lease_job_finish(job, groups, WIRE_BUSY, TEXT_NO_MEMORY);
+        return;
+    }
     bool is_first = list_is_empty(&hosting->jobs) ||
                     container_of(list_last(&hosting->jobs), struct lease_job, link)->holder;
-    job->hosting = hosting;
     job->since = job->read_at = groups->service->now;
     job->gone_serial = store_port_gone_serial(groups->service->port);
-    job->is_early = lacks_client_writes(job);
     buffer_clear(&job->runs);
     list_append(&hosting->jobs, &job->link);
     hosting->has_leased = true;
