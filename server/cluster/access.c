@@ -212,10 +212,12 @@ void cluster_access_raise_alarms(const struct cluster *cluster, struct alarm_set
     bool needs_token = access->is_on || cluster_access_is_forced(access);
     const char *address = needs_token ? cluster->config.plain_address : cluster->config.address;
     if (access->is_closed) {
+        bool is_full = store_refusal(cluster->node->store, NULL) == ERR_FULL;
         alarm_raise(set, ALARM_ACCESS_CLOSED, 0,
                     "clients need a token in this cluster, but this node does not know all "
-                    "tokens yet, and serves no client: connect it to the other members, "
-                    "or free its disk if that is full");
+                    "tokens yet, and serves only its Unix socket: %s",
+                    is_full ? "its disk is full, so free disk space"
+                            : "connect it to the other members");
         return;
     }
     if (!address || address[0] == '\0') {

@@ -113,7 +113,8 @@ static void say_who_knows(const struct cluster *cluster, struct event_id id, boo
     if (full.count > 0) {
         say_more(
             out,
-            ". These cannot store it, and serve only administrators until you free disk space: ");
+            ". These have a full disk, so until you free space they refuse all tokens, also those "
+            "of administrators, and serve only their Unix socket: ");
         (void)!buffer_append(out, buffer_bytes(&full.text));
     }
     buffer_deinit(&others.text);

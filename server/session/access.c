@@ -31,6 +31,12 @@ static const struct denial ACCESS_CLOSED = {
     WIRE_BUSY, // another node may know it
     "this node has not caught up with the cluster, and does not know yet who may do what: use "
     "another one, or try again"};
+// The missing change may remove any token, so even those of administrators are refused.
+static const struct denial ACCESS_CLOSED_AND_FULL = {
+    WIRE_BUSY,
+    "this node's disk is full, so it lacks a change of access and accepts no token: use another "
+    "node, or free disk space. On its machine, root and the node's user can still use weir "
+    "--socket DATA_DIR/socket"};
 
 struct access_token {
     uint8_t hash[HMAC_LENGTH]; // SHA-256 of the token's bytes
@@ -147,7 +153,8 @@ static void judge(struct session *session)
         return;
     }
     if (access && access->is_closed) {
-        session->denied = &ACCESS_CLOSED;
+        bool is_full = store_refusal(session->service->node->store, NULL) == ERR_FULL;
+        session->denied = is_full ? &ACCESS_CLOSED_AND_FULL : &ACCESS_CLOSED;
     } else if (token) {
         session->is_admin = token->rights.is_admin;
         session->rights = token->rights.is_admin ? NULL : &token->rights;

@@ -50,8 +50,10 @@ bool readiness_to_read(const struct service *service, struct reason *why_out)
         return false;
     }
     if (access_is_closed(service->access)) {
-        reason_set(why_out, 0,
-                   "this node does not know all tokens yet: connect it to the other members");
+        bool is_full = store_refusal(service->node->store, NULL) == ERR_FULL;
+        reason_set(why_out, 0, "this node does not know all tokens yet%s",
+                   is_full ? ", because its disk is full: free disk space"
+                           : ": connect it to the other members");
         return false;
     }
     return true;

@@ -10,6 +10,7 @@ import struct
 
 from cluster import Cluster
 from data_files import copy_data, revert
+from http_requests import ask
 from released import Programs
 from weir_test import (
     SLOWNESS,
@@ -359,6 +360,7 @@ def a_node_with_a_full_disk_accepts_no_removed_token(folder):
         cluster.start()
         token = done(cluster[1], ADD, "shop", rights("/orders/**"))[4]
         kept = done(cluster[1], ADD, "kept", rights("/orders/**"))[4]
+        admin = over(OwnSocket(cluster[1]).path, "access", "add", "boss", "--admin").lines[0]
         done(cluster[1], ON)
         full = cluster[3]
         wait_until(lambda: refusal(full) == DENIED, "node 3 needs tokens")
@@ -369,11 +371,19 @@ def a_node_with_a_full_disk_accepts_no_removed_token(folder):
         for node in (cluster[1], cluster[2]):
             wait_until(lambda: is_linked(node, 3), f"node {node.number} is linked to it")
         said = done(cluster[1], REMOVE, "shop")[3]
-        expect("only administrators" in said and "actor 3" in said, "the full node's state", said)
+        expect("refuse all tokens" in said and "actor 3" in said, "the full node's state", said)
         expect("accept the token" not in said, "the answer warns without cause", said)
         wait_until(lambda: not may(full, token), "the full node refuses the token")
         expect_equal(refusal(full, kept), BUSY, "error at the full node")
         expect(may(cluster[2], kept), "a healthy node refuses a valid token")
+        bearer = {"Authorization": f"Bearer {admin}"}
+        detail = ask(full, "GET", "/metrics", headers=bearer, status=503).body
+        expect(b"disk is full" in detail and b"--socket" in detail, "cause and remedy", detail)
+        detail = ask(full, "GET", "/readyz", status=None).body
+        expect(b"disk is full" in detail, "the cause", detail)
+        seen = ask(cluster[2], "GET", "/metrics", headers=bearer).body
+        expect(b'{member="3",code="disk_full"} 1' in seen, "another member's view", seen)
+        over(OwnSocket(full).path, "retention", "set", "/orders/**", "--age", "1h", "--yes")
         full.stop()
         full.env = secret(folder)
         full.start()

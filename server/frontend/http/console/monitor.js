@@ -142,9 +142,12 @@ function namesOf(members) {
  */
 export function health() {
   if (status.problem) {
-    return status.problem.needsToken
-      ? { tone: "quiet", title: "Token needed", detail: sentence(status.problem.message) }
-      : { tone: "bad", title: "No answer", detail: sentence(status.problem.message) };
+    const detail = sentence(status.problem.message);
+    if (status.problem.needsToken) {
+      return { tone: "quiet", title: "Token needed", detail };
+    }
+    const title = status.problem.status === 503 ? "Refusing requests" : "No answer";
+    return { tone: "bad", title, detail };
   }
   if (!status.value || (!cluster.value && !cluster.problem)) {
     return undefined;
