@@ -344,8 +344,9 @@ static void settle(struct produces *produces, struct outgoing *outgoing, int err
 static bool can_come(const struct produces_limits *limits, const struct outgoing *outgoing,
                      uint32_t code)
 {
-    if (outgoing->conditional && code == WIRE_DISK_FULL) {
-        return limits->reconnects && outgoing->conditional->full_count < limits->addresses_count;
+    if (code == WIRE_DISK_FULL) {
+        bool moves = limits->reconnects && (outgoing->conditional || limits->retries);
+        return moves && outgoing->full_count < limits->addresses_count;
     }
     if (outgoing->conditional) {
         return limits->reconnects && (code == WIRE_NOT_MEMBER || code == WIRE_BUSY ||
@@ -426,8 +427,8 @@ static bool take_refusal(struct produces *produces, struct outgoing *outgoing, u
     if (outgoing->conditional && err == ERR_UNKNOWN) {
         outgoing->conditional->is_unknown = true;
     }
-    if (outgoing->conditional && code == WIRE_DISK_FULL) {
-        outgoing->conditional->full_count++;
+    if (code == WIRE_DISK_FULL) {
+        outgoing->full_count++;
     }
     if (outgoing->is_behind_failure) {
         settle(produces, outgoing, outgoing->err);

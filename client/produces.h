@@ -26,9 +26,8 @@ struct conditional {
     struct produce_conditions conditions; // points to `producer`
     struct produce_verdict verdict;
     uint32_t timeout_ms;
-    bool has_started;    // the time limit runs; it starts at the first tick after the call
-    bool is_unknown;     // an attempt may have been stored
-    uint32_t full_count; // attempts that were refused because a disk is full
+    bool has_started; // the time limit runs; it starts at the first tick after the call
+    bool is_unknown;  // an attempt may have been stored
     struct instant started;
     struct instant until;
     uint64_t refusers;             // nodes that had no leader: a bit for each place in the roster
@@ -52,6 +51,7 @@ struct outgoing {
     struct event_id first;
     uint32_t nodes_durable;
     uint32_t remarks;
+    uint32_t full_count;    // attempts that were refused because a disk is full
     bool is_behind_failure; // and therefore not sent again
     bool is_denied;         // on this connection, and queued for a newer token; see `reason`
     struct reason reason;

@@ -16,9 +16,9 @@
 // A program that must never lose an event, and prefers to store some twice, sets `repeats` in its
 // options. Then these are sent again as well, in their order, and WEIR_NOTICE_DISCONNECTED says how
 // many there are. If a node cannot accept events now, or is busy, the client uses the next one, or
-// tries again after a pause: `retries` is for this alone. If an event is refused all the same (a
-// full disk), those waiting behind it end with the same error, so that the program can continue
-// from there.
+// tries again after a pause: `retries` is for this alone. A node with a full disk is left too, once
+// for each address. If an event is refused all the same, those waiting behind it end with the same
+// error, so that the program can continue from there.
 //
 // A produce with conditions (`expect`, `key` or `producer`) goes through the cluster's leader,
 // needs a majority, and is stored once. Each call is a request of its own, and many may be under

@@ -258,6 +258,8 @@ END_TEST
 START_TEST(with_repeats_nothing_is_stored_behind_a_failure)
 {
     struct weir_options options = {.size = sizeof options, .repeats = true, .batch_events_max = 1};
+    options.addresses = (const char *const[]){"a:1"}; // a full node is left if there is another
+    options.addresses_count = 1;
     struct weir_draft draft = {.size = sizeof draft, .name = "/a"};
     struct scripted_cluster cluster;
     cluster_init(&cluster, &options);
