@@ -134,6 +134,24 @@ static bool is_tail_hidden(const struct replica *replica, const struct member *m
            !strand_limit_of(replica, member->actor, LIMIT_FORKED);
 }
 
+// No event has the founder's address, and a node without an advertised address announces none.
+static const char *known_address(const struct replica *replica, const struct member *member)
+{
+    if (member->address[0] != '\0' || member->is_series) {
+        return member->address;
+    }
+    if (uuid_equal(&member->node, &replica->config.node) &&
+        replica->config.advertise.text[0] != '\0') {
+        return replica->config.advertise.text;
+    }
+    for (uint32_t i = 0; i < PEER_ADDRESSES_MAX && !uuid_is_zero(&member->node); i++) {
+        if (uuid_equal(&replica->peer_nodes[i], &member->node)) {
+            return replica->peers[i].text;
+        }
+    }
+    return member->address;
+}
+
 void replica_member_at(const struct replica *replica, uint32_t index,
                        struct replica_member *member_out)
 {
@@ -143,7 +161,7 @@ void replica_member_at(const struct replica *replica, uint32_t index,
         .node = member->node,
         .actor = member->actor,
         .state = state_of(replica, member),
-        .address = member->address,
+        .address = known_address(replica, member),
         .is_series = member->is_series,
         .is_self = member->actor == replica->actor,
         .held = version_vector_get(&replica->held, member->actor),

@@ -7,9 +7,9 @@ import shutil
 import subprocess
 import sys
 
-from cluster import Cluster
+from cluster import Cluster, Member, wait_for_one_cluster
 from weir_test import CLI, Process, Server, Skip
-from weir_test import expect, expect_equal, free_port, main, run_weir, test
+from weir_test import expect, expect_equal, free_port, main, run_weir, test, wait_until
 
 NO_CONNECTION = 3
 
@@ -146,6 +146,27 @@ def a_silent_name_server_holds_nobody_up(folder):
     expect("no name server has answered" in ping.stderr.text(), "the cause", ping.stderr.text())
     hosts = f"silent.example,127.0.0.1:{server.port}"
     expect_equal(Process([CLI, "-H", hosts, "ping"], prefix=inside).wait(60), 0, "exit status")
+
+
+@test
+def status_has_all_addresses_after_restarts_without_advertise(folder):
+    nodes = [Member(os.path.join(folder, name)) for name in "abc"]
+    wanted = [f"127.0.0.1:{node.port}" for node in nodes]
+
+    def shown(node):
+        return [member["address"] for member in node.cluster_status()["members"]]
+
+    for number, node in enumerate(nodes, 1):
+        peers = [f"--peer-addr=127.0.0.1:{peer.port}" for peer in nodes if peer is not node]
+        node.options = ["--actor-id", str(number), *peers]
+        node.start()
+    wait_for_one_cluster(*nodes)
+    for restarted in nodes:
+        restarted.restart()
+        for node in nodes:
+            wait_until(lambda: shown(node) == wanted, f"all addresses at port {node.port}", 30)
+    for node in nodes:
+        node.stop()
 
 
 if __name__ == "__main__":
