@@ -126,6 +126,7 @@ def writes_that_weir_cannot_do_are_refused(folder):
             commands += [("XTRIM", key, "MAXLEN", 0), ("XDEL", key, "1-1"), ("DEL", "/s", key)]
             for reply in client.pipeline(commands):
                 expect_error(reply, error)
+        expect_error(client.call(*xadd("/plain", 1)), "WRONGTYPE .*use a new key")
         expect_equal(ids_in(client, "/s"), ids, "entries")
     expect_equal([event["data"] for event in server.events("-n", "/plain")], ["kept"], "events")
 

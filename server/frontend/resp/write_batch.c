@@ -101,7 +101,8 @@ int write_fail_with(struct resp_call *call, const struct reply *error)
     struct bytes text = error->error.text;
     if (error->error.code == WIRE_REFUSED && text.length > 0 &&
         memmem(text.data, text.length, TEXT_HAS_PLAIN_ONLY, strlen(TEXT_HAS_PLAIN_ONLY))) {
-        return resp_fail(call, TEXT_PLAIN_ONLY);
+        return resp_fail(call, "WRONGTYPE this namespace has only plain events, so it cannot get "
+                               "entries: use a new key, or add plain events with weir produce");
     }
     resp_fail_with(call, error);
     return concerns_only_the_request(error->error.code) ? RESP_DONE : RESP_CLOSE;
