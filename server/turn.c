@@ -98,6 +98,23 @@ void service_adopt_access(struct service *service)
     access_unref(before);
 }
 
+// Subscriptions that are waiting for events end when the node gets stuck.
+static void adopt_stuck(struct service *service)
+{
+    bool was_stuck = service->is_stuck;
+    service->is_stuck = atomic_load(&service->node->view.is_stuck);
+    if (was_stuck || !service->is_stuck) {
+        return;
+    }
+    LIST_FOR_EACH(&service->sessions, link)
+    {
+        struct session *session = container_of(link, struct session, link);
+        for (uint32_t i = 0; i < session->subscriptions_count; i++) {
+            subscription_advance(session->subscriptions[i]);
+        }
+    }
+}
+
 static void give_back_read(struct service *service, struct read *read)
 {
     service->in_flight--;
@@ -225,6 +242,7 @@ static void run_turn(struct service *service, struct instant now)
     }
     replica_waits_check(service);
     adopt_chunks(service);
+    adopt_stuck(service);
     while ((read = store_port_take_read(service->port)) != NULL) {
         give_back_read(service, read);
     }

@@ -469,6 +469,17 @@ static void write_members(struct json_writer *to, const struct cluster_table *ta
     json_write(to, "]");
 }
 
+// Returns the line of the node's own alarm, or nothing.
+static struct bytes find_alarm(const struct cluster_table *table, const char *code)
+{
+    for (size_t i = 0; i < table->alarms_count; i++) {
+        if (bytes_equal(bytes_from(table->alarms[i].code), bytes_of_text(code))) {
+            return bytes_from(table->alarms[i].line);
+        }
+    }
+    return bytes_of(NULL, 0);
+}
+
 int cluster_print_status_json(struct output *output, const struct cluster_table *table)
 {
     const struct weir_cluster_status *status = table->status;
@@ -498,6 +509,7 @@ int cluster_print_status_json(struct output *output, const struct cluster_table 
     for (size_t i = 0; i < status->voters_count && i < VOTERS_MAX; i++) {
         reply.voters[reply.voters_count++] = status->voters[i];
     }
+    reply.alarms = find_alarm(table, "disk_full"); // decides which services are unavailable
     struct json_writer to = {.out = &output->buffer};
     status_json_open_cluster(&to, &reply);
     write_members(&to, table, true);

@@ -272,7 +272,8 @@ static bool say_unreached(const struct weir_result *result, bool is_dry_run,
     for (; weir_result_unreached(result, &actor) == 0; has_any = true) {
         cli_say("the member with actor %u was not reached%s", actor,
                 is_dry_run ? ""
-                           : ": it serves the events until it is back. Run this command again "
+                           : ", or its disk is full (`weir cluster status' says which): it serves "
+                             "the events until it has stored the removal. Run this command again "
                              "then, for events that only it holds");
         if (json) {
             json_write_format(json, "%s%u", has_any ? "," : "", actor);

@@ -13,7 +13,7 @@
 #include "client-cli/subscriptions/subscriptions_print.h"
 
 enum { OPTION_YES = 0x200, OPTION_DRY_RUN };
-enum { QUESTION_LENGTH = 512, SHOWN_AT_ONCE = 64 };
+enum { QUESTION_LENGTH = 512, SHOWN_AT_ONCE = 64, STATUS_WAIT_MS = 2000 };
 
 enum action_kind {
     ACTION_LIST,
@@ -313,6 +313,33 @@ static struct weir_bytes last_of(struct bytes names)
     return (struct weir_bytes){.data = names.data + start, .length = names.length - 1 - start};
 }
 
+// Says nothing if the token may not read the cluster's status.
+static void warn_if_full(struct weir *weir)
+{
+    const struct weir_cluster_action action = {.size = sizeof action, .kind = WEIR_CLUSTER_STATUS};
+    const struct weir_request_options how = {.size = sizeof how, .never_moves = true};
+    const struct weir_result *result;
+    uint64_t ticket;
+    if (weir_cluster(weir, &action, &how, &ticket) != 0 ||
+        weir_wait_result(weir, ticket, STATUS_WAIT_MS, &result) != 0 || result->err != 0) {
+        return;
+    }
+    bool is_behind = false;
+    const struct weir_member *member;
+    while (weir_result_member(result, &member) == 0) {
+        is_behind |= member->claimed > member->held;
+    }
+    const struct weir_alarm *alarm;
+    while (is_behind && weir_result_alarm(result, &alarm) == 0) {
+        if (bytes_equal(bytes_of(alarm->code.data, alarm->code.length),
+                        bytes_of_text("disk_full"))) {
+            cli_say("this list may be outdated: the node's disk is full, so it does not receive "
+                    "changes from other nodes. Use another node, or free disk space");
+            return;
+        }
+    }
+}
+
 static int list(const struct cli *cli, const struct options *options, struct weir *weir,
                 struct output *output)
 {
@@ -336,7 +363,12 @@ static int list(const struct cli *cli, const struct options *options, struct wei
         }
     }
     buffer_deinit(&names);
-    return status < 0 ? output_end(output, 0) : status;
+    if (status >= 0) {
+        return status;
+    }
+    status = output_end(output, 0);
+    warn_if_full(weir);
+    return status;
 }
 
 static int request(struct weir *weir, const struct options *options, uint64_t *ticket_out)

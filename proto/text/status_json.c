@@ -108,8 +108,26 @@ const char *status_service_name(enum status_service service)
     return names[service];
 }
 
+// Such a node cannot store the numbered events that a linearizable read waits for.
+static bool is_full_follower(const struct reply_cluster *cluster)
+{
+    if (cluster->leader == 0 || cluster->leader == cluster->actor) {
+        return false;
+    }
+    struct alarm_line line;
+    for (struct bytes rest = cluster->alarms; alarm_next_line(&rest, &line);) {
+        if (bytes_equal(line.code, bytes_of_text(alarm_code(ALARM_DISK_FULL)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool status_is_unavailable(const struct reply_cluster *cluster, enum status_service service)
 {
+    if (service == SERVICE_LINEARIZABLE_READ && is_full_follower(cluster)) {
+        return true;
+    }
     return (service != SERVICE_LINEARIZABLE_READ && !cluster->may_produce) ||
            (service != SERVICE_PLAIN_PRODUCE && cluster->why_no_leader.length > 0);
 }

@@ -165,6 +165,11 @@ static void publish_view(struct cluster *cluster)
     if (cluster_publish_held_by(cluster, members)) {
         is_wanted |= atomic_load(&view->replica_waiters) > 0;
     }
+    bool is_stuck = cluster_is_stuck(cluster);
+    if (is_stuck != atomic_load(&view->is_stuck)) {
+        atomic_store(&view->is_stuck, is_stuck);
+        is_wanted = true;
+    }
     if (is_wanted) {
         wake_services(cluster->node);
     }

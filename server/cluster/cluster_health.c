@@ -97,6 +97,24 @@ void cluster_publish_may_lack_events(struct cluster *cluster)
                           memory_order_relaxed);
 }
 
+bool cluster_is_stuck(const struct cluster *cluster)
+{
+    enum { STUCK_MS = 1000 };
+    if (!cluster->series.log.is_full) {
+        return false;
+    }
+    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
+        struct replica_member member;
+        replica_member_at(cluster->replica, i, &member);
+        if (member.claimed > member.held && member.behind_since.ns != INSTANT_NEVER.ns &&
+            instant_reached(instant_add(member.behind_since, duration_ms(STUCK_MS)),
+                            cluster->service->now)) {
+            return store_refusal(cluster->node->store, NULL) == ERR_FULL;
+        }
+    }
+    return false;
+}
+
 // Only a member itself knows its newest events. In a large cluster, neighbours pass that on.
 bool cluster_is_lag_unknown(const struct cluster *cluster, const struct replica_member *member)
 {

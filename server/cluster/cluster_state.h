@@ -384,6 +384,7 @@ void cluster_look_up(struct cluster *cluster, uint64_t token, struct event_id at
 
 void cluster_publish_alarms(struct cluster *cluster);          // in the node, for alarms_list
 void cluster_publish_may_lack_events(struct cluster *cluster); // each turn
+bool cluster_is_stuck(const struct cluster *cluster);          // see cluster_view
 // Whether this node may lack events of the member without knowing it.
 bool cluster_is_lag_unknown(const struct cluster *cluster, const struct replica_member *member);
 // Says why numbered produces and barriers fail for lack of a leader; else leaves `why_out` alone.

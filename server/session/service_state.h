@@ -37,6 +37,7 @@ struct service {
     unsigned access_version;    // of the node's, when it was taken
 
     struct buffer cursor; // the node's vector, encoded
+    bool is_stuck;        // as the cluster's view said at the start of the turn
     bool is_cursor_stale;
     bool has_new_requests; // submitted since the last turn
 

@@ -26,6 +26,9 @@ enum {
     LATEST_CURSOR_WAIT_MS = 20000,
 };
 
+static const char TEXT_STUCK[] = "this node's disk is full, so it does not receive the new events "
+                                 "of other nodes: use another node, or free disk space";
+
 // --- Life --------------------------------------------------------------------------------------
 
 void subscription_free(struct subscription *subscription)
@@ -339,6 +342,21 @@ static bool has_item(const struct subscription *subscription)
            subscription->is_heartbeat_due;
 }
 
+// Whether it has delivered all that it can, and waits for events that the node cannot store. The
+// readers of groups are left alone, because a full node gives its groups to other members.
+static bool waits_in_vain(const struct subscription *subscription)
+{
+    const struct session *session = subscription->session;
+    if (!session->service->is_stuck || session->is_inside) {
+        return false;
+    }
+    if (subscription->state == SUBSCRIPTION_AWAITING) {
+        return subscription->end == END_NEVER && !subscription->step.block;
+    }
+    return subscription->state == SUBSCRIPTION_LIVE && !list_is_empty(&subscription->wait_link) &&
+           !subscription->is_catching_up && !subscription->is_live_due;
+}
+
 void subscription_advance(struct subscription *subscription)
 {
     if (subscription->tails_version != subscription->session->service->tails_version) {
@@ -358,6 +376,8 @@ void subscription_advance(struct subscription *subscription)
     }
     if (has_item(subscription)) {
         subscription_make_ready(subscription);
+    } else if (waits_in_vain(subscription)) {
+        subscription_fail(subscription, WIRE_BUSY, TEXT_STUCK);
     }
 }
 
@@ -498,6 +518,18 @@ static void subscription_refuse(struct session *session, uint64_t id, int err, e
     }
 }
 
+// Such a subscription is refused, so that a client that keeps trying does not see it begin and end.
+static bool would_only_wait(const struct subscription *subscription)
+{
+    const struct service *service = subscription->session->service;
+    if (!service->is_stuck || subscription->session->is_inside || subscription->end != END_NEVER) {
+        return false;
+    }
+    return subscription->start == START_END ||
+           (subscription->start == START_AT_CURSOR &&
+            version_vector_includes(&subscription->cursor, store_port_served(service->port)));
+}
+
 void subscription_submit(struct session *session, const struct request *request)
 {
     const struct request_subscribe *subscribe = &request->subscribe;
@@ -532,7 +564,9 @@ void subscription_submit(struct session *session, const struct request *request)
     atomic_fetch_add_explicit(&service->counters->subscriptions, 1, memory_order_relaxed);
     session->open_requests--; // it answers for itself
     subscription_read_frontier(subscription);
-    if (waiter_is_covered(&subscription->waiter)) {
+    if (would_only_wait(subscription)) {
+        subscription_fail(subscription, WIRE_BUSY, TEXT_STUCK);
+    } else if (waiter_is_covered(&subscription->waiter)) {
         subscription_begin(subscription);
     } else if (waiter_begin(&subscription->waiter)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");

@@ -32,6 +32,7 @@ integration_tests = {
   'filters': 120,
   'freshness': 120,
   'full_disk': 180,
+  'full_member': 240,
   'group_kills': 240,
   'groups_cluster': 240,
   'gone': 120,

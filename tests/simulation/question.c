@@ -287,6 +287,16 @@ static bool is_excused(const struct question *question, uint32_t code)
                                           (options->damage || options->disk_faults));
 }
 
+// A full node ends the subscriptions that wait for the events of other nodes.
+static bool is_ended_by_full_disk(const struct question *question, const struct reply *reply)
+{
+    static const char CAUSE[] = "disk is full";
+    struct bytes text = reply->error.text;
+    return question->world->options.full_disks && question->request.kind == REQUEST_SUBSCRIBE &&
+           reply->error.code == WIRE_BUSY && text.length > 0 &&
+           memmem(text.data, text.length, CAUSE, sizeof CAUSE - 1);
+}
+
 // Returns whether it is over by that.
 static bool take_error(struct question *question, const struct reply *reply)
 {
@@ -302,7 +312,7 @@ static bool take_error(struct question *question, const struct reply *reply)
         question_judge_gone(question, reply);
     } else if (fails_on_gone && notices_is_wait_error(reply)) {
         notices_check_wait_error(&question->stream);
-    } else if (!is_excused(question, code)) {
+    } else if (!is_excused(question, code) && !is_ended_by_full_disk(question, reply)) {
         world_violation(question->world, "reads", "%s at m%u is refused with %s: %.*s",
                         question->who, question->machine->index,
                         wire_error_name((enum wire_error)code), (int)reply->error.text.length,
