@@ -11,8 +11,53 @@ enum {
     ROWS_PAGE_BYTES = 512 * 1024, // a page ends with the row that reaches this size
 };
 
+// Raises each entry that has reached the hidden events after a seal to their end. ERR_MEMORY.
+static int pass_hidden_events(const struct store_port *port, struct version_vector *cursor)
+{
+    const struct version_vector *held = store_port_vector(port);
+    for (uint32_t i = 0; i < held->count; i++) {
+        const struct version_entry *entry = &held->entries[i];
+        uint64_t served = version_vector_get(store_port_served(port), entry->actor);
+        if (version_vector_get(cursor, entry->actor) >= served &&
+            version_vector_raise(cursor, entry->actor, entry->counter)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+// A client takes a subscription for empty when its cursor covers that of a status. That one
+// includes the hidden events, which no coordinator reads. Without memory the row stays as it is.
+static void show_past_hidden_events(const struct store_port *port, struct buffer *rows)
+{
+    struct bytes rest = buffer_bytes(rows);
+    struct subscription_row row;
+    if (store_port_tails_version(port) == 0 || subscription_row_next(&rest, &row)) {
+        return;
+    }
+    struct version_vector cursor = {0};
+    struct buffer encoded = {0};
+    struct buffer raised = {0};
+    if (version_vector_decode(&row.cursor, &cursor) == 0 &&
+        pass_hidden_events(port, &cursor) == 0 && version_vector_encode(&cursor, &encoded) == 0) {
+        row.cursor = buffer_bytes(&encoded);
+        if (subscription_row_append(&raised, &row) == 0) {
+            struct buffer old = *rows;
+            *rows = raised;
+            raised = old;
+        }
+    }
+    buffer_deinit(&raised);
+    buffer_deinit(&encoded);
+    version_vector_deinit(&cursor);
+}
+
 void attachments_answer_ask(struct attachments *attachments, struct letter *letter)
 {
+    if (letter->request.kind == REQUEST_SUBSCRIPTIONS &&
+        letter->request.subscriptions.which == SUBSCRIPTIONS_SHOW) {
+        show_past_hidden_events(attachments->service->port, &letter->rows);
+    }
     letter->kind = LETTER_ANSWERED;
     letter_reply(attachments->node, letter);
 }

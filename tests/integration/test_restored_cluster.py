@@ -202,5 +202,21 @@ def events_that_only_the_backup_has_reach_every_member(folder):
     check_all_once(anew, count)
 
 
+@test
+def workers_stop_when_only_hidden_events_are_left(folder):
+    first, restored, _ = lose_one_that_knows_more(folder, 1)
+    restored.start_with(first)
+    wait_until(lambda: restored.has_alarm("stored_again"), "all are stored again", 60)
+
+    def drain(name):
+        options = ("--subscription", name, "-n", "/a", "--stop-when-empty", "--output", "raw")
+        expect_equal(len(restored.weir("consume", *options, seconds=30).lines), 6, name)
+
+    for number in range(6):  # either node may be the coordinator
+        drain(f"two{number}")
+    first.stop()
+    drain("alone")
+
+
 if __name__ == "__main__":
     main()
