@@ -136,6 +136,21 @@ static void open_round(struct replica *replica, const struct member *member)
     round_open(replica, &replica->leftovers.round, ASK_NOTE, member->actor, &replica->config.node);
 }
 
+// Clients get these events from no node until they are stored again, which may have to wait.
+static void update_alarm(struct replica *replica)
+{
+    const struct member *member = next_leftover(replica);
+    if (!member) {
+        alarm_clear(&replica->alarms, ALARM_HIDDEN_EVENTS, 0);
+        return;
+    }
+    alarm_raise(&replica->alarms, ALARM_HIDDEN_EVENTS, 0,
+                "this node has events of retired actor %u after %llu, and hides them until it has "
+                "stored them again. Keep its data directory. If this alarm stays, resolve the "
+                "node's other alarms",
+                (unsigned)member->actor, (unsigned long long)member->seal);
+}
+
 void leftovers_tick(struct replica *replica)
 {
     struct leftovers_state *state = &replica->leftovers;
@@ -144,6 +159,7 @@ void leftovers_tick(struct replica *replica)
     struct reason why = {0};
     state->members_version = replica->members.version;
     state->due = INSTANT_NEVER;
+    update_alarm(replica);
     if (state->actor != 0 || IS_PLANTED(PLANTED_LEFTOVERS_STAY)) {
         return;
     }
@@ -197,6 +213,7 @@ void leftovers_reissued(struct replica *replica)
         strand_limit_lift(replica, actor, LIMIT_GIVEN_UP);
         return; // again: nothing is left to issue
     }
+    update_alarm(replica);
     joining_forget_known(replica); // they may have named members that nobody else knows
     if (left_out != 0) {
         alarm_raise(&replica->alarms, ALARM_STORED_AGAIN, actor,

@@ -237,6 +237,17 @@ static int check_reads(void *context, const char *reads, struct buffer *output)
     return 0;
 }
 
+static int check_complete(const struct freshness *freshness)
+{
+    int status = freshness_status(freshness, "export");
+    if (!freshness->report.hides_events) {
+        return status;
+    }
+    cli_say("the export lacks events of a retired member that this node has not stored again yet: "
+            "run the same command again when the alarm hidden_events has ended");
+    return STATUS_NOT_CURRENT;
+}
+
 static int export_events(const struct cli *cli, const struct options *options, struct place *place)
 {
     uint64_t events = 0;
@@ -278,7 +289,7 @@ static int export_events(const struct cli *cli, const struct options *options, s
     if (status == 0) {
         cli_remark(cli, "%" PRIu64 "%s event%s exported", printed, place->cursor ? " new" : "",
                    printed == 1 ? "" : "s");
-        status = freshness_status(&place->freshness, "export");
+        status = check_complete(&place->freshness);
     } else if (is_file && !place->has_other_rights) {
         cli_remark(cli, "the export is not complete: the same command continues it");
     }

@@ -83,6 +83,17 @@ static void judge_members(const struct cluster_table *table, bool is_fetching,
     }
 }
 
+static bool hides_events(const struct cluster_table *table)
+{
+    for (size_t i = 0; i < table->alarms_count; i++) {
+        const struct weir_bytes code = table->alarms[i].code;
+        if (bytes_equal(bytes_of(code.data, code.length), bytes_of_text("hidden_events"))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Like cli_result, but the caller handles a refusal. NULL: no answer came, see *status_out.
 static const struct weir_result *wait_for_answer(const struct cli *cli, struct weir *weir, int err,
                                                  uint64_t ticket, int *status_out)
@@ -130,6 +141,7 @@ static int compare_members(const struct cli *cli, struct weir *weir,
     if (err == 0) {
         err = find_announced(&table, announced);
         judge_members(&table, announced->count > 0, report);
+        report->hides_events = hides_events(&table);
     }
     cluster_table_deinit(&table);
     return err != 0 ? say_error(err) : 0;

@@ -10,6 +10,7 @@ struct freshness_report {
     char cluster[WEIR_UUID_TEXT_SIZE]; // empty: the node did not say
     uint32_t problems;                 // 0: none was found
     bool is_denied;                    // the client may not ask, so nothing was compared
+    bool hides_events;                 // a backup gets them, but an export does not
     char text[FRESHNESS_TEXT_SIZE];    // names the first problems
 };
 

@@ -28,6 +28,7 @@
     ROW(ALARM_FENCED, "fenced")                                                                    \
     ROW(ALARM_FORCED_RETIREMENT, "forced_retirement")                                              \
     ROW(ALARM_FORKED_STRAND, "forked_strand")                                                      \
+    ROW(ALARM_HIDDEN_EVENTS, "hidden_events")                                                      \
     ROW(ALARM_INDEX_BEHIND, "index_behind")                                                        \
     ROW(ALARM_LOG_FAILED, "log_failed")                                                            \
     ROW(ALARM_MEMBER_UNREACHABLE, "member_unreachable")                                            \

@@ -4,9 +4,11 @@ new member of the old one."""
 
 import contextlib
 import os
+import random
+import re
 import socket
 
-from cluster import Member, produce_is_refused, wait_for_one_cluster
+from cluster import Cluster, Member, damage_tables, produce_is_refused, wait_for_one_cluster
 from weir_test import (
     SERVER, Process, event_key, expect, expect_equal, main, run_weir, test, wait_until,
 )  # fmt: skip
@@ -216,6 +218,35 @@ def workers_stop_when_only_hidden_events_are_left(folder):
         drain(f"two{number}")
     first.stop()
     drain("alone")
+
+
+@test
+def hidden_events_are_reported_until_they_are_stored_again(folder):
+    with Cluster(folder, 3, "--start-wait", "100ms") as cluster:
+        first, holder, retired = cluster[1], cluster[2], cluster[3]
+        first.stop()
+        retired.produce_lines("/big", (random.Random(n).randbytes(1000).hex() for n in range(1000)))
+        retired.produce("/a", "last")
+        wait_until(lambda: holder.events("-n", "/a"), "node 2 has the events")
+        retired.kill()
+        holder.restart()  # moves the events into tables
+        holder.stop()
+        damage_tables(os.path.join(holder.data, "log"))
+        first.start()
+        wait_until(first.may_produce, "node 1 produces alone")
+        first.weir("cluster", "retire", "3", "--force", "--yes", seconds=30)
+        holder.start()
+        wait_until(lambda: holder.has_alarm("hidden_events"), "the alarm", 30)
+        export = ("export", os.path.join(folder, "export.json"))
+        result = holder.weir(*export, status=NOT_CURRENT)
+        expect("hidden_events" in result.stderr, "the cause is not named", result)
+        advice = r"weir cluster lost (\d+) (\d+\.\.\d+)"
+        wait_until(lambda: re.search(advice, str(holder.alarms())), "the damage is found", 30)
+        holder.weir("cluster", "lost", *re.search(advice, str(holder.alarms())).groups(), "--yes")
+        wait_until(lambda: holder.has_alarm("stored_again"), "the event is stored again", 30)
+        expect(not holder.has_alarm("hidden_events"), "the alarm stays", holder.alarms())
+        result = holder.weir(*export)
+        expect(" new events exported" in result.stderr, "the copies are not exported", result)
 
 
 if __name__ == "__main__":
