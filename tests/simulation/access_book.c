@@ -141,21 +141,26 @@ void access_book_check(const struct access_book *book, const struct machine *mac
 }
 
 // Whether the other machine was held to tokens, when the link began, by what is not over on this
-// one. Nobody believes a newcomer, who may know it from a backup.
+// one. Nobody believes a newcomer, who may know it from a backup. A hello names only one ON, so of
+// two concurrent ones it may name the one that is over here.
 static bool has_heard(const struct access_book *book, const struct machine *machine,
                       const struct machine *other, const struct link *link)
 {
+    bool has_heard = false;
     for (uint32_t i = 0; i < book->count; i++) {
         const struct rule *rule = &book->rules[i];
-        struct instant known_at = instant_add(rule->held_at[other->index], duration_ms(GRACE_MS));
-        if (rule->kind == ACCESS_SWITCHED_ON && is_held(book, other, rule) &&
-            !is_over(book, other, &rule->about) && !is_over(book, machine, &rule->about) &&
-            instant_reached(known_at, link->since) && other->identity.actor != 0 &&
-            instant_reached(other->has_actor_since, link->since)) {
-            return true;
+        if (rule->kind != ACCESS_SWITCHED_ON || !is_held(book, other, rule) ||
+            is_over(book, other, &rule->about)) {
+            continue;
         }
+        if (is_over(book, machine, &rule->about)) {
+            return false;
+        }
+        struct instant known_at = instant_add(rule->held_at[other->index], duration_ms(GRACE_MS));
+        has_heard |= instant_reached(known_at, link->since) && other->identity.actor != 0 &&
+                     instant_reached(other->has_actor_since, link->since);
     }
-    return false;
+    return has_heard;
 }
 
 void access_book_check_open(const struct access_book *book, const struct machine *machine)
