@@ -219,9 +219,8 @@ void verifying_tick(struct replica *replica)
         struct verify *verify = &replica->verifying.verifies[i];
         if (verify->command != 0 && (is_over || instant_reached(verify->until, replica->now))) {
             forget_silent(replica);
-            uint32_t members = membership_active_count(&replica->members);
             push_answer(replica, verify->command, 0, "%u of %u other members answered",
-                        (unsigned)answered, (unsigned)(members > 0 ? members - 1 : 0));
+                        (unsigned)answered, (unsigned)round->count);
             verify->command = 0;
         }
         open += verify->command != 0;

@@ -115,6 +115,24 @@ static void adopt_stuck(struct service *service)
     }
 }
 
+// Clients that wait for new events must move to another node. A rescue can end the retirement.
+static void adopt_retirement(struct service *service)
+{
+    bool was_retired = service->is_retired;
+    service->is_retired = atomic_load(&service->node->view.is_retired);
+    if (was_retired || !service->is_retired) {
+        return;
+    }
+    LIST_FOR_EACH(&service->sessions, link)
+    {
+        struct session *session = container_of(link, struct session, link);
+        for (uint32_t i = 0; i < session->subscriptions_count; i++) {
+            subscription_advance(session->subscriptions[i]);
+        }
+        consumers_send_away(session);
+    }
+}
+
 static void give_back_read(struct service *service, struct read *read)
 {
     service->in_flight--;
@@ -246,6 +264,7 @@ static void run_turn(struct service *service, struct instant now)
     while ((read = store_port_take_read(service->port)) != NULL) {
         give_back_read(service, read);
     }
+    adopt_retirement(service);
     letters_deliver(service);
     numbered_answer_all(&numbered);
     if (service->cluster) {

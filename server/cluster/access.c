@@ -150,12 +150,19 @@ static bool hear_members(struct cluster_access *access, bool is_on)
 
 // --- Turns -------------------------------------------------------------------------------------
 
+static bool is_retired(const struct cluster_access *access)
+{
+    return atomic_load(&access->service->node->view.is_retired);
+}
+
 static void say_change(const struct cluster_access *access, bool was_on, bool was_closed)
 {
     if (access->is_closed && !was_closed) {
         service_log(access->service, LOG_WARNING,
-                    "access is on in this cluster, but this node does not know all tokens yet: it "
-                    "serves no client until it has caught up");
+                    is_retired(access)
+                        ? "this node is retired, and accepts no tokens any more"
+                        : "access is on in this cluster, but this node does not know all tokens "
+                          "yet: it serves no client until it has caught up");
     } else if (!access->is_closed && (access->is_on != was_on || was_closed)) {
         service_log(access->service, LOG_INFO,
                     access->is_on ? "access is on: clients need a token"
@@ -182,6 +189,8 @@ static void look(struct cluster_access *access)
     // One that has no cluster yet does not know what it still lacks.
     is_missing |= access->is_on && uuid_is_zero(&node_identity(access->service->node)->cluster);
     is_missing |= access->cluster && hear_members(access, access->is_on);
+    // A retired node would never hear that a token was removed.
+    is_missing |= is_retired(access) && (access->is_on || cluster_access_is_forced(access));
     access->is_closed = is_missing || (!access->is_on && !uuid_is_zero(&access->heard));
     if (access->is_stale || access->is_on != was_on || access->is_closed != was_closed) {
         renew(access);
@@ -211,6 +220,12 @@ void cluster_access_raise_alarms(const struct cluster *cluster, struct alarm_set
     const struct cluster_access *access = &cluster->access;
     bool needs_token = access->is_on || cluster_access_is_forced(access);
     const char *address = needs_token ? cluster->config.plain_address : cluster->config.address;
+    if (access->is_closed && is_retired(access)) {
+        alarm_raise(set, ALARM_ACCESS_CLOSED, 0,
+                    "this node is retired, and accepts no tokens, because it would not learn that "
+                    "one was removed: to read its events, use the socket in its data directory");
+        return;
+    }
     if (access->is_closed) {
         bool is_full = store_refusal(cluster->node->store, NULL) == ERR_FULL;
         alarm_raise(set, ALARM_ACCESS_CLOSED, 0,

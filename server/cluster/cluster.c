@@ -111,6 +111,18 @@ static void publish_catching_up(struct cluster *cluster)
     }
 }
 
+static void publish_retired(struct cluster *cluster)
+{
+    atomic_bool *published = &cluster->node->view.is_retired;
+    bool is_retired = cluster_has_alarm(cluster, ALARM_RETIRED, node_actor(cluster->node));
+    if (is_retired != atomic_load(published)) {
+        atomic_store(published, is_retired);
+        cluster->access.is_stale = true;
+        cluster_access_turn(cluster);
+        wake_services(cluster->node);
+    }
+}
+
 // Without memory, the next look tries again.
 static void publish_seals(struct cluster *cluster)
 {
@@ -147,6 +159,7 @@ static void publish_view(struct cluster *cluster)
 {
     struct cluster_view *view = &cluster->node->view;
     bool is_wanted = false;
+    publish_retired(cluster);
     uint32_t members = members_now(cluster);
     cluster_publish_may_lack_events(cluster);
     bool compress = (replica_abilities(cluster->replica) & PEER_READS_LZ4) != 0;

@@ -71,6 +71,17 @@ void cluster_publish_alarms(struct cluster *cluster)
     pthread_mutex_unlock(&node->why_lock);
 }
 
+bool cluster_has_alarm(const struct cluster *cluster, enum alarm_kind kind, uint16_t actor)
+{
+    const struct alarm_set *set = replica_alarms(cluster->replica);
+    for (uint32_t i = 0; i < set->count; i++) {
+        if (set->alarms[i].kind == kind && set->alarms[i].subject == actor) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_mesh(const struct cluster *cluster)
 {
     return replica_active_count(cluster->replica) <= LINKS_FULL_MESH;
@@ -78,6 +89,9 @@ static bool is_mesh(const struct cluster *cluster)
 
 static bool may_lack_events(const struct cluster *cluster)
 {
+    if (atomic_load(&cluster->node->view.is_retired)) {
+        return true;
+    }
     uint32_t members_count = atomic_load(&cluster->node->view.members);
     if (members_count <= 1) {
         return false;

@@ -382,7 +382,9 @@ void cluster_look_up(struct cluster *cluster, uint64_t token, struct event_id at
 
 // --- cluster_health.c --------------------------------------------------------------------------
 
-void cluster_publish_alarms(struct cluster *cluster);          // in the node, for alarms_list
+void cluster_publish_alarms(struct cluster *cluster); // in the node, for alarms_list
+// Whether the replica has raised this alarm about the actor.
+bool cluster_has_alarm(const struct cluster *cluster, enum alarm_kind kind, uint16_t actor);
 void cluster_publish_may_lack_events(struct cluster *cluster); // each turn
 bool cluster_is_stuck(const struct cluster *cluster);          // see cluster_view
 // Whether this node may lack events of the member without knowing it.

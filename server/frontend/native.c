@@ -462,6 +462,12 @@ static bool has_just_lost_access(const struct native *native)
     return denial && denial->code == WIRE_DENIED;
 }
 
+// A node that stops accepting all tokens still answers the open requests, such as `cluster leave`.
+static bool is_owed_answers(const struct native *native)
+{
+    return native->had_access && !session_is_idle(native->session);
+}
+
 static struct instant native_deadline(const struct frontend *frontend)
 {
     const struct native *native = native_of_const(frontend);
@@ -473,7 +479,7 @@ static struct instant native_deadline(const struct frontend *frontend)
         return session_is_idle(native->session) ? (struct instant){.ns = INT64_MIN}
                                                 : native->ends_by;
     }
-    if (!native->has_hello || session_denial(native->session)) {
+    if (!native->has_hello || (session_denial(native->session) && !is_owed_answers(native))) {
         deadline = instant_add(native->opened, duration_ms(HELLO_DEADLINE_MS));
     }
     return native->is_half ? instant_earlier(deadline, half_deadline(native)) : deadline;
@@ -503,7 +509,7 @@ static int native_tick(struct frontend *frontend, struct instant now)
         native->had_access = false;
         native->opened = now;
     }
-    if (denial &&
+    if (denial && !is_owed_answers(native) &&
         instant_reached(instant_add(native->opened, duration_ms(HELLO_DEADLINE_MS)), now)) {
         return end_with(native, 0, denial->code, ERR_DENIED, denial->text);
     }

@@ -37,6 +37,9 @@ static const struct denial ACCESS_CLOSED_AND_FULL = {
     "this node's disk is full, so it lacks a change of access and accepts no token: use another "
     "node, or free disk space. On its machine, root and the node's user can still use weir "
     "--socket DATA_DIR/socket"};
+static const struct denial ACCESS_RETIRED = {
+    WIRE_BUSY, "this node is retired, and no longer learns which tokens are valid: use another "
+               "node. On its machine, root and the node's user can use --socket DATA_DIR/socket"};
 
 struct access_token {
     uint8_t hash[HMAC_LENGTH]; // SHA-256 of the token's bytes
@@ -48,6 +51,7 @@ struct access {
     atomic_uint references;
     bool is_on;
     bool is_closed;
+    bool is_retired;
     bool may_lack_tokens; // an unknown token may be valid
     struct buffer texts;  // to which the tokens point
     size_t count;
@@ -115,6 +119,7 @@ int node_set_access(struct node *node, const struct access_fold *fold, bool is_o
     }
     access->is_on = is_on;
     access->is_closed = is_closed;
+    access->is_retired = atomic_load(&node->view.is_retired);
     access->may_lack_tokens = atomic_load(&node->view.may_lack_tokens);
     pthread_mutex_lock(&node->why_lock);
     struct access *before = node->access;
@@ -152,7 +157,9 @@ static void judge(struct session *session)
     if (session->is_inside || session->is_from_socket) {
         return;
     }
-    if (access && access->is_closed) {
+    if (access && access->is_closed && access->is_retired) {
+        session->denied = &ACCESS_RETIRED;
+    } else if (access && access->is_closed) {
         bool is_full = store_refusal(session->service->node->store, NULL) == ERR_FULL;
         session->denied = is_full ? &ACCESS_CLOSED_AND_FULL : &ACCESS_CLOSED;
     } else if (token) {

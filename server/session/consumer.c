@@ -13,6 +13,7 @@
 #include "server/session/letter.h"
 #include "server/session/node.h"
 #include "server/session/number_lookup.h"
+#include "server/session/readiness.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/stripping.h"
@@ -231,13 +232,8 @@ void consumers_shut_down(struct session *session)
     }
 }
 
-// BUSY is what clients try again after.
-void consumers_attach_anew(struct session *session)
+static void fail_consumers(struct session *session, enum wire_error error, const char *text)
 {
-    static const struct denial has_changed = {WIRE_BUSY,
-                                              "what this token may do has changed: try again"};
-    const struct denial *why = session->denied ? session->denied : &has_changed;
-    asks_deny(session, why);
     LIST_FOR_EACH(&session->consumers, link)
     {
         struct consumer *consumer = container_of(link, struct consumer, link);
@@ -245,9 +241,25 @@ void consumers_attach_anew(struct session *session)
             consumer->is_stopped = true;
             consumer->farewell = GROUP_MOVED;
             give_back(consumer);
-            end_here(consumer, 0, why->code, why->text);
+            end_here(consumer, 0, error, text);
         }
     }
+}
+
+void consumers_send_away(struct session *session)
+{
+    asks_cancel_takes(session, WIRE_NOT_MEMBER, TEXT_NODE_RETIRED);
+    fail_consumers(session, WIRE_REFUSED, TEXT_NODE_RETIRED);
+}
+
+// BUSY is what clients try again after.
+void consumers_attach_anew(struct session *session)
+{
+    static const struct denial has_changed = {WIRE_BUSY,
+                                              "what this token may do has changed: try again"};
+    const struct denial *why = session->denied ? session->denied : &has_changed;
+    asks_deny(session, why);
+    fail_consumers(session, why->code, why->text);
 }
 
 static void heartbeat_expired(struct timer *timer)

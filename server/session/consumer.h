@@ -29,6 +29,9 @@ void consumers_shut_down(struct session *session); // the node does
 // What the session may do has changed: ends them, so that the client attaches them anew, if it may.
 void consumers_attach_anew(struct session *session);
 
+// The node is retired: ends the consumers and the waiting takes, so that clients use another node.
+void consumers_send_away(struct session *session);
+
 // The next item of one that was in the list of those that are ready. False: it has none.
 bool consumer_take(struct list_node *ready_link, struct session_item *item_out);
 

@@ -14,6 +14,8 @@ static const struct denial NOT_JOINED = {
     WIRE_BUSY, "this node has not joined its cluster and caught up yet: use another node, or "
                "wait. `weir cluster status` on this node says what it is waiting for"};
 
+static const struct denial RETIRED = {WIRE_BUSY, TEXT_NODE_RETIRED};
+
 bool readiness_has_caught_up(const struct service *service)
 {
     return !atomic_load(&service->is_catching_up) &&
@@ -31,8 +33,17 @@ static bool needs_whole_log(const struct request *request)
            request_after_of(request).cursor.length == 0;
 }
 
+static bool waits_for_new_events(const struct request *request)
+{
+    return request->kind == REQUEST_ATTACH ||
+           (request->kind == REQUEST_SUBSCRIBE && request->subscribe.end == END_NEVER);
+}
+
 const struct denial *readiness_refuses(const struct session *session, const struct request *request)
 {
+    if (session->service->is_retired && !session->is_inside && waits_for_new_events(request)) {
+        return &RETIRED;
+    }
     bool is_refused = !readiness_has_caught_up(session->service) && !session->is_inside &&
                       needs_whole_log(request);
     return is_refused ? &NOT_JOINED : NULL;
@@ -43,6 +54,10 @@ bool readiness_to_read(const struct service *service, struct reason *why_out)
     struct reason fatal;
     if (readiness_is_stopping(service) || service_is_fatal(service, &fatal)) {
         reason_set(why_out, 0, "stopping");
+        return false;
+    }
+    if (atomic_load(&service->node->view.is_retired)) {
+        reason_set(why_out, 0, TEXT_NODE_RETIRED);
         return false;
     }
     if (!readiness_has_caught_up(service)) {

@@ -9,10 +9,13 @@ struct request;
 struct service;
 struct session;
 
+#define TEXT_NODE_RETIRED "this node is retired, and gets no new events: use another node"
+
 // Whether the node has caught up with its cluster, and this loop has noticed. For any thread.
 bool readiness_has_caught_up(const struct service *service);
 
-// Why this node cannot answer the request before it has caught up with its cluster; NULL: it can.
+// Why this node cannot answer the request, because it has not caught up with its cluster or is
+// retired; NULL: it can.
 const struct denial *readiness_refuses(const struct session *session,
                                        const struct request *request);
 

@@ -24,6 +24,7 @@ static void service_init(struct service *service, struct node *node, const struc
     service->env = *env;
     service->now = env->now(env->context);
     service->is_cursor_stale = true;
+    service->is_retired = atomic_load(&node->view.is_retired);
     list_init(&service->waiters);
     list_init(&service->sessions);
     list_init(&service->ready);

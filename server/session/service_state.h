@@ -31,6 +31,7 @@ struct service {
     uint64_t ordinal;       // of the newest chunk that this turn knows
     uint64_t tails_version; // the port's, adopted together with the ordinal
     bool is_shutting_down;
+    bool is_retired;            // the view's, as this loop has adopted it
     atomic_bool is_catching_up; // the view's, read before the port was refreshed
     uint64_t in_flight;         // appends and reads in the store
     struct access *access;      // of the node, as this loop knows it; NULL: off, without tokens

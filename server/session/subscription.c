@@ -16,6 +16,7 @@
 #include "proto/model/slice.h"
 #include "server/session/access.h"
 #include "server/session/node.h"
+#include "server/session/readiness.h"
 #include "server/session/session.h"
 #include "server/session/stripping.h"
 
@@ -357,6 +358,20 @@ static bool waits_in_vain(const struct subscription *subscription)
            !subscription->is_catching_up && !subscription->is_live_due;
 }
 
+// Whether the subscription needs events that this node will not get, because it is retired.
+static bool is_stranded(const struct subscription *subscription)
+{
+    const struct service *service = subscription->session->service;
+    if (!service->is_retired || subscription->session->is_inside) {
+        return false;
+    }
+    bool has_replayed =
+        subscription->state == SUBSCRIPTION_LIVE || subscription->state == SUBSCRIPTION_AWAITING;
+    return subscription->end == END_NEVER ||
+           (subscription->end == END_CURSOR && has_replayed &&
+            !version_vector_includes(store_port_served(service->port), &subscription->end_cursor));
+}
+
 void subscription_advance(struct subscription *subscription)
 {
     if (subscription->tails_version != subscription->session->service->tails_version) {
@@ -373,6 +388,9 @@ void subscription_advance(struct subscription *subscription)
         if (subscription->state == SUBSCRIPTION_AWAITING) {
             subscription_await_frontier(subscription);
         }
+    }
+    if (is_stranded(subscription)) {
+        subscription_fail(subscription, WIRE_BUSY, TEXT_NODE_RETIRED);
     }
     if (has_item(subscription)) {
         subscription_make_ready(subscription);

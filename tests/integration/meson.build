@@ -93,6 +93,7 @@ integration_tests = {
   'read_only': 120,
   'readiness': 120,
   'recipes': 240,
+  'retired': 180,
   'redis_eventflowdb': 120,
   'redis_meilies': 120,
   'redis_own_writes': 300,

@@ -147,7 +147,7 @@ def a_member_is_ready_while_cut_off_and_not_when_retired(folder):
     wait_for_one_cluster(a, b)
     b.weir("cluster", "leave", "--yes")
     expect_answer(b, "/readyz", 503, "retired")
-    expect_answer(b, "/readyz?read", 200)
+    expect_answer(b, "/readyz?read", 503, "retired")
 
 
 @test

@@ -271,6 +271,20 @@ static void judge_timeout(const struct question *question)
     }
 }
 
+// A retired node must end a subscription that needs events which it may never get.
+static bool is_stranded(const struct question *question)
+{
+    const struct request *request = &question->request;
+    uint16_t actor = question->machine->identity.actor;
+    if (request->kind != REQUEST_SUBSCRIBE || actor == 0 ||
+        !history_strand(&question->world->history, actor)->is_retired) {
+        return false;
+    }
+    return request->subscribe.end == END_NEVER ||
+           (request->subscribe.end == END_CURSOR &&
+            !version_vector_includes(&question->floor, &question->end));
+}
+
 // What a node may say to any question when something is wrong with it.
 static bool is_excused(const struct question *question, uint32_t code)
 {
@@ -280,8 +294,9 @@ static bool is_excused(const struct question *question, uint32_t code)
         return true; // the index had no room
     }
     if (code == WIRE_BUSY) {
-        return question->after.count == 0 &&
-               (question->was_catching_up || is_catching_up(question->machine));
+        return is_stranded(question) ||
+               (question->after.count == 0 &&
+                (question->was_catching_up || is_catching_up(question->machine)));
     }
     return code == WIRE_SHUTTING_DOWN || ((code == WIRE_CORRUPT || code == WIRE_INTERNAL) &&
                                           (options->damage || options->disk_faults));
