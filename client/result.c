@@ -280,6 +280,7 @@ int weir_result_member(const struct weir_result *result, const struct weir_membe
         .is_encrypted = row.flags & CLUSTER_ROW_ENCRYPTED,
         .is_lag_unknown = row.flags & CLUSTER_ROW_LAG_UNKNOWN,
         .knows_alarms = knows_alarms,
+        .is_copy = row.flags & CLUSTER_ROW_COPY,
         .alarms = view(alarms),
     };
     uuid_format(&row.node, asked->member.node);

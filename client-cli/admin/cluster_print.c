@@ -140,13 +140,26 @@ static int print_row(struct output *output, const struct weir_member *row)
     if (err != 0 || status_append_plain(&output->buffer, row->address) != 0) {
         return ERR_MEMORY;
     }
-    err = output_text(output, "\n");
-    if (err == 0 && row->verdict == WEIR_VERDICT_DIVERGED) {
-        err = output_text(output, "%sDIVERGED%s in events of actor %u from %" PRIu64 " on\n",
-                          output_paint(output, PAINT_ALARM), output_paint(output, PAINT_NONE),
-                          row->diverged_actor, row->diverged_since);
+    return output_text(output, "\n");
+}
+
+static int print_divergences(struct output *output, const struct cluster_table *table)
+{
+    const char *before = "\n";
+    for (size_t i = 0; i < table->members_count; i++) {
+        const struct weir_member *row = &table->members[i];
+        if (row->verdict != WEIR_VERDICT_DIVERGED) {
+            continue;
+        }
+        if (output_text(
+                output, "%sactor %u: %sDIVERGED%s in events of actor %u from %" PRIu64 " on\n",
+                before, row->actor, output_paint(output, PAINT_ALARM),
+                output_paint(output, PAINT_NONE), row->diverged_actor, row->diverged_since) != 0) {
+            return ERR_MEMORY;
+        }
+        before = "";
     }
-    return err;
+    return 0;
 }
 
 static int print_rows(struct output *output, const struct cluster_table *table)
@@ -156,7 +169,7 @@ static int print_rows(struct output *output, const struct cluster_table *table)
     for (size_t i = 0; err == 0 && i < table->members_count; i++) {
         err = print_row(output, &table->members[i]);
     }
-    return err;
+    return err != 0 ? err : print_divergences(output, table);
 }
 
 // After every event, the frontier briefly waits for some member. That is worth a warning only if
@@ -393,10 +406,13 @@ static int print_verdict(struct output *output, const struct weir_member *row)
     case WEIR_VERDICT_UNKNOWN:
         break;
     }
-    return output_text(output, "%s\n",
-                       row->is_self        ? "equal (this node)"
-                       : row->is_connected ? "did not answer"
-                                           : "cannot be reached");
+    return output_text(
+        output, "%s\n",
+        row->is_self ? "equal (this node)"
+        : row->is_copy
+            ? "not compared: it runs from a copy of its data directory (see weir cluster status)"
+        : row->is_connected ? "did not answer"
+                            : "cannot be reached");
 }
 
 int cluster_print_verdicts(struct output *output, const struct cluster_table *table)

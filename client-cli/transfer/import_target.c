@@ -141,7 +141,8 @@ static int check_cluster(struct import_target *target, struct weir *weir)
     }
     const char *cluster = result->status->cluster;
     if (strcmp(cluster, target->copies->cluster) == 0) {
-        cli_say("these events were exported from this cluster, which has them");
+        cli_say("these events were exported from this cluster, and import copies only between "
+                "clusters. To store some of them again, give their lines to weir produce --json");
         return STATUS_FAILURE;
     }
     if (target->cluster[0] && strcmp(cluster, target->cluster) != 0) {

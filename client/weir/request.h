@@ -283,6 +283,7 @@ struct weir_member {
     bool is_encrypted;   // the connection between the node and this member
     bool is_lag_unknown; // lag_ms is 0, but the node may lack events of this member
     bool knows_alarms;   // false: the member has no link, or it or the node is too old to tell them
+    bool is_copy; // the link leads to a node that runs from a copy of the member's data directory
     struct weir_bytes alarms; // of this member: "code: text", separated by line feeds
 };
 

@@ -10,6 +10,7 @@ enum cluster_row_flag {
     CLUSTER_ROW_SOURCE_DIRECT = 1 << 2, // its strand comes from itself
     CLUSTER_ROW_ENCRYPTED = 1 << 3,     // CONNECTED: by a link that is
     CLUSTER_ROW_LAG_UNKNOWN = 1 << 4,   // lag_ms is 0, but this node may lack events of the member
+    CLUSTER_ROW_COPY = 1 << 5, // CONNECTED: only to a node with a copy of its data directory
 };
 
 enum cluster_row_state {

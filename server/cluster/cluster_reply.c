@@ -61,6 +61,21 @@ static bool is_encrypted(const struct cluster *cluster, const struct uuid *node)
     return false;
 }
 
+static bool is_copy(const struct cluster *cluster, const struct replica_member *member)
+{
+    const struct peer *peer = member->is_connected ? cluster_peer(cluster, member->link) : NULL;
+    return peer && cluster_has_alarm(cluster, ALARM_COPY, member->actor) &&
+           !peer_is_member_link(peer);
+}
+
+// The history of a retired member that is gone no longer matters once the fork is resolved.
+static bool is_divergence_over(const struct cluster *cluster, const struct replica_member *member)
+{
+    return member->verified == VERIFIED_DIVERGED && member->state == MEMBER_GONE &&
+           !member->is_connected &&
+           !cluster_has_alarm(cluster, ALARM_FORKED_STRAND, member->diverged_actor);
+}
+
 static int row_append(struct cluster *cluster, uint32_t index, struct buffer *out)
 {
     struct replica_member member;
@@ -73,6 +88,11 @@ static int row_append(struct cluster *cluster, uint32_t index, struct buffer *ou
         member.verified = VERIFIED_DIVERGED;
         member.diverged_actor = differs_in;
         member.diverged_since = 0; // the counts do not say where
+    }
+    if (is_divergence_over(cluster, &member)) {
+        member.verified = VERIFIED_UNKNOWN;
+        member.diverged_actor = 0;
+        member.diverged_since = 0;
     }
     uint16_t source = source_actor(cluster, member.source);
     int64_t behind_ns = member.behind_since.ns == INSTANT_NEVER.ns
@@ -87,6 +107,7 @@ static int row_append(struct cluster *cluster, uint32_t index, struct buffer *ou
                  (member.is_connected ? (uint32_t)CLUSTER_ROW_CONNECTED : 0) |
                  (source == member.actor ? (uint32_t)CLUSTER_ROW_SOURCE_DIRECT : 0) |
                  (is_encrypted(cluster, &member.node) ? (uint32_t)CLUSTER_ROW_ENCRYPTED : 0) |
+                 (is_copy(cluster, &member) ? (uint32_t)CLUSTER_ROW_COPY : 0) |
                  (cluster_is_lag_unknown(cluster, &member) ? (uint32_t)CLUSTER_ROW_LAG_UNKNOWN : 0),
         .source = source,
         .run = member.run,

@@ -22,11 +22,17 @@ static void collect_alarms(struct cluster *cluster)
     cluster->health.version++;
 }
 
+// Whether the link may lead to a node that runs from a copy of a member's data directory.
+static bool may_be_copy(const struct peer *peer)
+{
+    return cluster_has_alarm(peer->cluster, ALARM_COPY, peer->hello->message.hello.actor);
+}
+
 void peer_tell_alarms(struct peer *peer)
 {
     const struct cluster *cluster = peer->cluster;
     if (peer->state != PEER_LINKED || peer->alarms_version_told == cluster->health.version ||
-        !peer_is_member_link(peer)) {
+        !(peer_is_member_link(peer) || may_be_copy(peer))) {
         return;
     }
     const struct peer_message message = {
@@ -69,12 +75,12 @@ int cluster_list_member_alarms(const struct cluster *cluster, struct bytes own, 
     if (cluster_alarms_append(out, node_actor(cluster->node), own) != 0) {
         return ERR_MEMORY;
     }
-    struct replica_link links[LINKS_MAX];
-    uint32_t count = replica_links(cluster->replica, links);
-    for (uint32_t i = 0; i < count; i++) {
-        const struct peer *peer = cluster_peer(cluster, links[i].id);
+    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
+        struct replica_member member;
+        replica_member_at(cluster->replica, i, &member);
+        const struct peer *peer = member.is_connected ? cluster_peer(cluster, member.link) : NULL;
         if (peer && peer->state == PEER_LINKED && peer->has_told_alarms &&
-            cluster_alarms_append(out, links[i].actor, buffer_bytes(&peer->alarms)) != 0) {
+            cluster_alarms_append(out, member.actor, buffer_bytes(&peer->alarms)) != 0) {
             return ERR_MEMORY;
         }
     }

@@ -10,7 +10,8 @@ from cluster import Cluster, Member, wait_for_one_cluster
 from data_files import copy_data, files, revert
 from sick_node import adjustable_env, set_sync_ms
 from weir_test import (
-    SERVER, Process, expect, expect_equal, main, run_weir, slow_test, test, wait_until,
+    CLI, ROOT, SERVER, Process, expect, expect_equal, main, run_weir, slow_test, test,
+    wait_until,
 )  # fmt: skip
 
 NUMBERED, BARRIER, VERSION = 20, 21, 22
@@ -274,10 +275,29 @@ def recover_from_fork(kept, given_up):
     for actor in [*actors, "60001"]:
         force = [] if actor == "60001" else ["--force"]
         kept[0].weir("cluster", "retire", actor, "--yes", *force, seconds=60)
+    for node in kept:
+        wait_until(
+            lambda: "DIVERGED" not in node.weir("cluster", "status").stdout,
+            "the status has forgotten the other history",
+            30,
+        )
     for node in given_up:
         shutil.rmtree(node.data)
         node.start()
     wait_for_one_cluster(*kept, *given_up)
+
+
+def produce_discarded_events(folder, kept, given_up):
+    """Runs the commands of the last step of docs/recovery.md."""
+    for node, name in ((kept, "kept.json"), (given_up, "other.json")):
+        os.rename(os.path.join(folder, f"{node.port}.json"), os.path.join(folder, name))
+    refused = kept.weir("import", os.path.join(folder, "other.json"), status=1)
+    expect("weir produce --json" in refused.stderr, "import names no remedy", refused)
+    with open(os.path.join(ROOT, "docs", "recovery.md"), encoding="utf-8") as file:
+        [script] = [block for block in file.read().split("```") if "kept.json other.json" in block]
+    env = kept.client_env({"PATH": os.path.dirname(CLI) + os.pathsep + os.environ["PATH"]})
+    shell = Process(["sh", "-ec", script.removeprefix("sh")], env=env, cwd=folder)
+    expect_equal(shell.wait(60), 0, f"exit status ({shell.stderr.text()})")
 
 
 def check_fork(folder, reverted_files, keeps_old):
@@ -296,10 +316,13 @@ def check_fork(folder, reverted_files, keeps_old):
     recover_from_fork(kept, given_up)
     history = old if keeps_old else new
     append(given_up[0], len(history) + 1)
+    produce_discarded_events(folder, kept[0], given_up[0])
+    discarded = (new if keeps_old else old)[1:]
     wait_for_one_cluster(*nodes)
     for node in nodes:
-        found = [event["data"] for event in node.events("-n", "/a")]
-        expect_equal(found, [*history, str(len(history) + 1)], "events")
+        found = [(event["number"], event["data"]) for event in node.events("-n", "/a")]
+        expected = [*history, str(len(history) + 1), *discarded]
+        expect_equal(found, list(enumerate(expected, 1)), "events")
 
 
 @slow_test
@@ -327,6 +350,14 @@ def copied_directory_votes_only_after_its_rescue(folder):
     copied.start()
     wait_until(lambda: copied.has_alarm("copy"), "the copy is noticed", 30)
     expect_equal(ask(copied, b"never")[3], wire.NOT_MEMBER, "error at the copy")
+    for node in (leader, second, copied):
+        wait_until(
+            lambda: all(row["alarms"] is not None for row in node.cluster_status()["members"]),
+            "the health of all members is known",
+            30,
+        )
+    verdicts = leader.weir("cluster", "verify", status=6).stdout
+    expect(f"actor {actor_of(copied)}: not compared: it runs from a copy" in verdicts, verdicts)
     second.stop()
     expect(ask(leader, b"4", key="key 4")[0] == wire.R_ERROR, "the copy has voted")
     second.start()

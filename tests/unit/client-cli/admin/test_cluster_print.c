@@ -112,7 +112,7 @@ START_TEST(people_see_who_lags_who_is_waited_for_and_every_alarm)
     expect_text(&output, "ALARM:     bare\n");
     expect_text(&output, "*    1  active    self  -          -       equal     \n");
     expect_text(&output, "     2  active    up    1.5 s      3       ahead     127.0.0.1:3001\n");
-    expect_text(&output, "DIVERGED in events of actor 2 from 33 on\n");
+    expect_text(&output, "\n\nactor 4: DIVERGED in events of actor 2 from 33 on\n");
     output_deinit(&output);
 }
 END_TEST
