@@ -152,6 +152,7 @@ node_sources = files(
   'retention/keeper.c',
   'retention/keeper_clock.c',
   'retention/last_limit.c',
+  'retention/lost_removals.c',
   'retention/newest_events.c',
   'retention/parked_copies.c',
   'retention/policies.c',

@@ -698,6 +698,15 @@ uint64_t store_port_accounted_serial(struct store_port *port, const struct accou
     return serial;
 }
 
+uint32_t store_port_losses(struct store_port *port)
+{
+    struct gone *gone = &port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    uint32_t losses = gone->state.losses;
+    pthread_rwlock_unlock(&gone->lock);
+    return losses;
+}
+
 bool store_port_is_past_gone(struct store_port *port, const struct version_vector *cursor)
 {
     struct gone *gone = &port->store->gone;

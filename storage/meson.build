@@ -35,6 +35,7 @@ storage_sources = files(
   'read_expired.c',
   'read_last.c',
   'read_latest.c',
+  'read_lost_removals.c',
   'read_namespaces.c',
   'read_rows.c',
   'read_stable.c',

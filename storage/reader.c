@@ -69,6 +69,8 @@ static int read_step(struct store *store, struct read *read)
         return read_step_erased_copies(store, read);
     case READ_COUNTS:
         return read_step_counts(store, read);
+    case READ_LOST_REMOVALS:
+        return read_step_lost_removals(store, read);
     case READ_TALLY:
         return read_step_tally(store, read);
     case READ_EXPIRED:

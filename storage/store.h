@@ -100,6 +100,9 @@ uint64_t store_port_ordinal(const struct store_port *port);
 // When it changes, blocks that were taken from the store earlier may contain removed events.
 uint64_t store_port_gone_serial(const struct store_port *port);
 
+// A digest of the ranges that were given up; 0 if there is none.
+uint32_t store_port_losses(struct store_port *port);
+
 // Returns false if no removal or loss with a serial above *serial takes an event that matches the
 // filter (NULL means everything), lies above `lower` and inside `upper`. Raises *serial to the
 // newest. Does not read the disk, so it may return true needlessly.
@@ -311,6 +314,9 @@ enum read_kind {
     READ_ROWS,    // answers `lookups` (row_lookup.h); see below
     READ_LATEST,  // CANONICAL, but only the events with the highest id of their namespace inside
                   // `upper`; needs `latest` and `filter`, brings slices, ignores `events_max`
+    READ_LOST_REMOVALS, // `names` gets the data, and `found` the id, of one removal after
+                        // `gone_serial` that was given up and not repeated; `names` may stay
+                        // empty. Submit it until it is done
 };
 
 // The matching events of one chunk. Tallies come in the order of their chunks' first ids, and are

@@ -484,6 +484,7 @@ int read_step_chunk(struct store *store, struct read *read) MUST_CHECK;
 int read_step_expired(struct store *store, struct read *read) MUST_CHECK;
 int read_step_erased_copies(struct store *store, struct read *read) MUST_CHECK;
 int read_step_counts(struct store *store, struct read *read) MUST_CHECK;
+int read_step_lost_removals(struct store *store, struct read *read) MUST_CHECK;
 int read_step_tally(struct store *store, struct read *read) MUST_CHECK;
 int read_step_stable(struct store *store, struct read *read) MUST_CHECK;
 // Answers READ_ROWS, or adds the versions to a page of namespaces. READ_AGAIN: the index is being

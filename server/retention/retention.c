@@ -24,6 +24,7 @@ int retention_new(struct service *service, const struct replica *replica,
     list_init(&retention->policy_requests);
     keeper_init(retention);
     parked_copies_init(retention);
+    lost_removals_init(retention);
     *retention_out = retention;
     return 0;
 }
@@ -38,6 +39,7 @@ void retention_free(struct retention *retention)
     policies_deinit(retention);
     keeper_deinit(retention);
     parked_copies_deinit(retention);
+    lost_removals_deinit(retention);
     free(retention);
 }
 
@@ -71,6 +73,7 @@ void retention_take_request(struct retention *retention, struct letter *letter)
 void retention_turn(struct retention *retention)
 {
     parked_copies_turn(retention);
+    lost_removals_turn(retention);
     removes_turn(retention);
     erases_turn(retention);
     keeper_clock_turn(retention);

@@ -33,6 +33,20 @@ struct parked_copies {
     int error;                 // of the last search
 };
 
+// The search for removals in ranges that were given up (lost_removals.c).
+struct lost_removals {
+    struct retention_read reading;
+    struct event_writer writer;
+    struct instant retry_at;
+    struct timer timer;
+    uint64_t serial;    // of the store, when `losses` was read
+    uint32_t losses;    // see store_port_losses
+    uint32_t searching; // `losses` when the last search began
+    uint32_t searched;  // the same for the last search that succeeded
+    bool is_running;
+    int error; // of the last search
+};
+
 // The fold of the policies' events (policies.c).
 struct policies {
     struct list_node entries; // also of deleted policies
@@ -107,6 +121,7 @@ struct retention {
     struct list_node erases; // requests under way (erase.c)
     uint32_t erases_count;
     struct parked_copies parked;
+    struct lost_removals lost;
     struct policies policies;
     struct list_node enforcements;    // one for each policy in force
     struct list_node policy_requests; // under way
@@ -194,3 +209,9 @@ void parked_copies_deinit(struct retention *retention);
 void parked_copies_note_erasure(struct retention *retention);
 void parked_copies_note_parking(struct retention *retention);
 void parked_copies_turn(struct retention *retention);
+
+// --- lost_removals.c -----------------------------------------------------------------------------
+
+void lost_removals_init(struct retention *retention);
+void lost_removals_deinit(struct retention *retention);
+void lost_removals_turn(struct retention *retention);

@@ -132,12 +132,13 @@ static void give_up(struct lost_range *range)
 
 // --- The damage ----------------------------------------------------------------------------------
 
-// The loss of a system event would need other remedies.
-static bool is_of_clients(const struct history_strand *strand, uint32_t index)
+// The loss of any other system event would need other remedies.
+static bool has_only_clients_and_removals(const struct history_strand *strand, uint32_t index)
 {
     const struct history_chunk *chunk = &strand->chunks[index];
     for (uint32_t i = 0; i <= chunk->last - chunk->first; i++) {
-        if (strand->events[chunk->event_first + i].name == NAME_SYSTEM) {
+        const struct history_event *event = &strand->events[chunk->event_first + i];
+        if (event->name == NAME_SYSTEM && event->kind != KIND_REMOVAL) {
             return false;
         }
     }
@@ -163,7 +164,7 @@ static bool may_lose(const struct lost_range *range, uint32_t index)
             return false;
         }
     }
-    return is_of_clients(strand, index);
+    return has_only_clients_and_removals(strand, index);
 }
 
 static bool choose_chunks(struct lost_range *range)

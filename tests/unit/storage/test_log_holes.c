@@ -468,6 +468,57 @@ START_TEST(a_damaged_range_is_rebuilt_after_the_damaged_chunk_before_it)
 }
 END_TEST
 
+// --- Lost removals -------------------------------------------------------------------------------
+
+// Returns the number of removals that the log would store again, each of which must take event 3.
+static unsigned count_lost_removals(struct log_fixture *log)
+{
+    struct read read;
+    unsigned count = 0;
+    read_init(&read, READ_LOST_REMOVALS);
+    while (!read.done) {
+        fixture_read(log, &read);
+        ck_assert_int_eq(read.result, 0);
+        if (read.names.length > 0) {
+            struct removal removal;
+            ck_assert_int_eq(removal_decode(buffer_bytes(&read.names), &removal), 0);
+            ck_assert(position_is_done(&removal.position, (struct event_id){3, ORIGIN}));
+            removal_deinit(&removal);
+            ck_assert_uint_eq(read.found.counter, 12);
+            count++;
+        }
+    }
+    read_deinit(&read);
+    return count;
+}
+
+START_TEST(a_removal_in_a_lost_range_is_found_until_it_is_repeated)
+{
+    for (unsigned is_settled = 0; is_settled < 2; is_settled++) {
+        struct pair pair;
+        struct append lost = {.kind = APPEND_HOLLOW, .actor = ORIGIN, .first = 12, .last = 12};
+        setup(&pair);
+        produce_chunks(&pair.origin, 1);
+        remove_counters(&pair.origin, 1, 1);
+        remove_counters(&pair.origin, 3, 3);
+        remove_counters(&pair.origin, 5, 5);
+        while (is_settled && store_step_sweep(pair.origin.store, 1)) {
+        }
+        ck_assert_uint_eq(count_lost_removals(&pair.origin), 0);
+        lose_chunk(&pair.origin, 12);
+        ck_assert_int_eq(fixture_submit(&pair.origin, &lost), 0);
+        ck_assert_uint_ne(store_port_losses(pair.origin.port), 0);
+        ck_assert_uint_eq(count_lost_removals(&pair.origin), 1);
+        remove_counters(&pair.origin, 3, 3);
+        ck_assert_uint_eq(count_lost_removals(&pair.origin), 0);
+        while (store_step_sweep(pair.origin.store, 1)) {
+        }
+        ck_assert_uint_eq(count_lost_removals(&pair.origin), 0);
+        teardown(&pair);
+    }
+}
+END_TEST
+
 static Suite *suite(void)
 {
     Suite *suite = suite_create("log_holes");
@@ -484,6 +535,7 @@ static Suite *suite(void)
     suite_add(suite, a_repair_keeps_the_holes_of_both_sides);
     suite_add(suite, damaged_chunks_inside_the_range_of_a_peer_become_one_range);
     suite_add(suite, a_damaged_range_is_rebuilt_after_the_damaged_chunk_before_it);
+    suite_add(suite, a_removal_in_a_lost_range_is_found_until_it_is_repeated);
     return suite;
 }
 
