@@ -374,7 +374,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_access_store_seed(cluster);
     cluster_dispatch(cluster); // behind the news, which `after` may name
     cluster_answer_upgrades(cluster);
-    retention_turn(cluster->retention);
+    retention_turn(cluster->retention, cluster->repair.is_appending);
     member_waits_turn(&cluster->member_waits, &cluster->scan.seen);
     tell_wants(cluster);
     cluster_repair(cluster);

@@ -70,14 +70,16 @@ void retention_take_request(struct retention *retention, struct letter *letter)
     }
 }
 
-void retention_turn(struct retention *retention)
+void retention_turn(struct retention *retention, bool is_repairing)
 {
     parked_copies_turn(retention);
     lost_removals_turn(retention);
     removes_turn(retention);
     erases_turn(retention);
     keeper_clock_turn(retention);
-    policies_turn(retention);
+    if (!is_repairing) { // the damage ends before the loop has read the chunk
+        policies_turn(retention);
+    }
     policy_requests_turn(retention);
     keeper_turn(retention);
 }
@@ -85,7 +87,7 @@ void retention_turn(struct retention *retention)
 void retention_shut_down(struct retention *retention)
 {
     retention->is_over = true;
-    retention_turn(retention);
+    retention_turn(retention, false);
 }
 
 void retention_read_step(struct retention *retention, struct retention_read *read)

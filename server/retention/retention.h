@@ -51,7 +51,8 @@ void retention_raise_alarms(const struct retention *retention, struct alarm_set 
 void retention_take_request(struct retention *retention, struct letter *letter);
 
 // Call it in every turn of the first loop, after the log's news.
-void retention_turn(struct retention *retention);
+// `is_repairing`: the store has a repaired chunk that this loop has not read yet.
+void retention_turn(struct retention *retention, bool is_repairing);
 
 // Answers every request that does not wait for the store, and begins nothing new.
 void retention_shut_down(struct retention *retention);
