@@ -157,6 +157,7 @@ static void begin_round(struct replica *replica)
     }
     state->serial++;
     state->is_round_open = true;
+    state->round_began = replica->now;
     state->granted = 0;
     state->has_asked_self = false;
     ask_others(replica);

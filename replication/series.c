@@ -285,8 +285,9 @@ static void vote_and_lead(struct replica *replica)
 static bool misses_leader(const struct replica *replica)
 {
     const struct series_state *series = &replica->series;
-    return series->open != 0 && series->leader_link == 0 &&
-           series->leading.phase != LEADING_SERVING && replica_may_produce(replica, NULL) &&
+    bool has_leader = series->leader_link != 0 || series->leading.phase == LEADING_SERVING;
+    bool is_outage = !has_leader || (!series->log.is_full && series_lacks_space(replica));
+    return series->open != 0 && is_outage && replica_may_produce(replica, NULL) &&
            (!is_large(replica) || voters_find(&series->term.voters, replica->actor));
 }
 
@@ -307,7 +308,8 @@ static void watch_for_leader(struct replica *replica)
     }
     struct reason why;
     replica_series_why_not(replica, &why);
-    alarm_raise(&replica->alarms, ALARM_NO_LEADER, 0, "no leader for over a minute: %s", why.text);
+    alarm_raise(&replica->alarms, ALARM_NO_LEADER, 0, "no %s for over a minute: %s",
+                series_lacks_space(replica) ? "majority with disk space" : "leader", why.text);
 }
 
 void series_step(struct replica *replica)

@@ -95,6 +95,7 @@ struct leading_state {
     // The current round; PREPARE counts as one.
     uint64_t serial;
     bool is_round_open;
+    struct instant round_began;
     uint32_t granted; // a bit for each voter
     bool has_asked_self;
     struct instant resend_at;
@@ -174,6 +175,7 @@ uint32_t series_own_flags(const struct replica *replica); // for this node's STA
 // of `unwanted_flags`.
 uint32_t series_voters_available(const struct replica *replica, const struct voters *voters,
                                  uint32_t unwanted_flags);
+bool series_lacks_space(const struct replica *replica); // see struct series_status
 bool series_is_voter(const struct replica *replica, const struct voters *voters); // this node
 // Whether both this node and that actor vote, so that they must keep a link.
 bool series_shares_votes(const struct replica *replica, uint16_t actor);

@@ -2,7 +2,14 @@
 
 #include "replication/series_status.h"
 
+#include <stdio.h>
+
 #include "replication/replica_state.h"
+
+enum {
+    BLOCKED_MS = 1000,
+    ACTOR_LIST_BYTES = VOTERS_MAX * sizeof " or 65535",
+};
 
 static bool can_be_replaced(const struct replica *replica)
 {
@@ -24,6 +31,16 @@ static bool has_slow_voters(const struct replica *replica)
            series_voters_available(replica, voters, 0) >= voters_majority(voters);
 }
 
+// A full voter still votes in a round without new events, unless it is behind. So only the time
+// tells whether a round needs space.
+static bool is_round_blocked(const struct replica *replica)
+{
+    const struct leading_state *leading = &replica->series.leading;
+    struct duration patience = duration_ms(BLOCKED_MS + 2 * voting_write_ms(replica));
+    return leading->is_round_open &&
+           instant_reached(instant_add(leading->round_began, patience), replica->now);
+}
+
 static void describe_term(const struct replica *replica, struct series_status *status)
 {
     const struct leading_state *leading = &replica->series.leading;
@@ -31,6 +48,7 @@ static void describe_term(const struct replica *replica, struct series_status *s
     status->leader = replica->actor;
     status->ballot = leading->ballot;
     status->can_be_replaced = can_be_replaced(replica);
+    status->is_blocked = status->lacks_space && is_round_blocked(replica);
     status->round = leading->serial;
     status->confirmed_round = leading->confirmed_round;
     status->confirmed_head = leading->confirmed_head;
@@ -52,6 +70,7 @@ void replica_series(const struct replica *replica, struct series_status *status_
     status_out->actor = series->open;
     status_out->voters = series->term.voters;
     status_out->has_slow_voters = has_slow_voters(replica);
+    status_out->lacks_space = series_lacks_space(replica);
     const struct link *link = link_find(replica, series->leader_link);
     if (series->leading.phase >= LEADING_OPENING) {
         describe_term(replica, status_out);
@@ -84,7 +103,8 @@ bool replica_series_has_majority(const struct replica *replica)
     if (series->open == 0) {
         return may_be_opening(replica);
     }
-    if (series_has_leftovers(replica) || strand_limit_of(replica, series->open, LIMIT_FORKED)) {
+    if (series_has_leftovers(replica) || strand_limit_of(replica, series->open, LIMIT_FORKED) ||
+        series_lacks_space(replica)) {
         return false;
     }
     const struct link *link = link_find(replica, series->leader_link);
@@ -92,9 +112,7 @@ bool replica_series_has_majority(const struct replica *replica)
         return true;
     }
     const struct voters *voters = &series->term.voters;
-    bool is_leader = series->leading.phase >= LEADING_OPENING;
-    return series_voters_available(replica, voters, is_leader ? 0 : VOTING_DISK_FULL) >=
-           voters_majority(voters);
+    return series_voters_available(replica, voters, 0) >= voters_majority(voters);
 }
 
 static void say_why_absent(const struct replica *replica, struct reason *why)
@@ -111,6 +129,51 @@ static void say_why_absent(const struct replica *replica, struct reason *why)
         (void)reason_set(why, 0, "the members have not chosen their voters yet%s%s; try again",
                          admission->refusal.text[0] != '\0' ? ": " : "", admission->refusal.text);
     }
+}
+
+// A member that was full when the series opened has no STATUS for it, but its notes tell.
+static bool is_full(const struct replica *replica, uint16_t actor)
+{
+    if (actor == replica->actor) {
+        return replica->series.log.is_full;
+    }
+    const struct link *link = link_of_actor(replica, actor);
+    return link && link_speaks_for(link, actor) &&
+           ((link->voter.flags & VOTING_DISK_FULL) || (link->note_flags & NOTE_CANNOT_STORE));
+}
+
+static void list_actor(char list[ACTOR_LIST_BYTES], uint16_t actor)
+{
+    size_t length = strlen(list);
+    (void)snprintf(list + length, ACTOR_LIST_BYTES - length, "%s%u", length > 0 ? " or " : "",
+                   (unsigned)actor);
+}
+
+// False: enough voters can store, or no full disk is among the causes.
+static bool say_who_is_full(const struct replica *replica, struct reason *why)
+{
+    const struct voters *voters = &replica->series.term.voters;
+    uint32_t storing = series_voters_available(replica, voters, VOTING_DISK_FULL);
+    char full[ACTOR_LIST_BYTES] = "";
+    char missing[ACTOR_LIST_BYTES] = "";
+    for (uint32_t i = 0; i < voters->count; i++) {
+        uint16_t actor = voters->items[i].actor;
+        if (is_full(replica, actor)) {
+            list_actor(full, actor);
+        } else if (actor != replica->actor &&
+                   !series_link_is_able(replica, series_link(replica, actor))) {
+            list_actor(missing, actor);
+        }
+    }
+    if (storing >= voters_majority(voters) || full[0] == '\0') {
+        return false;
+    }
+    (void)reason_set(why, 0,
+                     "only %u of %u voters can store, and numbered events need %u: free the full "
+                     "disk of actor %s%s%s",
+                     storing, voters->count, voters_majority(voters), full,
+                     missing[0] != '\0' ? ", or start actor " : "", missing);
+    return true;
 }
 
 void replica_series_why_not(const struct replica *replica, struct reason *why_out)
@@ -135,6 +198,8 @@ void replica_series_why_not(const struct replica *replica, struct reason *why_ou
         (void)reason_set(why_out, 0,
                          "too many voters were retired or restored, and choosing new ones needs "
                          "every member: start the missing members, or retire them");
+    } else if (say_who_is_full(replica, why_out)) {
+        return;
     } else if (available < voters_majority(voters)) {
         (void)reason_set(why_out, 0,
                          "this node reaches %u of %u voters, and numbered events need %u: start "

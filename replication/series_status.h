@@ -27,6 +27,11 @@ struct series_status {
     bool has_slow_voters;
     // OPENING, LEADING: the other voters have a majority that can store, and one of them can lead.
     bool can_be_replaced;
+    // The voters that can be reached have a majority only with one whose disk is full. They can
+    // elect a leader, but choose no new events.
+    bool lacks_space;
+    // OPENING, LEADING: the open round will not end until a disk is freed or a voter returns.
+    bool is_blocked;
 
     // The rest is for LEADING. When that phase begins, this node's log holds all earlier numbered
     // events, and until the ballot changes, only the slots that it proposes follow them.
@@ -49,11 +54,11 @@ struct series_status {
 
 void replica_series(const struct replica *replica, struct series_status *status_out);
 
-// Whether this node follows a leader or reaches enough voters to have one. Without an open series,
-// it is true only while another member may have opened one.
+// Whether this node follows a leader or reaches enough voters to have one, and enough of them can
+// store. Without an open series, it is true only while another member may have opened one.
 bool replica_series_has_majority(const struct replica *replica);
 
-// Why there is no leader now, and the remedy; for ABSENT and LEADERLESS.
+// Why there is no leader now, and the remedy; for ABSENT, LEADERLESS and `lacks_space`.
 void replica_series_why_not(const struct replica *replica, struct reason *why_out);
 
 // Whether this node has given up its incarnation or drawn a new one, and the disk lacks that

@@ -77,6 +77,14 @@ uint32_t series_voters_available(const struct replica *replica, const struct vot
     return count;
 }
 
+bool series_lacks_space(const struct replica *replica)
+{
+    const struct voters *voters = &replica->series.term.voters;
+    return replica->series.open != 0 &&
+           series_voters_available(replica, voters, VOTING_DISK_FULL) < voters_majority(voters) &&
+           series_voters_available(replica, voters, 0) >= voters_majority(voters);
+}
+
 bool series_shares_votes(const struct replica *replica, uint16_t actor)
 {
     const struct voters *voters = &replica->series.term.voters;

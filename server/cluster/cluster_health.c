@@ -144,7 +144,9 @@ void cluster_find_why_no_leader(const struct cluster *cluster, struct reason *wh
 {
     struct series_status series;
     replica_series(cluster->replica, &series);
-    if (series.phase == SERIES_LEADERLESS) {
+    // A full node reports its own disk, and may still serve linearizable reads.
+    if (series.phase == SERIES_LEADERLESS || series.is_blocked ||
+        (series.lacks_space && !cluster->series.log.is_full)) {
         replica_series_why_not(cluster->replica, why_out);
     }
     if (series.phase != SERIES_ABSENT || !is_mesh(cluster) ||

@@ -99,10 +99,19 @@ static uint64_t own_clock(void *context)
     return store_clock(cluster->node->store);
 }
 
-static int own_refusal(void *context, struct reason *reason)
+// A slot that too few voters can store would block all later rounds, and be chosen long after its
+// clients have given up.
+static int find_refusal(void *context, struct reason *reason)
 {
     const struct cluster *cluster = context;
-    return store_refusal(cluster->node->store, reason);
+    struct series_status series;
+    replica_series(cluster->replica, &series);
+    int refusal = series.is_blocked ? 0 : store_refusal(cluster->node->store, reason);
+    if (refusal != 0 || !series.lacks_space) {
+        return refusal;
+    }
+    replica_series_why_not(cluster->replica, reason);
+    return ERR_BUSY;
 }
 
 static uint64_t wall_clock_ms(void *context)
@@ -135,7 +144,7 @@ int cluster_make_leader(struct cluster *cluster)
                 .read = read_rows,
                 .ordinal = newest_ordinal,
                 .clock = own_clock,
-                .refusal = own_refusal,
+                .refusal = find_refusal,
                 .slot_time_ms = wall_clock_ms,
                 .compress_state = allowed_compress_state,
                 .ask_for_turn = wake_first_loop,

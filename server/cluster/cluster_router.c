@@ -21,6 +21,10 @@ static void look_at_series(struct cluster *cluster, struct series_view *out)
         cluster_series_why_not(cluster, &out->why_not);
         return;
     case SERIES_OPENING:
+        if (out->series.lacks_space) {
+            cluster_series_why_not(cluster, &out->why_not);
+            return;
+        }
         reason_set(&out->why_not, 0, "this node was elected, but does not lead yet; try again");
         return;
     case SERIES_FOLLOWING: {

@@ -28,16 +28,22 @@ int leader_new(const struct leader_config *config, struct leader **leader_out)
 
 // --- Terms -------------------------------------------------------------------------------------
 
-// Completes "the leader ...".
-static const char *why_term_ended(const struct leader *leader)
+static struct reason why_term_ended(const struct leader *leader)
 {
-    return leader->is_shut_down ? "is stopping" : "has changed or lost its majority";
+    const struct leader_env *env = &leader->config.env;
+    struct reason why;
+    if (leader->is_shut_down) {
+        reason_set(&why, 0, "the leader is stopping");
+    } else if (!leader->series.is_blocked || env->refusal(env->context, &why) == 0) {
+        reason_set(&why, 0, "the leader has changed or lost its majority");
+    }
+    return why;
 }
 
 static void fail_unled(struct leader *leader, struct leader_request *request)
 {
-    request_fail(leader, request, WIRE_NO_LEADER, "nothing was stored: the leader %s; try again",
-                 why_term_ended(leader));
+    request_fail(leader, request, WIRE_NO_LEADER, "nothing was stored: %s; try again",
+                 why_term_ended(leader).text);
 }
 
 // A request that stores nothing may be followed by one of its chain that does, so its outcome is
@@ -51,9 +57,9 @@ static void end_term(struct leader *leader)
             continue;
         }
         request_fail(leader, request, WIRE_UNKNOWN_OUTCOME,
-                     "the events may or may not have been stored: the leader %s; repeat the "
-                     "request with the same key or sequence",
-                     why_term_ended(leader));
+                     "the events may or may not have been stored: %s; repeat the request "
+                     "with the same key or sequence",
+                     why_term_ended(leader).text);
     }
     while ((request = request_first(&leader->prepared)) != NULL) {
         fail_unled(leader, request);
@@ -67,6 +73,11 @@ static void follow_series(struct leader *leader)
     struct series_status *series = &leader->series;
     struct ballot before = series->ballot;
     leader->config.env.series(leader->config.env.context, series);
+    if (series->is_blocked) {
+        end_term(leader); // it is served again after the round, with an empty cache
+        leader->is_interrupted = true;
+        return;
+    }
     bool is_leading = series->phase == SERIES_LEADING && !leader->is_shut_down;
     bool is_elected = is_leading || (series->phase == SERIES_OPENING && !leader->is_shut_down);
     if (leader->term != TERM_NONE && (!is_elected || !ballot_equal(before, series->ballot) ||
@@ -80,7 +91,8 @@ static void follow_series(struct leader *leader)
         leader->is_fetching) {
         return;
     }
-    if (is_leading && leader->is_interrupted && !leader_log_has_head(leader)) {
+    if (is_leading && leader->is_interrupted &&
+        (!series->may_propose || !leader_log_has_head(leader))) {
         return;
     }
     leader->is_interrupted = false;

@@ -65,8 +65,9 @@ struct leader_env {
     void (*read)(void *context, struct read *read);     // comes back through leader_read
     // Of the newest chunk in the log; `series` is not ahead of it.
     uint64_t (*ordinal)(void *context);
-    uint64_t (*clock)(void *context);                     // see store_clock
-    int (*refusal)(void *context, struct reason *reason); // see store_refusal
+    uint64_t (*clock)(void *context); // see store_clock
+    // As store_refusal; ERR_BUSY: too few voters can store.
+    int (*refusal)(void *context, struct reason *reason);
     uint64_t (*slot_time_ms)(void *context);
     void *(*compress_state)(void *context); // NULL: chunks stay plain
     void (*ask_for_turn)(void *context);

@@ -289,6 +289,33 @@ START_TEST(a_leader_without_rows_makes_way_for_a_single_voter_that_has_them)
 }
 END_TEST
 
+START_TEST(a_leader_names_the_full_voter_that_its_majority_needs)
+{
+    fixture_open();
+    fixture_lead();
+    fixture_send_voting(2, (struct peer_voting){.step = VOTING_STATUS,
+                                                .flags = VOTING_ABLE | VOTING_DISK_FULL,
+                                                .incarnation = INCARNATION_2});
+    ck_assert(!fixture_status().lacks_space && replica_series_has_majority(fixture.replica));
+    fixture.is_silent[3] = true;
+    fixture_run(VOTER_SILENT_MS + NO_LEADER_ALARM_MS + 1000);
+    ck_assert(fixture_status().lacks_space && !replica_series_has_majority(fixture.replica));
+    struct buffer lines = {0};
+    ck_assert_int_eq(alarm_append_lines(replica_alarms(fixture.replica), &lines), 0);
+    ck_assert_int_eq(buffer_append(&lines, bytes_of("", 1)), 0);
+    ck_assert_ptr_nonnull(strstr((const char *)lines.data, "no_leader: no majority"));
+    ck_assert_ptr_nonnull(strstr((const char *)lines.data, "disk of actor 2, or start actor 3"));
+    buffer_deinit(&lines);
+
+    propose(500);
+    fixture_finish_write(0);
+    ck_assert(!fixture_status().is_blocked);
+    fixture_run(1500);
+    ck_assert(fixture_status().phase == SERIES_LEADING && fixture_status().is_blocked);
+    fixture_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leading");
@@ -307,5 +334,6 @@ int main(void)
     suite_add(suite, waits_grow_with_each_failed_candidacy_until_there_is_a_leader);
     suite_add(suite, a_node_with_damage_in_the_series_does_not_stand);
     suite_add_loop(suite, a_leader_without_rows_makes_way_for_a_single_voter_that_has_them, 0, 3);
+    suite_add(suite, a_leader_names_the_full_voter_that_its_majority_needs);
     return check_main(suite);
 }

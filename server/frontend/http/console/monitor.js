@@ -168,7 +168,8 @@ function healthOfCluster() {
     const detail = "Numbered produces (with an expected version, a key or a producer), Redis " +
       "writes such as XADD, and linearizable reads fail at this node. Plain produces work, and " +
       `so do reads and subscriptions in arrival order. ${sentence(cluster.value.why_no_leader)}`;
-    return { tone: "bad", title: "No leader", detail };
+    const title = cluster.value.leader ? "Too few voters can store" : "No leader";
+    return { tone: "bad", title, detail };
   }
   const members = (cluster.value?.members ?? []).filter(({ state }) => state !== "retired");
   const lost = members.filter((member) => linkOf(member, members).kind === "lost");

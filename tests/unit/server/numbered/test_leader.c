@@ -242,6 +242,34 @@ START_TEST(a_full_disk_stores_nothing_but_answers_retries)
 }
 END_TEST
 
+START_TEST(a_blocked_round_fails_all_requests_and_its_slot_counts_afterwards)
+{
+    struct leader_fixture *fixture = fixture_new(generous);
+    struct test_request requests[4];
+    fixture_submit(fixture, &requests[0], "/a", 1, with_key("k"), NULL);
+    fixture_settle_reads(fixture);
+    fixture_submit(fixture, &requests[1], "/a", 1, any, NULL);
+    fixture_settle_reads(fixture);
+    fixture->series.is_blocked = true;
+    fixture->refusal = ERR_BUSY;
+    fixture_submit(fixture, &requests[2], "/a", 0, any, NULL);
+    fixture_settle_reads(fixture);
+    assert_error(&requests[0], WIRE_UNKNOWN_OUTCOME, "the disk is full");
+    assert_error(&requests[1], WIRE_NO_LEADER, "the disk is full");
+    assert_error(&requests[2], WIRE_NO_LEADER, "the disk is full");
+
+    fixture->series.is_blocked = false;
+    fixture->refusal = 0;
+    fixture->is_index_lazy = true;
+    fixture_submit(fixture, &requests[3], "/a", 1, with_key("k"), NULL);
+    fixture_settle_reads(fixture);
+    fixture_settle(fixture);
+    assert_outcome(&requests[3], OUTCOME_REPEATED);
+    ck_assert_uint_eq(fixture->events_count, 1);
+    fixture_free(fixture);
+}
+END_TEST
+
 START_TEST(a_failed_lookup_fails_its_requests_and_is_not_remembered)
 {
     struct leader_fixture *fixture = fixture_new(generous);
@@ -356,6 +384,7 @@ int main(void)
     suite_add(suite, a_namespace_with_only_plain_events_gets_no_numbers);
     suite_add(suite, recent_plain_events_count_unless_the_index_is_far_behind);
     suite_add(suite, a_full_disk_stores_nothing_but_answers_retries);
+    suite_add(suite, a_blocked_round_fails_all_requests_and_its_slot_counts_afterwards);
     suite_add(suite, a_failed_lookup_fails_its_requests_and_is_not_remembered);
     suite_add(suite, only_requests_beyond_the_limit_are_busy);
     suite_add(suite, the_end_of_a_term_tells_what_may_have_been_stored);

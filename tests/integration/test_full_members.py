@@ -1,0 +1,139 @@
+#!/usr/bin/env python3
+"""Numbered events and new nodes in a cluster whose members have full disks."""
+
+import os
+
+from cluster import Cluster
+from metrics import scrape
+from redis_cluster import add_when_possible, leader_and_followers
+from resp_client import Resp
+from sick_node import cluster_on_small_disks, fill_disk
+from weir_test import expect, expect_equal, main, test, wait_until
+
+FULL = {"WEIR_DISK_RESERVE_MB": str(1 << 30)}  # more than any disk has
+XADD = ("XADD", "/a", "*", "n", 1)
+
+
+def restart_with(node, env):
+    node.env = env
+    node.restart()
+
+
+def free_disk(node):
+    os.remove(os.path.join(os.path.dirname(node.data), "filler"))
+
+
+def call(node, *words):
+    with Resp(node.port, timeout=60) as client:
+        return client.call(*words)
+
+
+def wait_for_cause(node, cause):
+    wait_until(lambda: cause in node.cluster_status()["why_no_leader"], cause, 60)
+
+
+def wait_for_refusal(node, cause):
+    """No attempt may have an unknown outcome."""
+
+    def names_cause():
+        reply = str(call(node, *XADD))
+        expect(reply.startswith(("TRYAGAIN ", "OOM ")), "not refused", reply)
+        return cause in reply
+
+    wait_until(names_cause, f"a refusal with {cause!r}", 60)
+
+
+def expect_no_entries(cluster, node):
+    cluster.wait_ready()
+    add_when_possible(node, "/last")
+    cluster.wait_equal()
+    expect_equal(call(node, "XLEN", "/a"), 0, "entries of refused writes")
+
+
+# --- Numbered events -----------------------------------------------------------------------------
+
+
+@test
+def a_leader_whose_majority_needs_a_full_voter_refuses_and_says_why(folder):
+    with Cluster(folder, 3) as cluster:
+        leader, full, stopped = leader_and_followers(cluster)
+        restart_with(full, FULL)
+        wait_until(lambda: full.cluster_status()["leader"], "the full node follows", 60)
+        add_when_possible(leader, "/missed")
+        stopped.stop()
+        cause = f"free the full disk of actor {full.number}, or start actor {stopped.number}"
+        wait_for_cause(leader, cause)
+        wait_for_refusal(leader, cause)
+        wait_until(lambda: call(leader, "EXISTS", "/first") == 1, "an answer from the log", 30)
+        expect_equal(call(leader, "TYPE", "/first"), "stream")
+        reading = leader.weir_start("consume", "-n", "/first", "--linearizable")
+        result = leader.weir("produce", "-n", "/a", "--expect", "any", "-d", "x", status=7)
+        expect("nothing was stored" in result.stderr and cause in result.stderr, "why", result)
+        expect(reading.wait(60) != 0 and cause in reading.stderr.text(), reading.stderr.text())
+        text = leader.weir("cluster", "status").stdout
+        expect("Failing:   numbered produces" in text and "only 1 of 3" in text, "status", text)
+        expect_equal(scrape(leader)['weir_unavailable{service="numbered_produce"}'], 1)
+        stopped.start()
+        add_when_possible(leader, "/second")
+        wait_until(lambda: leader.cluster_status()["unavailable"] == [], "everything works", 30)
+        restart_with(full, {})
+        expect_no_entries(cluster, leader)
+
+
+@test
+def the_only_voter_with_space_refuses_and_a_full_cluster_answers_repeats(folder):
+    with cluster_on_small_disks(os.path.join(folder, "disks")) as cluster:
+        leader, *others = leader_and_followers(cluster)
+        keyed = ("produce", "-n", "/k", "-d", "x", "--key", "k")
+        leader.weir(*keyed)
+        cluster.wait_equal()
+        for node in others:
+            fill_disk(node)
+        cause = f"free the full disk of actor {others[0].number} or {others[1].number}"
+        wait_for_cause(leader, cause)
+        wait_for_refusal(leader, "disk")
+        fill_disk(leader)
+
+        def repeats():
+            node = cluster.nodes.get(leader.cluster_status()["leader"])
+            return node and node.weir(*keyed, status=None).status == 0
+
+        wait_for_refusal(leader, "OOM nothing was stored")
+        wait_until(repeats, "a repeat is answered", 60)
+        for node in cluster.nodes.values():
+            free_disk(node)
+        expect_no_entries(cluster, leader)
+
+
+@test
+def a_write_that_meets_the_full_disks_does_not_leave_later_ones_in_doubt(folder):
+    with cluster_on_small_disks(os.path.join(folder, "disks")) as cluster:
+        leader, full, stopped = leader_and_followers(cluster)
+        stopped.stop()
+        # The leader proposes the slot before it hears that the disk is full.
+        cluster.proxy.rule(full.number, leader.number, delay=0.6)
+        fill_disk(full)
+        call(leader, "XADD", "/doubt", "*", "n", 1)
+        cause = f"free the full disk of actor {full.number}"
+        wait_for_cause(leader, cause)
+        wait_for_refusal(leader, cause)
+        cluster.proxy.heal()
+        fill_disk(leader)
+        wait_for_refusal(leader, "full")
+        for node in (leader, full):
+            free_disk(node)
+        stopped.start()
+        expect_no_entries(cluster, leader)
+
+
+@test
+def the_first_numbered_produce_names_the_full_voters(folder):
+    with Cluster(folder, 3) as cluster:
+        cluster.wait_equal()
+        for number in (2, 3):
+            restart_with(cluster[number], FULL)
+        wait_for_refusal(cluster[1], "free the full disk of actor 2 or 3")
+
+
+if __name__ == "__main__":
+    main()
