@@ -418,6 +418,24 @@ void joining_kept(struct replica *replica)
     think_now(replica);
 }
 
+// A member with a full disk stores no events of others, so it never gets their admission of this
+// node. But this node keeps asking all members (JOINED), and each that lacks an admission writes
+// one.
+static bool has_admitted_us(const struct replica *replica, const struct link *link)
+{
+    const struct membership *members = &replica->members;
+    for (uint32_t i = 0; i < members->admissions_count; i++) {
+        const struct member_admission *admission = &members->admissions[i];
+        if (admission->actor == replica->actor && admission->id.actor == link->actor &&
+            uuid_equal(&admission->node, &replica->config.node)) {
+            // That member relies on this node's ids being above its own admission.
+            return version_vector_covers(&link->held, admission->id) &&
+                   replica->clock >= admission->id.counter;
+        }
+    }
+    return false;
+}
+
 // Whether all members that must know of this node hold its admission, and this node holds all that
 // each had issued until then: that may include a retirement about which nobody asked this node. In
 // a large cluster, members without a link need not: this node's ids are above its admission, so
@@ -434,7 +452,7 @@ static bool is_known_to_all(struct replica *replica)
         }
         struct link *link = link_of_node(replica, &member->node);
         if (link && event_id_compare(link->knows_us, admitted) != 0 &&
-            version_vector_covers(&link->held, admitted)) {
+            (version_vector_covers(&link->held, admitted) || has_admitted_us(replica, link))) {
             link->knows_us = admitted;
             link->knew_us_at = version_vector_get(&link->held, link->actor);
         }
@@ -564,6 +582,58 @@ void joining_start(struct replica *replica)
     catch_up_start(replica);
 }
 
+static bool misses_member(const struct replica *replica)
+{
+    bool is_mesh = membership_active_count(&replica->members) <= LINKS_FULL_MESH;
+    for (uint32_t i = 0; is_mesh && i < replica->members.count; i++) {
+        const struct member *member = &replica->members.members[i];
+        if (member_is_active_node(member) && !uuid_equal(&member->node, &replica->config.node) &&
+            !link_of_node(replica, &member->node)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Returns a member with a full disk; 0 if there is none, or if a missing member is the cause of the
+// wait. Without two members that can store, this node may lack the missing member's retirement.
+static uint16_t find_full_member(const struct replica *replica)
+{
+    uint16_t full = 0;
+    uint32_t storing = 0;
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        const struct member *member = membership_of_actor(&replica->members, link->actor);
+        if (!link_speaks_for(link, link->actor) || (member && member->is_retired)) {
+            continue;
+        }
+        if (link->note_flags & NOTE_CANNOT_STORE) {
+            full = link->actor;
+        } else {
+            storing++;
+        }
+    }
+    return storing >= 2 && misses_member(replica) ? 0 : full;
+}
+
+// A full member blocks a newcomer if it cannot write an admission, or if no other member can relay
+// a strand (joining_may_pull_from).
+static void report_full_member(struct replica *replica)
+{
+    struct joining_state *state = &replica->joining;
+    unsigned full = state->phase == JOINING_TELLING ? find_full_member(replica) : 0;
+    if (full == 0) {
+        alarm_clear(&replica->alarms, ALARM_WAITING_FOR_MEMBERS, replica->actor);
+        return;
+    }
+    (void)snprintf(state->phase_text, sizeof state->phase_text,
+                   "joining as actor %u, waiting for actor %u, whose disk is full: if this lasts, "
+                   "free that disk or retire actor %u",
+                   (unsigned)replica->actor, full, full);
+    alarm_raise(&replica->alarms, ALARM_WAITING_FOR_MEMBERS, replica->actor, "this node is %s",
+                state->phase_text);
+}
+
 static void joining_describe(struct replica *replica)
 {
     struct joining_state *state = &replica->joining;
@@ -638,6 +708,7 @@ void joining_tick(struct replica *replica)
     }
     admitting_tick(replica);
     joining_describe(replica);
+    report_full_member(replica);
 }
 
 struct instant joining_deadline(const struct replica *replica)

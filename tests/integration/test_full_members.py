@@ -135,5 +135,60 @@ def the_first_numbered_produce_names_the_full_voters(folder):
         wait_for_refusal(cluster[1], "free the full disk of actor 2 or 3")
 
 
+# --- New nodes -----------------------------------------------------------------------------------
+
+
+@test
+def a_node_joins_while_a_member_is_full(folder):
+    with Cluster(folder, 3) as cluster:
+        cluster.wait_equal()
+        restart_with(cluster[3], FULL)
+        cluster[1].produce("/a", "before")
+        cluster[2].produce("/b", "before")
+        new = cluster.add(4).start()
+        wait_until(new.may_produce, "node 4 is a member", 60)
+        new.produce("/a", "after")
+        wait_until(lambda: new.alarms() == [], "node 4 has no alarm", 30)
+        restart_with(cluster[3], {})
+        cluster.wait_equal()
+        for node in cluster.running():
+            events = node.events("-n", "/a", "--order", "stable")
+            expect_equal([event["data"] for event in events], ["before", "after"], "events")
+
+
+def start_blocked_node(cluster, full):
+    new = cluster.add(len(cluster.nodes) + 1).start()
+    words = f"actor {full.number}, whose disk is full"
+    wait_until(lambda: words in str(new.alarms()), "the alarm", 60)
+    result = new.weir("produce", "-n", "/a", "-d", "x", status=None)
+    expect(result.status != 0 and words in result.stderr, "the cause", result)
+    return new
+
+
+@test
+def a_new_node_names_the_full_member_that_has_missed_a_retirement(folder):
+    with Cluster(folder, 3) as cluster:
+        cluster.wait_equal()
+        restart_with(cluster[3], FULL)
+        cluster[2].stop()
+        cluster[1].weir("cluster", "retire", "2", "--yes", seconds=60)
+        new = start_blocked_node(cluster, cluster[3])
+        restart_with(cluster[3], {})
+        wait_until(new.may_produce, "node 4 is a member", 60)
+        wait_until(lambda: new.alarms() == [], "node 4 has no alarm", 30)
+
+
+@test
+def a_new_node_names_the_full_member_that_cannot_relay_and_joins_after_its_retirement(folder):
+    with Cluster(folder, 2) as cluster:
+        cluster.wait_equal()
+        restart_with(cluster[2], FULL)
+        cluster[1].produce("/a", "before")
+        new = start_blocked_node(cluster, cluster[2])
+        cluster[1].weir("cluster", "retire", "2", "--yes", seconds=60)
+        wait_until(new.may_produce, "node 3 is a member", 60)
+        wait_until(lambda: not new.has_alarm("waiting_for_members"), "the alarm has ended", 30)
+
+
 if __name__ == "__main__":
     main()
