@@ -3,6 +3,8 @@
 
 #include "storage/read_trimmed.h"
 
+#include <assert.h>
+
 #include "storage/gone_records.h"
 #include "storage/remaining.h"
 
@@ -88,27 +90,48 @@ int lookup_read_trimmed(struct store *store, struct row_lookup *lookup,
 
 // --- Rows --------------------------------------------------------------------------------------
 
-// Finds the first number above the floor whose event lies outside `removed`, or the version + 1.
-static int find_first_kept(struct row_reader *reader, const struct row_lookup *version,
-                           const struct version_vector *removed, uint64_t *number_out)
+// Moves `next` from a removed event to the first later event that lies outside `removed` or in
+// another series. There is no such event from the number `end` on.
+static int pass_removed_in_series(struct row_reader *reader, const struct version_vector *removed,
+                                  uint64_t end, struct row_lookup *next)
 {
-    uint64_t low = version->trimmed->floor + 1;
-    uint64_t end = version->row.number + 1;
-    struct row_lookup probe = {.kind = ROW_NUMBER, .name = version->name, .number = low};
-    *number_out = end;
-    for (; low < end; probe.number = low + (end - low) / 2) { // the first probe usually ends it
+    assert(next->is_found);
+    uint16_t series = next->row.id.actor;
+    uint64_t low = next->row.number + 1;
+    struct row_lookup probe = *next;
+    next->is_found = false;
+    while (low < end) {
+        probe.number = low + (end - low) / 2;
         int err = row_reader_find(reader, &probe);
         if (err) {
             return err;
         }
-        if (probe.is_found && version_vector_covers(removed, probe.row.id)) {
+        if (probe.is_found && probe.row.id.actor == series &&
+            version_vector_covers(removed, probe.row.id)) {
             low = probe.row.number + 1;
             continue;
         }
-        *number_out = probe.is_found ? probe.row.number : *number_out;
+        *next = probe;
         end = probe.number;
     }
     return 0;
+}
+
+// Finds the first number above the floor whose event lies outside `removed`, or the version + 1.
+// Each series needs its own bisection: a removal may take events of a series and leave events of an
+// earlier series, for example if the earlier leader's clock was ahead.
+static int find_first_kept(struct row_reader *reader, const struct row_lookup *version,
+                           const struct version_vector *removed, uint64_t *number_out)
+{
+    uint64_t end = version->row.number + 1;
+    struct row_lookup next = {
+        .kind = ROW_NUMBER, .name = version->name, .number = version->trimmed->floor + 1};
+    int err = row_reader_find(reader, &next);
+    while (err == 0 && next.is_found && version_vector_covers(removed, next.row.id)) {
+        err = pass_removed_in_series(reader, removed, end, &next);
+    }
+    *number_out = next.is_found ? next.row.number : end;
+    return err;
 }
 
 static bool has_remaining_event(void *context, const struct row *run)

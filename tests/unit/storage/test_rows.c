@@ -605,6 +605,44 @@ START_TEST(rows_after_a_seal_are_ignored)
 }
 END_TEST
 
+static uint64_t floor_of(struct world *world)
+{
+    struct trimmed trimmed = {0};
+    struct row_lookup lookup = version_lookup(SPACE_NAMES[0]);
+    lookup.trimmed = &trimmed;
+    lookup.counts_removals = true;
+    ck_assert_int_ge(look_up(world, &lookup, 1, true), 0);
+    uint64_t floor = trimmed.floor;
+    trimmed_deinit(&trimmed);
+    return floor;
+}
+
+// A removal takes a prefix of each series, which need not be a prefix of the numbers. The test
+// tries every combination of prefixes.
+START_TEST(the_floor_stays_below_the_first_event_that_a_removal_leaves)
+{
+    enum { SERIES = 3, EVENTS = 3, CHOICES = EVENTS + 1 };
+    for (unsigned round = 0; round < CHOICES * CHOICES * CHOICES; round++) {
+        struct world world;
+        struct removal removal = {.names = {bytes_of_text(SPACE_NAMES[0]), .is_exact = true}};
+        uint64_t expected = 0;
+        world_init(&world, 1, DISK_KIND_MEMORY);
+        for (unsigned series = 0, rest = round; series < SERIES; series++, rest /= CHOICES) {
+            world.head = (struct chunk_header){.actor = (uint16_t)(SERIES_ACTOR_MIN + series)};
+            struct event_id last = commit_keyed(&world, EVENTS)->row.id;
+            unsigned taken = rest % CHOICES;
+            uint64_t counter = taken > 0 ? last.counter - EVENTS + taken : 1;
+            ck_assert_int_eq(position_add(&removal.position, last.actor, 1, counter), 0);
+            expected += expected == (uint64_t)series * EVENTS ? taken : 0;
+        }
+        fixture_remove(&world.log, &removal);
+        ck_assert_uint_eq(floor_of(&world), expected);
+        removal_deinit(&removal);
+        world_deinit(&world);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("storage/rows");
@@ -620,5 +658,6 @@ int main(void)
     suite_add(suite, rows_of_chunks_that_the_log_no_longer_has_are_dropped);
     suite_add(suite, a_page_of_namespaces_tells_their_versions);
     suite_add(suite, rows_after_a_seal_are_ignored);
+    suite_add(suite, the_floor_stays_below_the_first_event_that_a_removal_leaves);
     return check_main(suite);
 }
