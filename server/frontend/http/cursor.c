@@ -5,6 +5,7 @@
 #include "proto/base/limits.h"
 #include "proto/text/subscription_json.h"
 #include "server/frontend/http/answer.h"
+#include "server/session/readiness.h"
 
 enum {
     HEAD_BYTES = 5,        // mark and check
@@ -235,7 +236,12 @@ int http_cursor_read(struct http *http, const char *parameter, struct bytes text
     struct version_vector vector = {0};
     struct reason reason = {0};
     int err = cursor_parse(http_cursor_mark(http), text, &vector, accounted, &reason);
-    if (err == ERR_INVALID || err == ERR_FOREIGN) {
+    if (err == ERR_FOREIGN && !readiness_has_caught_up(http->config.service)) {
+        http_answer_error(http, WIRE_BUSY,
+                          bytes_of_text("this node has not joined its cluster yet, so it cannot "
+                                        "read the cursor: try again, or use another node"));
+        err = HTTP_ANSWERED;
+    } else if (err == ERR_INVALID || err == ERR_FOREIGN) {
         err = http_answer_problem(http,
                                   err == ERR_FOREIGN ? &HTTP_OTHER_CLUSTER : &HTTP_BAD_PARAMETER,
                                   "%s: %s", parameter, reason.text);

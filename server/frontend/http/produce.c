@@ -259,7 +259,8 @@ static void answer_stored(struct http *http, const struct reply_produced *produc
     } else {
         json_write(&to, "{\"id\":null");
     }
-    if (has_id && (http->note & NOTE_COUNT)) {
+    // A body of one event may repeat a request that had several.
+    if (has_id && ((http->note & NOTE_COUNT) || produced->count > 1)) {
         json_write_format(&to, ",\"count\":%u", produced->count);
     }
     if (verdict != NULL) {

@@ -10,6 +10,7 @@
 #include "tests/unit/server/native_fixture.h"
 
 #define KEY "Idempotency-Key: k\r\n"
+#define FOREIGN_CURSOR "casZCbBHChD0CAcGEPRgA"
 #define PRODUCER "Producer-Id: web\r\nProducer-Epoch: 4\r\nProducer-Seq: 7\r\n"
 
 static struct node_fixture fixture;
@@ -107,6 +108,7 @@ START_TEST(answers_each_verdict)
         {{OUTCOME_REPEATED, .has_sequence = true, .epoch = 4, .sequence = 9},
          "201",
          "Producer-Epoch: 4\r\nProducer-Seq: 9\r\n"},
+        {{OUTCOME_REPEATED, .first = {5, SERIES_ACTOR_MIN}, .count = 3}, "201", "\"count\":3,"},
         {{OUTCOME_CONFLICT, .version = 4}, "412", "\"version\":4,\"expectation\":\"too_low\"}"},
         {{OUTCOME_CONFLICT, .version = 2}, "412", "\"version\":2,\"expectation\":\"too_high\"}"},
         {{OUTCOME_STALE_EPOCH, .has_sequence = true, .epoch = 6}, "403", "Producer-Epoch: 6\r\n"},
@@ -210,6 +212,21 @@ START_TEST(reads_only_after_the_barrier)
 }
 END_TEST
 
+START_TEST(calls_no_cursor_foreign_before_it_has_joined)
+{
+    open_node(FORMAT_NUMBERED);
+    send_request("GET /events?from=" FOREIGN_CURSOR, "");
+    expect_answer("400", "urn:weir:other_cluster");
+    atomic_store(&fixture.node->view.is_catching_up, true);
+    send_request("GET /events?from=" FOREIGN_CURSOR, "");
+    expect_answer("503", "urn:weir:busy");
+    send_request("GET /events",
+                 "Accept: text/event-stream\r\nLast-Event-ID: " FOREIGN_CURSOR "\r\n");
+    expect_answer("200", "\r\n\r\nretry: ");
+    close_node();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("conditions");
@@ -219,5 +236,6 @@ int main(void)
     suite_add(suite, refuses_wrong_requests);
     suite_add(suite, names_the_upgrade_in_the_first_format);
     suite_add(suite, reads_only_after_the_barrier);
+    suite_add(suite, calls_no_cursor_foreign_before_it_has_joined);
     return check_main(suite);
 }
