@@ -11,6 +11,7 @@
 #include <assert.h>
 
 #include "proto/base/limits.h"
+#include "proto/base/planted.h"
 #include "proto/model/slice.h"
 #include "storage/latest.h"
 #include "storage/source.h"
@@ -227,7 +228,7 @@ static int search_names(struct latest_step *step)
     if (result < 0 || has_more) {
         return result;
     }
-    bool may_be_removed = step->read->hides_by > 0;
+    bool may_be_removed = step->read->hides_by > 0 && !IS_PLANTED(PLANTED_LATEST_TRUSTS_INDEX);
     latest->phase = may_be_removed ? LATEST_VERIFY : LATEST_SCAN;
     return may_be_removed ? latest_sort(latest) : 0;
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "client/core/core.h"
+#include "tests/simulation/http_gateway.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/stream.h"
@@ -16,7 +17,8 @@ struct consumer {
     struct world *world;
     unsigned index;
     unsigned machine;
-    struct core *core; // NULL: not connected
+    struct core *core;         // NULL: not connected
+    struct http_gateway *http; // NULL: it speaks natively
     uint64_t subscription;
     char who[24];
     struct wanted wanted;
@@ -177,6 +179,12 @@ static void take_notice(struct consumer *consumer, const struct notice *notice)
 static void send_out(struct consumer *consumer)
 {
     struct bytes out;
+    if (consumer->core && consumer->http) {
+        out = core_output(consumer->core);
+        http_gateway_send(consumer->http, out);
+        core_sent(consumer->core, out.length);
+        return;
+    }
     while (consumer->core && (out = core_output(consumer->core)).length > 0) {
         size_t room = network_room(&consumer->endpoint);
         size_t length = out.length < room ? out.length : room;
@@ -224,7 +232,8 @@ static void on_readable(struct endpoint *endpoint)
     }
     struct bytes bytes = network_readable(endpoint);
     if (bytes.length > 0) {
-        memory_must(core_feed(consumer->core, bytes, world->schedule.now));
+        struct bytes frames = http_gateway_receive(consumer->http, bytes);
+        memory_must(core_feed(consumer->core, frames, world->schedule.now));
         network_consume(endpoint, bytes.length);
     }
     if (network_has_ended(endpoint)) {
@@ -354,6 +363,7 @@ struct consumer *consumer_new(struct world *world, unsigned index)
     consumer->world = world;
     consumer->index = index;
     consumer->endpoint.ops = &CONSUMER_OPS;
+    consumer->http = http_gateway_new(world, &consumer->endpoint, index);
     consumer->next.happen = on_next;
     consumer->tick.happen = on_tick;
     snprintf(consumer->who, sizeof consumer->who, "consumer %u", index);
@@ -379,6 +389,7 @@ void consumer_free(struct consumer *consumer)
     }
     schedule_clear(&consumer->world->schedule, &consumer->next);
     schedule_clear(&consumer->world->schedule, &consumer->tick);
+    http_gateway_free(consumer->http);
     version_vector_deinit(&consumer->cursor);
     buffer_deinit(&consumer->accounted);
     stream_deinit(&consumer->stream);

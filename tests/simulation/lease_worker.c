@@ -410,6 +410,7 @@ struct lease_worker *lease_worker_new(struct ledger *ledger, unsigned index)
     worker->next.happen = on_next;
     random_init(&worker->random, random_u64(&ledger->random));
     plain_client_init(&worker->client, ledger->world, &LEASE_WORKER_OPS, "worker");
+    plain_client_allow_http(&worker->client, ledger->index + index);
     return worker;
 }
 

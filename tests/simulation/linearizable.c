@@ -87,6 +87,16 @@ static bool tells_producer(const struct judging *judging, const struct operation
         return !verdict->has_sequence;
     }
     const struct intent *last = &judging->operations[newest].intent;
+    if (operation->is_http && verdict->outcome == OUTCOME_CONFLICT) {
+        return true;
+    }
+    if (operation->is_http && verdict->outcome == OUTCOME_STALE_EPOCH) {
+        return verdict->epoch == last->epoch;
+    }
+    if (operation->is_http && verdict->outcome == OUTCOME_SEQUENCE_GAP &&
+        last->epoch != operation->intent.epoch) {
+        return verdict->has_sequence && verdict->epoch != operation->intent.epoch;
+    }
     return verdict->has_sequence && verdict->epoch == last->epoch &&
            verdict->sequence == last->sequence;
 }

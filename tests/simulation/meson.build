@@ -5,6 +5,7 @@ simulated_library = static_library(
   base_sources,
   model_sources,
   wire_sources,
+  files('../../proto/text/event_text.c'), # it depends on SERIES_ACTOR_MIN
   storage_sources,
   memory_disk_sources,
   replication_sources,
@@ -53,7 +54,12 @@ simulation = executable(
     'group_words.c',
     'history.c',
     'hostile.c',
+    'http_calls.c',
+    'http_gateway.c',
+    'http_reads.c',
+    'http_text.c',
     'large.c',
+    'latest_reader.c',
     'lease_worker.c',
     'ledger.c',
     'ledger_attempts.c',
@@ -112,6 +118,7 @@ simulation = executable(
   c_args: '-DWEIR_PLANTED',
   include_directories: root_include,
   link_with: simulated_library,
+  dependencies: dependency('jansson'),
 )
 
 simulated_seeds = {
@@ -190,9 +197,14 @@ removal_bugs = [
   'XREAD_SKIPS',
   'ALWAYS_NOACK',
   'MAXLEN_ONE_SHORT',
+  'UNKNOWN_AS_503',
+  'LAST_EVENT_ID_IGNORED',
+  'GONE_LINE_DROPPED',
+  'NACK_ACKNOWLEDGES',
+  'LATEST_TRUSTS_INDEX',
 ]
 test(
-  'planted in removals and Redis',
+  'planted in removals and front ends',
   files('find_planted'),
   args: [simulation, removal_bugs],
   suite: ['simulation', 'planted'],

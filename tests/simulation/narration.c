@@ -365,6 +365,8 @@ const char *check_meaning(const char *check)
         {"skipped", "every event that a group wants is acknowledged in the end"},
         {"start", "a subscription begins where it was asked to"},
         {"subscription", "a subscription gets each event that it wants, once, and no other"},
+        {"http", "an HTTP answer is well formed, and its status, cursors and limit fit its body"},
+        {"latest", "a view has the highest event of each namespace, and gets no outdated one"},
         {"numbers", "a read by number is told of exactly the numbers that it does not get"},
         {"redis", "Redis clients get the entries and replies that docs/redis.md promises"},
         {"trial", "a cluster notices nothing of a backup of it that is tried"},

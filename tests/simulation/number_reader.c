@@ -180,6 +180,7 @@ struct number_reader *number_reader_new(struct world *world)
     reader->next.happen = on_next;
     random_init(&reader->random, world->options.seed ^ RANDOM_SALT);
     plain_client_init(&reader->client, world, &OPS, "number reader");
+    plain_client_allow_http(&reader->client, 0);
     reader->client.features = FEATURE_NUMBERS | FEATURE_GONE;
     return reader;
 }

@@ -78,7 +78,9 @@ static uint32_t begin(struct numbered_client *client, struct operation operation
     struct world *world = client->client.world;
     operation.machine = client->client.machine;
     operation.sent_at = world->schedule.now;
-    operation.previous = operation.kind == OPERATION_PRODUCE ? client->previous : NO_OPERATION;
+    operation.is_http = client->client.http;
+    bool is_pipelined = operation.kind == OPERATION_PRODUCE && !operation.is_http;
+    operation.previous = is_pipelined ? client->previous : NO_OPERATION;
     uint32_t index = operations_add(&world->operations, &operation);
     if (operation.kind == OPERATION_PRODUCE) {
         client->previous = index;
@@ -224,7 +226,7 @@ static bool repeat_any(struct numbered_client *client)
 static void read_version(struct numbered_client *client, uint8_t name)
 {
     struct intent intent = {.name = name};
-    if (chance(client, 50)) {
+    if (chance(client, 50) && !client->client.http) {
         intent.producer_kind = PRODUCER_NAMED;
         intent.producer = below(client, PRODUCER_NAMES);
     }
@@ -383,7 +385,7 @@ static void ask_version(struct numbered_client *client, uint32_t index)
     request.version.producer = producer_text(intent, text);
     // The last event tells the version only if it cannot be removed.
     if (intent->producer_kind == PRODUCER_NONE && chance(client, 50) &&
-        !client->client.world->options.forgets) {
+        !client->client.world->options.forgets && !client->client.http) {
         request.kind = REQUEST_PAGE;
         request.page = (struct request_page){.name = request.version.name, .events_max = 1};
     }
@@ -531,6 +533,7 @@ struct numbered_client *numbered_client_new(struct world *world, unsigned index)
     client->previous = NO_OPERATION;
     random_init(&client->random, (world->options.seed << 8 | index) ^ RANDOM_SALT);
     plain_client_init(&client->client, world, &OPS, "numbered");
+    plain_client_allow_http(&client->client, index);
     client->client.features = FEATURE_NUMBERS;
     return client;
 }

@@ -67,9 +67,10 @@ void operation_describe(const struct operations *operations, uint32_t index, str
     char answer[160];
     describe_answer(operation, answer, sizeof answer);
     (void)reason_set(out, 0,
-                     "operation %u (%s, %s, expects %s %" PRIu64 ", %s %u/%" PRIu64 "/%" PRIu64
+                     "operation %u (%s%s, %s, expects %s %" PRIu64 ", %s %u/%" PRIu64 "/%" PRIu64
                      ", sent to m%u at %.6f s; %s)",
-                     index, operation->is_redis ? "XADD" : KINDS[operation->kind],
+                     index, operation->is_http ? "HTTP " : "",
+                     operation->is_redis ? "XADD" : KINDS[operation->kind],
                      HISTORY_NAMES[intent->name], EXPECTS[intent->expect], intent->version,
                      PRODUCERS[intent->producer_kind], intent->producer, intent->epoch,
                      intent->sequence, operation->machine, (double)operation->sent_at.ns / 1e9,

@@ -32,6 +32,7 @@ struct operation {
     unsigned machine;
     uint32_t previous; // the numbered produce before it on its connection, or NO_OPERATION
     bool is_redis;     // an XADD, which may be stored although an earlier one has failed
+    bool is_http;      // a refusal tells only a part of the producer's state
     struct instant sent_at;
     struct instant answered_at;     // INSTANT_NEVER: no answer came
     enum wire_error error;          // 0: none

@@ -292,7 +292,7 @@ static void choose_short(struct options *options)
 }
 
 // Redis clients share the namespaces and the checkers of the numbered clients.
-static void choose_redis(struct options *options, enum run_kind kind)
+static void choose_clients(struct options *options, enum run_kind kind)
 {
     struct random random;
     random_init(&random, options->seed ^ 0x4e5bULL);
@@ -300,6 +300,8 @@ static void choose_redis(struct options *options, enum run_kind kind)
     options->redis =
         options->numbered > 0 && !is_reverted && chance(&random, kind == RUN_FORGETTING ? 60 : 30);
     options->linearizable_reads = chance(&random, 30);
+    options->http = chance(&random, 35);
+    options->latest = chance(&random, 50);
 }
 
 // Few, and only where no scenario or operator needs the machines as they are.
@@ -334,14 +336,14 @@ static void choose_by_kind(struct options *options, enum run_kind kind)
     if (kind == RUN_FORGETTING) {
         choose_short(options);
     }
-    choose_redis(options, kind);
+    choose_clients(options, kind);
 }
 
 void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind)
 {
     if (kind == RUN_NUMBERED) {
         choose_voting(options, seed, nodes);
-        choose_redis(options, kind);
+        choose_clients(options, kind);
         return;
     }
     struct random random;

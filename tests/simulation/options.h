@@ -82,6 +82,8 @@ struct options {
     bool has_secret;
     bool linearizable_reads; // the setting for Redis clients
     bool redis;              // clients (redis_clients.h)
+    bool http;               // every second client speaks it (http_gateway.h)
+    bool latest;             // a client keeps a view (latest_reader.h)
     bool is_large;           // many nodes: convergence is measured, there are no faults
     uint64_t recent_bytes;
     uint64_t walk_bytes;

@@ -4,6 +4,7 @@
 #include "proto/base/limits.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
+#include "tests/simulation/http_gateway.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 
@@ -14,6 +15,11 @@ static struct plain_client *client_of(struct endpoint *endpoint)
 
 static void send_out(struct plain_client *client)
 {
+    if (client->http) {
+        http_gateway_send(client->http, buffer_bytes(&client->out));
+        buffer_clear(&client->out);
+        return;
+    }
     size_t room = network_room(&client->endpoint);
     size_t length = client->out.length < room ? client->out.length : room;
     if (length > 0) {
@@ -46,7 +52,7 @@ static void on_readable(struct endpoint *endpoint)
     struct plain_client *client = client_of(endpoint);
     struct bytes bytes = network_readable(endpoint);
     if (bytes.length > 0) {
-        memory_must(buffer_append(&client->in, bytes));
+        memory_must(buffer_append(&client->in, http_gateway_receive(client->http, bytes)));
         network_consume(endpoint, bytes.length);
     }
     take_replies(client);
@@ -73,8 +79,14 @@ void plain_client_init(struct plain_client *client, struct world *world,
     client->endpoint.ops = &PLAIN_CLIENT_OPS;
 }
 
+void plain_client_allow_http(struct plain_client *client, unsigned index)
+{
+    client->http = http_gateway_new(client->world, &client->endpoint, index);
+}
+
 void plain_client_deinit(struct plain_client *client)
 {
+    http_gateway_free(client->http);
     plain_client_close(client);
     buffer_deinit(&client->in);
     buffer_deinit(&client->out);

@@ -6,6 +6,7 @@
 #include "proto/model/request.h"
 #include "tests/simulation/world.h"
 
+struct http_gateway;
 struct plain_client;
 
 struct plain_client_ops {
@@ -21,8 +22,9 @@ struct plain_client {
     struct world *world;
     const struct plain_client_ops *ops;
     const char *name;
-    uint32_t features;  // that it announces
-    struct bytes token; // that it gives; empty: none
+    uint32_t features;         // that it announces
+    struct bytes token;        // that it gives; empty: none
+    struct http_gateway *http; // NULL: it speaks natively
     struct buffer in;
     struct buffer out;
     unsigned machine;
@@ -31,6 +33,8 @@ struct plain_client {
 
 void plain_client_init(struct plain_client *client, struct world *world,
                        const struct plain_client_ops *ops, const char *name);
+// Lets the client speak HTTP, if the run chooses this index for that (http_gateway.h).
+void plain_client_allow_http(struct plain_client *client, unsigned index);
 void plain_client_deinit(struct plain_client *client);
 
 // Says hello. false: nobody listens.

@@ -132,6 +132,11 @@ static const char *const NAMES[PLANTED_COUNT] = {
     NAME(XREAD_SKIPS),
     NAME(ALWAYS_NOACK),
     NAME(MAXLEN_ONE_SHORT),
+    NAME(UNKNOWN_AS_503),
+    NAME(LAST_EVENT_ID_IGNORED),
+    NAME(GONE_LINE_DROPPED),
+    NAME(NACK_ACKNOWLEDGES),
+    NAME(LATEST_TRUSTS_INDEX),
 };
 
 const char *plant_name(enum planted plant)

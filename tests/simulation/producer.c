@@ -11,6 +11,7 @@
 #include "proto/wire/message.h"
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/branch.h"
+#include "tests/simulation/http_gateway.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/tokens.h"
@@ -32,6 +33,7 @@ struct producer {
     unsigned machine;
     uint32_t life;             // of the machine it is connected to
     const struct token *token; // NULL: it is an administrator there
+    struct http_gateway *http; // NULL: it speaks natively
     struct buffer out;
     struct buffer in;
     struct buffer events;
@@ -190,7 +192,7 @@ static void on_readable(struct endpoint *endpoint)
     struct producer *producer = producer_of(endpoint);
     struct bytes bytes = network_readable(endpoint);
     if (bytes.length > 0) {
-        memory_must(buffer_append(&producer->in, bytes));
+        memory_must(buffer_append(&producer->in, http_gateway_receive(producer->http, bytes)));
         network_consume(endpoint, bytes.length);
     }
     struct bytes rest = buffer_bytes(&producer->in);
@@ -215,6 +217,11 @@ static void on_readable(struct endpoint *endpoint)
 
 static void send_out(struct producer *producer)
 {
+    if (producer->http) {
+        http_gateway_send(producer->http, buffer_bytes(&producer->out));
+        buffer_clear(&producer->out);
+        return;
+    }
     size_t room = network_room(&producer->endpoint);
     size_t length = producer->out.length < room ? producer->out.length : room;
     if (length > 0) {
@@ -361,6 +368,7 @@ struct producer *producer_new(struct world *world, unsigned index)
     producer->world = world;
     producer->index = index;
     producer->endpoint.ops = &PRODUCER_OPS;
+    producer->http = http_gateway_new(world, &producer->endpoint, index);
     producer->next.happen = on_next;
     return producer;
 }
@@ -369,6 +377,7 @@ void producer_free(struct producer *producer)
 {
     disconnect(producer);
     schedule_clear(&producer->world->schedule, &producer->next);
+    http_gateway_free(producer->http);
     buffer_deinit(&producer->in);
     buffer_deinit(&producer->out);
     buffer_deinit(&producer->events);

@@ -17,6 +17,7 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/consumer.h"
 #include "tests/simulation/faults.h"
+#include "tests/simulation/latest_reader.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/long_faults.h"
 #include "tests/simulation/lost_range.h"
@@ -72,6 +73,7 @@ static void start_producers(struct world *world)
         numbered_client_start(world->numbered[i]);
     }
     number_reader_start(world->number_reader);
+    latest_reader_start(world->latest_reader);
     redis_clients_start(world->redis);
 }
 
@@ -106,6 +108,7 @@ static void stop_producers(struct world *world)
         numbered_client_stop(world->numbered[i]);
     }
     number_reader_stop(world->number_reader);
+    latest_reader_stop(world->latest_reader);
     redis_clients_stop(world->redis);
 }
 

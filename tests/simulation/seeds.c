@@ -16,6 +16,9 @@ static const unsigned SIZES[] = {0, 3, 2, 1};
 
 static enum run_kind kind_for(enum planted plant)
 {
+    if (plant == PLANTED_NACK_ACKNOWLEDGES) {
+        return RUN_PLAIN; // few short runs have workers
+    }
     if (plant > PLANTED_FENCED_VOTES || plant == PLANTED_LEFTOVERS_STAY) {
         return RUN_FORGETTING;
     }

@@ -9,6 +9,7 @@
 #include "proto/wire/frame.h"
 #include "proto/wire/peer_wire.h"
 #include "server/frontend/frontend.h"
+#include "server/frontend/http/settings.h"
 #include "server/frontend/resp/settings.h"
 #include "server/turn.h"
 #include "tests/simulation/ambush.h"
@@ -61,10 +62,13 @@ static void open_frontend(struct socket *socket, const struct frontend_ops *ops)
     static const struct resp_settings LOCAL = {.openness = RESP_OPEN};
     static const struct resp_settings LINEARIZABLE = {.openness = RESP_OPEN,
                                                       .has_linearizable_reads = true};
+    static const struct http_settings HTTP = {.openness = HTTP_OPEN};
     const struct resp_settings *redis =
         socket->machine->world->options.linearizable_reads ? &LINEARIZABLE : &LOCAL;
     const struct frontend_config config = {
-        .settings = ops == &FRONTEND_RESP ? redis : NULL,
+        .settings = ops == &FRONTEND_RESP   ? (const void *)redis
+                    : ops == &FRONTEND_HTTP ? &HTTP
+                                            : NULL,
         .service = socket->machine->service,
         .peer_name = "simulated",
         .owner = socket,

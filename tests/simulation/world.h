@@ -22,6 +22,7 @@ struct upkeep;
 struct admin;
 struct tokens;
 struct access_book;
+struct latest_reader;
 struct number_reader;
 struct numbered_client;
 struct ambush;
@@ -56,6 +57,7 @@ struct world {
     struct numbered_client **numbered;
     unsigned numbered_count;
     struct number_reader *number_reader;
+    struct latest_reader *latest_reader;
     struct operations operations; // of the numbered clients
     struct redis_clients *redis;
     struct series_book series;

@@ -8,6 +8,7 @@
 #include "tests/simulation/admin.h"
 #include "tests/simulation/ambush.h"
 #include "tests/simulation/consumer.h"
+#include "tests/simulation/latest_reader.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -56,6 +57,7 @@ struct world *world_new(const struct options *options, bool is_traced)
         world->numbered[i] = numbered_client_new(world, i);
     }
     world->number_reader = number_reader_new(world);
+    world->latest_reader = latest_reader_new(world);
     world->redis = redis_clients_new(world);
     world->reader = reader_new(world);
     world->upkeep = upkeep_new(world);
@@ -79,6 +81,7 @@ void world_free(struct world *world)
         numbered_client_free(world->numbered[i]);
     }
     number_reader_free(world->number_reader);
+    latest_reader_free(world->latest_reader);
     redis_clients_free(world->redis);
     reader_free(world->reader);
     remover_free(world->remover);

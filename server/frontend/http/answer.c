@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "proto/base/message.h"
+#include "proto/base/planted.h"
 #include "proto/base/utf8.h"
 #include "proto/model/namespace.h"
 #include "proto/text/calendar.h"
@@ -221,6 +222,9 @@ struct http_problem http_problem_of(enum wire_error code)
 void http_answer_error(struct http *http, enum wire_error code, struct bytes text)
 {
     struct http_problem problem = http_problem_of(code);
+    if (code == WIRE_UNKNOWN_OUTCOME && IS_PLANTED(PLANTED_UNKNOWN_AS_503)) {
+        problem.status = 503;
+    }
     if (code == WIRE_DENIED && !http->has_token) {
         problem = HTTP_NO_TOKEN;
     }

@@ -3,6 +3,7 @@
 #include "server/frontend/http/read.h"
 
 #include "proto/base/limits.h"
+#include "proto/base/planted.h"
 #include "proto/text/blob_part.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cursor.h"
@@ -320,7 +321,8 @@ static struct bytes find_last_event_id(struct http_target *target, const struct 
 static int read_last_event_id(struct reading *reading, struct bytes id)
 {
     struct bytes part;
-    if (id.length == 0) {
+    if (id.length == 0 ||
+        (reading->subscribe->start == START_END && IS_PLANTED(PLANTED_LAST_EVENT_ID_IGNORED))) {
         return 0;
     }
     bool has_more = take_cursor(&id, &part);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "proto/base/planted.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
@@ -78,6 +79,9 @@ static int ask_to_settle(struct http *http, struct http_request *asked, enum set
     }
     if (err != 0) {
         return err;
+    }
+    if (which == SETTLE_NACK && IS_PLANTED(PLANTED_NACK_ACKNOWLEDGES)) {
+        request.settle.which = SETTLE_ACK;
     }
     request.settle.name = http_name_bytes(&name);
     request.settle.leases = buffer_bytes(leases);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
+#include "proto/base/planted.h"
 #include "proto/model/kept_notice.h"
 #include "proto/model/slice.h"
 #include "proto/text/event_text.h"
@@ -660,7 +661,7 @@ static void take_mark(struct http *http, const struct reply *reply)
         put_place(stream, PLACE_CAUGHT_UP, &to);
     } else if (kind == MARK_HEARTBEAT || (kind == MARK_PROGRESS && !has_round)) {
         put_place(stream, PLACE_ON_THE_WAY, &to);
-    } else if (kind == MARK_GONE) {
+    } else if (kind == MARK_GONE && !IS_PLANTED(PLANTED_GONE_LINE_DROPPED)) {
         put_gone(stream, &reply->mark.gone, &to);
     }
     http_piece_end(http, &to);
