@@ -307,9 +307,10 @@ static bool is_ended_by_full_disk(const struct question *question, const struct 
 {
     static const char CAUSE[] = "disk is full";
     struct bytes text = reply->error.text;
-    return question->world->options.full_disks && question->request.kind == REQUEST_SUBSCRIBE &&
-           reply->error.code == WIRE_BUSY && text.length > 0 &&
-           memmem(text.data, text.length, CAUSE, sizeof CAUSE - 1);
+    const struct options *options = &question->world->options;
+    return (options->full_disks || options->long_fault == LONG_FAULT_FULL_DISK) &&
+           question->request.kind == REQUEST_SUBSCRIBE && reply->error.code == WIRE_BUSY &&
+           text.length > 0 && memmem(text.data, text.length, CAUSE, sizeof CAUSE - 1);
 }
 
 // Returns whether it is over by that.
