@@ -202,6 +202,7 @@ node_sources = files(
   'session/subscription_replay.c',
   'session/subscription_stable.c',
   'session/subscription_start.c',
+  'session/subscription_stranded.c',
   'session/subscription_tails.c',
   'session/timer.c',
   'session/token_log.c',

@@ -19,6 +19,7 @@
 #include "server/session/readiness.h"
 #include "server/session/session.h"
 #include "server/session/stripping.h"
+#include "server/session/subscription_stranded.h"
 
 enum {
     PROGRESS_EVENTS = 65536, // a mark after so many events without a match
@@ -343,35 +344,6 @@ static bool has_item(const struct subscription *subscription)
            subscription->is_heartbeat_due;
 }
 
-// Whether it has delivered all that it can, and waits for events that the node cannot store. The
-// readers of groups are left alone, because a full node gives its groups to other members.
-static bool waits_in_vain(const struct subscription *subscription)
-{
-    const struct session *session = subscription->session;
-    if (!session->service->is_stuck || session->is_inside) {
-        return false;
-    }
-    if (subscription->state == SUBSCRIPTION_AWAITING) {
-        return subscription->end == END_NEVER && !subscription->step.block;
-    }
-    return subscription->state == SUBSCRIPTION_LIVE && !list_is_empty(&subscription->wait_link) &&
-           !subscription->is_catching_up && !subscription->is_live_due;
-}
-
-// Whether the subscription needs events that this node will not get, because it is retired.
-static bool is_stranded(const struct subscription *subscription)
-{
-    const struct service *service = subscription->session->service;
-    if (!service->is_retired || subscription->session->is_inside) {
-        return false;
-    }
-    bool has_replayed =
-        subscription->state == SUBSCRIPTION_LIVE || subscription->state == SUBSCRIPTION_AWAITING;
-    return subscription->end == END_NEVER ||
-           (subscription->end == END_CURSOR && has_replayed &&
-            !version_vector_includes(store_port_served(service->port), &subscription->end_cursor));
-}
-
 void subscription_advance(struct subscription *subscription)
 {
     if (subscription->tails_version != subscription->session->service->tails_version) {
@@ -389,12 +361,12 @@ void subscription_advance(struct subscription *subscription)
             subscription_await_frontier(subscription);
         }
     }
-    if (is_stranded(subscription)) {
+    if (subscription_is_stranded(subscription)) {
         subscription_fail(subscription, WIRE_BUSY, TEXT_NODE_RETIRED);
     }
     if (has_item(subscription)) {
         subscription_make_ready(subscription);
-    } else if (waits_in_vain(subscription)) {
+    } else if (subscription_waits_in_vain(subscription)) {
         subscription_fail(subscription, WIRE_BUSY, TEXT_STUCK);
     }
 }
@@ -536,18 +508,6 @@ static void subscription_refuse(struct session *session, uint64_t id, int err, e
     }
 }
 
-// Such a subscription is refused, so that a client that keeps trying does not see it begin and end.
-static bool would_only_wait(const struct subscription *subscription)
-{
-    const struct service *service = subscription->session->service;
-    if (!service->is_stuck || subscription->session->is_inside || subscription->end != END_NEVER) {
-        return false;
-    }
-    return subscription->start == START_END ||
-           (subscription->start == START_AT_CURSOR &&
-            version_vector_includes(&subscription->cursor, store_port_served(service->port)));
-}
-
 void subscription_submit(struct session *session, const struct request *request)
 {
     const struct request_subscribe *subscribe = &request->subscribe;
@@ -582,7 +542,7 @@ void subscription_submit(struct session *session, const struct request *request)
     atomic_fetch_add_explicit(&service->counters->subscriptions, 1, memory_order_relaxed);
     session->open_requests--; // it answers for itself
     subscription_read_frontier(subscription);
-    if (would_only_wait(subscription)) {
+    if (subscription_would_only_wait(subscription)) {
         subscription_fail(subscription, WIRE_BUSY, TEXT_STUCK);
     } else if (waiter_is_covered(&subscription->waiter)) {
         subscription_begin(subscription);

@@ -1,0 +1,42 @@
+#include "server/session/subscription_stranded.h"
+
+#include "server/session/service_state.h"
+#include "server/session/session.h"
+#include "server/session/subscription.h"
+
+bool subscription_would_only_wait(const struct subscription *subscription)
+{
+    const struct service *service = subscription->session->service;
+    if (!service->is_stuck || subscription->session->is_inside || subscription->end != END_NEVER) {
+        return false;
+    }
+    return subscription->start == START_END ||
+           (subscription->start == START_AT_CURSOR &&
+            version_vector_includes(&subscription->cursor, store_port_served(service->port)));
+}
+
+bool subscription_waits_in_vain(const struct subscription *subscription)
+{
+    const struct session *session = subscription->session;
+    if (!session->service->is_stuck || session->is_inside) {
+        return false;
+    }
+    if (subscription->state == SUBSCRIPTION_AWAITING) {
+        return subscription->end == END_NEVER && !subscription->step.block;
+    }
+    return subscription->state == SUBSCRIPTION_LIVE && !list_is_empty(&subscription->wait_link) &&
+           !subscription->is_catching_up && !subscription->is_live_due;
+}
+
+bool subscription_is_stranded(const struct subscription *subscription)
+{
+    const struct service *service = subscription->session->service;
+    if (!service->is_retired || subscription->session->is_inside) {
+        return false;
+    }
+    bool has_replayed =
+        subscription->state == SUBSCRIPTION_LIVE || subscription->state == SUBSCRIPTION_AWAITING;
+    return subscription->end == END_NEVER ||
+           (subscription->end == END_CURSOR && has_replayed &&
+            !version_vector_includes(store_port_served(service->port), &subscription->end_cursor));
+}
