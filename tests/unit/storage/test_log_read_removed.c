@@ -702,6 +702,7 @@ START_TEST(events_that_come_back_after_a_loss_stay_removed)
     fixture_abandon(&fixture);
     lose_chunk(&fixture, first);
     fixture.config.has_peers = true;
+    fixture.config.has_lost_log = true; // otherwise the chunk is fetched, and the strand stays
     fixture_open(&fixture);
     store_status(fixture.store, &status);
     ck_assert_uint_eq(status.events, 1);

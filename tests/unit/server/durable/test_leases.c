@@ -71,7 +71,8 @@ START_TEST(a_waiting_take_gets_a_new_event_at_once)
 }
 END_TEST
 
-START_TEST(nothing_is_answered_only_after_the_cursor_of_the_asking_node)
+// Produces an event that the coordinator cannot store, and asks for it.
+static void take_at_stalled_coordinator(void)
 {
     begin(true);
     fixture.nodes[coordinator].is_store_frozen = true;
@@ -79,11 +80,23 @@ START_TEST(nothing_is_answered_only_after_the_cursor_of_the_asking_node)
     cluster_settle(&fixture);
     base = cluster_held(&fixture, first.node, node_actor(fixture.nodes[first.node].node)) - 1;
     EXPECT(take(&first, "", 1), "open");
-    cluster_pass_ms(&fixture, 7000);
-    EXPECT(answer(&first), "timeout");
-    EXPECT(take(&first, "", 1), "open");
+}
+
+START_TEST(nothing_is_answered_only_after_the_cursor_of_the_asking_node)
+{
+    take_at_stalled_coordinator();
     fixture.nodes[coordinator].is_store_frozen = false;
     EXPECT(answer(&first), "1 ");
+}
+END_TEST
+
+START_TEST(a_take_at_a_stalled_coordinator_times_out_and_the_next_one_serves)
+{
+    take_at_stalled_coordinator();
+    cluster_pass_ms(&fixture, 7000);
+    EXPECT(answer(&first), "timeout");
+    EXPECT(take(&first, "", 1), "1 ");
+    fixture.nodes[coordinator].is_store_frozen = false;
 }
 END_TEST
 
@@ -329,6 +342,7 @@ int main(void)
     };
     const TTest *once[] = {
         nothing_is_answered_only_after_the_cursor_of_the_asking_node,
+        a_take_at_a_stalled_coordinator_times_out_and_the_next_one_serves,
         an_answer_that_crosses_the_cancellation_goes_back,
         the_next_coordinator_accepts_leases,
         a_waiting_take_survives_its_coordinator,
