@@ -314,8 +314,7 @@ static void check_frees_itself(struct world *world)
         return;
     }
     uint64_t used = log_bytes(machine);
-    world_trace(world, "disk full", machine->index, used, 0);
-    disk_medium_set_free(machine->log_medium, machine->store->config.reserve_bytes / 2);
+    machine_fill_disk(machine, machine->store->config.reserve_bytes / 2);
     world_pass(world, POLL_MS);
     remover_send(world->remover, machine->index, &request);
     for (int64_t ms = 0; world_pass(world, POLL_MS) && log_bytes(machine) >= used; ms += POLL_MS) {

@@ -91,8 +91,7 @@ static void run_full_disk(struct world *world)
     bool are_all_full = world_chance(world, 25);
     for (unsigned i = 0; i < world->machines_count; i++) {
         if (are_all_full || i == machine->index) {
-            world_trace(world, "disk full", i, 0, 0);
-            disk_medium_set_free(world->machines[i]->log_medium, 0);
+            machine_fill_disk(world->machines[i], 0);
         }
     }
     for (unsigned minute = 0; minute < 2 && !world->violation.check; minute++) {

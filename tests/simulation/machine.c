@@ -464,6 +464,13 @@ void machine_raise_to_held(const struct machine *machine, struct version_vector 
     }
 }
 
+void machine_fill_disk(struct machine *machine, uint64_t free_bytes)
+{
+    world_trace(machine->world, "disk full", machine->index, 0, 0);
+    machine->was_full = true;
+    disk_medium_set_free(machine->log_medium, free_bytes);
+}
+
 void machine_start(struct machine *machine)
 {
     struct world *world = machine->world;

@@ -32,6 +32,7 @@ struct machine {
     uint64_t received_clock; // while a backup is stored: its highest counter
     uint32_t *held;          // by actor: how many chunks of its strand were published here
     uint32_t held_capacity;
+    bool was_full;                      // its disk has been filled in this run
     struct version_vector held_earlier; // the most that it held at the end of any earlier life
     bool may_have_lost;   // its disk was damaged or went back: less may be found than was there
     bool is_rotten;       // chunks of it are damaged
@@ -161,3 +162,6 @@ void dials_drop(struct machine *machine);
 
 // Raises the vector to the events that were published at this machine.
 void machine_raise_to_held(const struct machine *machine, struct version_vector *vector);
+
+// Leaves so many bytes free on the disk of the log.
+void machine_fill_disk(struct machine *machine, uint64_t free_bytes);

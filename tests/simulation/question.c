@@ -290,7 +290,7 @@ static bool is_excused(const struct question *question, uint32_t code)
 {
     const struct options *options = &question->world->options;
     if (code == WIRE_INTERNAL && question->request.kind == REQUEST_NAMESPACES &&
-        (options->full_disks || options->long_fault == LONG_FAULT_FULL_DISK)) {
+        question->machine->was_full) {
         return true; // the index had no room
     }
     if (code == WIRE_BUSY) {
@@ -307,10 +307,9 @@ static bool is_ended_by_full_disk(const struct question *question, const struct 
 {
     static const char CAUSE[] = "disk is full";
     struct bytes text = reply->error.text;
-    const struct options *options = &question->world->options;
-    return (options->full_disks || options->long_fault == LONG_FAULT_FULL_DISK) &&
-           question->request.kind == REQUEST_SUBSCRIBE && reply->error.code == WIRE_BUSY &&
-           text.length > 0 && memmem(text.data, text.length, CAUSE, sizeof CAUSE - 1);
+    return question->machine->was_full && question->request.kind == REQUEST_SUBSCRIBE &&
+           reply->error.code == WIRE_BUSY && text.length > 0 &&
+           memmem(text.data, text.length, CAUSE, sizeof CAUSE - 1);
 }
 
 // Returns whether it is over by that.

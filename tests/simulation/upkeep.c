@@ -114,8 +114,7 @@ static void fill_one(struct upkeep *upkeep)
 {
     if (!upkeep->full) {
         upkeep->full = any_machine(upkeep);
-        world_trace(upkeep->world, "disk full", upkeep->full->index, 0, 0);
-        disk_medium_set_free(upkeep->full->log_medium, 0);
+        machine_fill_disk(upkeep->full, 0);
         set(upkeep, &upkeep->empty, between(upkeep, 50, FULL_MS_MAX));
     }
 }
