@@ -33,7 +33,7 @@ integration_tests = {
   'freshness': 120,
   'full_disk': 180,
   'full_member': 240,
-  'full_members': 300,
+  'full_voters': 300,
   'group_kills': 240,
   'groups_cluster': 240,
   'gone': 120,
