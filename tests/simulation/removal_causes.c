@@ -163,7 +163,8 @@ static bool must_have_heard(const struct machine *writer, const struct known_pol
         return false;
     }
     int64_t before_ns = writer->sweeping.queued_ns - (int64_t)HEARD_MS * 1000000;
-    return known->came_ns[writer->index] < before_ns && writer->frozen_until.ns < before_ns;
+    int64_t came_ns = known->came_ns[writer->index]; // 0 if it is in the commit of the removal
+    return came_ns > 0 && came_ns < before_ns && writer->frozen_until.ns < before_ns;
 }
 
 static bool can_be_in_force(const struct judging *judging, const struct known_policy *known)
