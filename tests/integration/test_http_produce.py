@@ -7,7 +7,7 @@ from http.client import HTTPConnection
 
 from cluster import Cluster
 from http_requests import LINES, Answer, ask, post, refused
-from weir_test import SLOWNESS, Server, expect, expect_equal, main, test
+from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, wait_until
 
 # --- Producing ------------------------------------------------------------------------------------
 
@@ -223,6 +223,10 @@ def status_and_cluster_have_the_keys_of_the_command_line(folder):
             expect_equal(status[key], printed[key], key)
         post(node, "/events/a?wait-for=" + status["cursor"], "y")
 
+        def has_settled():  # a member that has just joined has an alarm for a moment
+            return all(member["alarms"] == [] for member in node.cluster_status()["members"])
+
+        wait_until(has_settled, "no member has an alarm", 30)
         status, printed = ask(node, "GET", "/cluster").json(), node.cluster_status()
         expect_equal(shape(status), shape(printed), "cluster")
         for key in ("cluster", "node", "phase", "may_produce", "alarms"):
