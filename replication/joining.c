@@ -595,7 +595,7 @@ static bool misses_member(const struct replica *replica)
     return false;
 }
 
-// Returns a member with a full disk; 0 if there is none, or if a missing member is the cause of the
+// Returns a member with a full disk, or 0 if no disk is full or a missing member causes the
 // wait. Without two members that can store, this node may lack the missing member's retirement.
 static uint16_t find_full_member(const struct replica *replica)
 {

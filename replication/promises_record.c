@@ -51,7 +51,7 @@ void promises_saved(struct replica *replica, struct bytes key)
     }
 }
 
-// What counted before a restart counts again, as far as its head is held.
+// Restores the promises recorded before a restart, if this node holds their heads.
 void promises_record(struct replica *replica, struct bytes key, struct bytes value)
 {
     if (!bytes_equal(key, bytes_of_text(PROMISES_KEY)) || IS_PLANTED(PLANTED_PROMISES_FORGOTTEN)) {

@@ -5,7 +5,7 @@
 
 struct store;
 
-// The hidden events at one moment. Zero-initialised means that there are none.
+// A snapshot of the hidden events. A zero-initialised struct hides nothing.
 struct sealed_tails {
     struct version_vector firsts; // the first hidden counter of each actor that has hidden events
     struct version_vector served; // the log's vector without them; empty if `firsts` is

@@ -100,7 +100,7 @@ uint64_t store_port_ordinal(const struct store_port *port);
 // When it changes, blocks that were taken from the store earlier may contain removed events.
 uint64_t store_port_gone_serial(const struct store_port *port);
 
-// A digest of the ranges that were given up; 0 if there is none.
+// Returns a digest of the ranges that were given up, or 0 if no range was given up.
 uint32_t store_port_losses(struct store_port *port);
 
 // Returns false if no removal or loss with a serial above *serial takes an event that matches the

@@ -22,7 +22,7 @@ void status_json_write_member(struct json_writer *to, const struct cluster_row *
                               const struct bytes *alarms); // lines; NULL: they are not known
 void status_json_write_alarm(struct json_writer *to, struct bytes code, struct bytes text);
 
-// What a node may be unable to do, by the names that JSON and metrics use.
+// The services that can be unavailable at a node. JSON and metrics use their names.
 enum status_service {
     SERVICE_PLAIN_PRODUCE,
     SERVICE_NUMBERED_PRODUCE,

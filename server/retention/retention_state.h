@@ -102,7 +102,7 @@ struct keeper_clock {
     struct clock_reading members; // the keeper's time when it last knew a linked member's clock
     struct clock_reading trusted; // the keeper's last time before the first link
     struct clock_reading doubted; // the first after a jump that nobody has confirmed
-    struct clock_reading low;     // a majority has this time or a later one; 0 if there is none
+    struct clock_reading low;     // a majority has this time or a later one; 0 without a majority
     struct clock_reading high;    // a majority has this time or an earlier one
     enum { CLOCK_FINE, CLOCK_JUMPED, CLOCK_AHEAD, CLOCK_UNTOLD } trouble;
     struct instant next_look;

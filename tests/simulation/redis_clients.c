@@ -51,7 +51,7 @@ struct command {
     enum command_kind kind;
     struct redis_read read; // every command has its name, machine and time here
     uint32_t operation;     // ADD
-    struct step trim;       // ADD, TRIM; its name is empty if there is none
+    struct step trim;       // ADD, TRIM; an empty name means no trim
     uint32_t trim_index;    // in the removal book
     bool blocks;
     struct event_id awaited;      // READ: came in time to wake it
