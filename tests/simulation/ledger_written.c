@@ -200,21 +200,33 @@ void ledgers_look_for_seals(const struct machine *machine)
 
 // --- Damage ------------------------------------------------------------------------------------
 
-static bool is_sound(struct machine *machine, const struct ledger_record *record)
+// Returns UNREAD_NS or SWEPT_NS if the machine cannot read the record from its disk, and else 0.
+static int64_t find_absence(struct machine *machine, const struct ledger_record *record)
 {
     const struct history_strand *strand =
         history_strand(&machine->world->history, record->id.actor);
-    return check_chunk_is_sound(machine,
-                                (struct event_id){.counter = strand->chunks[record->chunk].first,
-                                                  .actor = record->id.actor});
+    const struct event_id first = {strand->chunks[record->chunk].first, record->id.actor};
+    struct buffer chunk = {0};
+    struct chunk_header header;
+    int64_t absence = UNREAD_NS;
+    if (check_read_chunk(machine, first, &chunk) == 0) {
+        chunk_header_load(chunk.data, &header);
+        bool is_hole =
+            chunk_is_empty(&header) || (header.gone >> (record->id.counter - first.counter) & 1);
+        absence = is_hole && record->kind == SUBSCRIPTION_CHECKPOINT ? SWEPT_NS : 0;
+    }
+    buffer_deinit(&chunk);
+    return absence;
 }
 
+// The sweep may have dropped a checkpoint for a later one, which the damage has taken since.
 static void pass_over_damage(struct ledger_records *records, struct machine *machine)
 {
     for (uint32_t i = 0; i < records->count; i++) {
-        struct ledger_record *record = &records->items[i];
-        if (record->held_ns[machine->index] > 0 && !is_sound(machine, record)) {
-            record->held_ns[machine->index] = UNREAD_NS;
+        int64_t *held_ns = &records->items[i].held_ns[machine->index];
+        int64_t absence = *held_ns > 0 ? find_absence(machine, &records->items[i]) : 0;
+        if (absence != 0) {
+            *held_ns = absence;
         }
     }
 }
@@ -231,7 +243,7 @@ static void look_for_mended(const struct ledger_records *records, struct machine
 {
     for (uint32_t i = 0; i < records->count; i++) {
         const struct ledger_record *record = &records->items[i];
-        if (record->held_ns[machine->index] == UNREAD_NS && is_sound(machine, record)) {
+        if (record->held_ns[machine->index] == UNREAD_NS && find_absence(machine, record) == 0) {
             ledgers_hold(machine->world, machine->index, record->id.actor, record->chunk);
         }
     }
