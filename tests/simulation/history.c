@@ -48,6 +48,30 @@ struct history_strand *history_strand(struct history *history, uint16_t actor)
     return history->strands[actor];
 }
 
+const struct history_chunk *history_chunk_of(const struct history_strand *strand, uint32_t event)
+{
+    assert(event < strand->events_count);
+    uint32_t chunk = strand->chunks_count - 1;
+    while (strand->chunks[chunk].event_first > event) {
+        chunk--;
+    }
+    return &strand->chunks[chunk];
+}
+
+bool history_may_be_superseded(const struct history_strand *strand, uint32_t index)
+{
+    uint8_t kind = strand->events[index].kind;
+    if (kind != KIND_CHECKPOINT && kind != KIND_REMOVAL) {
+        return false;
+    }
+    for (uint32_t i = index + 1; i < strand->events_count; i++) {
+        if (strand->events[i].kind == kind) {
+            return true;
+        }
+    }
+    return false;
+}
+
 uint32_t history_chunk_at(const struct history_strand *strand, uint64_t last)
 {
     uint32_t low = 0;

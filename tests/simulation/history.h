@@ -138,6 +138,12 @@ uint32_t history_chunk_at(const struct history_strand *strand, uint64_t last);
 // The index of the first event with counter > `counter`.
 uint32_t history_event_above(const struct history_strand *strand, uint64_t counter);
 
+// Returns the chunk that has the event with this index.
+const struct history_chunk *history_chunk_of(const struct history_strand *strand, uint32_t event);
+
+// Whether the event is a checkpoint or a removal that a later one of its writer may replace.
+bool history_may_be_superseded(const struct history_strand *strand, uint32_t index);
+
 // Returns the fields that can be read from the event itself.
 struct history_event history_event_read(const struct event *event, uint64_t counter);
 

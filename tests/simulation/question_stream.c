@@ -75,13 +75,10 @@ static void judge_last_start(const struct question *question, const struct versi
     }
 }
 
-static bool is_in_lost_chunk(const struct history_strand *strand, uint32_t index)
+// Whether a node may lack the event although no removal takes it.
+static bool may_be_missing(const struct history_strand *strand, uint32_t index)
 {
-    uint32_t chunk = 0;
-    while (chunk + 1 < strand->chunks_count && strand->chunks[chunk + 1].event_first <= index) {
-        chunk++;
-    }
-    return strand->chunks[chunk].is_lost;
+    return history_chunk_of(strand, index)->is_lost || history_may_be_superseded(strand, index);
 }
 
 // Returns false also if the node that answered has ended since.
@@ -113,7 +110,7 @@ static uint32_t first_due(const struct question *question, const struct request_
         // A read can use up a disk fault, so the disk is asked only if the verdict depends on it.
         bool has_passed_any =
             next_wanted(question, strand, first) < history_event_above(strand, start);
-        if (!has_passed_any || !is_in_lost_chunk(strand, first) ||
+        if (!has_passed_any || !may_be_missing(strand, first) ||
             still_holds(question, actor, event->counter)) {
             break;
         }

@@ -357,21 +357,6 @@ void removal_book_take(struct removal_book *book, const struct machine *writer,
 
 // --- Machines ------------------------------------------------------------------------------------
 
-// Only a later event of the same writer replaces a checkpoint or a removal.
-static bool may_be_superseded(const struct history_strand *strand, uint32_t index)
-{
-    uint8_t kind = strand->events[index].kind;
-    if (kind != KIND_CHECKPOINT && kind != KIND_REMOVAL) {
-        return false;
-    }
-    for (uint32_t i = index + 1; i < strand->events_count; i++) {
-        if (strand->events[i].kind == kind) {
-            return true;
-        }
-    }
-    return false;
-}
-
 // A removal on a branch may replace one from before the fork. The branch is cut off later, so the
 // rescue must have stored a removal under the new actor that takes all that the replaced one took.
 static bool is_replaced_by_rescue(const struct removal_book *book, uint16_t actor,
@@ -402,7 +387,7 @@ void removal_book_check_holes(const struct machine *machine, const struct histor
         if (!(gone >> i & 1) || event->removed_ns > 0) {
             continue;
         }
-        if (may_be_superseded(strand, known->event_first + i) ||
+        if (history_may_be_superseded(strand, known->event_first + i) ||
             is_replaced_by_rescue(&machine->world->removals, actor, event)) {
             world_note(machine->world,
                        event->kind == KIND_REMOVAL ? RARE_REMOVAL_SWEPT : RARE_CHECKPOINT_SWEPT);
