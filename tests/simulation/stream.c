@@ -134,7 +134,13 @@ const struct history_event *stream_due(struct stream *stream, uint16_t actor)
         (*due)++;
     }
     const struct history_event *next = *due < strand->events_count ? &strand->events[*due] : NULL;
-    bool is_lost = next && strand->is_lossy && next->counter > machines_hold(stream->world, actor);
+    if (!next) {
+        return NULL;
+    }
+    bool is_torn_off = strand->is_retired && next->counter > strand->seal &&
+                       history_chunk_of(strand, *due)->torn_by != 0;
+    bool is_lost =
+        (strand->is_lossy || is_torn_off) && next->counter > machines_hold(stream->world, actor);
     return is_lost ? NULL : next;
 }
 
