@@ -81,6 +81,7 @@ node_sources = files(
   'cluster/cluster_replica.c',
   'cluster/cluster_reply.c',
   'cluster/cluster_series.c',
+  'cluster/cluster_spare.c',
   'cluster/cluster_resign.c',
   'cluster/cluster_router.c',
   'cluster/cluster_upgrade.c',

@@ -213,6 +213,9 @@ static void give_back_append(struct service *service, struct append *append)
     case APPEND_OF_DECISION:
         cluster_decision_appended(service->cluster, append);
         break;
+    case APPEND_OF_SPARE:
+        cluster_spare_appended(append);
+        break;
     case APPEND_OF_HOLLOW:
         cluster_hollow_appended(service->cluster, append);
         break;

@@ -7,7 +7,8 @@
 // Actions are done in order. Those that must be durable (records, events of members, who this node
 // is) hold up everything behind them until the store has them; what is held up waits in a list,
 // with a copy of all it points to. Heartbeats alone go past: they say nothing but that this node
-// lives. Voting keeps its own order, and does not wait either. Nor do the flags of notes.
+// lives. Voting keeps its own order, and does not wait either. Nor do the flags of notes, or the
+// record of cluster_spare.c.
 
 #include <assert.h>
 #include <stdlib.h>
@@ -503,7 +504,8 @@ static void records_submit(struct cluster *cluster)
         struct bytes key = record_key(record);
         struct bytes value =
             bytes_of(record->bytes.data + key.length, record->bytes.length - key.length);
-        cluster->records[count++] = (struct append_record){.key = key, .value = value};
+        cluster->records[count] = (struct append_record){.key = key, .value = value};
+        cluster_spare_update(cluster, &cluster->records[count++]);
     }
     cluster->records_count = count;
     cluster->durable = (struct append){
@@ -748,6 +750,9 @@ void cluster_do(struct cluster *cluster, const struct replica_actions *actions)
 {
     for (uint32_t i = 0; i < actions->count && !cluster->is_over; i++) {
         const struct replica_action *action = &actions->items[i];
+        if (action->kind == REPLICA_RECORD) {
+            cluster_spare_decided(cluster, &action->record);
+        }
         bool is_free =
             cluster->is_running && !cluster->is_waiting && list_is_empty(&cluster->deferred);
         bool is_done = (is_free || may_pass(cluster, action)) && do_at_once(cluster, action);

@@ -182,6 +182,10 @@ struct cluster {
     struct append_record records[RECORDS_PER_APPEND];
     uint32_t records_count;
     struct append_run run;
+    struct {
+        struct event_id above;              // as the replica has decided last; no actor: deleted
+        uint8_t value[EVENT_ID_KEY_LENGTH]; // for `records`
+    } spare;
 
     struct append promise;
     bool is_promising;
@@ -391,6 +395,13 @@ bool cluster_is_stuck(const struct cluster *cluster);          // see cluster_vi
 bool cluster_is_lag_unknown(const struct cluster *cluster, const struct replica_member *member);
 // Says why numbered produces and barriers fail for lack of a leader; else leaves `why_out` alone.
 void cluster_find_why_no_leader(const struct cluster *cluster, struct reason *why_out);
+
+// --- cluster_spare.c ---------------------------------------------------------------------------
+
+// Both ignore all records but that of spare_record.h. The first appends it ahead of the actions
+// that wait. The second gives it the newest value when its turn has come.
+void cluster_spare_decided(struct cluster *cluster, const struct replica_record *record);
+void cluster_spare_update(struct cluster *cluster, struct append_record *record);
 
 // --- cluster_hollow.c --------------------------------------------------------------------------
 

@@ -128,6 +128,7 @@ enum append_owner {
     APPEND_OF_ACCESS,
     APPEND_OF_VOTE,
     APPEND_OF_RETENTION,
+    APPEND_OF_SPARE,
 };
 void service_read(struct service *service, struct read *read, enum read_owner owner);
 void service_append(struct service *service, struct append *append, enum append_owner owner);

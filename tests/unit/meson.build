@@ -308,6 +308,7 @@ unit_tests += {
       'cluster/peer',
       'cluster/peer_tls',
       'cluster/reissue',
+      'cluster/spare',
       'durable/forwards',
     ],
     'sources': files(
