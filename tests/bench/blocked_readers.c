@@ -5,51 +5,18 @@
 // does not show when a reader is blocked, so each entry follows a quiet time in which none is
 // answered.
 #define _GNU_SOURCE
-#include <arpa/inet.h>
-#include <netinet/tcp.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
-#include <time.h>
-#include <unistd.h>
 
-enum { ID_BYTES = 48, MESSAGE_BYTES = 256, EVENTS_MAX = 64, WAIT_MS = 10000 };
+#include "tests/bench/sockets.h"
+
+enum { ID_BYTES = 48, MESSAGE_BYTES = 256 };
 
 static const char XADD[] =
     "*5\r\n$4\r\nXADD\r\n$2\r\n/b\r\n$1\r\n*\r\n$1\r\nf\r\n$7\r\nthe end\r\n";
 
-static void require(int holds, const char *failure)
-{
-    if (!holds) {
-        fprintf(stderr, "blocked_readers: %s\n", failure);
-        exit(1);
-    }
-}
-
-static double now_us(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (double)now.tv_sec * 1e6 + (double)now.tv_nsec / 1e3;
-}
-
-static int connect_to(long port)
-{
-    const struct sockaddr_in address = {
-        .sin_family = AF_INET,
-        .sin_port = htons((uint16_t)port),
-        .sin_addr = {htonl(INADDR_LOOPBACK)},
-    };
-    const int fd = socket(AF_INET, SOCK_STREAM, 0);
-    require(connect(fd, (const struct sockaddr *)&address, sizeof address) == 0, "cannot connect");
-    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
-    return fd;
-}
-
 static void send_text(int fd, const char *text)
 {
-    require(write(fd, text, strlen(text)) == (ssize_t)strlen(text), "cannot send");
+    send_all(fd, text, strlen(text));
 }
 
 // Replies are so short that they arrive in one piece.
@@ -117,8 +84,7 @@ int main(int argc, char **argv)
     const int poller = epoll_create1(0);
     for (long i = 0; i < count; i++) {
         readers[i] = connect_to(port);
-        struct epoll_event event = {.events = EPOLLIN, .data.fd = readers[i]};
-        require(epoll_ctl(poller, EPOLL_CTL_ADD, readers[i], &event) == 0, "cannot poll");
+        watch_socket(poller, readers[i], readers[i]);
     }
     const int writer = connect_to(port);
     char id[ID_BYTES];
