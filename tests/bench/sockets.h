@@ -26,6 +26,12 @@ static inline double now_us(void)
     return (double)now.tv_sec * 1e6 + (double)now.tv_nsec / 1e3;
 }
 
+// Turns consecutive numbers into numbers that look random.
+static inline unsigned scatter(long number)
+{
+    return (unsigned)((uint64_t)number * 0x9e3779b97f4a7c15U >> 32);
+}
+
 static inline struct sockaddr_in loopback_address(long port)
 {
     return (struct sockaddr_in){

@@ -40,11 +40,11 @@ int main(int argc, char **argv)
     struct weir *weir;
     struct weir_reason reason;
     require(weir_open(&options, WAIT_MS, &weir, &reason) == 0, reason.text);
-    srandom((unsigned)getpid());
     const double begin_us = now_us();
     long loads = 0;
     for (; now_us() < begin_us + strtod(argv[4], NULL) * 1e6; loads++) {
-        load_stream(weir, random() % strtol(argv[2], NULL, 10), strtoull(argv[3], NULL, 10));
+        const long stream = scatter((long)begin_us + loads) % strtol(argv[2], NULL, 10);
+        load_stream(weir, stream, strtoull(argv[3], NULL, 10));
     }
     printf("%.0f\n", (double)loads / (now_us() - begin_us) * 1e6);
     weir_free(weir);

@@ -42,12 +42,13 @@ static void drop_input(struct writer *writer, size_t length)
 }
 
 // A record of text, as `weir bench` sends it.
-static void make_payload(char payload[PAYLOAD_BYTES + 1])
+static void make_payload(const struct writer *writer, char payload[PAYLOAD_BYTES + 1])
 {
+    const unsigned number = scatter(writer->operations);
     snprintf(payload, PAYLOAD_BYTES + 1,
              "{\"type\":\"order\",\"id\":%07u,\"meal\":\"breakfast\",\"eggs\":2,\"bacon\":true,"
              "\"customer\":\"c-%05u\",\"n\":123}",
-             (unsigned)random() % 10000000, (unsigned)random() % 100000);
+             number % 10000000, number % 99991);
 }
 
 // --- etcd: as much of HTTP/2 as these calls need
@@ -76,7 +77,7 @@ static void etcd_begin(struct writer *writer)
     char out[MESSAGE_BYTES];
     size_t length = 0;
     if (writer->stream == 0) {
-        length = (size_t)sprintf(out, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+        length = (size_t)snprintf(out, sizeof out, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
         length += put_frame(out + length, SETTINGS, 0, 0, "", 0);
         length += put_frame(out + length, WINDOW_UPDATE, 0, 0, "\177\0\0\0", 4);
         writer->stream = 1;
@@ -87,9 +88,9 @@ static void etcd_begin(struct writer *writer)
     }
     char payload[PAYLOAD_BYTES + 1];
     char call[MESSAGE_BYTES / 2] = {0}; // five bytes of gRPC, then a PutRequest with key and value
-    make_payload(payload);
-    call[4] = (char)sprintf(call + 5, "\012\015/numbered/%03ld\022%c%s",
-                            writer->operations % STREAMS, (int)strlen(payload), payload);
+    make_payload(writer, payload);
+    call[4] = (char)snprintf(call + 5, sizeof call - 5, "\012\015/numbered/%03ld\022%c%s",
+                             writer->operations % STREAMS, (int)strlen(payload), payload);
     length += put_frame(out + length, DATA, END_STREAM, writer->stream, call, 5 + (size_t)call[4]);
     writer->has_response = false;
     send_all(writer->fd, out, length);
@@ -129,9 +130,10 @@ static void send_command(struct writer *writer, enum queue_step step, const char
     while (words[count]) {
         count++;
     }
-    int length = sprintf(out, "*%d\r\n", count);
+    int length = snprintf(out, sizeof out, "*%d\r\n", count);
     for (int i = 0; i < count; i++) {
-        length += sprintf(out + length, "$%zu\r\n%s\r\n", strlen(words[i]), words[i]);
+        length += snprintf(out + length, sizeof out - (size_t)length, "$%zu\r\n%s\r\n",
+                           strlen(words[i]), words[i]);
     }
     writer->step = step;
     send_all(writer->fd, out, (size_t)length);
@@ -140,7 +142,7 @@ static void send_command(struct writer *writer, enum queue_step step, const char
 static void queue_begin(struct writer *writer)
 {
     char payload[PAYLOAD_BYTES + 1];
-    make_payload(payload);
+    make_payload(writer, payload);
     send_command(writer, QUEUE_ADD, (const char *[]){"XADD", "queue", "*", "d", payload, NULL});
 }
 
