@@ -334,6 +334,10 @@ struct request_subscriptions {
     struct bytes rights;     // as in request_attach
     struct request_start start;
     struct subscription_definition definition; // to be checked
+    // Not on the wire. LIST has only the names GROUP@KEY with a key in this range, in their order.
+    bool is_by_key;
+    struct bytes first_key;
+    struct bytes last_key;
 };
 
 enum access_request_kind {

@@ -560,6 +560,8 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     subscriptions->name = unpack_text(unpack, "name");
     subscriptions->after_name = unpack_text(unpack, "the name to start behind");
     subscriptions->rights = (struct bytes){0};
+    subscriptions->is_by_key = false;
+    subscriptions->first_key = subscriptions->last_key = (struct bytes){0};
     unpack_durable_options(unpack, NULL, &subscriptions->definition, &subscriptions->start);
 }
 

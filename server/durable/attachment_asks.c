@@ -125,6 +125,17 @@ static int append_row(const struct attachments *attachments, const struct group_
     return err;
 }
 
+static int look_at_next(struct groups *groups, const struct request_subscriptions *request,
+                        struct bytes name, struct group_row *row_out)
+{
+    if (!request->is_by_key) {
+        return groups_look(groups, name, request->which == SUBSCRIPTIONS_LIST, row_out);
+    }
+    return groups_next_by_key(groups, request->first_key, request->last_key, &name)
+               ? groups_look(groups, name, false, row_out)
+               : ERR_NOT_FOUND;
+}
+
 void attachments_look_up(struct attachments *attachments, struct letter *letter)
 {
     const struct request_subscriptions *request = &letter->request.subscriptions;
@@ -136,7 +147,7 @@ void attachments_look_up(struct attachments *attachments, struct letter *letter)
     bool is_full = false;
     while (err == 0 && !is_full) {
         struct group_row row = {0};
-        err = groups_look(attachments->groups, name, is_list, &row);
+        err = look_at_next(attachments->groups, request, name, &row);
         bool is_hidden = err == 0 && check_rights(attachments, row.name, request->rights,
                                                   &row.definition, &denial);
         if (is_hidden && !is_list) {

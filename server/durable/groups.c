@@ -70,6 +70,11 @@ static int make_room(struct groups *groups)
         return ERR_MEMORY;
     }
     groups->durables = durables;
+    struct durable **by_key = realloc(groups->by_key, capacity * sizeof(struct durable *));
+    if (!by_key) {
+        return ERR_MEMORY;
+    }
+    groups->by_key = by_key;
     groups->durables_capacity = capacity;
     return 0;
 }
@@ -92,6 +97,7 @@ static int durable_add(struct groups *groups, struct bytes name, struct durable 
     struct durable **at = groups->durables + place;
     memmove(at + 1, at, (groups->durables_count - place) * sizeof(struct durable *));
     *at = durable;
+    groups_add_by_key(groups, durable);
     groups->durables_count++;
     *durable_out = durable;
     return 0;
@@ -771,5 +777,6 @@ void groups_free(struct groups *groups)
         durable_free(groups->durables[i]);
     }
     free(groups->durables);
+    free(groups->by_key);
     free(groups);
 }

@@ -152,6 +152,11 @@ struct group_row {
 int groups_look(struct groups *groups, struct bytes name, bool after,
                 struct group_row *row_out) MUST_CHECK;
 
+// Moves *name, which is empty at first, to the next subscription GROUP@KEY whose key is in the
+// range. They come in the order of their keys. Returns false at the end. Valid until the next turn.
+bool groups_next_by_key(const struct groups *groups, struct bytes first_key, struct bytes last_key,
+                        struct bytes *name);
+
 // Counts the events that the subscription wants, that the node holds and that are not done. Called
 // once, perhaps at once. `err`: ERR_NOT_FOUND, ERR_MEMORY, ERR_CLOSED (the node stops), or what the
 // log said; then there are at least as many.

@@ -182,6 +182,7 @@ struct hosting {
 struct groups {
     struct service *service;
     struct durable **durables; // sorted by name
+    struct durable **by_key;   // the same, in the order of group_keys.c
     uint32_t durables_count;
     uint32_t durables_capacity;
     struct list_node hostings;
@@ -198,6 +199,11 @@ struct groups {
     uint64_t start_ordinal; // of the log when the node started
     bool is_over;
 };
+
+// --- group_keys.c ------------------------------------------------------------------------------
+
+// Call it before durables_count includes the new subscription.
+void groups_add_by_key(struct groups *groups, struct durable *durable);
 
 // --- groups.c ----------------------------------------------------------------------------------
 

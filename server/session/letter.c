@@ -100,6 +100,7 @@ static size_t views_length(const struct request *request)
     }
     if (request->kind == REQUEST_SUBSCRIPTIONS) {
         return subscriptions->name.length + subscriptions->after_name.length +
+               subscriptions->first_key.length + subscriptions->last_key.length +
                subscriptions->rights.length + subscriptions->start.cursor.length +
                definition_length(&subscriptions->definition);
     }
@@ -154,6 +155,8 @@ static int copy_request(struct letter *letter, const struct request *request)
     } else if (copy->kind == REQUEST_SUBSCRIPTIONS) {
         keep(text, &copy->subscriptions.name);
         keep(text, &copy->subscriptions.after_name);
+        keep(text, &copy->subscriptions.first_key);
+        keep(text, &copy->subscriptions.last_key);
         keep(text, &copy->subscriptions.rights);
         keep(text, &copy->subscriptions.start.cursor);
         keep_definition(text, &copy->subscriptions.definition);

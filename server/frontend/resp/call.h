@@ -1,4 +1,4 @@
-// The memory of a call, and its place in the connection's queue. Handlers do not need this.
+// The memory of a call, and its place in the connection's queue.
 #pragma once
 
 #include "server/frontend/resp/resp.h"

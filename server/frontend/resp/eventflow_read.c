@@ -247,6 +247,11 @@ static size_t streams_count(const struct eventflow_read *reading)
     return reading->streams.length / sizeof(struct uuid);
 }
 
+static uint64_t streams_wanted(const struct eventflow_read *reading)
+{
+    return reading->argument.limit > 0 ? reading->argument.limit : LIST_LIMIT_DEFAULT;
+}
+
 // First lists the streams of the page, and then reads them one after the other.
 static int list_run(struct resp_call *call)
 {
@@ -264,6 +269,12 @@ static int list_run(struct resp_call *call)
                          LIST_LIMIT_MAX);
     }
     if (!reading->is_listed) {
+        uint64_t wanted = streams_wanted(reading);
+        uint64_t skip = reading->argument.skip;
+        bool is_short = skip < NAMESPACES_PAGE_MAX && skip + wanted < NAMESPACES_PAGE_MAX;
+        // A further page is a full one, because the names may be of plain events.
+        bool is_first = reading->list.after_name.length == 0;
+        reading->list.page_max = is_first && is_short ? (uint32_t)(skip + wanted) : 0;
         return stream_list_submit(&reading->list, call, EVENTFLOW_PATTERN);
     }
     if (reading->streams_read == streams_count(reading)) {
@@ -291,8 +302,7 @@ static int collect_stream(struct resp_call *call, const struct namespace_row *ro
     if (buffer_append(&reading->streams, bytes_of(&stream, sizeof stream))) {
         return ERR_MEMORY;
     }
-    uint64_t limit = argument->limit > 0 ? argument->limit : LIST_LIMIT_DEFAULT;
-    return streams_count(reading) == limit ? STREAM_LIST_READY : 0;
+    return streams_count(reading) == streams_wanted(reading) ? STREAM_LIST_READY : 0;
 }
 
 // A stream may have very many ids, so they go straight into the reply, whose memory is bounded.

@@ -79,7 +79,10 @@ static int submit_next(struct key_groups *groups, struct resp_call *call)
     struct request request = {
         .kind = REQUEST_SUBSCRIPTIONS,
         .subscriptions = {.which = SUBSCRIPTIONS_LIST,
-                          .after_name = group_name_bytes(&groups->after)},
+                          .after_name = group_name_bytes(&groups->after),
+                          .is_by_key = true,
+                          .first_key = groups->key,
+                          .last_key = groups->last_key},
     };
     return resp_submit(call, groups->tag, &request);
 }
@@ -88,8 +91,18 @@ int key_groups_start(struct key_groups *groups, struct resp_call *call, uint32_t
                      struct bytes key, enum key_groups_job job)
 {
     groups->key = key;
+    groups->last_key = key;
     groups->job = job;
     groups->tag = tag;
+    return submit_next(groups, call);
+}
+
+int key_groups_start_range(struct key_groups *groups, struct resp_call *call,
+                           struct bytes first_key, struct bytes last_key)
+{
+    groups->key = first_key;
+    groups->last_key = last_key;
+    groups->job = KEY_GROUPS_LIST;
     return submit_next(groups, call);
 }
 
@@ -100,10 +113,8 @@ static int take_row(struct key_groups *groups, const struct subscription_row *ro
         return 0;
     }
     struct bytes key = definition->entries[0].text;
-    bool wants_all = groups->key.length == 0 && groups->job == KEY_GROUPS_LIST;
     struct group_name group;
-    if ((!wants_all && !bytes_equal(key, groups->key)) ||
-        !group_name_decode(key, row->name, &group)) {
+    if (!group_name_decode(key, row->name, &group)) {
         return 0;
     }
     groups->count++;

@@ -1,5 +1,4 @@
-// Lists or deletes the consumer groups of a key, as a step of a command. It pages through all
-// subscriptions of the node, so commands use it only when they must.
+// Lists or deletes the consumer groups of a key, as a step of a command.
 #pragma once
 
 #include "server/frontend/resp/group_name.h"
@@ -20,6 +19,7 @@ struct key_groups {
     struct reply_version state; // KEY_GROUPS_INSPECT
 
     struct bytes key;
+    struct bytes last_key;
     enum key_groups_job job;
     uint32_t tag;
     struct group_name after; // the last subscription of the previous page
@@ -30,9 +30,13 @@ struct key_groups {
 
 // Submits the next request, and returns as resp_submit. After RESP_AGAIN, from this function or
 // from key_groups_take, call it again with the same arguments: it continues. `key` must stay valid.
-// An empty key lists the groups of all keys.
 int key_groups_start(struct key_groups *groups, struct resp_call *call, uint32_t tag,
                      struct bytes key, enum key_groups_job job) MUST_CHECK;
+
+// The same for a list of the groups of all keys in this range, in the order of their keys. Its tag
+// is 0.
+int key_groups_start_range(struct key_groups *groups, struct resp_call *call,
+                           struct bytes first_key, struct bytes last_key) MUST_CHECK;
 
 // Takes an item with that tag. Returns KEY_GROUPS_READY when the job is done. Any other result is
 // the result of the handler.

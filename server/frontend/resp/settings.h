@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "server/frontend/resp/scan_cursors.h"
+
 enum resp_openness {
     RESP_LOCAL, // other machines only when clients need a token
     RESP_OPEN,
@@ -17,6 +19,7 @@ struct resp_shared {
     size_t budget_bytes; // see budget.h
     atomic_size_t used_bytes;
     atomic_uint_fast64_t last_client_id;
+    struct scan_cursors cursors;
 };
 
 // Zero-initialised: the defaults.
@@ -24,5 +27,5 @@ struct resp_settings {
     enum resp_openness openness;
     bool has_linearizable_reads;
     bool has_stop_delay;        // the node takes new writes after SIGTERM
-    struct resp_shared *shared; // NULL: there is no budget, and all client ids are 0
+    struct resp_shared *shared; // NULL: there is no budget, all client ids are 0, SCAN has one step
 };

@@ -25,13 +25,11 @@ int stream_list_take(struct stream_list *list, struct resp_call *call,
     assert(reply->kind == REPLY_NAMESPACES);
     struct bytes rows = reply->namespaces.rows;
     struct bytes versions = reply->namespaces.versions;
-    struct bytes flags = reply->namespaces.flags;
     struct namespace_row row = {0};
     while (rows.length > 0) {
         int err = namespace_row_next(&rows, &row);
         assert(err == 0);
         uint64_t version = namespace_version_next(&versions);
-        list->flags = namespace_flags_next(&flags);
         int result = version > 0 ? visit(call, &row, version) : 0;
         if (result != 0) {
             return result;

@@ -8,7 +8,6 @@
 struct stream_list {
     struct buffer after_name;
     uint32_t page_max; // 0: NAMESPACES_PAGE_MAX
-    uint8_t flags;     // of the row that is being visited: enum namespace_flag
 };
 
 enum { STREAM_LIST_READY = 16 }; // differs from the results of a handler

@@ -76,8 +76,7 @@ int write_finish(struct resp_call *call)
     return call->reply.failure ? close_without_reply(call) : RESP_DONE;
 }
 
-// Other failures make the session refuse all later writes, so that none overtakes the failed one.
-static bool concerns_only_the_request(uint32_t code)
+bool write_error_concerns_only_the_request(uint32_t code)
 {
     switch (code) {
     case WIRE_INVALID_NAMESPACE:
@@ -105,7 +104,7 @@ int write_fail_with(struct resp_call *call, const struct reply *error)
                                "entries: use a new key, or add plain events with weir produce");
     }
     resp_fail_with(call, error);
-    return concerns_only_the_request(error->error.code) ? RESP_DONE : RESP_CLOSE;
+    return write_error_concerns_only_the_request(error->error.code) ? RESP_DONE : RESP_CLOSE;
 }
 
 // Redis libraries repeat a whole pipeline after a close, also the writes that were stored. So the

@@ -40,3 +40,6 @@ int write_batch_fail(struct resp_call *call, const struct reply *error);
 // The same for the numbered requests of MeiliES and EventflowDB, whose clients take every error to
 // mean that nothing was stored. If the request may have been stored, it closes without a reply.
 int write_fail_with(struct resp_call *call, const struct reply *error);
+
+// Other failures make the session refuse all later writes, so that none overtakes the failed one.
+bool write_error_concerns_only_the_request(uint32_t code);
