@@ -11,6 +11,7 @@
 // attempt starts over. Dropping it can bring back chunks that it said were deleted; a note in the
 // log says so beforehand, and the next start deletes them again before anybody reads.
 #include "proto/model/chunk.h"
+#include "storage/removal/gone.h"
 #include "storage/store_state.h"
 
 #define BATCH_BYTES (256 * 1024)
@@ -28,14 +29,6 @@ struct mend {
     bool is_whole;
 };
 
-static bool is_interrupted(struct store *store)
-{
-    pthread_mutex_lock(&store->queue.lock);
-    bool is_interrupted = store->queue.interrupted;
-    pthread_mutex_unlock(&store->queue.lock);
-    return is_interrupted;
-}
-
 static int mend_write(struct mend *mend, size_t bytes_min)
 {
     if (mend->batch == NULL || disk_batch_bytes(mend->batch) < bytes_min) {
@@ -52,7 +45,7 @@ static int mend_chunk(struct mend *mend, const struct chunk_place *place, uint64
     uint8_t key[EVENT_ID_KEY_LENGTH];
     struct chunk_header header;
     struct reason ignored;
-    if (is_interrupted(mend->store)) {
+    if (store_is_interrupted(mend->store)) {
         return ERR_CLOSED;
     }
     buffer_clear(&mend->chunk);
@@ -251,7 +244,7 @@ int store_sweep_dropped(struct store *store)
 static int mend_drop(struct mend *mend)
 {
     struct store *store = mend->store;
-    bool may_be_swept = gone_serial(&store->gone) > 0;
+    bool may_be_swept = gone_serial(store->gone) > 0;
     if (may_be_swept) {
         pthread_rwlock_wrlock(&store->chunks_lock);
     }

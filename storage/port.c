@@ -6,6 +6,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
+#include "storage/read/readers.h"
 #include "storage/store_state.h"
 
 // So much is handed over before the flush, so that the commit of the first of it begins while the
@@ -167,20 +168,6 @@ void store_append(struct store_port *port, struct append *append)
     }
 }
 
-void store_port_flush(struct store_port *port)
-{
-    struct store *store = port->store;
-    if (port->submitted.first == NULL) {
-        return;
-    }
-    atomic_fetch_add(&store->appended_bytes, port->submitted_bytes);
-    port->submitted_bytes = 0;
-    pthread_mutex_lock(&store->queue.lock);
-    append_list_move(&store->queue.appends, &port->submitted);
-    pthread_mutex_unlock(&store->queue.lock);
-    pthread_cond_signal(&store->queue.changed);
-}
-
 struct append *store_port_take_append(struct store_port *port)
 {
     return append_list_take(&port->taken);
@@ -207,18 +194,6 @@ void store_allow_compression(struct store *store, bool is_allowed)
     atomic_store(&store->may_not_compress, !is_allowed);
 }
 
-bool store_is_congested(const struct store *store)
-{
-    return atomic_load(&store->index_behind) > INDEX_BEHIND_EVENTS_MAX && !store_lacks_index(store);
-}
-
-bool store_lacks_index(const struct store *store)
-{
-    return atomic_load(&store->indexer.is_broken) ||
-           (atomic_load(&store->indexer.is_catching_up) &&
-            atomic_load(&store->index_behind) > INDEX_BEHIND_EVENTS_MAX);
-}
-
 struct block *store_recent(struct store_port *port, uint64_t ordinal)
 {
     return ordinal > port->ordinal ? NULL : recent_find(&port->store->recent, ordinal);
@@ -232,10 +207,7 @@ void store_read(struct store_port *port, struct read *read)
     if (read->kind == READ_NAMESPACES) {
         read->ordinal_end = IS_PLANTED(PLANTED_NAMESPACES_BEHIND) ? 0 : port->ordinal;
     }
-    pthread_mutex_lock(&store->reads.lock);
-    read_list_add(&store->reads.waiting, read);
-    pthread_mutex_unlock(&store->reads.lock);
-    pthread_cond_signal(&store->reads.changed);
+    readers_add(store->readers, read);
 }
 
 struct read *store_port_take_read(struct store_port *port)

@@ -1,7 +1,8 @@
 // Collects the numbers that the parts of a store keep about themselves.
 
+#include "storage/indexer/indexer.h"
+#include "storage/removal/sweep.h"
 #include "storage/store_state.h"
-#include "storage/sweep.h"
 
 void store_status(struct store *store, struct store_status *status_out)
 {
@@ -24,7 +25,7 @@ void store_status(struct store *store, struct store_status *status_out)
     sweep_status(store, &status);
     scrub_status(store, &status);
     status.namespaces = index_namespaces_count(store->index);
-    uint64_t system_names = atomic_load(&store->indexer.system_names);
+    uint64_t system_names = indexer_system_names(store);
     status.user_namespaces =
         status.namespaces > system_names ? status.namespaces - system_names : 0;
     status.log_disk_bytes = disk_used_bytes(store->log);

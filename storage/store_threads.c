@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "storage/removal/sweep_state.h"
 #include "storage/store_state.h"
-#include "storage/sweep_state.h"
 
 enum { READERS_MAX = 64, SCRUB_CHUNKS_PER_STEP = 64, MEND_EVERY_MS = 5000, SWEEP_EVERY_MS = 500 };
 

@@ -3,6 +3,7 @@
 #include "proto/model/chunk.h"
 #include "proto/model/namespace.h"
 #include "proto/model/slice.h"
+#include "storage/read/steps.h"
 #include "storage/store_state.h"
 
 static int place_decode(struct bytes key, struct bytes value, uint16_t actor,

@@ -1,6 +1,4 @@
-// Sets up the locks and deadlines with which the store's threads wait for each other.
-
-#include "storage/store_state.h"
+#include "storage/waiting.h"
 
 void store_condition_init(pthread_cond_t *condition)
 {

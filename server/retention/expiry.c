@@ -6,7 +6,7 @@
 
 #include "server/retention/retention_state.h"
 #include "server/session/node.h"
-#include "storage/expired.h"
+#include "storage/removal/expired.h"
 
 enum { PASS_INTERVAL_MS = 1000, SUMMARY_BYTES = 512 * KIB };
 

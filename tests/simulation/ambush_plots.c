@@ -1,6 +1,7 @@
 // The plots. Most leave the voters in different states, and then take away the only node that knows
 // better: a slot is in the leader's log alone, and a bare majority has accepted it.
 #include "server/session/node.h"
+#include "storage/commit/commit.h"
 #include "tests/simulation/admin.h"
 #include "tests/simulation/ambush_state.h"
 #include "tests/simulation/checks.h"
@@ -88,8 +89,8 @@ static void leap(struct ambush *ambush)
 {
     struct machine *machine = machine_at(ambush, ambush->target);
     if (machine->is_up) {
-        machine->store->commit.clock += ambush_chance(ambush, 50) ? 1000 : 2 * COUNTER_LEASE_STEP;
-        world_trace(ambush->world, "leap", machine->index, machine->store->commit.clock, 0);
+        machine->store->commit->clock += ambush_chance(ambush, 50) ? 1000 : 2 * COUNTER_LEASE_STEP;
+        world_trace(ambush->world, "leap", machine->index, machine->store->commit->clock, 0);
     }
 }
 

@@ -2,13 +2,14 @@
 #include <inttypes.h>
 
 #include "server/session/cluster_view.h"
+#include "storage/commit/commit.h"
 #include "tests/simulation/admin.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
 
 static struct hash128 end_of(const struct machine *machine, uint16_t actor)
 {
-    const struct heads *heads = &machine->store->commit.heads;
+    const struct heads *heads = &machine->store->commit->heads;
     for (size_t i = 0; i < heads->count; i++) {
         if (heads->entries[i].actor == actor) {
             return heads->entries[i].hash;

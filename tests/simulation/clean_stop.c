@@ -7,6 +7,7 @@
 #include "server/cluster/cluster.h"
 #include "server/session/node.h"
 #include "server/turn.h"
+#include "storage/indexer/indexer_state.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 
@@ -33,7 +34,7 @@ static void finish(struct machine *machine)
         bool has_moved = store_step_commit(store, wall_ms(machine));
         observe_commit(machine);
         has_moved |= store_step_read(store);
-        has_moved |= store->indexer.is_wanted && store_step_index(store);
+        has_moved |= store->indexer->is_wanted && store_step_index(store);
         service_turn(machine->service, machine->world->schedule.now);
         if (!has_moved && service_is_idle(machine->service)) {
             return;

@@ -6,6 +6,7 @@
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
 #include "server/session/node.h"
+#include "storage/commit/commit.h"
 #include "storage/keys.h"
 #include "tests/simulation/admin.h"
 #include "tests/simulation/checks.h"
@@ -364,7 +365,7 @@ static bool fault_poison(struct faults *faults)
     faults->was_poisoned = true;
     faults->poisoned = machine->index;
     machine->is_poisoned = true;
-    machine->store->commit.clock += (uint64_t)1 << 50;
+    machine->store->commit->clock += (uint64_t)1 << 50;
     schedule_set(&world->schedule, &faults->end_poison, world_after_ms(world, 4000));
     return true;
 }

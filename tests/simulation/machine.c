@@ -13,6 +13,9 @@
 #include "server/cluster/cluster.h"
 #include "server/session/node.h"
 #include "server/turn.h"
+#include "storage/commit/commit.h"
+#include "storage/indexer/indexer_state.h"
+#include "storage/read/readers.h"
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/checks.h"
@@ -154,19 +157,19 @@ void machine_note_work(struct machine *machine)
 {
     struct store *store = machine->store;
     sweeping_look(machine);
-    if (store->queue.appends.first) {
+    if (store->commit->queue.appends.first) {
         step_after(machine, &machine->commit, machine->commit_ns);
     }
-    if (store->reads.waiting.first) {
+    if (store->readers->waiting.first) {
         step_after(machine, &machine->read,
                    READ_NS_MAX * (machine->world->options.short_reads ? 5 : 1));
     }
     if (machine->index_rests_until.ns > machine->world->schedule.now.ns) {
         return;
     }
-    if (store->indexer.is_wanted) {
+    if (store->indexer->is_wanted) {
         step_after(machine, &machine->indexing, READ_NS_MAX);
-    } else if (store->indexer.has_news) {
+    } else if (store->indexer->has_news) {
         step_after(machine, &machine->indexing, INDEX_NS);
     }
 }
@@ -184,12 +187,13 @@ static void look_for_the_end(struct machine *machine)
 // it is written no answer may say that it is.
 static bool has_unwritten(const struct machine *machine)
 {
-    const struct append *append = machine->store->queue.appends.first;
+    const struct append *append = machine->store->commit->queue.appends.first;
     bool has_records = false;
     for (; append && !has_records; append = append->next) {
         has_records = append->kind == APPEND_RECORDS;
     }
-    return has_records || (machine->store->queue.appends.first && world_chance(machine->world, 20));
+    return has_records ||
+           (machine->store->commit->queue.appends.first && world_chance(machine->world, 20));
 }
 
 static void die_after_answer(struct machine *machine, uint64_t answers_before)
@@ -284,8 +288,8 @@ static void on_read(struct happening *happening)
 {
     struct machine *machine = container_of(happening, struct machine, read);
     if (!is_put_off(machine, happening)) {
-        if (machine->world->options.short_reads && machine->store->reads.waiting.first) {
-            shorten_read(machine->world, machine->store->reads.waiting.first);
+        if (machine->world->options.short_reads && machine->store->readers->waiting.first) {
+            shorten_read(machine->world, machine->store->readers->waiting.first);
         }
         store_step_read(machine->store);
         machine_note_work(machine);
@@ -299,12 +303,12 @@ static void on_indexing(struct happening *happening)
     if (!is_put_off(machine, happening)) {
         if (store_step_index(machine->store)) {
             step_after(machine, happening, READ_NS_MAX);
-        } else if (machine->store->indexer.rest_s > 0) {
+        } else if (machine->store->indexer->rest_s > 0) {
             machine->index_rests_until =
-                world_after_ms(world, (int64_t)machine->store->indexer.rest_s * 1000);
-            machine->store->indexer.rest_s = 0;
+                world_after_ms(world, (int64_t)machine->store->indexer->rest_s * 1000);
+            machine->store->indexer->rest_s = 0;
             schedule_set(&world->schedule, happening, machine->index_rests_until);
-        } else if (machine->store->indexer.must_retry) {
+        } else if (machine->store->indexer->must_retry) {
             schedule_set(&world->schedule, happening, world_after_ms(world, INDEX_RETRY_MS));
         }
         machine_note_work(machine);
@@ -535,7 +539,7 @@ static void drain(struct machine *machine)
     for (unsigned i = 0;; i++) {
         bool has_moved = store_step_commit(store, wall_ms(machine));
         has_moved |= store_step_read(store);
-        has_moved |= store->indexer.is_wanted && store_step_index(store);
+        has_moved |= store->indexer->is_wanted && store_step_index(store);
         service_turn(machine->service, machine->world->schedule.now);
         if (!has_moved && service_is_idle(machine->service)) {
             break;
@@ -569,8 +573,8 @@ static void lose_unsynced(struct machine *machine, struct disk_medium *medium)
 // gap, so a prefix of the batches remains, but it needs the operator's --drop-torn-log.
 static bool tears_log(const struct machine *machine)
 {
-    bool is_writing =
-        machine->store->queue.appends.first || disk_medium_unsynced(machine->log_medium) > 0;
+    bool is_writing = machine->store->commit->queue.appends.first ||
+                      disk_medium_unsynced(machine->log_medium) > 0;
     return machine->world->options.torn_logs && is_writing && world_chance(machine->world, 50);
 }
 

@@ -7,6 +7,7 @@
 #include "proto/model/chunk.h"
 #include "proto/model/thin_chunk.h"
 #include "server/session/node.h"
+#include "storage/commit/commit.h"
 #include "storage/disk/disk.h"
 #include "storage/keys.h"
 #include "tests/simulation/access_book.h"
@@ -332,7 +333,8 @@ static void check_complete(struct machine *machine)
 void observe_appends(const struct machine *machine)
 {
     const struct store *store = machine->store;
-    for (const struct append *append = store->queue.appends.first; append; append = append->next) {
+    for (const struct append *append = store->commit->queue.appends.first; append;
+         append = append->next) {
         struct bytes rest = append->bytes;
         struct chunk_header header;
         struct bytes chunk;

@@ -9,7 +9,7 @@
 #include "proto/model/member_event.h"
 #include "proto/model/subscription_event.h"
 #include "proto/model/ttl.h"
-#include "storage/gone_records.h"
+#include "storage/removal/gone_records.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -460,7 +460,7 @@ void removal_book_check_commit(struct removal_book *book, const struct machine *
         return;
     }
     world_note(book->world, RARE_HOLE_BEFORE_REMOVAL);
-    if (!version_vector_covers(&machine->store->gone.state.unexplained, id)) {
+    if (!version_vector_covers(&machine->store->gone->state.unexplained, id)) {
         world_violation(book->world, "subscription",
                         "m%u has a hole in place of event %" PRIu64
                         ".%u, without a removal or a note of it",

@@ -7,6 +7,7 @@
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
 #include "server/session/node.h"
+#include "storage/commit/commit.h"
 #include "tests/simulation/admin.h"
 #include "tests/simulation/consumer.h"
 #include "tests/simulation/ledger.h"
@@ -227,8 +228,8 @@ static void alone_leap(struct scenario *scenario)
     struct store *store = scenario->other->store;
     network_path(&world->network, from, scenario->victim->index)->latency_ns = 1200 * NS_PER_MS;
     network_paths_changed(&world->network);
-    store->commit.clock += LEAP;
-    scenario->leapt_to = store->commit.clock;
+    store->commit->clock += LEAP;
+    scenario->leapt_to = store->commit->clock;
     scenario->until = world_after_ms(world, 1500);
     scenario->leap_held = INSTANT_NEVER;
     world_trace(world, "leap", from, scenario->leapt_to, 0);

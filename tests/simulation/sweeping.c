@@ -3,7 +3,9 @@
 #include "tests/simulation/sweeping.h"
 
 #include "server/cluster/cluster_state.h"
-#include "storage/sweep_state.h"
+#include "storage/commit/commit.h"
+#include "storage/indexer/indexer_state.h"
+#include "storage/removal/sweep_state.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
@@ -46,7 +48,7 @@ static void on_step(struct happening *happening)
     }
     if (store_step_sweep(machine->store, (uint64_t)(now.ns / 1000000) + sweeping->skipped_ms)) {
         world_trace(world, "sweep", machine->index, machine->store->sweep_writes,
-                    atomic_load(&machine->store->gone.pending_count));
+                    atomic_load(&machine->store->gone->pending_count));
         step_soon(machine);
     }
     check_no_damage(machine);
@@ -58,7 +60,7 @@ void sweeping_start(struct machine *machine)
     if (!machine->world->options.forgets) {
         return;
     }
-    if (atomic_load(&machine->store->gone.pending_count) > 0) {
+    if (atomic_load(&machine->store->gone->pending_count) > 0) {
         world_note(machine->world, RARE_START_WITH_PENDING);
     }
     machine->sweeping.is_rebuilding = false;
@@ -123,7 +125,7 @@ void sweeping_look(struct machine *machine)
     if (!machine->world->options.forgets) {
         return;
     }
-    if (!store->queue.appends.first) {
+    if (!store->commit->queue.appends.first) {
         sweeping->queued_ns = 0;
     } else if (sweeping->queued_ns == 0) {
         sweeping->queued_ns = machine->world->schedule.now.ns;
@@ -132,10 +134,11 @@ void sweeping_look(struct machine *machine)
         store->sweep->is_woken = false;
         step_soon(machine);
     }
-    if (sweeping->is_rebuilding && !store->rebuild.index && !store->rebuild.has_failed) {
+    if (sweeping->is_rebuilding && !store->indexer->rebuild.index &&
+        !store->indexer->rebuild.has_failed) {
         world_note(machine->world, RARE_INDEX_SWAPPED);
     }
-    sweeping->is_rebuilding = store->rebuild.index;
+    sweeping->is_rebuilding = store->indexer->rebuild.index;
     look_at_clock(machine);
     branch_follow_rescue(machine);
     if (machine->branch && !machine->branch->is_saved && branch_is_saved(machine)) {

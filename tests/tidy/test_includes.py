@@ -13,6 +13,20 @@ TEXT = ["proto/text/"]
 PROGRAM = BASE + TEXT + ["client/weir.h", "client/weir_json.h"]  # as any user of libweir
 COMMAND = PROGRAM + ["client-cli/common/"]
 COPYING_COMMAND = COMMAND + ["proto/model/ttl.h"]  # a copy gets the time to live that is left
+PART_OF_LOG = MODEL + [
+    "storage/disk/disk.h",
+    "storage/identity.h",
+    "storage/index/rows.h",
+    "storage/keys.h",
+    "storage/store.h",
+    "storage/store_state.h",
+    "storage/waiting.h",
+]
+
+
+def removal(*names: str) -> list[str]:
+    return [f"storage/removal/{name}.h" for name in names]
+
 
 # folder -> what its files may include besides their own folder: folders (with a slash) or files.
 TABLE = {
@@ -21,7 +35,19 @@ TABLE = {
     "proto/wire": MODEL,
     "proto/text": MODEL,
     "proto/tls": BASE,
-    "storage": MODEL + ["storage/disk/", "storage/index/index.h", "storage/index/rows.h"],
+    "storage": MODEL
+    + ["storage/disk/", "storage/index/index.h", "storage/commit/lifetime.h"]
+    + ["storage/indexer/indexer.h", "storage/read/readers.h", "storage/read/steps.h"]
+    + removal("gone", "sweep", "sweep_state", "ttl_list"),
+    "storage/commit": PART_OF_LOG
+    + ["storage/indexer/indexer.h"]
+    + removal("gone", "gone_records", "hidden", "sweep", "sweep_state", "ttl_list"),
+    "storage/indexer": PART_OF_LOG + ["storage/read/readers.h"] + removal("gone"),
+    "storage/read": PART_OF_LOG
+    + ["storage/indexer/indexer.h"]
+    + removal("expired", "gone", "gone_records", "hidden", "ttl_list"),
+    "storage/removal": PART_OF_LOG
+    + ["storage/indexer/indexer.h", "storage/read/passage.h", "storage/read/steps.h"],
     "storage/disk": BASE,
     "storage/index": MODEL + ["storage/disk/disk.h", "storage/store.h", "storage/row_lookup.h"],
     "replication": MODEL,
@@ -36,7 +62,7 @@ TABLE = {
     + ["storage/store.h", "storage/row_lookup.h"]
     + ["replication/series_status.h", "server/session/"],
     "server/retention": MODEL
-    + ["storage/store.h", "storage/expired.h", "replication/replica.h", "server/session/"]
+    + ["storage/store.h", "storage/removal/expired.h", "replication/replica.h", "server/session/"]
     + ["replication/fitness.h"]  # a node with a forked branch removes nothing
     + ["storage/row_lookup.h"],  # a removal asks whether a namespace exists
     "server/cluster": MODEL

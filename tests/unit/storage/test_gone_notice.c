@@ -2,7 +2,7 @@
 
 #include "proto/model/gone_notice.h"
 #include "proto/model/member_event.h"
-#include "storage/gone_records.h"
+#include "storage/removal/gone_records.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -41,7 +41,7 @@ static void remove_range(const char *names, uint64_t first, uint64_t last)
 // Moves the records of all removals as the sweep does, but leaves the chunks alone.
 static void settle_records(void)
 {
-    struct gone *gone = &fixture.store->gone;
+    struct gone *gone = fixture.store->gone;
     struct disk_batch *batch = disk_batch_new(fixture.log);
     LIST_FOR_EACH(&gone->pending, link)
     {
@@ -114,7 +114,7 @@ START_TEST(pending_and_settled_removals_are_told_to_the_filters_that_they_overla
     check_reports();
     settle_records();
     check_reports();
-    fixture.store->gone.state.serial += 5000; // the search now goes by name
+    fixture.store->gone->state.serial += 5000; // the search now goes by name
     check_reports();
     end();
 }
@@ -218,7 +218,7 @@ END_TEST
 START_TEST(a_read_waits_at_holes_for_their_removals_unless_these_cannot_come)
 {
     begin();
-    struct gone_state *state = &fixture.store->gone.state;
+    struct gone_state *state = &fixture.store->gone->state;
     state->serial = state->unexplained_serial = 1;
     ck_assert_int_eq(version_vector_set(&state->unexplained, 1, 40), 0);
     ck_assert_int_eq(version_vector_set(&state->bound, 1, 40), 0);
@@ -264,7 +264,7 @@ END_TEST
 // Notes holes up to this id, whose removal 7.2 has not arrived.
 static void add_holes(uint16_t actor, uint64_t last)
 {
-    struct gone_state *state = &fixture.store->gone.state;
+    struct gone_state *state = &fixture.store->gone->state;
     ck_assert_int_eq(version_vector_set(&state->unexplained, actor, last), 0);
     ck_assert_int_eq(version_vector_set(&state->needed, 2, 7), 0);
 }
@@ -299,7 +299,7 @@ START_TEST(a_later_removal_does_not_make_the_earlier_ones_new)
     remove_range("/a", 10, 10);
     remove_range("/a", 20, 20);
     remove_range("/a", 30, 30);
-    uint64_t last = version_vector_get(&fixture.store->gone.state.ids, 1);
+    uint64_t last = version_vector_get(&fixture.store->gone->state.ids, 1);
     ck_assert_uint_eq(store_port_gone_before(fixture.port, last), 2);
     ck_assert_uint_eq(store_port_gone_before(fixture.port, last + 1), 3);
     end();
@@ -318,7 +318,7 @@ START_TEST(a_removal_that_is_put_off_is_not_accounted_for_until_it_is_told)
     const char *told = next_report();
     ck_assert_str_eq(told, "/a");
     ck_assert_uint_eq(version_vector_get(&step.gone.up_to, 1), 80);
-    ck_assert(version_vector_equal(&step.accounted.removals, &fixture.store->gone.state.ids));
+    ck_assert(version_vector_equal(&step.accounted.removals, &fixture.store->gone->state.ids));
     end();
 }
 END_TEST
@@ -340,7 +340,7 @@ END_TEST
 START_TEST(a_removal_after_a_seal_does_not_keep_other_removals_unaccounted)
 {
     begin();
-    struct gone_state *state = &fixture.store->gone.state;
+    struct gone_state *state = &fixture.store->gone->state;
     state->serial = state->unexplained_serial = 1;
     ck_assert_int_eq(version_vector_set(&state->unexplained, 1, 40), 0);
     ck_assert_int_eq(version_vector_set(&state->needed, 9, 7), 0);
@@ -359,7 +359,7 @@ START_TEST(a_removal_in_the_own_tail_does_not_end_the_wait_for_others)
 {
     begin();
     remove_range("/a", 60, 60);
-    struct gone_state *state = &fixture.store->gone.state;
+    struct gone_state *state = &fixture.store->gone->state;
     state->unexplained_serial = state->serial;
     ck_assert_int_eq(version_vector_set(&state->unexplained, 1, 40), 0);
     ck_assert_int_eq(version_vector_copy(&state->needed, &state->ids), 0);
@@ -376,7 +376,7 @@ END_TEST
 START_TEST(a_removal_that_never_comes_does_not_end_the_wait_for_others)
 {
     begin();
-    struct gone_state *state = &fixture.store->gone.state;
+    struct gone_state *state = &fixture.store->gone->state;
     state->serial = state->unexplained_serial = 1;
     ck_assert_int_eq(version_vector_set(&state->unexplained, 1, 40), 0);
     ck_assert_int_eq(version_vector_set(&state->needed, 1, 101), 0);

@@ -3,6 +3,7 @@
 
 #include "proto/model/namespace_row.h"
 #include "storage/index/internal.h"
+#include "storage/indexer/indexer_state.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -103,9 +104,9 @@ static void rebuild(unsigned steps)
 {
     store_step_census(fixture.store);
     ck_assert(store_step_index(fixture.store));
-    ck_assert_ptr_nonnull(fixture.store->rebuild.index);
-    fixture.store->rebuild.index->part_events_max = 200;
-    for (unsigned i = 0; i < steps && fixture.store->rebuild.index; i++) {
+    ck_assert_ptr_nonnull(fixture.store->indexer->rebuild.index);
+    fixture.store->indexer->rebuild.index->part_events_max = 200;
+    for (unsigned i = 0; i < steps && fixture.store->indexer->rebuild.index; i++) {
         fixture_produce(&fixture, 10);
         (void)store_step_index(fixture.store);
         fixture_sort(&fixture);
@@ -121,13 +122,13 @@ START_TEST(the_second_index_has_only_the_events_that_are_left)
     sweep();
     if (_i == 1) {
         rebuild(2);
-        ck_assert_ptr_nonnull(fixture.store->rebuild.index);
+        ck_assert_ptr_nonnull(fixture.store->indexer->rebuild.index);
         fixture_abandon(&fixture);
         fixture_open(&fixture);
         ck_assert_uint_gt(check_page("/kind*/*"), 0);
     }
     rebuild(1000);
-    ck_assert_ptr_null(fixture.store->rebuild.index);
+    ck_assert_ptr_null(fixture.store->indexer->rebuild.index);
     ck_assert_uint_gt(index_ordinal(fixture.store->index), 0); // it did not begin from nothing
     ck_assert_uint_eq(check_page("/kind*/*"), 0);
     ck_assert_uint_eq(index_events(fixture.store->index), fixture.events_count);

@@ -1,5 +1,6 @@
 // Appends become chunks: ids, limits, atomic produces, chains of other actors, refusals.
 #include "proto/base/limits.h"
+#include "storage/indexer/indexer_state.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -247,7 +248,7 @@ END_TEST
 
 static void flush_index(struct log_fixture *fixture)
 {
-    fixture->store->indexer.is_flush_due = true;
+    fixture->store->indexer->is_flush_due = true;
     fixture_index(fixture);
 }
 
@@ -299,7 +300,7 @@ START_TEST(a_full_disk_gets_no_part_of_the_index)
         flush_index(&fixture);
         ck_assert(store_has_index(store));
         ck_assert_uint_eq(index_ordinal(store->index), indexed);
-        ck_assert(store->indexer.must_retry);
+        ck_assert(store->indexer->must_retry);
     }
     ck_assert_int_eq(list_namespaces(&fixture, &reason), ERR_IO);
     ck_assert_ptr_nonnull(strstr(reason.text, "the disk is full"));
@@ -307,7 +308,7 @@ START_TEST(a_full_disk_gets_no_part_of_the_index)
     fixture_index(&fixture);
     ck_assert_uint_eq(index_ordinal(store->index), store_port_ordinal(fixture.port));
     ck_assert_int_eq(list_namespaces(&fixture, &reason), 0);
-    ck_assert_uint_eq(store->indexer.losses, 0);
+    ck_assert_uint_eq(store->indexer->losses, 0);
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }

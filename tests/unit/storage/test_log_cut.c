@@ -2,6 +2,7 @@
 #include "proto/model/cut_record.h"
 #include "proto/model/series_event.h"
 #include "storage/keys.h"
+#include "storage/removal/gone.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -133,7 +134,7 @@ START_TEST(holes_do_not_wait_for_a_removal_that_was_cut_off_at_a_seal)
     uint64_t seal = fixture.peers[0].last;
     fixture_replicate(&fixture, 0, 1);
     uint64_t removal = fixture.peers[0].last;
-    ck_assert_int_eq(version_vector_set(&fixture.store->gone.state.ids, 2, removal), 0);
+    ck_assert_int_eq(version_vector_set(&fixture.store->gone->state.ids, 2, removal), 0);
     fixture_remove_held(&fixture, "/**");
     ck_assert_int_eq(store_note_seal(fixture.store, 2, seal), 0);
     ck_assert_uint_eq(removal_named_to_peers(&fixture), removal); // it may not be stored again yet

@@ -3,6 +3,7 @@
 #include "proto/base/limits.h"
 #include "proto/model/namespace_row.h"
 #include "storage/index/internal.h"
+#include "storage/indexer/indexer.h"
 #include "storage/keys.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"

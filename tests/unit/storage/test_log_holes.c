@@ -2,6 +2,7 @@
 #include "proto/base/limits.h"
 #include "proto/model/spare_record.h"
 #include "proto/model/thin_chunk.h"
+#include "storage/removal/gone.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -136,7 +137,7 @@ START_TEST(a_hole_is_unexplained_until_its_removal_arrives_also_when_it_is_relay
     produce_chunks(&pair.origin, 2);
     remove_counters(&pair.origin, 3, 3);
     pull(&pair.origin, 20, &pair.copy);
-    const struct gone_state *state = &pair.copy.store->gone.state;
+    const struct gone_state *state = &pair.copy.store->gone->state;
     ck_assert_uint_eq(version_vector_get(&state->unexplained, ORIGIN), 10);
     strand_init(&read, 0, 20);
     fixture_read(&pair.copy, &read);
@@ -166,7 +167,7 @@ START_TEST(a_removal_that_arrived_as_a_hole_explains_no_other_hole)
     pull(&pair.origin, 1, &late);
     expect_chunks(&late, 1, "1-1:0 ");
     pull(&pair.copy, 11, &late);
-    const struct gone_state *state = &late.store->gone.state;
+    const struct gone_state *state = &late.store->gone->state;
     ck_assert_uint_eq(version_vector_get(&state->unexplained, ORIGIN), 11);
     pull(&pair.origin, 12, &late);
     ck_assert_uint_eq(state->unexplained.count, 0);
@@ -203,7 +204,7 @@ static void send_hole_beside_branch(struct pair *pair)
         .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.removals};
     ck_assert_int_eq(fixture_submit(&pair->copy, &append), 0);
     read_deinit(&read);
-    ck_assert_uint_eq(version_vector_get(&pair->copy.store->gone.state.unexplained, ORIGIN), 10);
+    ck_assert_uint_eq(version_vector_get(&pair->copy.store->gone->state.unexplained, ORIGIN), 10);
 }
 
 START_TEST(unconfirmed_events_explain_a_hole_only_once_they_are_confirmed)
@@ -212,7 +213,7 @@ START_TEST(unconfirmed_events_explain_a_hole_only_once_they_are_confirmed)
     setup(&pair);
     send_hole_beside_branch(&pair);
     set_spared(&pair.copy, pair.copy.config.actor, false);
-    ck_assert_uint_eq(pair.copy.store->gone.state.unexplained.count, 0);
+    ck_assert_uint_eq(pair.copy.store->gone->state.unexplained.count, 0);
     teardown(&pair);
 }
 END_TEST
@@ -227,7 +228,7 @@ START_TEST(a_rescued_branch_explains_no_hole)
     ck_assert_int_eq(fixture_submit(&pair.copy, &become), 0);
     set_spared(&pair.copy, former, false);
     pull(&pair.origin, 11, &pair.copy);
-    ck_assert_uint_eq(version_vector_get(&pair.copy.store->gone.state.unexplained, ORIGIN), 10);
+    ck_assert_uint_eq(version_vector_get(&pair.copy.store->gone->state.unexplained, ORIGIN), 10);
     teardown(&pair);
 }
 END_TEST
@@ -467,7 +468,7 @@ START_TEST(a_repair_keeps_the_holes_of_both_sides)
     struct chunk_place place;
     ck_assert_int_eq(strand_place_of(pair.copy.store, ORIGIN, 1, &place), 0);
     ck_assert_uint_eq(place.record.gone, 0x16);
-    ck_assert_uint_eq(version_vector_get(&pair.copy.store->gone.state.needed, ORIGIN), 22);
+    ck_assert_uint_eq(version_vector_get(&pair.copy.store->gone->state.needed, ORIGIN), 22);
     teardown(&pair);
 }
 END_TEST

@@ -4,6 +4,7 @@
 #include "proto/model/namespace.h"
 #include "proto/model/namespace_row.h"
 #include "storage/index/internal.h"
+#include "storage/indexer/indexer_state.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -697,7 +698,7 @@ START_TEST(without_an_index_nothing_is_held_up_and_nothing_spins)
     ck_assert(!store_is_congested(fixture.store));
     // It rests, and then tries again.
     ck_assert(!store_step_index(fixture.store));
-    ck_assert_uint_gt(fixture.store->indexer.rest_s, 0);
+    ck_assert_uint_gt(fixture.store->indexer->rest_s, 0);
     while (store_step_index(fixture.store)) {
     }
     read_park(&read);
@@ -728,7 +729,7 @@ START_TEST(while_the_index_rests_long_nobody_waits_for_it)
     while (store_step_read(fixture.store)) {
     }
     ck_assert(!store_step_index(fixture.store));
-    ck_assert_uint_gt(fixture.store->indexer.rest_s, 0);
+    ck_assert_uint_gt(fixture.store->indexer->rest_s, 0);
     while (store_step_read(fixture.store)) {
     }
     store_port_refresh(fixture.port);

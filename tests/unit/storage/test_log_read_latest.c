@@ -1,5 +1,7 @@
 // The read of the latest event of each namespace, against the model.
 
+#include "storage/indexer/indexer_state.h"
+#include "storage/read/readers.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -95,7 +97,7 @@ static void add_some(struct log_fixture *fixture)
 static void show_in_index(struct log_fixture *fixture)
 {
     fixture_index(fixture);
-    fixture->store->indexer.is_flush_due = true;
+    fixture->store->indexer->is_flush_due = true;
     fixture_index(fixture);
 }
 
@@ -134,7 +136,7 @@ static void check_latest(struct log_fixture *fixture, const char *pattern,
     ck_assert(version_vector_includes(&read.vector, &read.upper));
     free(expected.events);
     latest_free(read.latest);
-    ck_assert_uint_eq(fixture->store->latest_bytes, 0);
+    ck_assert_uint_eq(fixture->store->readers->latest_bytes, 0);
     read_deinit(&read);
 }
 

@@ -5,6 +5,8 @@
 #include "proto/model/namespace.h"
 #include "proto/model/numbered.h"
 #include "proto/model/thin_chunk.h"
+#include "storage/indexer/indexer_state.h"
+#include "storage/removal/gone.h"
 #include "storage/row_lookup.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
@@ -34,7 +36,7 @@ static void log_stop(struct log_fixture *fixture)
     struct store_status status;
     store_status(fixture->store, &status);
     ck_assert_msg(status.corrupt_chunks == 0, "%s", status.last_corruption.text);
-    ck_assert_uint_eq(fixture->store->indexer.losses, 0);
+    ck_assert_uint_eq(fixture->store->indexer->losses, 0);
     fixture_close(fixture);
     fixture_deinit(fixture);
 }
@@ -42,7 +44,7 @@ static void log_stop(struct log_fixture *fixture)
 static void show_in_index(struct log_fixture *fixture)
 {
     fixture_index(fixture);
-    fixture->store->indexer.is_flush_due = true;
+    fixture->store->indexer->is_flush_due = true;
     fixture_index(fixture);
     ck_assert_uint_eq(index_ordinal(fixture->store->index), store_port_ordinal(fixture->port));
 }
@@ -487,7 +489,7 @@ static void sweep_range(struct log_fixture *fixture, uint64_t first, uint64_t la
 {
     remove_range(fixture, "**", (struct done_range){.actor = 1, .first = first, .last = last});
     sweep_all(fixture);
-    ck_assert_uint_eq(atomic_load(&fixture->store->gone.pending_count), 0);
+    ck_assert_uint_eq(atomic_load(&fixture->store->gone->pending_count), 0);
 }
 
 static uint64_t stable_start(struct log_fixture *fixture, uint64_t counter)

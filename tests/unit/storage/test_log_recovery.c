@@ -2,6 +2,7 @@
 // and what is missing is said.
 #include "proto/base/limits.h"
 #include "proto/model/series_event.h"
+#include "storage/indexer/indexer_state.h"
 #include "storage/keys.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
@@ -549,9 +550,9 @@ START_TEST(an_indexer_that_meets_more_damage_than_can_be_listed_rests)
     while (store_step_index(store)) {
     }
     ck_assert_uint_lt(index_added_ordinal(store->index), CHUNKS);
-    store->indexer.flush_due = (struct timespec){.tv_sec = 1}; // long ago
+    store->indexer->flush_due = (struct timespec){.tv_sec = 1}; // long ago
     ck_assert(!store_step_index(store));
-    ck_assert_int_eq(store->indexer.flush_due.tv_sec, 0); // store_wait_index chooses a new one
+    ck_assert_int_eq(store->indexer->flush_due.tv_sec, 0); // store_wait_index chooses a new one
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }

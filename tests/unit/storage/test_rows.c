@@ -2,6 +2,7 @@
 #include "proto/base/limits.h"
 #include "storage/index/internal.h"
 #include "storage/index/row_format.h"
+#include "storage/indexer/indexer.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/disk/disk_fixture.h"

@@ -3,7 +3,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/model/gone_notice.h"
-#include "storage/expired.h"
+#include "storage/removal/expired.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"

@@ -8,6 +8,8 @@
 #include "proto/model/numbered.h"
 #include "proto/model/series_event.h"
 #include "server/cluster/cluster_state.h"
+#include "storage/removal/due_list.h"
+#include "storage/removal/gone.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
@@ -236,7 +238,7 @@ START_TEST(a_removal_of_a_branch_is_stored_again_without_the_ids_of_the_branch)
     fixture.nodes[0].is_woken = true;
     cluster_pass_ms(&fixture, 300);
     ck_assert_uint_eq(cluster_held(&fixture, 0, 1), before + 6 + 1);
-    const struct gone *gone = &fixture.nodes[0].store->gone;
+    const struct gone *gone = fixture.nodes[0].store->gone;
     ck_assert_uint_eq(gone->pending_count, 2);
     const struct position *position =
         &container_of(gone->pending.previous, struct pending_removal, link)->removal.position;

@@ -1,6 +1,7 @@
 // In which order a group's events go out, and where it goes on after it was let go.
 
 #include "server/turn.h"
+#include "storage/commit/commit.h"
 #include "storage/store_state.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 
@@ -220,7 +221,7 @@ START_TEST(a_group_goes_on_in_front_of_an_event_that_follows_a_gap)
     open_group();
     produce(&fixture, 3);
     uint64_t before = held(&fixture);
-    fixture.nodes[0].store->commit.clock += 1000;
+    fixture.nodes[0].store->commit->clock += 1000;
     produce(&fixture, 3);
     taker_attach(&fixture, &taker, 100);
     ck_assert_uint_eq(taker.count, 6);

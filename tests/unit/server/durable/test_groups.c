@@ -5,6 +5,7 @@
 #include "proto/model/subscription_row.h"
 #include "server/durable/groups_state.h"
 #include "server/turn.h"
+#include "storage/commit/commit.h"
 #include "storage/store_state.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 
@@ -307,7 +308,7 @@ START_TEST(its_lag_counts_events_that_were_read_and_are_not_done)
     open_group(NULL);
     taker_attach(&fixture, &taker, 1);
     produce(&fixture, 1);
-    fixture.nodes[0].store->commit.clock += 1000;
+    fixture.nodes[0].store->commit->clock += 1000;
     produce(&fixture, 2);
     ck_assert_uint_eq(count_lag(&fixture), 3);
     taker_ack(&taker, 0, 1);
@@ -327,7 +328,7 @@ START_TEST(its_lag_counts_what_it_wants)
     ck_assert_uint_eq(count_lag(&fixture), 0);
     produce_to(&fixture, "/other", (struct bytes){0}, 7);
     produce(&fixture, 10);
-    fixture.nodes[0].store->commit.clock += 1000000;
+    fixture.nodes[0].store->commit->clock += 1000000;
     produce_to(&fixture, "/other", (struct bytes){0}, 300);
     ck_assert_uint_eq(count_lag(&fixture), 307);
     taker_attach(&fixture, &taker, 100);

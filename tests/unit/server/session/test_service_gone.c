@@ -2,6 +2,7 @@
 
 #include "server/session/service_state.h"
 #include "server/session/session.h"
+#include "storage/removal/gone.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
@@ -215,7 +216,7 @@ END_TEST
 static const struct stream *wait_at_holes(uint32_t features)
 {
     begin(features);
-    struct gone_state *state = &fixture.log.store->gone.state;
+    struct gone_state *state = &fixture.log.store->gone->state;
     state->serial = state->unexplained_serial = 1;
     ck_assert_int_eq(version_vector_set(&state->unexplained, 1, 40), 0);
     ck_assert_int_eq(version_vector_set(&state->bound, 1, 40), 0);

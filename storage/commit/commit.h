@@ -1,0 +1,159 @@
+// What the committing thread keeps beside the store's other state, and the parts of building a
+// commit: how appends of each kind go into the batch that is about to be written.
+#pragma once
+
+#include "proto/model/chunk.h"
+#include "storage/removal/gone.h"
+#include "storage/store_state.h"
+
+// How to undo a commit that failed before it was written.
+struct commit_undo {
+    uint64_t clock;
+    uint64_t ordinal;
+    uint16_t actor;
+    struct totals totals;
+    struct event_id spared;
+    struct head *heads; // as they were before this commit touched them
+    size_t heads_count;
+    size_t heads_capacity;
+};
+
+// It belongs to the thread that has the turn to commit, except for `queue` and the atomics.
+struct commit {
+    struct heads heads;
+    uint64_t clock;   // highest counter issued or stored
+    uint64_t lease;   // counters up to it may be issued: it is on the disk
+    uint64_t ordinal; // of the newest chunk written
+    struct totals totals;
+    struct disk_batch *batch;
+    struct disk_batch *lease_batch;
+    bool must_write;              // the batch holds something
+    bool has_given_up;            // events that the index may know
+    bool is_refused;              // what needs space, as of the last look
+    uint64_t looked_ms;           // when that was
+    uint64_t unlooked_bytes;      // taken since then
+    struct version_vector vector; // what will be published
+    struct commit_undo *undo;
+    struct buffer body; // scratch: the body of the chunk being built
+    void *compress_state;
+    struct append_list appends; // of the commit being built
+    size_t appends_count;
+    struct block **blocks; // of the commit being built
+    size_t blocks_count;
+    size_t blocks_capacity;
+    bool has_thin_chunk;
+    bool is_reading; // the commit being built holds chunks_lock
+    bool has_changed_gone;
+    struct gone_state gone;    // valid if has_changed_gone
+    struct list_node removals; // struct pending_removal, of the commit being built
+    struct event_id spared;    // see spare_record.h; without an actor if there is no record
+    struct event_id rescued;   // the former `spared`, while the log still has that branch
+
+    atomic_int_fast64_t commit_since_us; // monotonic; 0: no commit is running
+    struct duration last_sync; // of the running commit, or 0; belongs to the thread with the turn
+    atomic_int_fast64_t slow_syncs_us;  // the sum of the latest syncs, as far as all were slow
+    atomic_int_fast64_t slow_synced_us; // monotonic: when the last of them ended
+
+    struct { // appends on their way to the next commit
+        pthread_mutex_t lock;
+        pthread_cond_t changed;
+        struct append_list appends;
+        bool is_turn_taken;  // a thread runs a commit, or is about to
+        bool may_be_claimed; // the next turn, by the owner of a port
+        bool interrupted;
+    } queue;
+};
+
+// A commit being built.
+struct builder {
+    struct store *store;
+    uint64_t now_ms;
+    struct block *block; // the last of the commit's blocks
+    size_t bytes_left;   // estimate of what is still to be built, for the size of blocks
+    struct bytes body;   // of the open chunk; count 0: none is open
+    uint64_t first;
+    uint16_t count;
+    uint16_t flags; // of chunks of this node
+    bool has_ttl;   // an append so far may have events with a time to live
+};
+
+// Whether the commit being built moves what is published.
+static inline bool commit_has_moved(const struct store *store)
+{
+    return store->commit->ordinal != store->commit->undo->ordinal;
+}
+
+// Keeps the sweep from changing chunks until the commit being built has ended. May be repeated.
+static inline void commit_begin_reading(struct store *store)
+{
+    if (!store->commit->is_reading) {
+        store_begin_reading(store);
+        store->commit->is_reading = true;
+    }
+}
+
+// --- commit_build.c: events and chunks. 0, or ERR_*, which fails the whole commit --------------
+
+// The actor's head, remembered before its first change in this commit; NULL: no memory.
+struct head *head_touch(struct store *store, uint16_t actor);
+
+// Closes the open chunk; `open` events of the same produce follow in later ones.
+int builder_close_chunk(struct builder *builder, uint32_t open) MUST_CHECK;
+int builder_add_produce(struct builder *builder, struct append *append) MUST_CHECK;
+int builder_add_chunks(struct builder *builder, struct append *append) MUST_CHECK;
+
+// --- commit_cluster.c: everything else ---------------------------------------------------------
+
+int builder_add_records(struct builder *builder, struct append *append) MUST_CHECK;
+int builder_add_vote(struct builder *builder, struct append *append) MUST_CHECK;
+int builder_add_promise(struct builder *builder, struct append *append) MUST_CHECK;
+int builder_add_actor(struct builder *builder, struct append *append) MUST_CHECK;
+int builder_add_yield(struct builder *builder, struct append *append) MUST_CHECK;
+// Changes which actor this node is; the committing thread's.
+void actor_set(struct store *store, uint16_t actor);
+
+// --- commit_gone.c: removals. An error is ERR_MEMORY, and fails the whole commit -----------------
+
+// Returns the state that this commit will publish, or NULL if there is no memory.
+struct gone_state *commit_change_gone(struct store *store);
+// Records a removal from the data of its event, unless that is malformed.
+int commit_add_removal(struct store *store, struct event_id id, struct bytes data) MUST_CHECK;
+// Records the removals among the events of a system chunk.
+int commit_add_removals(struct store *store, const struct chunk_header *header,
+                        struct bytes chunk) MUST_CHECK;
+// Notes that the append brought a chunk that lacks events, and ends at `last`.
+int commit_add_hole(struct store *store, const struct append *append,
+                    struct event_id last) MUST_CHECK;
+// Records a range that was given up as lost, unless it has a record already.
+int commit_add_lost(struct store *store, struct done_range range) MUST_CHECK;
+// Writes the state, if it has changed. The commit's vector must be set.
+int commit_put_gone(struct store *store) MUST_CHECK;
+void commit_undo_gone(struct store *store);
+// Whether the commit's removals should wake the sweep. Call it before commit_publish_gone.
+bool commit_has_urgent_removals(struct store *store);
+void commit_publish_gone(struct store *store);
+// False if the block has a chunk that is thin, or that a pending removal may touch.
+bool commit_may_cache(struct store *store, const struct block *block);
+
+// --- commit_spare.c: events that the removals of other actors must not take yet ------------------
+
+// Obeys the records among the commit's appends. Call it before any append is added. ERR_*.
+int commit_update_spared(struct store *store) MUST_CHECK;
+// Cuts the spared events out of a new removal, and keeps its data for later. Returns false if
+// that has left the removal without events.
+bool commit_spare_events(struct store *store, struct pending_removal *pending, struct bytes data);
+
+// --- commit_repair.c ---------------------------------------------------------------------------
+
+int builder_add_repair(struct builder *builder, struct append *append) MUST_CHECK;
+int builder_add_hollow(struct builder *builder, struct append *append) MUST_CHECK;
+// The commit is durable: takes what it repaired off the list. True: the index is to look at that.
+bool commit_note_repairs(struct store *store);
+
+// --- recovery_families.c -------------------------------------------------------------------------
+
+// Makes chunks, strand records and arrivals agree again, if the write-ahead log was lost after only
+// some of their tables had got a write of the sweep. The writes are not synced. ERR_*.
+int recover_torn_sweeps(struct store *store) MUST_CHECK;
+// Deletes, in the commit's batch, all that the families have above the heads. ERR_*.
+int recover_families(struct store *store) MUST_CHECK;

@@ -1,0 +1,278 @@
+// The commit's part in removals. It records each removal in the batch that stores its event, and
+// starts to hide by it before the event is published. It also keeps removed events out of the cache
+// of recent blocks, so that the code that follows that cache never has to hide anything.
+
+#include "proto/base/planted.h"
+#include "proto/model/member_event.h"
+#include "storage/commit/commit.h"
+#include "storage/commit/lifetime.h"
+#include "storage/removal/gone_records.h"
+#include "storage/removal/sweep.h"
+
+struct gone_state *commit_change_gone(struct store *store)
+{
+    // Only the commit changes the state, so it may read it without the lock.
+    if (!store->commit->has_changed_gone &&
+        gone_state_copy(&store->commit->gone, &store->gone->state)) {
+        return NULL;
+    }
+    store->commit->has_changed_gone = true;
+    store->commit->must_write = true;
+    return &store->commit->gone;
+}
+
+int commit_add_removal(struct store *store, struct event_id id, struct bytes data)
+{
+    struct pending_removal *pending;
+    struct gone_state *state = commit_change_gone(store);
+    if (!state) {
+        return ERR_MEMORY;
+    }
+    int err = pending_removal_new(state->serial + 1, id, data, &pending);
+    if (err) {
+        return err == ERR_MEMORY ? err : 0; // every node ignores a malformed removal
+    }
+    if (!commit_spare_events(store, pending, data)) {
+        pending_removal_free(pending);
+        return version_vector_raise(&state->ids, id.actor, id.counter);
+    }
+    state->serial++;
+    list_append(&store->commit->removals, &pending->link);
+    if (version_vector_raise(&state->ids, id.actor, id.counter) ||
+        (!pending->removal.is_behind_seals &&
+         removal_raise_bound(&pending->removal, &state->bound))) {
+        return ERR_MEMORY;
+    }
+    return gone_put_pending(store->commit->batch, pending);
+}
+
+int commit_add_removals(struct store *store, const struct chunk_header *header, struct bytes chunk)
+{
+    struct buffer scratch = {0};
+    struct bytes body;
+    int err = chunk_body(header, chunk, &scratch, &body);
+    for (unsigned i = 0; err == 0 && i < header->count; i++) {
+        struct event event;
+        event_next_trusted(&body, &event);
+        if (bytes_equal(event.name, bytes_of_text(REMOVALS_NAMESPACE))) {
+            struct event_id id = {.counter = header->first + i, .actor = header->actor};
+            err = commit_add_removal(store, id, event.data);
+        }
+    }
+    buffer_deinit(&scratch);
+    return err;
+}
+
+// Whether one of a member's removals has an id at which this log may have a branch of its own.
+static bool reach_a_branch(const struct store *store, const struct version_vector *removals)
+{
+    const struct event_id spared = store->commit->spared;
+    const struct event_id rescued = store->commit->rescued;
+    return (spared.actor != 0 && version_vector_get(removals, spared.actor) > spared.counter) ||
+           (rescued.actor != 0 && version_vector_get(removals, rescued.actor) > rescued.counter);
+}
+
+// Whether the log holds these removals. One that arrived as a hole does not count until the later
+// removal of the same actor that superseded it is here too.
+static bool holds_removals(const struct store *store, const struct version_vector *removals)
+{
+    const struct gone_state *state = &store->gone->state;
+    for (uint32_t i = 0; i < removals->count; i++) {
+        uint16_t actor = removals->entries[i].actor;
+        uint64_t held = version_vector_get(&store->published.vector, actor);
+        bool may_be_hole = version_vector_get(&state->unexplained, actor) > 0 &&
+                           held < version_vector_get(&state->needed, actor);
+        if (held < removals->entries[i].counter || may_be_hole) {
+            return false;
+        }
+    }
+    return !reach_a_branch(store, removals);
+}
+
+int commit_add_hole(struct store *store, const struct append *append, struct event_id last)
+{
+    if (!append->removals || IS_PLANTED(PLANTED_HOLE_UNMARKED) ||
+        holds_removals(store, append->removals)) {
+        return 0;
+    }
+    struct gone_state *state = commit_change_gone(store);
+    if (!state || version_vector_merge(&state->needed, append->removals) ||
+        version_vector_raise(&state->unexplained, last.actor, last.counter) ||
+        version_vector_raise(&state->bound, last.actor, last.counter)) {
+        return ERR_MEMORY;
+    }
+    state->unexplained_serial = ++state->serial;
+    return 0;
+}
+
+int commit_add_lost(struct store *store, struct done_range range)
+{
+    if (gone_find_lost(store, range) == 0) {
+        return 0;
+    }
+    struct gone_state *state = commit_change_gone(store);
+    if (!state || version_vector_raise(&state->bound, range.actor, range.last)) {
+        return ERR_MEMORY;
+    }
+    gone_put_lost(store->commit->batch, range, ++state->serial);
+    state->losses += lost_range_digest(range);
+    return 0;
+}
+
+int commit_put_gone(struct store *store)
+{
+    const struct gone_state *state =
+        store->commit->has_changed_gone ? &store->commit->gone : &store->gone->state;
+    const struct version_vector *held =
+        commit_has_moved(store) ? &store->commit->vector : &store->published.vector;
+    if (state->needed.count > 0 && !store->config.is_read_only &&
+        version_vector_includes(held, &state->needed) && !reach_a_branch(store, &state->needed)) {
+        struct gone_state *explained = commit_change_gone(store);
+        if (!explained) {
+            return ERR_MEMORY;
+        }
+        version_vector_clear(&explained->needed);
+        version_vector_clear(&explained->unexplained);
+    }
+    return store->commit->has_changed_gone
+               ? gone_put_state(store->commit->batch, &store->commit->gone)
+               : 0;
+}
+
+void commit_undo_gone(struct store *store)
+{
+    pending_removals_free(&store->commit->removals);
+    store->commit->has_changed_gone = false;
+}
+
+// Returns the highest ordinal of a chunk that the new removals may touch, or UINT64_MAX if it
+// cannot be found.
+static uint64_t newest_touched(struct store *store)
+{
+    struct version_vector bound = {0};
+    struct disk_iterator *strands = NULL;
+    uint64_t ordinal = 0;
+    int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
+    LIST_FOR_EACH(&store->commit->removals, link)
+    {
+        const struct pending_removal *pending = container_of(link, struct pending_removal, link);
+        if (result == 0) {
+            result = removal_raise_bound(&pending->removal, &bound);
+        }
+    }
+    for (uint32_t i = 0; result >= 0 && i < bound.count; i++) {
+        struct chunk_place place;
+        result = strand_find(strands, bound.entries[i].actor, bound.entries[i].counter, &place);
+        if (result == 0) {
+            uint64_t touched = place.record.is_hollow ? UINT64_MAX : place.record.ordinal;
+            ordinal = touched > ordinal ? touched : ordinal;
+        }
+    }
+    if (strands) {
+        disk_iterator_close(strands);
+    }
+    version_vector_deinit(&bound);
+    return result < 0 ? UINT64_MAX : ordinal;
+}
+
+bool commit_has_urgent_removals(struct store *store)
+{
+    size_t count = atomic_load(&store->gone->pending_count);
+    LIST_FOR_EACH(&store->commit->removals, link)
+    {
+        const struct pending_removal *pending = container_of(link, struct pending_removal, link);
+        if (pending->removal.trimmed.length == 0 || ++count >= SWEEP_TRIMS_GATHERED) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void commit_publish_gone(struct store *store)
+{
+    if (!store->commit->has_changed_gone) {
+        return;
+    }
+    if (!list_is_empty(&store->commit->removals) && !IS_PLANTED(PLANTED_CACHE_KEEPS_GONE)) {
+        recent_drop_up_to(&store->recent, newest_touched(store));
+    }
+    gone_add(store->gone, &store->commit->removals, &store->commit->gone);
+    store->commit->has_changed_gone = false;
+}
+
+bool commit_may_cache(struct store *store, const struct block *block)
+{
+    if (!store->commit->has_thin_chunk && atomic_load(&store->gone->pending_count) == 0) {
+        return true;
+    }
+    for (size_t at = 0; at < block->length;) {
+        struct chunk_header header;
+        chunk_header_load(block->data + at, &header);
+        if (header.gone != 0 || gone_may_hide(store->gone, &header)) {
+            return false;
+        }
+        at += CHUNK_HEADER_LENGTH + (size_t)header.encoded_length;
+    }
+    return true;
+}
+
+// --- Ranges that an older version gave up --------------------------------------------------------
+
+#define META_LOST_RECORDED "lost recorded"
+
+static int member_event_found(void *context, struct bytes space, struct event_id id,
+                              struct bytes data)
+{
+    struct member_event event;
+    if (member_event_decode(data, &event) || event.kind != MEMBER_LOST) {
+        return 0;
+    }
+    struct store *store = context;
+    struct disk_iterator *strands;
+    struct chunk_place place;
+    int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
+    if (result != 0) {
+        return result;
+    }
+    result = strand_find(strands, event.actor, event.last, &place);
+    disk_iterator_close(strands);
+    if (result != 0 || !place.record.is_hollow || place.record.last < event.last) {
+        return result < 0 ? result : 0;
+    }
+    return commit_add_lost(store, (struct done_range){event.actor, event.first, event.last});
+}
+
+static int write_old_losses(struct store *store)
+{
+    int err = store_system_events(store, MEMBERS_NAMESPACE, member_event_found, store);
+    if (err == 0 && store->commit->has_changed_gone) {
+        err = gone_put_state(store->commit->batch, &store->commit->gone);
+    }
+    if (err) {
+        return err;
+    }
+    disk_batch_put(store->commit->batch, LOG_META, bytes_of_text(META_LOST_RECORDED),
+                   bytes_of_text("1"));
+    return disk_write(store->log, store->commit->batch);
+}
+
+int commit_record_old_losses(struct store *store)
+{
+    if (store->config.is_read_only || store->commit->ordinal == 0) {
+        return 0;
+    }
+    struct buffer value = {0};
+    int result = disk_get(store->log, LOG_META, bytes_of_text(META_LOST_RECORDED), &value);
+    buffer_deinit(&value);
+    if (result == DISK_NOT_FOUND) {
+        result = write_old_losses(store);
+        disk_batch_clear(store->commit->batch);
+    }
+    if (result != 0) {
+        commit_undo_gone(store);
+        return result == ERR_CORRUPT ? 0 : result; // a damaged table must not prevent a start
+    }
+    commit_publish_gone(store);
+    store->published.gone_serial = store->gone->state.serial;
+    return 0;
+}

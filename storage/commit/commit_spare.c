@@ -1,0 +1,87 @@
+// While the record of spare_record.h exists, a removal that reaches the spared events takes effect
+// without them. The whole removal waits in `meta`, and the commit that deletes the record adds it
+// as a new one. So readers and the sweep see only ordinary removals.
+//   "postponed/", the id of the removal's event -> the data of that event
+
+#include "proto/model/spare_record.h"
+#include "storage/commit/commit.h"
+#include "storage/commit/lifetime.h"
+#include "storage/removal/gone_records.h"
+
+#define META_POSTPONED "postponed/"
+
+enum {
+    PREFIX_LENGTH = sizeof META_POSTPONED - 1,
+    KEY_LENGTH = PREFIX_LENGTH + EVENT_ID_KEY_LENGTH
+};
+
+static int note_postponed(void *context, struct bytes id, struct bytes data)
+{
+    struct store *store = context;
+    store->gone->state.has_postponed = true;
+    return 0;
+}
+
+int commit_load_spared(struct store *store)
+{
+    int err = gone_read_spared(store, &store->commit->spared);
+    if (err || store->commit->spared.actor == 0) {
+        return err;
+    }
+    return store_visit_meta(store, bytes_of_text(META_POSTPONED), note_postponed, store);
+}
+
+bool commit_spare_events(struct store *store, struct pending_removal *pending, struct bytes data)
+{
+    struct event_id spared = store->commit->spared;
+    if (spared.actor == 0 || pending->id.actor == spared.actor ||
+        !removal_cut(&pending->removal, spared)) {
+        return true;
+    }
+    assert(store->commit->has_changed_gone);
+    store->commit->gone.has_postponed = true;
+    uint8_t key[KEY_LENGTH] = META_POSTPONED;
+    event_id_encode_key(pending->id, key + PREFIX_LENGTH);
+    disk_batch_put(store->commit->batch, LOG_META, bytes_of(key, sizeof key), data);
+    return pending->removal.position.vector.count > 0 || pending->removal.position.ranges_count > 0;
+}
+
+static int add_postponed(void *context, struct bytes id, struct bytes data)
+{
+    struct store *store = context;
+    uint8_t key[KEY_LENGTH] = META_POSTPONED;
+    if (id.length != EVENT_ID_KEY_LENGTH) {
+        return 0;
+    }
+    memcpy(key + PREFIX_LENGTH, id.data, id.length);
+    disk_batch_delete(store->commit->batch, LOG_META, bytes_of(key, sizeof key));
+    int err = commit_add_removal(store, event_id_decode_key(id.data), data);
+    store->commit->gone.has_postponed = false;
+    return err;
+}
+
+// The record takes effect for the whole commit, so no postponed removal is only in the batch when
+// they are read from the disk.
+int commit_update_spared(struct store *store)
+{
+    struct event_id before = store->commit->spared;
+    if (store->config.is_read_only) {
+        return 0;
+    }
+    for (const struct append *append = store->commit->appends.first; append;
+         append = append->next) {
+        for (uint32_t i = 0; append->kind == APPEND_RECORDS && i < append->records_count; i++) {
+            if (bytes_equal(append->records[i].key, bytes_of_text(SPARE_RECORD_KEY))) {
+                store->commit->spared = spare_record_decode(append->records[i].value);
+            }
+        }
+    }
+    if (before.actor == 0 || store->commit->spared.actor != 0) {
+        return 0;
+    }
+    if (before.actor != store->config.actor &&
+        version_vector_get(&store->published.vector, before.actor) > before.counter) {
+        store->commit->rescued = before; // the next start cuts the branch off
+    }
+    return store_visit_meta(store, bytes_of_text(META_POSTPONED), add_postponed, store);
+}

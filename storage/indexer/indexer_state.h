@@ -1,0 +1,56 @@
+// The inside of the indexer, shared by the files of this folder.
+#pragma once
+
+#include "storage/indexer/indexer.h"
+
+struct indexer {
+    pthread_mutex_t lock;
+    pthread_cond_t changed;
+    struct read_list waiting; // reads of namespaces and of rows
+    bool has_news;            // something was published since the last step
+    size_t unseen_bytes;      // of commits since the last step
+    bool wakes_by_itself;     // it waits, but only until its next flush
+    bool is_wanted;           // a reader waits
+    bool is_flush_wanted;     // a reader of namespaces waits; rows need no flush
+    atomic_int lost;        // what is wrong with the index: an error, INDEX_KNOWS_LOST; 0: nothing
+    atomic_bool is_broken;  // it cannot be built now: tried again later, reads scan
+    atomic_bool lacks_room; // it is broken because the disk is too full for a part
+    atomic_bool is_catching_up; // far behind, but not because much is produced
+    bool interrupted;
+    struct buffer scratch;
+    struct buffer chunk;           // what has left the recent blocks is read from the disk
+    struct version_vector vector;  // scratch: what was published at the ordinal to reach
+    unsigned losses;               // since the start
+    bool has_rested;               // before the index is built again, not for the first time
+    unsigned rest_s;               // how long nothing is to be done now
+    bool must_retry;               // no memory or disk space, or the log cannot be read there
+    bool is_flush_due;             // something has waited long enough
+    struct timespec flush_due;     // monotonic; tv_sec 0: nothing waits
+    uint64_t unflushed_events;     // added since the last flush
+    _Atomic uint64_t system_names; // the number of system namespaces in the index,
+    uint64_t system_names_of;      // counted when it had this many namespaces in all
+
+    struct { // the second index (index_rebuild.c); the indexing thread's
+        struct disk *disk;
+        struct index *index; // NULL unless one is being built
+        bool has_failed;     // the last attempt; it has been logged
+        atomic_bool is_look_due;
+    } rebuild;
+};
+
+// --- indexer.c ---------------------------------------------------------------------------------
+
+int indexer_load_passed(struct store *store) MUST_CHECK;
+// Reads that wait for the index go on, if they can now.
+void indexer_flushed(struct store *store);
+
+// --- index_renewal.c ---------------------------------------------------------------------------
+
+// A step towards a new one. False: there is nothing to do but wait.
+bool indexer_renew(struct store *store);
+
+// --- index_rebuild.c -----------------------------------------------------------------------------
+
+// Takes a step towards a second index, if one is needed. Returns whether it did any work.
+bool index_rebuild_step(struct store *store);
+void index_rebuild_drop(struct store *store);

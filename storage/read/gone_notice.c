@@ -1,0 +1,762 @@
+// Holes have no names, so a consumer learns of them from the removals. A removal concerns a read if
+// the reader has not accounted for it, and it takes a matching event above `lower`. The removal's
+// details say which events it takes. Where they leave that open, the notice says "may be".
+//
+// A removal that begins beyond `upper` causes no notice yet. The read's `gone_serial` then stays
+// below it, so that the consumer's next read looks at it again.
+//
+// New removals are usually still in memory. Settled ones are found by serial if the read is not far
+// behind, and otherwise by the names of its filter.
+
+#include "storage/read/gone_notice.h"
+
+#include <assert.h>
+
+#include "proto/base/planted.h"
+#include "proto/model/gone_notice.h"
+#include "storage/removal/gone_records.h"
+#include "storage/store_state.h"
+
+enum {
+    BY_SERIAL_MAX = 4096, // a read that is more serials behind searches by name
+    BY_SERIAL_FEW = 16,   // the same for a read of one name, or one that has seen no serial
+    MERGED_MAX = 64,      // after so many losses, a notice of several names covers all the rest
+    SEARCH_OVER = 1,
+};
+
+struct search {
+    const struct filter *filter; // NULL means everything
+    const struct version_vector *lower;
+    const struct version_vector *upper;
+    const struct accounted *accounted;
+    const struct position *finished; // may be NULL
+    uint64_t after;                  // serials above this one are searched
+    uint64_t newest;                 // up to this one
+    struct gone_report *report;      // NULL if only `is_due` is wanted
+    bool is_due;                     // a removal reaches inside `upper`
+    bool is_complete;                // no record on the disk can add anything
+    bool has_holes;                  // the report includes holes whose removals have not arrived
+    bool has_new_losses; // the reader has not accounted for all ranges that were given up
+    uint64_t lowest;     // serial of the oldest removal that was found
+    uint64_t found_count;
+    struct version_vector covered; // up to here, every event that the filter matches is gone
+    struct version_vector seals;   // as in struct gone; empty without a report
+    struct sealed_tails tails;     // empty without a report
+    struct accounted checked;      // the removals and losses up to `newest`
+};
+
+// Events that a removal takes, a lost range, or the holes whose removals have not arrived.
+struct loss {
+    uint64_t serial;
+    struct event_id removal; // zero for a lost range or a hole
+    const struct position *position;
+    struct bytes names;
+    uint32_t flags;
+    bool covers_filter; // as far as the position's vector goes
+};
+
+// --- Names ---------------------------------------------------------------------------------------
+
+static bool names_may_overlap(const struct filter *filter, const struct pending_removal *removal)
+{
+    struct bytes names = removal->removal.names.text;
+    if (!filter) {
+        return !namespace_is_system(names);
+    }
+    if (!removal->glob) {
+        return filter_matches(filter, names);
+    }
+    for (size_t i = 0; i < filter_globs_count(filter); i++) {
+        if (glob_may_overlap(filter_glob(filter, i), removal->glob)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool names_cover(const struct filter *filter, const struct pending_removal *removal)
+{
+    struct bytes only;
+    if (!removal->glob) {
+        return filter && filter_only_name(filter, &only);
+    }
+    if (!filter) {
+        return glob_is_everything(removal->glob);
+    }
+    for (size_t i = 0; i < filter_globs_count(filter); i++) {
+        if (!glob_covers(removal->glob, filter_glob(filter, i))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// Whether the filter matches every event that the removal may take.
+static bool names_are_wanted(const struct filter *filter, const struct pending_removal *removal)
+{
+    bool is_one_name = true;
+    struct bytes name =
+        removal->glob ? glob_prefix(removal->glob, &is_one_name) : removal->removal.names.text;
+    if (!filter) {
+        return !namespace_is_system(name);
+    }
+    if (is_one_name) {
+        return filter_matches(filter, name);
+    }
+    for (size_t i = 0; i < filter_globs_count(filter); i++) {
+        if (glob_covers(filter_glob(filter, i), removal->glob)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// --- Positions -----------------------------------------------------------------------------------
+
+enum reach { REACH_NONE, REACH_LATER, REACH_NOW };
+
+static bool is_finished(const struct search *search, uint16_t actor, uint64_t first, uint64_t last)
+{
+    bool is_done = false;
+    return search->finished && search->finished->ranges_count > 0 &&
+           position_run(search->finished, actor, first, last, &is_done) > last - first && is_done;
+}
+
+static enum reach range_reach(const struct search *search, struct done_range range)
+{
+    uint64_t lower = version_vector_get(search->lower, range.actor);
+    uint64_t upper = version_vector_get(search->upper, range.actor);
+    if (range.last <= lower ||
+        is_finished(search, range.actor, range.first > lower ? range.first : lower + 1,
+                    range.last)) {
+        return REACH_NONE;
+    }
+    if (range.first <= upper && lower < upper) {
+        return REACH_NOW;
+    }
+    // A writer that kept events behind a seal names them too, but no reader gets there.
+    uint64_t after_seal = version_vector_get(&search->seals, range.actor);
+    return after_seal != 0 && upper + 1 >= after_seal ? REACH_NONE : REACH_LATER;
+}
+
+static enum reach position_reach(const struct search *search, const struct position *position)
+{
+    const struct version_vector *vector = &position->vector;
+    enum reach highest = REACH_NONE;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        const struct version_entry *entry = &vector->entries[i];
+        enum reach reach =
+            range_reach(search, (struct done_range){entry->actor, 1, entry->counter});
+        highest = reach > highest ? reach : highest;
+    }
+    // Of each actor, the first range that concerns the reader decides. A trim may have thousands.
+    for (uint32_t i = 0; i < position->ranges_count;) {
+        const struct done_range range = position->ranges[i];
+        uint64_t lower = version_vector_get(search->lower, range.actor);
+        enum reach reach = range_reach(search, range);
+        highest = reach > highest ? reach : highest;
+        if (reach != REACH_NONE) {
+            i = position_range_from(position, range.actor, UINT64_MAX);
+        } else {
+            i = range.last <= lower ? position_range_from(position, range.actor, lower + 1) : i + 1;
+        }
+    }
+    return highest;
+}
+
+// --- The report ----------------------------------------------------------------------------------
+
+static void report_clear(struct gone_report *report)
+{
+    buffer_clear(&report->names);
+    version_vector_clear(&report->up_to);
+    version_vector_clear(&report->certain);
+    version_vector_clear(&report->sources);
+    version_vector_clear(&report->awaited);
+    report->flags = 0;
+    report->covers_filter = false;
+}
+
+// The report is certain if any of its losses is, and then has the names of such a loss.
+static int report_add_names(struct gone_report *report, const struct loss *loss)
+{
+    bool is_first = report->names.length == 0;
+    bool was_maybe = is_first || (report->flags & GONE_MAYBE);
+    bool is_maybe = loss->flags & GONE_MAYBE;
+    bool are_other = !is_first && !bytes_equal(buffer_bytes(&report->names), loss->names);
+    report->flags |= loss->flags | (are_other ? GONE_SEVERAL | GONE_PARTLY : 0);
+    if (!was_maybe || !is_maybe) {
+        report->flags &= ~(uint32_t)GONE_MAYBE;
+    }
+    if (!is_first && (!was_maybe || is_maybe)) {
+        return 0;
+    }
+    buffer_clear(&report->names);
+    return buffer_append(&report->names, loss->names);
+}
+
+static int report_add(struct gone_report *report, const struct loss *loss)
+{
+    const struct removal view = {.position = *loss->position};
+    struct event_id removal = loss->removal;
+    if (report_add_names(report, loss) || removal_raise_bound(&view, &report->up_to)) {
+        return ERR_MEMORY;
+    }
+    if (event_id_is_none(removal)) {
+        return 0;
+    }
+    if (!(loss->flags & GONE_MAYBE) && removal_raise_bound(&view, &report->certain)) {
+        return ERR_MEMORY;
+    }
+    return version_vector_raise(&report->sources, removal.actor, removal.counter);
+}
+
+// Returns 0, SEARCH_OVER or ERR_MEMORY, as do the following functions that add to a search.
+static int search_add(struct search *search, const struct loss *loss)
+{
+    enum reach reach = position_reach(search, loss->position);
+    if (reach == REACH_NONE) {
+        return 0;
+    }
+    search->is_due |= reach == REACH_NOW;
+    if (!search->report) {
+        return search->is_due ? SEARCH_OVER : 0;
+    }
+    bool is_lowest = search->found_count++ == 0 || loss->serial < search->lowest;
+    search->lowest = is_lowest ? loss->serial : search->lowest;
+    int err = report_add(search->report, loss);
+    if (err == 0 && loss->covers_filter) {
+        err = version_vector_merge(&search->covered, &loss->position->vector);
+    }
+    if (err) {
+        return err;
+    }
+    // `weir rm` takes all that the report of its name includes, so that report must be exact.
+    struct bytes name;
+    bool is_enough = search->found_count >= MERGED_MAX && (search->report->flags & GONE_SEVERAL) &&
+                     !(search->filter && filter_only_name(search->filter, &name));
+    return search->is_due && is_enough ? SEARCH_OVER : 0;
+}
+
+// Adds one range with the other fields of `loss`.
+static int search_add_range(struct search *search, struct loss loss, struct done_range range)
+{
+    if (loss.covers_filter && search->report &&
+        version_vector_get(&loss.position->vector, range.actor) >= range.last &&
+        version_vector_raise(&search->covered, range.actor, range.last)) {
+        return ERR_MEMORY;
+    }
+    const struct position position = {.ranges = &range, .ranges_count = 1};
+    loss.position = &position;
+    loss.covers_filter = false;
+    return search_add(search, &loss);
+}
+
+// --- Removals ------------------------------------------------------------------------------------
+
+static bool is_new(const struct search *search, uint64_t serial, struct event_id removal)
+{
+    return serial > search->after && serial <= search->newest &&
+           (event_id_is_none(removal) ||
+            !version_vector_covers(&search->accounted->removals, removal));
+}
+
+static int search_expired(struct search *search, const struct expired_entry *entry)
+{
+    const struct detail *detail = &entry->detail;
+    if (!is_new(search, entry->serial, entry->removal) ||
+        range_reach(search, detail->range) == REACH_NONE) {
+        return 0;
+    }
+    if (search->filter && !filter_matches(search->filter, detail->name) &&
+        !IS_PLANTED(PLANTED_NEIGHBOUR_TOLD)) {
+        return 0;
+    }
+    const struct loss loss = {
+        .serial = entry->serial,
+        .removal = entry->removal,
+        .names = detail->name,
+        .flags = GONE_PARTLY,
+    };
+    return search_add_range(search, loss, detail->range);
+}
+
+static int search_list(struct search *search, const struct pending_removal *found)
+{
+    struct bytes entries = details_entries(found->removal.details);
+    struct expired_entry entry = {.serial = found->serial, .removal = found->id};
+    int result = 0;
+    while (result == 0 && details_next(&entries, &entry.detail)) {
+        result = search_expired(search, &entry);
+    }
+    return result;
+}
+
+// Whether the reader has accounted for the removals whose events this one takes once more.
+static bool are_sources_accounted(const struct search *search, struct bytes details)
+{
+    struct bytes entries = details_entries(details);
+    struct detail detail;
+    while (details_next(&entries, &detail)) {
+        const struct event_id source = {.counter = detail.range.last, .actor = detail.range.actor};
+        if (detail.kind == DETAIL_SOURCE &&
+            !version_vector_covers(&search->accounted->removals, source)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// `loss` has the whole position, which counts only if the details do not explain all of it.
+static int search_details(struct search *search, const struct pending_removal *found,
+                          struct loss loss)
+{
+    struct bytes details = found->removal.details;
+    bool knows_sources = are_sources_accounted(search, details);
+    struct loss part = loss;
+    part.flags |= names_are_wanted(search->filter, found) ? 0 : GONE_MAYBE;
+    struct bytes entries = details_entries(details);
+    struct detail detail;
+    int result = 0;
+    while (result == 0 && details_next(&entries, &detail)) {
+        if (detail.kind == DETAIL_TAKEN || (detail.kind == DETAIL_REPEATED && !knows_sources)) {
+            result = search_add_range(search, part, detail.range);
+        }
+    }
+    if (result != 0 || (knows_sources && details_have_flag(details, DETAILS_COMPLETE))) {
+        return result;
+    }
+    loss.flags |= GONE_MAYBE;
+    return search_add(search, &loss);
+}
+
+// Without details, each range of one name's removal ends at an event. So does its vector, if it is
+// for a time to live or a trim. Others are by version 0.3.0, or had too long a list.
+static bool ends_at_events(const struct removal *removal)
+{
+    return removal->names.is_exact && (removal->position.vector.count == 0 ||
+                                       removal->due_ms != 0 || removal->trimmed.length > 0);
+}
+
+static int search_removal(void *context, const struct pending_removal *found)
+{
+    struct search *search = context;
+    const struct removal *removal = &found->removal;
+    // Events behind a seal are not part of the cluster's log, so no cursor has to pass them.
+    if (removal->is_behind_seals || !is_new(search, found->serial, found->id) ||
+        !names_may_overlap(search->filter, found) ||
+        position_reach(search, &removal->position) == REACH_NONE) {
+        return 0;
+    }
+    if (removal_has_list(removal)) {
+        return search_list(search, found);
+    }
+    bool is_partly = removal->due_ms != 0 || removal->position.ranges_count > 0;
+    struct loss loss = {
+        .serial = found->serial,
+        .removal = found->id,
+        .position = &removal->position,
+        .names = removal->names.text,
+        .flags = is_partly ? GONE_PARTLY : 0,
+        .covers_filter = removal->due_ms == 0 && removal->trimmed.length == 0 &&
+                         names_cover(search->filter, found),
+    };
+    if (removal->details.length > 0) {
+        return search_details(search, found, loss);
+    }
+    loss.flags |= ends_at_events(removal) ? 0 : GONE_MAYBE;
+    return search_add(search, &loss);
+}
+
+static int lost_found(void *context, uint64_t serial, struct done_range range)
+{
+    const struct loss loss = {
+        .serial = serial,
+        .names = bytes_of_text("**"),
+        .flags = GONE_LOST | GONE_PARTLY,
+    };
+    return is_new(context, serial, loss.removal) ? search_add_range(context, loss, range) : 0;
+}
+
+// --- Holes whose removals have not arrived -------------------------------------------------------
+
+static bool meets_holes(const struct search *search, const struct gone_state *state)
+{
+    const struct position holes = {.vector = state->unexplained};
+    return !version_vector_includes(&search->accounted->removals, &state->needed) &&
+           position_reach(search, &holes) == REACH_NOW;
+}
+
+// Whether a needed removal lies after a seal, and is not in this log's own tail of that actor.
+static bool is_behind_a_seal(const struct gone *gone, const struct sealed_tails *tails,
+                             const struct version_vector *needed)
+{
+    for (uint32_t i = 0; i < needed->count; i++) {
+        const struct version_entry *entry = &needed->entries[i];
+        uint64_t after_seal = version_vector_get(&gone->seals, entry->actor);
+        bool is_held = version_vector_get(&tails->firsts, entry->actor) != 0 &&
+                       version_vector_get(&gone->state.ids, entry->actor) >= entry->counter;
+        if (after_seal != 0 && entry->counter >= after_seal && !is_held) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Whether the missing removals are all of retired actors, and one of them never arrives.
+static bool misses_only_sealed(const struct gone *gone, const struct sealed_tails *tails,
+                               const struct version_vector *needed)
+{
+    for (uint32_t i = 0; i < needed->count; i++) {
+        const struct version_entry *entry = &needed->entries[i];
+        if (version_vector_get(&gone->state.ids, entry->actor) < entry->counter &&
+            version_vector_get(&gone->seals, entry->actor) == 0) {
+            return false;
+        }
+    }
+    return is_behind_a_seal(gone, tails, needed);
+}
+
+// Sets `awaited`, or adds the holes to the report. ERR_MEMORY.
+static int search_holes_locked(struct search *search, const struct gone *gone,
+                               enum read_holes holes)
+{
+    const struct gone_state *state = &gone->state;
+    if (holes == HOLES_IGNORED || !meets_holes(search, state)) {
+        return 0;
+    }
+    if (holes == HOLES_AWAITED && !misses_only_sealed(gone, &search->tails, &state->needed)) {
+        return version_vector_copy(&search->report->awaited, &state->needed);
+    }
+    const struct position position = {.vector = state->unexplained};
+    const struct loss loss = {
+        .serial = state->unexplained_serial,
+        .position = &position,
+        .names = bytes_of_text("**"),
+        .flags = GONE_PARTLY | GONE_MAYBE,
+    };
+    search->has_holes = true;
+    int result = search_add(search, &loss);
+    return result < 0 ? result : version_vector_merge(&search->report->sources, &state->needed);
+}
+
+// --- Searching -----------------------------------------------------------------------------------
+
+static int search_memory_locked(struct search *search, struct gone *gone)
+{
+    const struct gone_state *state = &gone->state;
+    const struct position bound = {.vector = state->bound};
+    search->newest = state->serial;
+    search->has_new_losses = state->losses != 0 && state->losses != search->accounted->losses;
+    search->is_complete =
+        state->serial <= search->after || position_reach(search, &bound) == REACH_NONE;
+    if (search->is_complete) {
+        return 0;
+    }
+    int result = search->report ? version_vector_copy(&search->seals, &gone->seals) : 0;
+    uint64_t count = 0;
+    for (struct list_node *link = gone->pending.previous; link != &gone->pending && result == 0;
+         link = link->previous) {
+        const struct pending_removal *pending = container_of(link, struct pending_removal, link);
+        if (pending->serial <= search->after) {
+            break;
+        }
+        count++;
+        result = search_removal(search, pending);
+    }
+    search->is_complete = count == search->newest - search->after;
+    return result;
+}
+
+static int search_name(struct search *search, struct record_reader *reader, struct disk *log,
+                       const struct filter_entry *names, bool is_whole_name)
+{
+    int result = record_reader_seek_name(reader, log, names, is_whole_name);
+    if (result == 0) {
+        result = record_reader_visit(reader, search_removal, search);
+    }
+    if (result != 0 || !names->is_exact) {
+        return result;
+    }
+    struct expired_entry entry;
+    int step = record_reader_seek_expired(reader, log, names->text, is_whole_name);
+    while (step == 0 && result == 0 && (step = record_reader_next_expired(reader, &entry)) == 0) {
+        result = search_expired(search, &entry);
+    }
+    return step < 0 ? step : result;
+}
+
+static int search_by_name(struct search *search, struct record_reader *reader, struct disk *log)
+{
+    struct filter_entry names = {.text = bytes_of_text("")};
+    int result = search_name(search, reader, log, &names, false);
+    size_t count = search->filter ? filter_globs_count(search->filter) : 1;
+    names.is_exact = true;
+    for (size_t i = 0; i < count && result == 0; i++) {
+        bool is_whole_name = false;
+        if (search->filter) {
+            names.text = glob_prefix(filter_glob(search->filter, i), &is_whole_name);
+        }
+        result = search_name(search, reader, log, &names, is_whole_name);
+    }
+    return result;
+}
+
+static int search_disk(struct search *search, struct store *store)
+{
+    int result = search->has_new_losses ? gone_each_lost(store, lost_found, search) : 0;
+    if (result != 0) {
+        return result;
+    }
+    struct bytes name;
+    bool is_narrow = search->filter && filter_only_name(search->filter, &name);
+    uint64_t behind_max = is_narrow || search->after == 0 ? BY_SERIAL_FEW : BY_SERIAL_MAX;
+    struct record_reader reader = {0};
+    if (search->newest - search->after > behind_max) {
+        result = search_by_name(search, &reader, store->log);
+    } else if ((result = record_reader_seek_serial(&reader, store->log, search->after)) == 0) {
+        result = record_reader_visit(&reader, search_removal, search);
+    }
+    record_reader_deinit(&reader);
+    return result;
+}
+
+// A hole may be a superseded removal whose successor has not arrived. So while a removal is
+// missing, only the removals of actors without such holes count as checked. A removal after a seal
+// is missing for good, so it holds back only its own actor. None counts while a removal is
+// postponed. ERR_MEMORY.
+static int note_checked_locked(struct search *search, const struct gone *gone)
+{
+    const struct gone_state *state = &gone->state;
+    search->checked.losses = state->losses;
+    if (state->serial <= search->after || state->has_postponed) {
+        return 0;
+    }
+    bool are_holes_accounted =
+        version_vector_includes(&search->accounted->removals, &state->needed);
+    bool is_only_sealed = misses_only_sealed(gone, &search->tails, &state->needed);
+    for (uint32_t i = 0; i < state->ids.count; i++) {
+        const struct version_entry *entry = &state->ids.entries[i];
+        bool has_all =
+            is_only_sealed && entry->counter >= version_vector_get(&state->needed, entry->actor);
+        if (!are_holes_accounted && !has_all &&
+            version_vector_get(&state->unexplained, entry->actor) > 0) {
+            continue;
+        }
+        if (version_vector_set(&search->checked.removals, entry->actor, entry->counter)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+// Memory comes first, because the sweep writes a settled record before it frees the pending one.
+static int search_all(struct search *search, struct store *store, enum read_holes holes)
+{
+    struct gone *gone = store->gone;
+    if (sealed_tails_find(store, &search->tails)) {
+        return ERR_MEMORY;
+    }
+    pthread_rwlock_rdlock(&gone->lock);
+    int result = search_holes_locked(search, gone, holes);
+    bool waits = search->report->awaited.count > 0;
+    if (result == 0 && !waits) {
+        result = note_checked_locked(search, gone);
+    }
+    if (result == 0 && !waits) {
+        result = search_memory_locked(search, gone);
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    return result != 0 || waits || search->is_complete ? result : search_disk(search, store);
+}
+
+// The search was cut short, so the notice must include every event that is gone.
+static int report_all_the_rest(struct gone_report *report, struct gone *gone)
+{
+    pthread_rwlock_rdlock(&gone->lock);
+    bool has_failed = version_vector_merge(&report->up_to, &gone->state.bound) ||
+                      version_vector_merge(&report->sources, &gone->state.ids);
+    pthread_rwlock_unlock(&gone->lock);
+    return has_failed ? ERR_MEMORY : 0;
+}
+
+// Notes what a search from read->gone_serial on has settled. ERR_MEMORY.
+static int pass_checked(struct read *read, const struct search *search, struct gone *gone)
+{
+    if (!search->is_due && search->found_count > 0) {
+        read->gone_serial = search->lowest - 1;
+        return 0;
+    }
+    read->gone_serial = search->newest;
+    read->holes = search->has_holes ? HOLES_IGNORED : read->holes;
+    read->accounted.losses = search->checked.losses;
+    // A newer removal may have replaced a record before the search got to it. The reader is told
+    // by that removal then, but only if it has not accounted for the source.
+    if (atomic_load(&gone->replacing_serial) > search->newest) {
+        return 0;
+    }
+    return version_vector_merge(&read->accounted.removals, &search->checked.removals);
+}
+
+// Looks at the serials above `after`, and sets *is_due_out if the report or `awaited` is filled.
+static int check_serials(struct store *store, struct read *read, uint64_t after, bool *is_due_out)
+{
+    struct gone_report *report = &read->gone;
+    struct search search = {
+        .filter = read->filter,
+        .lower = &read->lower,
+        .upper = &read->upper,
+        .accounted = &read->accounted,
+        .finished = &read->finished,
+        .after = after,
+        .report = report,
+    };
+    report_clear(report);
+    int result = search_all(&search, store, read->holes);
+    if (result == SEARCH_OVER) {
+        result = report_all_the_rest(report, store->gone);
+    }
+    report->covers_filter = version_vector_includes(&search.covered, &report->up_to);
+    *is_due_out = search.is_due;
+    bool is_checked = result == 0 && report->awaited.count == 0;
+    bool is_whole = after == read->gone_serial;
+    if (is_checked && (is_whole || !search.is_due)) {
+        read->gone_checked = search.newest;
+    }
+    if (is_checked && is_whole) {
+        result = pass_checked(read, &search, store->gone);
+    }
+    version_vector_deinit(&search.covered);
+    version_vector_deinit(&search.seals);
+    sealed_tails_deinit(&search.tails);
+    accounted_deinit(&search.checked);
+    return result;
+}
+
+int gone_notice_find(struct store *store, struct read *read)
+{
+    assert(read->tells_gone && (read->kind == READ_CANONICAL || read->kind == READ_ARRIVAL ||
+                                read->kind == READ_LATEST));
+    bool is_some_put_off = read->gone_checked > read->gone_serial;
+    bool is_due;
+    int err = check_serials(store, read, is_some_put_off ? read->gone_checked : read->gone_serial,
+                            &is_due);
+    if (err == 0 && is_due && is_some_put_off) {
+        // The notice includes the removals that were put off, so that all can be accounted for.
+        err = check_serials(store, read, read->gone_serial, &is_due);
+    }
+    if (err || (!is_due && read->gone.awaited.count == 0)) {
+        report_clear(&read->gone);
+    }
+    return err;
+}
+
+// --- For ports -----------------------------------------------------------------------------------
+
+bool store_port_may_be_gone(struct store_port *port, const struct filter *filter,
+                            const struct version_vector *lower, const struct version_vector *upper,
+                            uint64_t *serial)
+{
+    struct gone *gone = port->store->gone;
+    const struct accounted nothing = {0};
+    struct search search = {
+        .filter = filter, .lower = lower, .upper = upper, .accounted = &nothing, .after = *serial};
+    pthread_rwlock_rdlock(&gone->lock);
+    bool may_be_gone = search_memory_locked(&search, gone) != 0;
+    if (!may_be_gone && !search.is_complete) {
+        const struct position bound = {.vector = gone->state.bound};
+        may_be_gone = position_reach(&search, &bound) == REACH_NOW;
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    *serial = search.newest;
+    return may_be_gone;
+}
+
+int store_port_account_all(struct store_port *port, struct accounted *accounted,
+                           uint64_t *serial_out)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    *serial_out = gone->state.serial;
+    accounted->losses = gone->state.losses;
+    bool has_failed = version_vector_merge(&accounted->removals, &gone->state.ids) ||
+                      version_vector_merge(&accounted->removals, &gone->state.needed);
+    pthread_rwlock_unlock(&gone->lock);
+    return has_failed ? ERR_MEMORY : 0;
+}
+
+uint64_t store_port_accounted_serial(struct store_port *port, const struct accounted *accounted)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    uint64_t serial = gone_accounted_serial(gone, accounted);
+    if (serial >= gone->state.unexplained_serial &&
+        !version_vector_includes(&accounted->removals, &gone->state.needed)) {
+        serial = gone->state.unexplained_serial - 1;
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    return serial;
+}
+
+uint32_t store_port_losses(struct store_port *port)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    uint32_t losses = gone->state.losses;
+    pthread_rwlock_unlock(&gone->lock);
+    return losses;
+}
+
+bool store_port_is_past_gone(struct store_port *port, const struct version_vector *cursor)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    bool is_past = version_vector_includes(cursor, &gone->state.bound);
+    pthread_rwlock_unlock(&gone->lock);
+    return is_past;
+}
+
+bool store_port_misses_only_sealed(struct store_port *port, const struct version_vector *removals)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    bool is_only_sealed = misses_only_sealed(gone, &port->tails, removals);
+    pthread_rwlock_unlock(&gone->lock);
+    return is_only_sealed;
+}
+
+void store_port_cut_at_seals(struct store_port *port, struct version_vector *vector)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    for (uint32_t i = 0; i < gone->seals.count; i++) {
+        const struct version_entry *after_seal = &gone->seals.entries[i];
+        if (version_vector_get(vector, after_seal->actor) >= after_seal->counter) {
+            int err = version_vector_set(vector, after_seal->actor, after_seal->counter - 1);
+            assert(err == 0); // the entry exists
+        }
+    }
+    pthread_rwlock_unlock(&gone->lock);
+}
+
+int store_note_seal(struct store *store, uint16_t actor, uint64_t seal)
+{
+    assert(seal <= COUNTER_MAX);
+    struct gone *gone = store->gone;
+    pthread_rwlock_wrlock(&gone->lock);
+    int err = version_vector_set(&gone->seals, actor, seal + (seal < COUNTER_MAX));
+    pthread_rwlock_unlock(&gone->lock);
+    return err;
+}
+
+uint64_t store_port_gone_before(struct store_port *port, uint64_t counter)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    struct accounted earlier = {.losses = gone->state.losses};
+    int err = version_vector_merge_up_to(&earlier.removals, &gone->state.ids, counter - 1);
+    uint64_t serial = err ? 0 : gone_accounted_serial(gone, &earlier);
+    pthread_rwlock_unlock(&gone->lock);
+    accounted_deinit(&earlier);
+    return serial;
+}

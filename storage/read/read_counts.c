@@ -1,0 +1,113 @@
+// Counts the users' events of each strand, for `weir cluster verify`. It reads only the strands'
+// records and the list of system chunks. The system's events are left out, because each node drops
+// superseded ones at its own time.
+#include "storage/read/steps.h"
+#include "storage/removal/gone.h"
+#include "storage/store_state.h"
+
+enum { RECORDS_PER_STEP_MAX = 16384 };
+
+struct counting {
+    struct disk_iterator *strands;
+    struct disk_iterator *system; // stands on the first key at or after the last one looked for
+    bool is_placed;
+};
+
+// 1 if the chunk is listed as a system chunk, else 0; ERR_*.
+static int is_system_chunk(struct counting *counting, const struct chunk_place *place)
+{
+    uint8_t bytes[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH] = META_SYSTEM;
+    struct bytes key = bytes_of(bytes, sizeof bytes);
+    struct disk_iterator *system = counting->system;
+    event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor},
+                        bytes + SYSTEM_PREFIX_LENGTH);
+    if (!counting->is_placed ||
+        (disk_iterator_is_valid(system) && bytes_compare(disk_iterator_key(system), key) < 0)) {
+        disk_iterator_seek(system, key);
+        counting->is_placed = true;
+    }
+    return disk_iterator_is_valid(system) ? bytes_equal(disk_iterator_key(system), key)
+                                          : disk_iterator_status(system);
+}
+
+// Counts some records of the actor at the read's position, and advances that.
+static int count_records(struct counting *counting, struct read *read, uint64_t upper)
+{
+    uint16_t actor = read->position.actor;
+    uint64_t count = read->position.counter == 0 ? 1 : version_vector_get(&read->vector, actor);
+    struct chunk_place place;
+    int result = strand_find_from(counting->strands, actor, read->position.counter + 1, &place);
+    for (unsigned i = 0; result == 0 && i < RECORDS_PER_STEP_MAX; i++) {
+        if (place.record.is_hollow) {
+            read->position.counter = upper;
+            return version_vector_set(&read->vector, actor, 0);
+        }
+        int is_skipped = place.record.is_empty ? 1 : is_system_chunk(counting, &place);
+        if (is_skipped < 0) {
+            return is_skipped;
+        }
+        if (!is_skipped) {
+            count += place.record.last - place.first + 1 -
+                     (unsigned)__builtin_popcountll(place.record.gone);
+        }
+        read->position.counter = place.record.last;
+        if (place.record.last >= upper) {
+            break;
+        }
+        disk_iterator_next(counting->strands);
+        result = strand_at(counting->strands, actor, &place);
+    }
+    if (result != 0) {
+        return result == STRAND_NONE ? STORE_NOT_FOUND : result;
+    }
+    return version_vector_set(&read->vector, actor, count);
+}
+
+// Whether the records show exactly the holes of the removals inside the read's bound.
+static bool is_all_swept(struct store *store, const struct read *read)
+{
+    pthread_rwlock_rdlock(&store->gone->lock);
+    bool is_swept = list_is_empty(&store->gone->pending) && store->gone->state.needed.count == 0 &&
+                    store->gone->state.serial == read->gone_serial;
+    pthread_rwlock_unlock(&store->gone->lock);
+    return is_swept;
+}
+
+// Moves the position to a strand that is not counted yet. Returns its bound, or 0 at the end.
+static uint64_t find_uncounted(struct read *read)
+{
+    for (uint32_t i = 0; i < read->upper.count; i++) {
+        const struct version_entry *entry = &read->upper.entries[i];
+        if (entry->actor > read->position.actor) {
+            read->position = (struct event_id){.actor = entry->actor};
+        }
+        if (entry->actor == read->position.actor && read->position.counter < entry->counter) {
+            return entry->counter;
+        }
+    }
+    return 0;
+}
+
+int read_step_counts(struct store *store, struct read *read)
+{
+    struct counting counting = {0};
+    if (!is_all_swept(store, read)) {
+        return STORE_NOT_FOUND;
+    }
+    uint64_t upper = find_uncounted(read);
+    read->done = upper == 0;
+    if (read->done) {
+        return 0;
+    }
+    int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_SCAN, &counting.strands);
+    if (result != 0) {
+        return result;
+    }
+    result = disk_iterator_open(store->log, LOG_META, DISK_READ_POINT, &counting.system);
+    if (result == 0) {
+        result = count_records(&counting, read, upper);
+        disk_iterator_close(counting.system);
+    }
+    disk_iterator_close(counting.strands);
+    return result;
+}

@@ -1,0 +1,318 @@
+// Finds the events that are due and not removed yet, through the list DUE_TTL. The removal of a
+// folder has exactly their ids as its position. So it takes no event that its list does not name,
+// whichever other removals a node holds.
+
+#include "proto/base/hash.h"
+#include "storage/read/steps.h"
+#include "storage/removal/expired.h"
+#include "storage/removal/hidden.h"
+#include "storage/removal/ttl_list.h"
+#include "storage/store_state.h"
+
+enum {
+    STEP_CHUNKS = 256,
+    STEP_BYTES = 8 * MIB,
+    LIST_BYTES_MAX = 512 * KIB, // with RANGES_MAX, a removal fits into one event
+    RANGES_MAX = 16384,
+    CHUNK_LIST_BYTES_MAX = CHUNK_EVENTS_MAX * (DETAIL_HEAD_LENGTH + NAMESPACE_BYTES_MAX),
+    SLOTS_TRIED = 8,
+    SUMMARY_LISTS = 64, // on average, a folder tries a summary at least once in so many lists
+};
+
+struct due_walk {
+    struct store *store;
+    struct read *read;
+    struct disk_iterator *strands;
+    struct buffer chunk;
+    struct buffer plain;
+    size_t bytes;
+};
+
+static void folder_deinit(struct expired_folder *folder)
+{
+    removal_deinit(&folder->removal);
+    buffer_deinit(&folder->text);
+    glob_free(folder->glob);
+    buffer_deinit(&folder->list);
+    removal_deinit(&folder->summary);
+    buffer_deinit(&folder->summary_details);
+    *folder = (struct expired_folder){0};
+}
+
+void expired_clear(struct expired *expired)
+{
+    for (uint32_t i = 0; i < expired->count; i++) {
+        folder_deinit(&expired->folders[i]);
+    }
+    expired->count = 0;
+    expired->recent = 0;
+    expired->lists_bytes = 0;
+    expired->splits += expired->has_long_list;
+    expired->has_long_list = false;
+    memset(expired->slots, 0, sizeof expired->slots);
+}
+
+// --- Folders -------------------------------------------------------------------------------------
+
+// Appends the pattern of the name's top folder, or nothing if it has none. ERR_MEMORY.
+static int append_pattern(struct buffer *out, struct bytes name)
+{
+    const uint8_t *slash = memchr(name.data + 1, '/', name.length - 1);
+    if (!slash || namespace_is_system(name)) {
+        return 0;
+    }
+    if (buffer_reserve(out, 2 * name.length)) {
+        return ERR_MEMORY;
+    }
+    for (const uint8_t *at = name.data; at <= slash; at++) {
+        if (strchr("*?[\\", *at)) {
+            out->data[out->length++] = '\\';
+        }
+        out->data[out->length++] = *at;
+    }
+    return buffer_append(out, bytes_of_text("**"));
+}
+
+// A pattern may be too long, and it does not match a component that begins with a dot.
+static int folder_set_names(struct expired_folder *folder, struct bytes name)
+{
+    struct reason ignored;
+    struct filter_entry *names = &folder->removal.names;
+    if (append_pattern(&folder->text, name)) {
+        return ERR_MEMORY;
+    }
+    names->text = buffer_bytes(&folder->text);
+    int err = removal_names_check(names, &ignored);
+    if (err == 0) {
+        err = glob_compile(names->text, &folder->glob, &ignored);
+    }
+    if (err == ERR_MEMORY || (err == 0 && glob_matches(folder->glob, name))) {
+        return err;
+    }
+    glob_free(folder->glob);
+    folder->glob = NULL;
+    buffer_clear(&folder->text);
+    err = buffer_append(&folder->text, name);
+    *names = (struct filter_entry){.text = buffer_bytes(&folder->text), .is_exact = true};
+    return err;
+}
+
+static int folder_init(struct due_walk *walk, struct expired_folder *folder, struct bytes name)
+{
+    folder->removal.due_ms = walk->read->time_ms;
+    int err = folder_set_names(folder, name);
+    if (err == 0 && folder->glob) {
+        err = details_begin(&folder->list, DETAILS_COMPLETE | DETAILS_NAMED);
+    }
+    if (err) {
+        folder_deinit(folder);
+    }
+    return err;
+}
+
+static int drop_list(struct expired_folder *folder)
+{
+    struct version_vector bound = {0};
+    int err = removal_raise_bound(&folder->removal, &bound);
+    position_deinit(&folder->removal.position);
+    folder->removal.position = (struct position){.vector = bound};
+    folder->removal.details = (struct bytes){0};
+    buffer_deinit(&folder->list);
+    return err;
+}
+
+// Widens the entry of this name and actor, or adds one.
+static int list_name(struct expired *expired, uint32_t at, const struct detail *detail,
+                     uint64_t seed)
+{
+    struct buffer *list = &expired->folders[at].list;
+    uint64_t hash = hash64_keyed(detail->name, seed + detail->range.actor);
+    struct expired_slot *slot = NULL;
+    for (unsigned i = 0; i < SLOTS_TRIED && (!slot || slot->offset != 0); i++) {
+        slot = &expired->slots[(hash + i) % EXPIRED_SLOTS];
+        if (slot->offset != 0 && slot->folder == at && details_widen(list, slot->offset, detail)) {
+            return 0;
+        }
+    }
+    size_t offset = list->length;
+    if (details_add(list, detail)) {
+        return ERR_MEMORY;
+    }
+    *slot = (struct expired_slot){.folder = at, .offset = (uint32_t)offset};
+    expired->lists_bytes += list->length - offset;
+    return 0;
+}
+
+static int folder_add(struct due_walk *walk, uint32_t at, struct bytes name, struct event_id id)
+{
+    struct expired *expired = walk->read->expired;
+    struct expired_folder *folder = &expired->folders[at];
+    struct position *position = &folder->removal.position;
+    if (folder->list.length == 0) {
+        return version_vector_raise(&position->vector, id.actor, id.counter);
+    }
+    const struct detail detail = {DETAIL_TAKEN, {id.actor, id.counter, id.counter}, name};
+    uint32_t ranges_before = position->ranges_count;
+    if (position_add(position, id.actor, id.counter, id.counter) ||
+        list_name(expired, at, &detail, walk->store->config.seed)) {
+        return ERR_MEMORY;
+    }
+    expired->lists_bytes += position->ranges_count > ranges_before ? sizeof(struct done_range) : 0;
+    folder->removal.details = buffer_bytes(&folder->list);
+    bool is_long = folder->list.length + CHUNK_LIST_BYTES_MAX > LIST_BYTES_MAX ||
+                   position->ranges_count + CHUNK_EVENTS_MAX > RANGES_MAX;
+    expired->has_long_list |= is_long && expired->splits < EXPIRED_SPLITS_MAX;
+    bool is_too_long = folder->list.length > LIST_BYTES_MAX || position->ranges_count > RANGES_MAX;
+    return is_too_long ? drop_list(folder) : 0;
+}
+
+static bool folder_matches(const struct expired_folder *folder, struct bytes name)
+{
+    return folder->glob ? glob_matches(folder->glob, name)
+                        : bytes_equal(folder->removal.names.text, name);
+}
+
+static int add_event(struct due_walk *walk, struct bytes name, struct event_id id)
+{
+    struct expired *expired = walk->read->expired;
+    uint32_t at = expired->recent;
+    if (at == expired->count || !folder_matches(&expired->folders[at], name)) {
+        for (at = 0; at < expired->count && !folder_matches(&expired->folders[at], name);) {
+            at++;
+        }
+    }
+    if (at == expired->count) {
+        int err = folder_init(walk, &expired->folders[at], name);
+        if (err) {
+            return err;
+        }
+        expired->count++;
+    }
+    expired->recent = at;
+    return folder_add(walk, at, name, id);
+}
+
+// --- Chunks --------------------------------------------------------------------------------------
+
+static int add_events(struct due_walk *walk, const struct chunk_header *header)
+{
+    struct read *read = walk->read;
+    struct bytes chunk = buffer_bytes(&walk->chunk);
+    struct bytes body;
+    uint64_t hidden;
+    int err = chunk_hidden(walk->store, read->hides_by, header, chunk, &walk->plain, &hidden,
+                           &read->reason);
+    if (err || hidden == chunk_positions(header)) {
+        return err;
+    }
+    err = chunk_body(header, chunk, &walk->plain, &body);
+    for (unsigned i = 0; err == 0 && i < header->count; i++) {
+        struct event event;
+        event_next_trusted(&body, &event);
+        uint64_t due_ms = hidden >> i & 1 ? 0 : event_due_ms(&event, header->timestamp_ms);
+        if (due_ms != 0 && due_ms <= read->time_ms) {
+            struct event_id id = {.counter = header->first + i, .actor = header->actor};
+            err = add_event(walk, event.name, id);
+        }
+    }
+    return err;
+}
+
+// A damaged chunk keeps its entry, so its events expire after its repair.
+static int add_chunk(struct due_walk *walk, struct event_id id)
+{
+    struct chunk_place place;
+    struct chunk_header header;
+    if (!version_vector_covers(&walk->read->upper, id)) {
+        return 0;
+    }
+    int result = strand_find_from(walk->strands, id.actor, id.counter, &place);
+    if (result != 0 || place.first != id.counter || place.record.is_hollow) {
+        walk->read->expired->has_damage |= result == ERR_CORRUPT;
+        return result < 0 && result != ERR_CORRUPT ? result : 0;
+    }
+    buffer_clear(&walk->chunk);
+    result =
+        chunk_load(walk->store, id.actor, id.counter, &walk->chunk, &header, &walk->read->reason);
+    if (result == 0) {
+        walk->bytes += header.plain_length;
+        result = add_events(walk, &header);
+    }
+    walk->read->expired->has_damage |= result == ERR_CORRUPT;
+    return result == ERR_CORRUPT ? 0 : result;
+}
+
+static int walk_entries(struct due_walk *walk, const struct due_entry *entries, size_t count)
+{
+    struct read *read = walk->read;
+    for (size_t i = 0; i < count && entries[i].time_ms <= read->time_ms; i++) {
+        if (walk->bytes >= STEP_BYTES || expired_is_full(read->expired)) {
+            return 0;
+        }
+        int err = add_chunk(walk, entries[i].chunk);
+        if (err) {
+            return err;
+        }
+        read->expired->last = entries[i];
+    }
+    read->done = count < STEP_CHUNKS || entries[count - 1].time_ms > read->time_ms;
+    return 0;
+}
+
+// A try reads all lists of the folder, so it is rare. It is left to chance, because a fixed rhythm
+// could always miss a folder whose events expire at regular times.
+static bool tries_summary(const struct store *store, const struct read *read,
+                          const struct expired_folder *folder)
+{
+    size_t bytes = read->expired->summary_bytes;
+    uint64_t chance = hash64_keyed(folder->removal.names.text, store->config.seed + read->time_ms);
+    return bytes == 0 || chance % bytes < folder->list.length + bytes / SUMMARY_LISTS;
+}
+
+// A summary would take the due events of a damaged chunk, of which no list has told.
+static int summarise_folders(struct store *store, const struct read *read)
+{
+    struct expired *expired = read->expired;
+    if (expired->actor == 0 || expired->has_damage) {
+        return 0;
+    }
+    uint64_t found_ms = read->done ? read->time_ms : expired->last.time_ms;
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < expired->count; i++) {
+        struct expired_folder *folder = &expired->folders[i];
+        if (folder->glob && tries_summary(store, read, folder)) {
+            err = expired_summarise(store, folder, expired->actor, &read->upper, found_ms);
+        }
+    }
+    return err;
+}
+
+int read_step_expired(struct store *store, struct read *read)
+{
+    struct due_walk walk = {.store = store, .read = read};
+    struct expired *expired = read->expired;
+    struct due_entry entries[STEP_CHUNKS];
+    size_t count;
+    assert(read->time_ms != 0 && !expired_is_full(expired));
+    read->done = false;
+    if (expired->last.time_ms == 0) {
+        int err = ttl_list_refresh(store->ttl, store->log);
+        if (err) {
+            return err;
+        }
+        expired->last = ttl_list_start(store->ttl);
+    }
+    int err = due_list_read(store->log, DUE_TTL, expired->last, STEP_CHUNKS, entries, &count);
+    if (err == 0) {
+        err = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &walk.strands);
+    }
+    if (err) {
+        return err;
+    }
+    err = walk_entries(&walk, entries, count);
+    disk_iterator_close(walk.strands);
+    buffer_deinit(&walk.chunk);
+    buffer_deinit(&walk.plain);
+    return err == 0 && (read->done || expired_is_full(expired)) ? summarise_folders(store, read)
+                                                                : err;
+}

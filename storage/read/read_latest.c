@@ -1,0 +1,448 @@
+// Reads the event with the highest id of each namespace: first a search for the ids, then the
+// events in canonical order.
+//
+// The index knows each namespace's last id, so only the log above its watermark is scanned. That id
+// is useless if its event is removed, is outside the read's bound, or need not meet the filter's
+// conditions. The search then scans all matching events instead.
+//
+// All progress is kept in `struct latest` and in the read's `lower`. No iterator outlives a step,
+// so a removal, a sweep or a pause between steps needs no care.
+
+#include <assert.h>
+
+#include "proto/base/limits.h"
+#include "proto/base/planted.h"
+#include "proto/model/slice.h"
+#include "storage/indexer/indexer.h"
+#include "storage/read/latest.h"
+#include "storage/read/source.h"
+#include "storage/read/steps.h"
+#include "storage/removal/hidden.h"
+#include "storage/store_state.h"
+
+enum {
+    CHUNKS_PER_STEP_MAX = 4096,
+    CHUNK_BYTES_PER_STEP_MAX = 32 * MIB,
+    LOADED_CHUNKS_MAX = 16, // the ids of several actors alternate
+};
+
+struct kept_chunk {
+    struct chunk_header header; // `count` is 0 if no chunk is loaded
+    uint64_t hidden;
+    struct buffer chunk;
+    struct buffer plain;
+    struct bytes body; // empty until it is needed
+};
+
+struct latest_step {
+    struct store *store;
+    struct read *read;
+    struct latest *latest;
+    unsigned chunks;
+    uint64_t chunk_bytes;
+    struct disk_iterator *strands;
+    struct kept_chunk loaded[LOADED_CHUNKS_MAX];
+    struct buffer scratch;
+    struct buffer slices;
+    uint32_t events;
+};
+
+static void step_deinit(struct latest_step *step)
+{
+    disk_iterator_close(step->strands);
+    for (size_t i = 0; i < LOADED_CHUNKS_MAX; i++) {
+        buffer_deinit(&step->loaded[i].chunk);
+        buffer_deinit(&step->loaded[i].plain);
+    }
+    buffer_deinit(&step->scratch);
+    buffer_deinit(&step->slices);
+}
+
+static void step_count(struct latest_step *step, struct bytes chunk)
+{
+    step->chunks++;
+    step->chunk_bytes += chunk.length;
+}
+
+static bool step_is_full(const struct latest_step *step)
+{
+    return step->chunks >= CHUNKS_PER_STEP_MAX || step->chunk_bytes >= CHUNK_BYTES_PER_STEP_MAX ||
+           step->slices.length >= step->read->bytes_max;
+}
+
+// Raises `vector` to all events of `upper` that come before `id`. ERR_MEMORY.
+static int pass_before(struct version_vector *vector, const struct version_vector *upper,
+                       struct event_id id)
+{
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && id.counter > 0 && i < upper->count; i++) {
+        struct version_entry entry = upper->entries[i];
+        uint64_t counter = id.counter - (entry.actor >= id.actor);
+        err = version_vector_raise(vector, entry.actor,
+                                   counter < entry.counter ? counter : entry.counter);
+    }
+    return err;
+}
+
+// --- Events by their ids -------------------------------------------------------------------------
+
+static bool chunk_holds(const struct kept_chunk *loaded, struct event_id id)
+{
+    const struct chunk_header *header = &loaded->header;
+    return header->actor == id.actor && id.counter >= header->first &&
+           id.counter - header->first < header->count;
+}
+
+static uint64_t position_of(const struct kept_chunk *loaded, struct event_id id)
+{
+    return (uint64_t)1 << (id.counter - loaded->header.first);
+}
+
+// Returns 0, STORE_NOT_FOUND if no chunk holds the event, or ERR_*.
+static int load_chunk(struct latest_step *step, struct event_id id, struct kept_chunk *loaded)
+{
+    struct read *read = step->read;
+    struct chunk_place place;
+    int result = strand_find(step->strands, id.actor, id.counter, &place);
+    if (result < 0) {
+        return result;
+    }
+    if (result == STRAND_NONE || place.record.last < id.counter || place.record.is_hollow ||
+        place.record.is_empty) {
+        step->chunks++;
+        return STORE_NOT_FOUND;
+    }
+    buffer_clear(&loaded->chunk);
+    loaded->body = (struct bytes){0};
+    int err = chunk_load(step->store, id.actor, place.first, &loaded->chunk, &loaded->header,
+                         &read->reason);
+    if (err) {
+        return err;
+    }
+    step_count(step, buffer_bytes(&loaded->chunk));
+    return chunk_hidden(step->store, read->hides_by, &loaded->header, buffer_bytes(&loaded->chunk),
+                        &step->scratch, &loaded->hidden, &read->reason);
+}
+
+// Finds the chunk of an event. STORE_NOT_FOUND: the event is removed or lost. ERR_*.
+static int find_chunk(struct latest_step *step, struct event_id id, struct kept_chunk **loaded_out)
+{
+    struct kept_chunk *loaded = &step->loaded[id.actor % LOADED_CHUNKS_MAX];
+    int result = chunk_holds(loaded, id) ? 0 : load_chunk(step, id, loaded);
+    if (result != 0) {
+        return result;
+    }
+    *loaded_out = loaded;
+    return chunk_holds(loaded, id) && !(loaded->hidden & position_of(loaded, id)) ? 0
+                                                                                  : STORE_NOT_FOUND;
+}
+
+static int decode_body(struct latest_step *step, const struct chunk_header *header,
+                       struct bytes chunk, struct buffer *plain, struct bytes *body_out)
+{
+    buffer_clear(plain);
+    int err = chunk_body(header, chunk, plain, body_out);
+    return err == ERR_CORRUPT
+               ? store_corrupt(step->store, header->actor, header->first, &step->read->reason)
+               : err;
+}
+
+// --- The search ----------------------------------------------------------------------------------
+
+static void scan_all(struct latest *latest)
+{
+    latest_reset(latest);
+    latest->phase = LATEST_SCAN;
+}
+
+static int begin_search(struct latest_step *step)
+{
+    struct store *store = step->store;
+    struct latest *latest = step->latest;
+    if (store->index == NULL || !store_has_index(store) ||
+        filter_has_conditions(step->read->filter)) {
+        scan_all(latest);
+        return 0;
+    }
+    int err = index_watermark(store->index, &latest->scanned, &latest->index_ordinal);
+    if (err) {
+        return err;
+    }
+    uint64_t changes;
+    err = damage_unindexed(&store->damage, &step->scratch, &changes);
+    latest->phase = LATEST_NAMES;
+    if (step->scratch.length > 0) {
+        scan_all(latest); // the index has passed over damaged chunks
+    }
+    return err;
+}
+
+// Returns a positive number if a namespace has an event outside the read's bound. ERR_*.
+static int take_rows(struct latest_step *step, struct bytes rows)
+{
+    while (rows.length > 0) {
+        struct namespace_row row;
+        int result = namespace_row_next(&rows, &row);
+        if (result < 0) {
+            return result;
+        }
+        if (row.events == 0 || !version_vector_covers(&step->read->upper, row.last)) {
+            return 1;
+        }
+        result = latest_raise(step->latest, row.name, row.last);
+        if (result < 0) {
+            return result;
+        }
+    }
+    return 0;
+}
+
+// False if the index was emptied after the search had begun.
+static bool is_same_index(const struct latest_step *step)
+{
+    return store_has_index(step->store) &&
+           index_ordinal(step->store->index) >= step->latest->index_ordinal;
+}
+
+static int search_names(struct latest_step *step)
+{
+    struct latest *latest = step->latest;
+    struct buffer next_name = {0};
+    bool has_more = false;
+    int result = is_same_index(step)
+                     ? index_names_page(step->store->index, step->read->filter,
+                                        buffer_bytes(&latest->after_name), INDEX_PAGE_ROWS_MAX,
+                                        &step->scratch, &has_more, &next_name)
+                     : ERR_CLOSED;
+    buffer_deinit(&latest->after_name);
+    latest->after_name = next_name;
+    if (result == ERR_MEMORY) {
+        return result;
+    }
+    if (result != 0) {
+        store_lose_index(step->store, result);
+    }
+    result =
+        result != 0 || !is_same_index(step) ? 1 : take_rows(step, buffer_bytes(&step->scratch));
+    if (result > 0) {
+        scan_all(latest);
+        return 0;
+    }
+    if (result < 0 || has_more) {
+        return result;
+    }
+    bool may_be_removed = step->read->hides_by > 0 && !IS_PLANTED(PLANTED_LATEST_TRUSTS_INDEX);
+    latest->phase = may_be_removed ? LATEST_VERIFY : LATEST_SCAN;
+    return may_be_removed ? latest_sort(latest) : 0;
+}
+
+static int verify_ids(struct latest_step *step)
+{
+    struct latest *latest = step->latest;
+    for (; latest->verified < latest->ids_count; latest->verified++) {
+        if (step_is_full(step)) {
+            return 0;
+        }
+        struct kept_chunk *loaded;
+        int result = find_chunk(step, latest->ids[latest->verified], &loaded);
+        if (result == STORE_NOT_FOUND) {
+            scan_all(latest);
+            return 0;
+        }
+        if (result != 0) {
+            return result;
+        }
+    }
+    latest->phase = LATEST_SCAN;
+    return 0;
+}
+
+static int scan_chunk(struct latest_step *step, struct filter_cache *cache,
+                      const struct source_chunk *chunk)
+{
+    const struct chunk_header *header = &chunk->header;
+    if (chunk->positions == 0 || filter_excludes_time(step->read->filter, header->timestamp_ms)) {
+        return 0;
+    }
+    struct bytes body;
+    int result = decode_body(step, header, chunk->chunk, &step->scratch, &body);
+    if (result != 0) {
+        return result;
+    }
+    uint64_t positions = chunk->positions & filter_positions(cache, body, header->count);
+    struct event_id id = {.counter = header->first, .actor = header->actor};
+    for (; result >= 0 && positions != 0; positions >>= 1, id.counter++) {
+        struct event event;
+        if (event_next(&body, &event) != 0) {
+            return store_corrupt(step->store, header->actor, header->first, &step->read->reason);
+        }
+        result = positions & 1 ? latest_raise(step->latest, event.name, id) : 0;
+    }
+    return result < 0 ? result : 0;
+}
+
+// 0 if the step is full, SOURCE_END, ERR_*.
+static int scan_chunks(struct latest_step *step, struct chunk_source *source,
+                       struct filter_cache *cache)
+{
+    struct version_vector *scanned = &step->latest->scanned;
+    while (!step_is_full(step)) {
+        struct source_chunk chunk;
+        int result = source_current(source, &chunk, &step->read->reason);
+        if (result == SOURCE_PAUSE) {
+            continue; // the next step's source would pass the same chunks again
+        }
+        if (result == 0) {
+            result = scan_chunk(step, cache, &chunk);
+        }
+        if (result == 0) {
+            result = version_vector_raise(scanned, chunk.header.actor, chunk_last(&chunk.header));
+        }
+        if (result != 0) {
+            return result;
+        }
+        step_count(step, chunk.chunk);
+        source_next(source);
+    }
+    int err = source_verify(source, &step->read->reason);
+    if (err) {
+        return err;
+    }
+    const struct event_id reached = {.counter = source_reached(source)};
+    return pass_before(scanned, &step->read->upper, reached);
+}
+
+static int scan_log(struct latest_step *step)
+{
+    struct read *read = step->read;
+    struct chunk_source *source = NULL;
+    struct filter_cache *cache = filter_cache_new(read->filter, step->store->config.seed);
+    if (cache == NULL) {
+        return ERR_MEMORY;
+    }
+    int result = source_open(step->store, read->filter, &step->latest->scanned, &read->upper,
+                             read->hides_by, &source);
+    if (result == 0) {
+        result = scan_chunks(step, source, cache);
+    }
+    source_close(source);
+    filter_cache_free(cache);
+    if (result != SOURCE_END) {
+        return result;
+    }
+    step->latest->phase = LATEST_FOUND;
+    return latest_sort(step->latest);
+}
+
+// --- The events ----------------------------------------------------------------------------------
+
+// Returns the place of the first id above the lowest entry of `lower`. Earlier ids are all done.
+static size_t first_open_place(const struct latest_step *step)
+{
+    const struct read *read = step->read;
+    uint64_t done = UINT64_MAX;
+    for (uint32_t i = 0; i < read->upper.count; i++) {
+        uint64_t lower = version_vector_get(&read->lower, read->upper.entries[i].actor);
+        done = lower < read->upper.entries[i].counter && lower < done ? lower : done;
+    }
+    size_t low = 0;
+    for (size_t high = step->latest->ids_count; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        if (step->latest->ids[middle].counter <= done) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+// Appends the event at *place and those after it in the same chunk, and advances *place.
+static int append_run(struct latest_step *step, size_t *place)
+{
+    const struct latest *latest = step->latest;
+    struct event_id id = latest->ids[*place];
+    struct kept_chunk *loaded;
+    int result = version_vector_covers(&step->read->lower, id) ? STORE_NOT_FOUND
+                                                               : find_chunk(step, id, &loaded);
+    if (result == STORE_NOT_FOUND) {
+        ++*place; // an event that was removed after the search has been reported as gone
+        return 0;
+    }
+    if (result == 0 && loaded->body.length == 0) {
+        result = decode_body(step, &loaded->header, buffer_bytes(&loaded->chunk), &loaded->plain,
+                             &loaded->body);
+    }
+    if (result != 0) {
+        return result;
+    }
+    uint64_t positions = 0;
+    for (; *place < latest->ids_count && chunk_holds(loaded, latest->ids[*place]); ++*place) {
+        positions |= position_of(loaded, latest->ids[*place]);
+    }
+    positions &= ~loaded->hidden;
+    step->events += (uint32_t)__builtin_popcountll(positions);
+    return slices_append(&step->slices, &loaded->header, loaded->body, positions);
+}
+
+static int read_events(struct latest_step *step)
+{
+    const struct latest *latest = step->latest;
+    struct read *read = step->read;
+    size_t place = first_open_place(step);
+    while (place < latest->ids_count && !step_is_full(step)) {
+        int err = append_run(step, &place);
+        if (err) {
+            return err;
+        }
+    }
+    read->done = place == latest->ids_count;
+    int err = read->done ? version_vector_merge(&read->lower, &read->upper)
+                         : pass_before(&read->lower, &read->upper, latest->ids[place]);
+    if (err || step->events == 0) {
+        return err;
+    }
+    read->block = block_new(BLOCK_SLICES, step->slices.length);
+    if (read->block == NULL) {
+        return ERR_MEMORY;
+    }
+    memcpy(read->block->data, step->slices.data, step->slices.length);
+    read->block->length = step->slices.length;
+    read->block->events = step->events;
+    return 0;
+}
+
+static int run_phase(struct latest_step *step)
+{
+    switch (step->latest->phase) {
+    case LATEST_NEW:
+        return begin_search(step);
+    case LATEST_NAMES:
+        return search_names(step);
+    case LATEST_VERIFY:
+        return verify_ids(step);
+    case LATEST_SCAN:
+        return scan_log(step);
+    case LATEST_FOUND:
+        return read_events(step);
+    }
+    return ERR_INVALID;
+}
+
+int read_step_latest(struct store *store, struct read *read)
+{
+    assert(read->latest != NULL && read->filter != NULL);
+    assert(read->block == NULL && read->bytes_max > 0);
+    struct latest_step step = {.store = store, .read = read, .latest = read->latest};
+    read->done = false;
+    int err = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &step.strands);
+    if (err) {
+        return err;
+    }
+    err = run_phase(&step);
+    step_deinit(&step);
+    if (err == ERR_LIMIT) {
+        return reason_set(&read->reason, err, TEXT_LATEST_FULL);
+    }
+    return err ? err : version_vector_copy(&read->vector, &read->lower);
+}

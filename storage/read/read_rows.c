@@ -1,0 +1,163 @@
+// Reads of rows: READ_ROWS, and the versions of a page of namespaces. The leader decides by these
+// answers, so a read fails whenever a row could be missing. Rows of removed events are checked
+// against the log, so that no decision depends on when the index was rebuilt.
+#include <assert.h>
+
+#include "storage/index/rows.h"
+#include "storage/indexer/indexer.h"
+#include "storage/read/read_trimmed.h"
+#include "storage/read/remaining.h"
+#include "storage/read/steps.h"
+
+static int check_passed_chunks(struct store *store, struct reason *reason)
+{
+    struct buffer passed = {0};
+    uint64_t changes;
+    int result = damage_unindexed(&store->damage, &passed, &changes);
+    for (size_t at = 0; result == 0 && at < passed.length; at += sizeof(struct damaged_chunk)) {
+        struct damaged_chunk chunk;
+        memcpy(&chunk, passed.data + at, sizeof chunk);
+        if (chunk.actor >= SERIES_ACTOR_MIN) {
+            result = reason_set(reason, ERR_CORRUPT,
+                                "versions and keys are unknown on this node until the damaged "
+                                "chunk %llu.%u is repaired: use another node, or restore the data "
+                                "directory",
+                                (unsigned long long)chunk.first, chunk.actor);
+        }
+    }
+    buffer_deinit(&passed);
+    return result;
+}
+
+// Chunks that were passed over are looked for after the watermark is taken: a chunk that is no
+// longer listed then has its rows on the disk.
+static int check_coverage(struct store *store, const struct row_reader *reader, struct read *read)
+{
+    if (store_has_index(store) && reader->watermark.is_usable &&
+        reader->watermark.ordinal >= read->ordinal_end) {
+        return check_passed_chunks(store, &read->reason);
+    }
+    return indexer_is_broken(store) ? read_fail_without_index(store, read) : READ_AGAIN;
+}
+
+// Sets the reason only for errors that are not the index's.
+static int answer_lookup(struct remaining *remaining, struct row_reader *reader,
+                         struct row_lookup *lookup, struct reason *reason)
+{
+    int err = row_reader_find(reader, lookup);
+    if (err == 0 && lookup->trimmed) {
+        struct other_removals others = {0};
+        err = lookup_read_trimmed(remaining->store, lookup, &others, reason);
+        if (err == 0) {
+            err = lookup_pass_removed(reader, remaining, lookup, &others);
+        }
+        version_vector_deinit(&others.prefix);
+    }
+    return err == 0 && lookup->runs ? lookup_read_runs(reader, lookup) : err;
+}
+
+// A trim hides events before its slot is published. Rows without that slot would show a reader that
+// the old events are gone, and not the events that replaced them. The read waits only once, because
+// there may always be a newer trim.
+static bool must_wait_for_trim(const struct row_reader *reader, const struct row_lookup *lookup)
+{
+    return lookup->trimmed && lookup->counts_removals && !lookup->has_waited &&
+           lookup->trimmed->version > lookup->row.number &&
+           !version_vector_covers(&reader->watermark.vector, lookup->trim_id);
+}
+
+static bool has_rows(void *context, struct event_id id)
+{
+    return remaining_has_rows(context, id);
+}
+
+static int answer_lookups(struct remaining *remaining, struct row_reader *reader, struct read *read)
+{
+    reader->has_rows = read->hides_by > 0 ? has_rows : NULL;
+    reader->context = remaining;
+    for (uint32_t i = 0; i < read->lookups_count; i++) {
+        int err = answer_lookup(remaining, reader, &read->lookups[i], &read->reason);
+        if (err) {
+            return err;
+        }
+        if (must_wait_for_trim(reader, &read->lookups[i])) {
+            read->lookups[i].has_waited = true;
+            read->ordinal_end = reader->watermark.ordinal + 1;
+            return READ_AGAIN;
+        }
+    }
+    read->ordinal = reader->watermark.ordinal;
+    read->done = true;
+    return 0;
+}
+
+static int answer_versions(struct row_reader *reader, struct read *read)
+{
+    buffer_clear(&read->versions);
+    for (struct bytes rest = buffer_bytes(&read->names); rest.length > 0;) {
+        struct namespace_row row;
+        uint64_t version;
+        uint8_t encoded[sizeof version];
+        int err = namespace_row_next(&rest, &row);
+        assert(err == 0);
+        err = row_reader_version(reader, row.name, &version);
+        if (err) {
+            return err;
+        }
+        store_be64(encoded, version);
+        err = buffer_append(&read->versions, bytes_of(encoded, sizeof encoded));
+        if (err) {
+            return err;
+        }
+    }
+    return 0;
+}
+
+// A namespace whose plain events are all gone is like a new namespace.
+static void check_plain_names(struct remaining *remaining, struct read *read,
+                              const struct version_vector *indexed)
+{
+    const struct version_vector none = {0};
+    for (uint32_t i = 0; i < read->lookups_count; i++) {
+        struct row_lookup *lookup = &read->lookups[i];
+        if (lookup->tells_plain && lookup->is_known && !lookup->is_found) {
+            lookup->is_known =
+                !remaining_lacks_name(remaining, lookup->name, &none, indexed, UINT64_MAX);
+        }
+    }
+}
+
+int read_step_rows(struct store *store, struct read *read)
+{
+    struct remaining remaining = {.store = store, .hides_by = read->hides_by};
+    struct sealed_tails tails = {0};
+    struct row_reader reader;
+    int result = row_reader_open(&reader, store->index);
+    if (result == 0) {
+        result = sealed_tails_find(store, &tails);
+        reader.hidden_from = &tails.firsts;
+    }
+    if (result == 0) {
+        result = check_coverage(store, &reader, read);
+    }
+    if (result == 0) {
+        read->reason.text[0] = '\0';
+        result = read->kind == READ_ROWS ? answer_lookups(&remaining, &reader, read)
+                                         : answer_versions(&reader, read);
+        if (result != 0 && result != READ_AGAIN && result != ERR_MEMORY &&
+            read->reason.text[0] == '\0') {
+            store_lose_index(store, result);
+            result = READ_AGAIN;
+        }
+    }
+    struct version_vector indexed = reader.watermark.vector;
+    reader.watermark.vector = (struct version_vector){0};
+    row_reader_close(&reader);
+    sealed_tails_deinit(&tails);
+    if (result == 0 && read->kind == READ_ROWS && read->hides_by > 0) {
+        check_plain_names(&remaining, read, &indexed);
+    }
+    version_vector_deinit(&indexed);
+    remaining_deinit(&remaining);
+    return result;
+}

@@ -1,0 +1,148 @@
+// One step of the read at the front of the readers' queue. Any number of threads may step.
+#include <assert.h>
+#include <stdlib.h>
+
+#include "proto/base/limits.h"
+#include "proto/base/planted.h"
+#include "storage/indexer/indexer.h"
+#include "storage/read/gone_notice.h"
+#include "storage/read/readers.h"
+#include "storage/read/steps.h"
+#include "storage/removal/gone.h"
+#include "storage/store_state.h"
+
+enum { READ_REPORTED = READ_AGAIN + 1 };
+
+static void explain(struct store *store, struct read *read)
+{
+    struct reason file;
+    if (read->result == ERR_CORRUPT && disk_is_damaged(store->log, &file)) {
+        reason_set(&read->reason, read->result,
+                   "%s is damaged: restore the data directory, or read from another node",
+                   file.text);
+    } else {
+        reason_set(&read->reason, read->result, "%s", err_text(read->result));
+    }
+}
+
+static int read_step(struct store *store, struct read *read)
+{
+    switch (read->kind) {
+    case READ_CANONICAL:
+        return read_step_canonical(store, read);
+    case READ_ARRIVAL:
+        return read_step_arrival(store, read);
+    case READ_EVENT:
+        return read_step_event(store, read);
+    case READ_LAST:
+        return read_step_last(store, read);
+    case READ_LATEST:
+        return read_step_latest(store, read);
+    case READ_NEIGHBOR:
+        return read_step_neighbor(store, read);
+    case READ_START:
+        return read_step_start(store, read);
+    case READ_NAMESPACES:
+        return read_step_namespaces(store, read);
+    case READ_STRAND:
+        return read_step_strand(store, read);
+    case READ_CHUNK:
+        return read_step_chunk(store, read);
+    case READ_ERASED_COPIES:
+        return read_step_erased_copies(store, read);
+    case READ_COUNTS:
+        return read_step_counts(store, read);
+    case READ_LOST_REMOVALS:
+        return read_step_lost_removals(store, read);
+    case READ_TALLY:
+        return read_step_tally(store, read);
+    case READ_EXPIRED:
+        return read_step_expired(store, read);
+    case READ_ROWS:
+        return read_step_rows(store, read);
+    }
+    return ERR_INVALID;
+}
+
+static void read_outdate(struct read *read)
+{
+    struct read_state *state = read->state;
+    if (state != NULL && state->can_resume) {
+        state->is_stale = true;
+    } else {
+        read_park(read);
+    }
+}
+
+// Returns 0 if the step may go on, READ_REPORTED if it ends with the report, or ERR_*.
+static int read_check_gone(struct store *store, struct read *read)
+{
+    if (!read->tells_gone) {
+        return 0;
+    }
+    int err = gone_notice_find(store, read);
+    bool waits = read->gone.awaited.count > 0;
+    if (err || (read->gone.names.length == 0 && !waits && !read->is_gone_check)) {
+        return err;
+    }
+    version_vector_clear(&read->vector);
+    read->done = read->is_gone_check && !waits;
+    return READ_REPORTED;
+}
+
+// Iterators and open chunks from before a removal or a sweep would show events that are gone.
+static int read_step_locked(struct store *store, struct read *read)
+{
+    int result = read_check_gone(store, read);
+    if (result != 0) {
+        return result;
+    }
+    uint64_t serial = read->tells_gone ? read->gone_checked : gone_serial(store->gone);
+    bool is_swept = read->sweep_writes != store->sweep_writes;
+    if (read->hides_by != serial || (is_swept && !IS_PLANTED(PLANTED_SWEPT_IS_DAMAGE))) {
+        read_outdate(read);
+    }
+    read->hides_by = serial;
+    read->sweep_writes = store->sweep_writes;
+    return read_step(store, read);
+}
+
+// The first check may read many records, so it runs before the lock holds up the sweep.
+static int read_step_checked(struct store *store, struct read *read)
+{
+    int result = read_check_gone(store, read);
+    if (result == 0) {
+        store_begin_reading(store);
+        result = read_step_locked(store, read);
+        store_end_reading(store);
+    }
+    return result == READ_REPORTED ? 0 : result;
+}
+
+bool store_step_read(struct store *store)
+{
+    struct read *read = readers_take(store->readers);
+    if (read == NULL) {
+        return false;
+    }
+    do {
+        if (indexer_holds_read(store, read)) {
+            return true;
+        }
+        read->reason.text[0] = '\0';
+        read->result = read_step_checked(store, read);
+    } while (read->result == READ_AGAIN);
+    if (read->result < 0 && indexer_holds_read(store, read)) {
+        return true; // it was damaged, and is built again
+    }
+    if (read->result < 0) {
+        read_park(read);
+        block_unref(read->block);
+        read->block = NULL;
+        if (read->reason.text[0] == '\0') {
+            explain(store, read);
+        }
+    }
+    store_complete_read(store, read);
+    return true;
+}

@@ -1,0 +1,59 @@
+#include "storage/read/readers.h"
+
+#include <stdlib.h>
+
+struct readers *readers_new(void)
+{
+    struct readers *readers = calloc(1, sizeof *readers);
+    if (readers == NULL) {
+        return NULL;
+    }
+    pthread_mutex_init(&readers->lock, NULL);
+    store_condition_init(&readers->changed);
+    read_list_init(&readers->waiting);
+    return readers;
+}
+
+void readers_free(struct readers *readers)
+{
+    if (readers == NULL) {
+        return;
+    }
+    pthread_mutex_destroy(&readers->lock);
+    pthread_cond_destroy(&readers->changed);
+    free(readers);
+}
+
+void readers_add(struct readers *readers, struct read *read)
+{
+    pthread_mutex_lock(&readers->lock);
+    read_list_add(&readers->waiting, read);
+    pthread_mutex_unlock(&readers->lock);
+    pthread_cond_signal(&readers->changed);
+}
+
+struct read *readers_take(struct readers *readers)
+{
+    pthread_mutex_lock(&readers->lock);
+    struct read *read = read_list_take(&readers->waiting);
+    pthread_mutex_unlock(&readers->lock);
+    return read;
+}
+
+void readers_interrupt(struct readers *readers)
+{
+    pthread_mutex_lock(&readers->lock);
+    readers->interrupted = true;
+    pthread_mutex_unlock(&readers->lock);
+    pthread_cond_broadcast(&readers->changed);
+}
+
+void store_wait_read(struct store *store)
+{
+    struct readers *readers = store->readers;
+    pthread_mutex_lock(&readers->lock);
+    while (readers->waiting.first == NULL && !readers->interrupted) {
+        pthread_cond_wait(&readers->changed, &readers->lock);
+    }
+    pthread_mutex_unlock(&readers->lock);
+}

@@ -1,0 +1,119 @@
+// A strand record has the mask of swept events. The chunk is loaded only to tell a stub from a
+// hole, or to apply the removals that are not swept yet.
+
+#include "storage/read/remaining.h"
+
+#include <assert.h>
+
+#include "storage/read/source.h"
+#include "storage/removal/hidden.h"
+
+void remaining_deinit(struct remaining *remaining)
+{
+    buffer_deinit(&remaining->chunk);
+    buffer_deinit(&remaining->scratch);
+}
+
+// Callers walk through neighbouring ids, and one empty range may hold very many of them.
+static bool find_place(struct remaining *remaining, struct event_id id)
+{
+    struct chunk_place *place = &remaining->place;
+    if (place->actor == id.actor && place->first <= id.counter &&
+        id.counter <= place->record.last) {
+        return true;
+    }
+    if (strand_place_of(remaining->store, id.actor, id.counter, place) != 0) {
+        *place = (struct chunk_place){0};
+        return false;
+    }
+    return true;
+}
+
+static bool load_chunk(struct remaining *remaining, struct chunk_header *header_out)
+{
+    struct reason ignored;
+    buffer_clear(&remaining->chunk);
+    return chunk_load(remaining->store, remaining->place.actor, remaining->place.first,
+                      &remaining->chunk, header_out, &ignored) == 0;
+}
+
+bool remaining_has_rows(struct remaining *remaining, struct event_id id)
+{
+    const struct chunk_place *place = &remaining->place;
+    struct chunk_header header;
+    if (!find_place(remaining, id)) {
+        return true;
+    }
+    if (place->record.is_empty || place->record.is_hollow) {
+        return false;
+    }
+    uint64_t position = (uint64_t)1 << (id.counter - place->first);
+    return !(place->record.gone & position) || !load_chunk(remaining, &header) ||
+           (header.stubs & position);
+}
+
+bool remaining_has_any(struct remaining *remaining, struct event_id last, uint32_t count)
+{
+    assert(count > 0 && count <= CHUNK_EVENTS_MAX);
+    const struct chunk_place *place = &remaining->place;
+    struct chunk_header header;
+    struct reason ignored;
+    uint64_t hidden;
+    if (!find_place(remaining, last)) {
+        return true;
+    }
+    if (place->record.is_empty || place->record.is_hollow) {
+        return false;
+    }
+    uint64_t run = UINT64_MAX >> (CHUNK_EVENTS_MAX - count);
+    uint64_t positions = (run << (last.counter - (count - 1) - place->first)) & ~place->record.gone;
+    if (positions == 0) {
+        return false;
+    }
+    return !load_chunk(remaining, &header) ||
+           chunk_hidden(remaining->store, remaining->hides_by, &header,
+                        buffer_bytes(&remaining->chunk), &remaining->scratch, &hidden,
+                        &ignored) != 0 ||
+           (positions & ~hidden) != 0;
+}
+
+static bool may_match(struct remaining *remaining, struct filter_cache *cache,
+                      const struct source_chunk *chunk)
+{
+    struct bytes body;
+    return chunk->positions != 0 &&
+           (chunk->is_exact_match ||
+            chunk_body(&chunk->header, chunk->chunk, &remaining->scratch, &body) != 0 ||
+            (chunk->positions & filter_positions(cache, body, chunk->header.count)));
+}
+
+bool remaining_lacks_name(struct remaining *remaining, struct bytes name,
+                          const struct version_vector *lower, const struct version_vector *upper,
+                          uint64_t chunks_max)
+{
+    const struct filter_entry entry = {.text = name, .is_exact = true};
+    struct store *store = remaining->store;
+    struct filter *filter;
+    struct chunk_source *source = NULL;
+    struct reason ignored;
+    if (filter_new(&entry, 1, &filter, &ignored)) {
+        return false;
+    }
+    struct filter_cache *cache = filter_cache_new(filter, store->config.seed);
+    int result =
+        cache ? source_open(store, filter, lower, upper, remaining->hides_by, &source) : ERR_MEMORY;
+    for (uint64_t i = 0; (result == 0 || result == SOURCE_PAUSE) && i < chunks_max; i++) {
+        struct source_chunk chunk;
+        result = source_current(source, &chunk, &ignored);
+        if (result == 0 && may_match(remaining, cache, &chunk)) {
+            break;
+        }
+        if (result == 0) {
+            source_next(source);
+        }
+    }
+    source_close(source);
+    filter_cache_free(cache);
+    filter_unref(filter);
+    return result == SOURCE_END;
+}

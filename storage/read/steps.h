@@ -1,0 +1,51 @@
+// One step of each kind of read. The result is in the read.
+#pragma once
+
+#include "storage/store_state.h"
+
+// What a read keeps between steps begins with how to free it.
+struct read_state {
+    void (*free)(struct read_state *state);
+    // After a removal or a sweep the state is freed, unless it can resume. Then `is_stale` is set,
+    // and the next step must reopen its iterators. A long search would otherwise never finish.
+    bool can_resume;
+    bool is_stale;
+};
+
+int read_step_canonical(struct store *store, struct read *read) MUST_CHECK;
+int read_step_arrival(struct store *store, struct read *read) MUST_CHECK;
+int read_step_event(struct store *store, struct read *read) MUST_CHECK;
+int read_step_last(struct store *store, struct read *read) MUST_CHECK;
+int read_step_latest(struct store *store, struct read *read) MUST_CHECK;
+int read_step_neighbor(struct store *store, struct read *read) MUST_CHECK;
+int read_step_start(struct store *store, struct read *read) MUST_CHECK;
+int read_step_namespaces(struct store *store, struct read *read) MUST_CHECK;
+int read_step_strand(struct store *store, struct read *read) MUST_CHECK;
+int read_step_chunk(struct store *store, struct read *read) MUST_CHECK;
+int read_step_expired(struct store *store, struct read *read) MUST_CHECK;
+int read_step_erased_copies(struct store *store, struct read *read) MUST_CHECK;
+int read_step_counts(struct store *store, struct read *read) MUST_CHECK;
+int read_step_lost_removals(struct store *store, struct read *read) MUST_CHECK;
+int read_step_tally(struct store *store, struct read *read) MUST_CHECK;
+int read_step_stable(struct store *store, struct read *read) MUST_CHECK;
+// Answers READ_ROWS, or adds the versions to a page of namespaces. READ_AGAIN: the index is being
+// rebuilt, and the read must wait for it once more.
+enum { READ_AGAIN = 100 };
+int read_step_rows(struct store *store, struct read *read) MUST_CHECK;
+// Sets the reason and returns its error.
+int read_fail_without_index(const struct store *store, struct read *read);
+
+// The vector of everything at or before `id` in canonical order (strictly before: `exclusive`),
+// inside `upper`. Its entries are ids of their strands.
+int vector_up_to(struct store *store, struct event_id id, bool exclusive,
+                 const struct version_vector *upper, struct version_vector *out) MUST_CHECK;
+
+// Slices of single events of one chunk into a new block.
+int block_of_event(const struct chunk_header *header, struct bytes chunk, uint64_t positions,
+                   struct block **block_out) MUST_CHECK;
+
+// A cursor of the index, with the chunks that the index passed over (struct damaged_chunk, sorted
+// by first and actor): what they hold is not among its hits. Outcomes of index_cursor_open.
+int index_open_with_passed(struct store *store, const struct filter *filter,
+                           struct index_cursor **cursor_out, struct version_vector *watermark_out,
+                           struct buffer *passed_out) MUST_CHECK;

@@ -1,0 +1,394 @@
+// Pending removals with an exact name are in a hash table, because a policy with `--last` writes
+// one for each changed namespace. Those with a pattern are few, and are in a list.
+
+#include "storage/removal/gone.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "proto/base/hash.h"
+#include "storage/waiting.h"
+
+enum {
+    BUCKETS_FIRST = 16,
+    FEW_REMOVALS = 16, // up to so many are asked one by one whether they reach a chunk
+};
+
+int pending_removal_new(uint64_t serial, struct event_id id, struct bytes data,
+                        struct pending_removal **pending_out)
+{
+    struct removal removal;
+    struct reason ignored;
+    int err = removal_decode(data, &removal);
+    if (err) {
+        return err;
+    }
+    struct bytes name = removal.names.text;
+    struct bytes rest = removal.trimmed.length > 0 ? removal.trimmed : removal.details;
+    struct pending_removal *pending = malloc(sizeof *pending + name.length + rest.length);
+    if (!pending) {
+        removal_deinit(&removal);
+        return ERR_MEMORY;
+    }
+    *pending = (struct pending_removal){.serial = serial, .id = id, .removal = removal};
+    list_init(&pending->link);
+    memcpy(pending->name, name.data, name.length);
+    pending->removal.names.text = bytes_of(pending->name, name.length);
+    if (rest.length > 0) {
+        struct bytes *view =
+            removal.trimmed.length > 0 ? &pending->removal.trimmed : &pending->removal.details;
+        view->data = memcpy(pending->name + name.length, rest.data, rest.length);
+    }
+    err = removal.names.is_exact ? 0 : glob_compile(name, &pending->glob, &ignored);
+    if (err) {
+        pending_removal_free(pending);
+        return err;
+    }
+    *pending_out = pending;
+    return 0;
+}
+
+void pending_removal_free(struct pending_removal *pending)
+{
+    list_remove(&pending->link);
+    removal_deinit(&pending->removal);
+    glob_free(pending->glob);
+    version_vector_deinit(&pending->swept);
+    free(pending);
+}
+
+static struct pending_removal *pending_of(struct list_node *link)
+{
+    return container_of(link, struct pending_removal, link);
+}
+
+void pending_removals_free(struct list_node *list)
+{
+    LIST_FOR_EACH(list, link)
+    {
+        pending_removal_free(pending_of(link));
+    }
+}
+
+int gone_state_copy(struct gone_state *to, const struct gone_state *from)
+{
+    to->serial = from->serial;
+    to->unexplained_serial = from->unexplained_serial;
+    to->losses = from->losses;
+    to->has_postponed = from->has_postponed;
+    bool has_failed = version_vector_copy(&to->ids, &from->ids) ||
+                      version_vector_copy(&to->bound, &from->bound) ||
+                      version_vector_copy(&to->unexplained, &from->unexplained) ||
+                      version_vector_copy(&to->needed, &from->needed);
+    return has_failed ? ERR_MEMORY : 0;
+}
+
+void gone_state_deinit(struct gone_state *state)
+{
+    version_vector_deinit(&state->ids);
+    version_vector_deinit(&state->bound);
+    version_vector_deinit(&state->unexplained);
+    version_vector_deinit(&state->needed);
+}
+
+uint32_t lost_range_digest(struct done_range range)
+{
+    uint8_t bytes[16];
+    store_be64(bytes, range.first);
+    store_be64(bytes + 8, range.last);
+    return (uint32_t)hash64_keyed(bytes_of(bytes, sizeof bytes), range.actor) | 1;
+}
+
+struct gone *gone_new(uint64_t seed)
+{
+    struct gone *gone = malloc(sizeof *gone);
+    if (gone == NULL) {
+        return NULL;
+    }
+    *gone = (struct gone){.buckets_count = BUCKETS_FIRST, .seed = seed};
+    rwlock_init_writer_first(&gone->lock);
+    list_init(&gone->pending);
+    gone->buckets = calloc(gone->buckets_count, sizeof(struct pending_removal *));
+    gone->recent = calloc(GONE_RECENT_MAX, sizeof *gone->recent);
+    if (gone->buckets == NULL || gone->recent == NULL) {
+        gone_free(gone);
+        return NULL;
+    }
+    return gone;
+}
+
+void gone_free(struct gone *gone)
+{
+    if (gone == NULL) {
+        return;
+    }
+    pending_removals_free(&gone->pending);
+    gone_state_deinit(&gone->state);
+    version_vector_deinit(&gone->reach);
+    version_vector_deinit(&gone->older_ids);
+    version_vector_deinit(&gone->seals);
+    free(gone->recent);
+    free(gone->buckets);
+    pthread_rwlock_destroy(&gone->lock);
+    free(gone);
+}
+
+// --- Changes -------------------------------------------------------------------------------------
+
+static struct pending_removal **bucket_of(struct gone *gone, struct bytes name)
+{
+    return &gone->buckets[hash64_keyed(name, gone->seed) & (gone->buckets_count - 1)];
+}
+
+static struct pending_removal **chain_of(struct gone *gone, const struct pending_removal *pending)
+{
+    return pending->glob ? &gone->patterns : bucket_of(gone, pending->removal.names.text);
+}
+
+static void link_removal(struct gone *gone, struct pending_removal *pending)
+{
+    struct pending_removal **chain = chain_of(gone, pending);
+    pending->next = *chain;
+    *chain = pending;
+    gone->is_reach_unknown |= removal_raise_bound(&pending->removal, &gone->reach) != 0;
+}
+
+// Builds the table and the reach anew. Without memory the table keeps its size.
+static void link_all(struct gone *gone)
+{
+    size_t count = BUCKETS_FIRST;
+    while (count < atomic_load(&gone->pending_count)) {
+        count *= 2;
+    }
+    struct pending_removal **buckets = calloc(count, sizeof(struct pending_removal *));
+    if (buckets) {
+        free(gone->buckets);
+        gone->buckets = buckets;
+        gone->buckets_count = count;
+    } else {
+        memset(gone->buckets, 0, gone->buckets_count * sizeof(struct pending_removal *));
+    }
+    gone->patterns = NULL;
+    version_vector_clear(&gone->reach);
+    gone->is_reach_unknown = false;
+    LIST_FOR_EACH(&gone->pending, link)
+    {
+        link_removal(gone, pending_of(link));
+    }
+}
+
+// Makes room for the serials up to `newest`, and gives them zero ids. ERR_MEMORY.
+static int recent_advance(struct gone *gone, uint64_t newest)
+{
+    for (uint64_t serial = gone->state.serial + 1; serial <= newest; serial++) {
+        struct event_id *id = &gone->recent[serial % GONE_RECENT_MAX];
+        if (serial - gone->recent_after > GONE_RECENT_MAX) {
+            if (id->actor != 0 && version_vector_raise(&gone->older_ids, id->actor, id->counter)) {
+                return ERR_MEMORY;
+            }
+            gone->recent_after++;
+        }
+        *id = (struct event_id){0};
+    }
+    return 0;
+}
+
+// At a start, and after very many new removals, all of them count as older ones. Without memory no
+// serial is known any more, and searches take longer.
+static void recent_add(struct gone *gone, struct list_node *removals,
+                       const struct gone_state *state)
+{
+    if (!gone->recent) {
+        return;
+    }
+    bool is_reset = gone->state.serial == 0 || state->serial - gone->state.serial > GONE_RECENT_MAX;
+    if (is_reset ? version_vector_copy(&gone->older_ids, &state->ids)
+                 : recent_advance(gone, state->serial)) {
+        free(gone->recent);
+        gone->recent = NULL;
+        return;
+    }
+    if (is_reset) {
+        gone->recent_after = state->serial;
+        return;
+    }
+    LIST_FOR_EACH(removals, link)
+    {
+        gone->recent[pending_of(link)->serial % GONE_RECENT_MAX] = pending_of(link)->id;
+    }
+}
+
+uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *accounted)
+{
+    const struct gone_state *state = &gone->state;
+    if (accounted->losses != state->losses) {
+        return 0;
+    }
+    if (version_vector_includes(&accounted->removals, &state->ids)) {
+        return state->serial;
+    }
+    if (!gone->recent || !version_vector_includes(&accounted->removals, &gone->older_ids)) {
+        return 0;
+    }
+    uint64_t serial = gone->recent_after;
+    while (
+        serial < state->serial &&
+        version_vector_covers(&accounted->removals, gone->recent[(serial + 1) % GONE_RECENT_MAX])) {
+        serial++;
+    }
+    return serial;
+}
+
+void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *state)
+{
+    pthread_rwlock_wrlock(&gone->lock);
+    recent_add(gone, removals, state);
+    LIST_FOR_EACH(removals, link)
+    {
+        link_removal(gone, pending_of(link));
+        atomic_fetch_add(&gone->pending_count, 1);
+    }
+    list_append_all(&gone->pending, removals);
+    if (atomic_load(&gone->pending_count) > 2 * gone->buckets_count) {
+        link_all(gone);
+    }
+    struct gone_state before = gone->state;
+    gone->state = *state;
+    *state = before;
+    pthread_rwlock_unlock(&gone->lock);
+}
+
+void gone_drop(struct gone *gone, struct pending_removal *const *settled, size_t count)
+{
+    pthread_rwlock_wrlock(&gone->lock);
+    for (size_t i = 0; i < count; i++) {
+        struct pending_removal **chain = chain_of(gone, settled[i]);
+        while (*chain != settled[i]) {
+            assert(*chain);
+            chain = &(*chain)->next;
+        }
+        *chain = settled[i]->next;
+        pending_removal_free(settled[i]);
+    }
+    size_t left = atomic_fetch_sub(&gone->pending_count, count) - count;
+    if (left <= FEW_REMOVALS || left < gone->buckets_count / 4) {
+        link_all(gone);
+    }
+    pthread_rwlock_unlock(&gone->lock);
+}
+
+// --- Hiding --------------------------------------------------------------------------------------
+
+uint64_t gone_serial(struct gone *gone)
+{
+    pthread_rwlock_rdlock(&gone->lock);
+    uint64_t serial = gone->state.serial;
+    pthread_rwlock_unlock(&gone->lock);
+    return serial;
+}
+
+const struct pending_removal *gone_chain(struct gone *gone, struct bytes name)
+{
+    return name.length == 0 ? gone->patterns : *bucket_of(gone, name);
+}
+
+// The positions of the chunk that lie inside the removal's position and are not swept yet.
+static uint64_t positions_reached(const struct pending_removal *pending,
+                                  const struct chunk_header *header)
+{
+    if (version_vector_get(&pending->swept, header->actor) >= chunk_last(header)) {
+        return 0;
+    }
+    struct event_id first = {.counter = header->first, .actor = header->actor};
+    return removal_positions(&pending->removal, first, header->count) & ~header->gone;
+}
+
+static bool may_hide_locked(struct gone *gone, const struct chunk_header *header)
+{
+    if (!gone->is_reach_unknown &&
+        version_vector_get(&gone->reach, header->actor) < header->first) {
+        return false;
+    }
+    if (atomic_load(&gone->pending_count) > FEW_REMOVALS) {
+        return header->gone != chunk_positions(header);
+    }
+    LIST_FOR_EACH(&gone->pending, link)
+    {
+        if (positions_reached(pending_of(link), header) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gone_may_hide(struct gone *gone, const struct chunk_header *header)
+{
+    if (atomic_load(&gone->pending_count) == 0) {
+        return false;
+    }
+    pthread_rwlock_rdlock(&gone->lock);
+    bool may_hide = may_hide_locked(gone, header);
+    pthread_rwlock_unlock(&gone->lock);
+    return may_hide;
+}
+
+static bool is_taken_by_name(struct gone *gone, uint64_t serial, struct event_id id,
+                             const struct event *event, uint64_t timestamp_ms)
+{
+    for (const struct pending_removal *pending = *bucket_of(gone, event->name); pending;
+         pending = pending->next) {
+        if (pending->serial <= serial && position_is_done(&pending->removal.position, id) &&
+            removal_matches(&pending->removal, NULL, event, timestamp_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static uint64_t mask_locked(struct gone *gone, uint64_t serial, const struct chunk_header *header,
+                            const struct event *events)
+{
+    uint64_t mask = header->gone;
+    for (const struct pending_removal *pending = gone->patterns; pending; pending = pending->next) {
+        uint64_t left = pending->serial <= serial ? positions_reached(pending, header) & ~mask : 0;
+        for (; left != 0; left &= left - 1) {
+            int i = __builtin_ctzll(left);
+            if (removal_matches(&pending->removal, pending->glob, &events[i],
+                                header->timestamp_ms)) {
+                mask |= (uint64_t)1 << i;
+            }
+        }
+    }
+    for (uint64_t left = chunk_positions(header) & ~mask; left != 0; left &= left - 1) {
+        int i = __builtin_ctzll(left);
+        struct event_id id = {.counter = header->first + (unsigned)i, .actor = header->actor};
+        if (is_taken_by_name(gone, serial, id, &events[i], header->timestamp_ms)) {
+            mask |= (uint64_t)1 << i;
+        }
+    }
+    return mask;
+}
+
+int gone_mask(struct gone *gone, uint64_t serial, const struct chunk_header *header,
+              struct bytes chunk, struct buffer *scratch, uint64_t *mask_out)
+{
+    struct event events[CHUNK_EVENTS_MAX];
+    struct bytes body;
+    *mask_out = header->gone;
+    if (!gone_may_hide(gone, header)) {
+        return 0;
+    }
+    int err = chunk_body(header, chunk, scratch, &body);
+    if (err) {
+        return err;
+    }
+    for (unsigned i = 0; i < header->count; i++) {
+        if (event_next(&body, &events[i])) {
+            return ERR_CORRUPT;
+        }
+    }
+    pthread_rwlock_rdlock(&gone->lock);
+    *mask_out = mask_locked(gone, serial, header, events);
+    pthread_rwlock_unlock(&gone->lock);
+    return 0;
+}

@@ -1,0 +1,124 @@
+// The removals that a log holds. A removal is pending until the sweep has taken all its events, and
+// settled afterwards. Only pending removals are in memory, because only they must hide events.
+//
+// Every removal gets the next serial number of this log. A read hides by the removals up to one
+// serial, so that it never hides an event of which it has not told its consumer.
+#pragma once
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "proto/base/list.h"
+#include "proto/model/accounted.h"
+#include "proto/model/chunk.h"
+#include "proto/model/removal.h"
+
+struct pending_removal {
+    struct list_node link;        // in gone.pending
+    struct pending_removal *next; // in its bucket, or among the patterns
+    uint64_t serial;
+    struct event_id id; // of the removal's event
+    struct removal removal;
+    struct glob *glob;           // NULL for an exact name
+    struct version_vector swept; // the sweep has taken its events up to here; under gone.lock
+    uint8_t name[];              // followed by the bytes of removal.trimmed or removal.details
+};
+
+// Copies a removal from the data of its event. ERR_INVALID, ERR_VERSION, ERR_MEMORY.
+int pending_removal_new(uint64_t serial, struct event_id id, struct bytes data,
+                        struct pending_removal **pending_out) MUST_CHECK;
+void pending_removal_free(struct pending_removal *pending);
+void pending_removals_free(struct list_node *list);
+
+// The summary of all removals, pending or settled. The commit writes it to `meta`.
+struct gone_state {
+    uint64_t serial;             // the newest one; 0 if this log has never lost an event
+    struct version_vector ids;   // includes the event of every removal
+    struct version_vector bound; // includes every event that is gone
+    // Holes have arrived up to `unexplained`, and their removals lie inside `needed`. Both vectors
+    // are empty once the log holds `needed`.
+    struct version_vector unexplained;
+    struct version_vector needed;
+    uint64_t unexplained_serial;
+    // These two are not written to `meta`.
+    bool has_postponed; // a removal will take effect once more, under the same id
+    uint32_t losses;    // the digest of the ranges that were given up
+};
+
+// Returns the digest of one lost range. That of several ranges is the sum of theirs.
+uint32_t lost_range_digest(struct done_range range);
+
+enum { GONE_RECENT_MAX = 4096 };
+
+int gone_state_copy(struct gone_state *to, const struct gone_state *from) MUST_CHECK;
+void gone_state_deinit(struct gone_state *state);
+
+// Any thread may read the fields under `lock`. The commit adds removals, and the sweep alone drops
+// them, so the sweep may keep pointers to them without the lock.
+struct gone {
+    pthread_rwlock_t lock;
+    struct gone_state state;
+    struct list_node pending; // by serial
+    atomic_size_t pending_count;
+    struct version_vector reach; // includes the events of all pending removals
+    bool is_reach_unknown;       // there was no memory to raise it
+    struct pending_removal *patterns;
+    struct pending_removal **buckets; // exact names
+    size_t buckets_count;             // a power of two
+    uint64_t seed;
+    // The ids of the removals with a serial above `recent_after`, each at its serial's remainder.
+    // The serial of a loss or of holes has a zero id.
+    struct event_id *recent;
+    uint64_t recent_after;
+    struct version_vector older_ids; // includes the removals up to `recent_after`
+    // The highest serial of a removal with sources that the sweep has begun to settle.
+    atomic_uint_fast64_t replacing_serial;
+    struct version_vector seals; // of retired actors, plus one
+};
+
+struct gone *gone_new(uint64_t seed); // NULL: no memory
+void gone_free(struct gone *gone);    // also after a failed gone_init
+
+// Takes over a list of removals, and swaps the state with `state`. Cannot fail.
+void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *state);
+
+// Frees removals that are settled.
+void gone_drop(struct gone *gone, struct pending_removal *const *settled, size_t count);
+
+uint64_t gone_serial(struct gone *gone);
+
+// Returns a serial up to which the reader has accounted for everything. The caller holds the lock.
+uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *accounted);
+
+// A result other than 0 ends the walk, which returns it. The removal lives during the call.
+typedef int removal_found(void *context, const struct pending_removal *removal);
+
+// Returns the first of a chain that has all pending removals of this exact name, and perhaps
+// others. An empty name gives those with a pattern. The caller holds the lock.
+const struct pending_removal *gone_chain(struct gone *gone, struct bytes name);
+
+// Visits, under the lock, the pending removals of this exact name, or all with a pattern if the
+// name is empty.
+static inline MUST_CHECK int gone_each_pending(struct gone *gone, struct bytes name,
+                                               removal_found *found, void *context)
+{
+    int result = 0;
+    pthread_rwlock_rdlock(&gone->lock);
+    for (const struct pending_removal *pending = gone_chain(gone, name); pending && result == 0;
+         pending = pending->next) {
+        if (name.length == 0 || bytes_equal(pending->removal.names.text, name)) {
+            result = found(context, pending);
+        }
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    return result;
+}
+
+// False if no pending removal can take an event of this chunk. Does not look at the body.
+bool gone_may_hide(struct gone *gone, const struct chunk_header *header);
+
+// Sets the positions that no reader may see: those that the chunk lacks, and those that a pending
+// removal up to `serial` takes. The chunk must be verified. It is decoded into `scratch` only if a
+// removal may reach it. ERR_CORRUPT, ERR_MEMORY.
+int gone_mask(struct gone *gone, uint64_t serial, const struct chunk_header *header,
+              struct bytes chunk, struct buffer *scratch, uint64_t *mask_out) MUST_CHECK;

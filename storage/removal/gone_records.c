@@ -1,0 +1,583 @@
+// Pending records are sorted by serial, so that a start reads them in order. Settled records are
+// sorted by name, so that a consumer of one namespace finds its removals with one seek.
+
+#include "storage/removal/gone_records.h"
+
+#include "proto/base/planted.h"
+#include "proto/model/spare_record.h"
+#include "storage/store_state.h"
+
+#define META_GONE "gone"
+#define META_PENDING "pending/"
+#define META_SETTLED "removal/"
+#define META_BY_SERIAL "settled/"
+#define META_LOST "lost/"
+#define META_EXPIRED "expired/"
+
+enum {
+    PREFIX_LENGTH = 8,
+    SERIAL_LENGTH = 8,
+    KEY_BYTES_MAX =
+        PREFIX_LENGTH + 1 + NAMESPACE_BYTES_MAX + 1 + EVENT_ID_KEY_LENGTH + SERIAL_LENGTH,
+    EXPIRED_TAIL_LENGTH = 1 + EVENT_ID_KEY_LENGTH + SERIAL_LENGTH, // of a key, after the name
+    EXPIRED_VALUE_LENGTH = EVENT_ID_KEY_LENGTH + 8,
+    LIST_MARK = 1, // no name or pattern contains this byte
+    BATCH_BYTES = 256 * KIB,
+};
+static_assert(PATTERN_BYTES_MAX <= NAMESPACE_BYTES_MAX, "a key holds any pattern");
+
+struct key {
+    uint8_t bytes[KEY_BYTES_MAX];
+    size_t length;
+};
+
+static void key_add(struct key *key, struct bytes bytes)
+{
+    assert(bytes.length <= sizeof key->bytes - key->length);
+    if (bytes.length > 0) {
+        memcpy(key->bytes + key->length, bytes.data, bytes.length);
+    }
+    key->length += bytes.length;
+}
+
+static struct bytes key_end(struct key *key, uint64_t serial)
+{
+    uint8_t bytes[SERIAL_LENGTH];
+    store_be64(bytes, serial);
+    key_add(key, bytes_of(bytes, sizeof bytes));
+    return bytes_of(key->bytes, key->length);
+}
+
+static struct bytes serial_key(struct key *key, const char *prefix, uint64_t serial)
+{
+    key->length = 0;
+    key_add(key, bytes_of_text(prefix));
+    return key_end(key, serial);
+}
+
+static struct bytes pending_key(struct key *key, uint64_t serial)
+{
+    return serial_key(key, META_PENDING, serial);
+}
+
+static struct bytes lost_key(struct key *key, struct done_range range)
+{
+    uint8_t actor[2];
+    store_be16(actor, range.actor);
+    key->length = 0;
+    key_add(key, bytes_of_text(META_LOST));
+    key_add(key, bytes_of(actor, sizeof actor));
+    (void)key_end(key, range.first);
+    return key_end(key, range.last);
+}
+
+static struct bytes settled_prefix(struct key *key, const struct filter_entry *names,
+                                   bool is_whole_name)
+{
+    key->length = 0;
+    key_add(key, bytes_of_text(names->is_exact ? META_SETTLED "n" : META_SETTLED "p"));
+    key_add(key, names->text);
+    key_add(key, bytes_of("", is_whole_name ? 1 : 0));
+    return bytes_of(key->bytes, key->length);
+}
+
+static struct bytes lists_prefix(struct key *key, struct bytes pattern)
+{
+    const uint8_t mark = LIST_MARK;
+    (void)settled_prefix(key, &(struct filter_entry){.text = pattern}, false);
+    key_add(key, bytes_of(&mark, 1));
+    return bytes_of(key->bytes, key->length);
+}
+
+static struct bytes settled_key(struct key *key, const struct pending_removal *settled)
+{
+    const struct filter_entry *names = &settled->removal.names;
+    (void)(removal_has_list(&settled->removal) ? lists_prefix(key, names->text)
+                                               : settled_prefix(key, names, true));
+    return key_end(key, settled->serial);
+}
+
+static struct bytes expired_prefix(struct key *key, struct bytes name, bool is_whole_name)
+{
+    key->length = 0;
+    key_add(key, bytes_of_text(META_EXPIRED));
+    key_add(key, name);
+    key_add(key, bytes_of("", is_whole_name ? 1 : 0));
+    return bytes_of(key->bytes, key->length);
+}
+
+static struct bytes expired_key(struct key *key, const struct detail *detail, uint64_t serial)
+{
+    uint8_t id[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key(
+        (struct event_id){.counter = detail->range.last, .actor = detail->range.actor}, id);
+    (void)expired_prefix(key, detail->name, true);
+    key_add(key, bytes_of(id, sizeof id));
+    return key_end(key, serial);
+}
+
+static struct bytes list_entries(const struct removal *removal)
+{
+    return removal_has_list(removal) ? details_entries(removal->details) : bytes_of(NULL, 0);
+}
+
+// --- Writing -------------------------------------------------------------------------------------
+
+int gone_put_state(struct disk_batch *batch, const struct gone_state *state)
+{
+    struct buffer value = {0};
+    uint8_t serials[2 * SERIAL_LENGTH];
+    store_be64(serials, state->serial);
+    store_be64(serials + SERIAL_LENGTH, state->unexplained_serial);
+    bool has_failed = buffer_append(&value, bytes_of(serials, sizeof serials)) ||
+                      version_vector_encode(&state->ids, &value) ||
+                      version_vector_encode(&state->bound, &value) ||
+                      version_vector_encode(&state->unexplained, &value) ||
+                      version_vector_encode(&state->needed, &value);
+    if (!has_failed) {
+        disk_batch_put(batch, LOG_META, bytes_of_text(META_GONE), buffer_bytes(&value));
+    }
+    buffer_deinit(&value);
+    return has_failed ? ERR_MEMORY : 0;
+}
+
+static int put_removal(struct disk_batch *batch, struct bytes key,
+                       const struct pending_removal *pending)
+{
+    struct buffer value = {0};
+    uint8_t id[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key(pending->id, id);
+    int err = buffer_append(&value, bytes_of(id, sizeof id));
+    if (err == 0) {
+        err = removal_encode(&pending->removal, &value);
+    }
+    if (err == 0) {
+        disk_batch_put(batch, LOG_META, key, buffer_bytes(&value));
+    }
+    buffer_deinit(&value);
+    return err;
+}
+
+int gone_put_pending(struct disk_batch *batch, const struct pending_removal *pending)
+{
+    struct key key;
+    return put_removal(batch, pending_key(&key, pending->serial), pending);
+}
+
+static void put_list(struct disk_batch *batch, const struct pending_removal *settled)
+{
+    struct bytes entries = list_entries(&settled->removal);
+    struct detail detail;
+    struct key key;
+    uint8_t value[EXPIRED_VALUE_LENGTH];
+    event_id_encode_key(settled->id, value);
+    while (details_next(&entries, &detail)) {
+        store_be64(value + EVENT_ID_KEY_LENGTH, detail.range.first);
+        disk_batch_put(batch, LOG_META, expired_key(&key, &detail, settled->serial),
+                       bytes_of(value, sizeof value));
+    }
+}
+
+int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pending)
+{
+    struct key key;
+    int err = put_removal(batch, settled_key(&key, pending), pending);
+    if (err == 0) {
+        err = put_removal(batch, serial_key(&key, META_BY_SERIAL, pending->serial), pending);
+    }
+    if (err == 0) {
+        put_list(batch, pending);
+        gone_delete_pending(batch, pending);
+    }
+    return err;
+}
+
+void gone_delete_pending(struct disk_batch *batch, const struct pending_removal *pending)
+{
+    struct key key;
+    disk_batch_delete(batch, LOG_META, pending_key(&key, pending->serial));
+}
+
+void gone_delete_settled(struct disk_batch *batch, const struct pending_removal *settled)
+{
+    struct key key;
+    disk_batch_delete(batch, LOG_META, settled_key(&key, settled));
+    disk_batch_delete(batch, LOG_META, serial_key(&key, META_BY_SERIAL, settled->serial));
+    struct bytes entries = list_entries(&settled->removal);
+    struct detail detail;
+    while (details_next(&entries, &detail)) {
+        disk_batch_delete(batch, LOG_META, expired_key(&key, &detail, settled->serial));
+    }
+}
+
+void gone_put_lost(struct disk_batch *batch, struct done_range range, uint64_t serial)
+{
+    struct key key;
+    uint8_t value[SERIAL_LENGTH];
+    store_be64(value, serial);
+    disk_batch_put(batch, LOG_META, lost_key(&key, range), bytes_of(value, sizeof value));
+}
+
+// --- Reading -------------------------------------------------------------------------------------
+
+void record_reader_deinit(struct record_reader *reader)
+{
+    disk_iterator_close(reader->iterator);
+    buffer_deinit(&reader->prefix);
+    *reader = (struct record_reader){0};
+}
+
+// Stands the reader at `from`. No seek is needed if it has passed an earlier prefix, and found no
+// key between the two.
+static int reader_seek(struct record_reader *reader, struct disk *log, struct bytes prefix,
+                       struct bytes from)
+{
+    int err = reader->iterator
+                  ? 0
+                  : disk_iterator_open(log, LOG_META, DISK_READ_POINT, &reader->iterator);
+    if (err) {
+        return err;
+    }
+    if (!reader->has_passed || bytes_compare(from, buffer_bytes(&reader->prefix)) <= 0 ||
+        (disk_iterator_is_valid(reader->iterator) &&
+         bytes_compare(disk_iterator_key(reader->iterator), from) < 0)) {
+        disk_iterator_seek(reader->iterator, from);
+    }
+    reader->has_passed = false;
+    reader->skips_lists = false;
+    reader->is_entry_taken = false;
+    buffer_clear(&reader->prefix);
+    return buffer_append(&reader->prefix, prefix);
+}
+
+// Returns 0 if the reader stands at a key with its prefix, RECORDS_END, or an error.
+static int reader_settle(struct record_reader *reader)
+{
+    if (!disk_iterator_is_valid(reader->iterator)) {
+        int err = disk_iterator_status(reader->iterator);
+        reader->has_passed = err == 0;
+        return err ? err : RECORDS_END;
+    }
+    struct bytes key = disk_iterator_key(reader->iterator);
+    reader->has_passed = key.length < reader->prefix.length ||
+                         memcmp(key.data, reader->prefix.data, reader->prefix.length) != 0;
+    return reader->has_passed ? RECORDS_END : 0;
+}
+
+int record_reader_seek_name(struct record_reader *reader, struct disk *log,
+                            const struct filter_entry *names, bool is_whole_name)
+{
+    struct key key;
+    struct bytes prefix = settled_prefix(&key, names, is_whole_name);
+    reader->has_passed &= is_whole_name && reader->is_whole_name;
+    reader->is_whole_name = is_whole_name;
+    int err = reader_seek(reader, log, prefix, prefix);
+    reader->skips_lists = true;
+    return err;
+}
+
+// Seeks in any case, because the reader may have passed keys with this prefix.
+static int reader_seek_anew(struct record_reader *reader, struct disk *log, struct bytes prefix,
+                            struct bytes from)
+{
+    reader->has_passed = false;
+    reader->is_whole_name = false;
+    return reader_seek(reader, log, prefix, from);
+}
+
+int record_reader_seek_lists(struct record_reader *reader, struct disk *log, struct bytes pattern)
+{
+    struct key key;
+    struct bytes prefix = lists_prefix(&key, pattern);
+    return reader_seek_anew(reader, log, prefix, prefix);
+}
+
+int record_reader_seek_serial(struct record_reader *reader, struct disk *log, uint64_t after)
+{
+    struct key key;
+    return reader_seek_anew(reader, log, bytes_of_text(META_BY_SERIAL),
+                            serial_key(&key, META_BY_SERIAL, after + 1));
+}
+
+// Returns 0 if the reader stands at the record of a selected removal, RECORDS_END, or an error.
+static int reader_find_removal(struct record_reader *reader)
+{
+    int result;
+    while ((result = reader_settle(reader)) == 0) {
+        struct bytes found = disk_iterator_key(reader->iterator);
+        if (found.length < PREFIX_LENGTH + SERIAL_LENGTH || found.length > KEY_BYTES_MAX ||
+            disk_iterator_value(reader->iterator).length < EVENT_ID_KEY_LENGTH) {
+            return ERR_CORRUPT;
+        }
+        size_t mark_at = found.length - SERIAL_LENGTH - 1;
+        if (!reader->skips_lists || found.data[mark_at] != LIST_MARK) {
+            return 0;
+        }
+        struct key after = {0};
+        key_add(&after, bytes_of(found.data, mark_at + 1));
+        after.bytes[mark_at]++;
+        disk_iterator_seek(reader->iterator, bytes_of(after.bytes, after.length));
+    }
+    return result;
+}
+
+int record_reader_measure_next(struct record_reader *reader, struct event_id *id_out,
+                               size_t *length_out)
+{
+    int result = reader_find_removal(reader);
+    if (result != 0) {
+        return result;
+    }
+    struct bytes value = disk_iterator_value(reader->iterator);
+    *id_out = event_id_decode_key(value.data);
+    *length_out = value.length;
+    disk_iterator_next(reader->iterator);
+    return 0;
+}
+
+int record_reader_next(struct record_reader *reader, struct pending_removal **removal_out)
+{
+    int result = reader_find_removal(reader);
+    if (result != 0) {
+        return result;
+    }
+    struct bytes key = disk_iterator_key(reader->iterator);
+    struct bytes value = disk_iterator_value(reader->iterator);
+    struct bytes data =
+        bytes_of(value.data + EVENT_ID_KEY_LENGTH, value.length - EVENT_ID_KEY_LENGTH);
+    result = pending_removal_new(load_be64(key.data + key.length - SERIAL_LENGTH),
+                                 event_id_decode_key(value.data), data, removal_out);
+    disk_iterator_next(reader->iterator);
+    return result == ERR_INVALID ? ERR_CORRUPT : result;
+}
+
+static int expired_decode(struct bytes key, struct bytes value, struct expired_entry *entry_out)
+{
+    if (key.length <= PREFIX_LENGTH + EXPIRED_TAIL_LENGTH || value.length != EXPIRED_VALUE_LENGTH) {
+        return ERR_CORRUPT;
+    }
+    const uint8_t *tail = key.data + key.length - EXPIRED_TAIL_LENGTH;
+    struct event_id last = event_id_decode_key(tail + 1);
+    *entry_out = (struct expired_entry){
+        .serial = load_be64(tail + 1 + EVENT_ID_KEY_LENGTH),
+        .removal = event_id_decode_key(value.data),
+        .detail =
+            {
+                .kind = DETAIL_TAKEN,
+                .range = {last.actor, load_be64(value.data + EVENT_ID_KEY_LENGTH), last.counter},
+                .name = bytes_of(key.data + PREFIX_LENGTH,
+                                 key.length - PREFIX_LENGTH - EXPIRED_TAIL_LENGTH),
+            },
+    };
+    return 0;
+}
+
+int record_reader_seek_expired(struct record_reader *reader, struct disk *log, struct bytes name,
+                               bool is_whole_name)
+{
+    struct key key;
+    struct bytes prefix = expired_prefix(&key, name, is_whole_name);
+    return reader_seek_anew(reader, log, prefix, prefix);
+}
+
+int record_reader_next_expired(struct record_reader *reader, struct expired_entry *entry_out)
+{
+    if (reader->is_entry_taken) {
+        disk_iterator_next(reader->iterator);
+    }
+    int result = reader_settle(reader);
+    reader->is_entry_taken = result == 0;
+    return result != 0 ? result
+                       : expired_decode(disk_iterator_key(reader->iterator),
+                                        disk_iterator_value(reader->iterator), entry_out);
+}
+
+int record_reader_find_expired(struct record_reader *reader, struct disk *log, struct bytes name,
+                               uint64_t counter, bool *is_found_out)
+{
+    struct key key;
+    struct expired_entry entry;
+    const struct detail from = {.range.last = counter, .name = name};
+    struct bytes from_key = expired_key(&key, &from, 0);
+    int result = reader_seek_anew(reader, log, bytes_of(key.bytes, PREFIX_LENGTH + name.length + 1),
+                                  from_key);
+    if (result == 0) {
+        result = record_reader_next_expired(reader, &entry);
+    }
+    *is_found_out = result == 0;
+    return result == RECORDS_END ? 0 : result;
+}
+
+int gone_find_lost(struct store *store, struct done_range range)
+{
+    struct key key;
+    struct buffer value = {0};
+    int result = disk_get(store->log, LOG_META, lost_key(&key, range), &value);
+    buffer_deinit(&value);
+    return result;
+}
+
+int gone_read_spared(struct store *store, struct event_id *spared_out)
+{
+    struct buffer value = {0};
+    int result =
+        disk_get(store->log, LOG_META, bytes_of_text(META_RECORD SPARE_RECORD_KEY), &value);
+    if (result == 0) {
+        *spared_out = spare_record_decode(buffer_bytes(&value));
+    }
+    buffer_deinit(&value);
+    return result == DISK_NOT_FOUND ? 0 : result;
+}
+
+int gone_each_lost(struct store *store, lost_range_found *found, void *context)
+{
+    struct record_reader reader = {0};
+    struct bytes prefix = bytes_of_text(META_LOST);
+    int result = reader_seek(&reader, store->log, prefix, prefix);
+    while (result == 0 && (result = reader_settle(&reader)) == 0) {
+        struct bytes key = disk_iterator_key(reader.iterator);
+        struct bytes value = disk_iterator_value(reader.iterator);
+        struct bytes rest = bytes_of(key.data + prefix.length, key.length - prefix.length);
+        struct done_range range;
+        bool is_sound = value.length == SERIAL_LENGTH && done_range_next(&rest, &range) == 0;
+        result = is_sound ? found(context, load_be64(value.data), range) : ERR_CORRUPT;
+        disk_iterator_next(reader.iterator);
+    }
+    bool has_ended = reader.has_passed;
+    record_reader_deinit(&reader);
+    return has_ended ? 0 : result;
+}
+
+typedef int record_change(struct disk_batch *batch, const struct pending_removal *removal,
+                          const void *context);
+
+// Calls `change` for each removal whose key has the prefix, and writes in batches of bounded size.
+static int change_records(struct disk *log, const char *prefix, record_change *change,
+                          const void *context)
+{
+    struct record_reader reader = {0};
+    struct pending_removal *removal;
+    struct bytes from = bytes_of_text(prefix);
+    struct disk_batch *batch = disk_batch_new(log);
+    int result = batch ? reader_seek(&reader, log, from, from) : ERR_MEMORY;
+    while (result == 0 && (result = record_reader_next(&reader, &removal)) == 0) {
+        result = change(batch, removal, context);
+        pending_removal_free(removal);
+        if (result == 0 && disk_batch_bytes(batch) >= BATCH_BYTES) {
+            result = disk_write(log, batch);
+            disk_batch_clear(batch);
+        }
+    }
+    record_reader_deinit(&reader);
+    if (result == RECORDS_END) {
+        result = disk_write(log, batch);
+    }
+    disk_batch_free(batch);
+    return result;
+}
+
+static int unsettle_removal(struct disk_batch *batch, const struct pending_removal *removal,
+                            const void *context)
+{
+    gone_delete_settled(batch, removal);
+    return gone_put_pending(batch, removal);
+}
+
+int gone_unsettle_all(struct store *store)
+{
+    if (IS_PLANTED(PLANTED_SETTLED_AFTER_LOSS)) {
+        return 0;
+    }
+    return change_records(store->log, META_SETTLED, unsettle_removal, NULL);
+}
+
+static int delete_if_after(struct disk_batch *batch, const struct pending_removal *removal,
+                           const void *context)
+{
+    const struct event_id *last = context;
+    if (removal->id.actor == last->actor && removal->id.counter > last->counter) {
+        gone_delete_pending(batch, removal);
+    }
+    return 0;
+}
+
+int gone_delete_after(struct store *store, struct event_id last)
+{
+    return change_records(store->log, META_PENDING, delete_if_after, &last);
+}
+
+static int state_decode(struct bytes value, struct gone_state *state)
+{
+    const size_t serials = 2 * (size_t)SERIAL_LENGTH;
+    if (value.length < serials) {
+        return ERR_CORRUPT;
+    }
+    state->serial = load_be64(value.data);
+    state->unexplained_serial = load_be64(value.data + SERIAL_LENGTH);
+    struct bytes rest = bytes_of(value.data + serials, value.length - serials);
+    struct version_vector *vectors[] = {&state->ids, &state->bound, &state->unexplained,
+                                        &state->needed};
+    for (size_t i = 0; i < sizeof vectors / sizeof vectors[0]; i++) {
+        int err = version_vector_decode(&rest, vectors[i]);
+        if (err) {
+            return err == ERR_INVALID ? ERR_CORRUPT : err;
+        }
+    }
+    return 0;
+}
+
+static int load_pending(struct disk *log, struct list_node *removals)
+{
+    struct record_reader reader = {0};
+    struct pending_removal *removal;
+    struct bytes prefix = bytes_of_text(META_PENDING);
+    int result = reader_seek(&reader, log, prefix, prefix);
+    while (result == 0 && (result = record_reader_next(&reader, &removal)) == 0) {
+        list_append(removals, &removal->link);
+    }
+    record_reader_deinit(&reader);
+    return result == RECORDS_END ? 0 : result;
+}
+
+static int add_to_digest(void *context, uint64_t serial, struct done_range range)
+{
+    struct gone_state *state = context;
+    state->losses += lost_range_digest(range);
+    return 0;
+}
+
+// A damaged table must not prevent a start. No reader has that digest, so each meets the damage.
+static int load_digest(struct store *store, struct gone_state *state)
+{
+    int result = gone_each_lost(store, add_to_digest, state);
+    if (result == ERR_CORRUPT) {
+        state->losses = UINT32_MAX;
+    }
+    return result == ERR_CORRUPT ? 0 : result;
+}
+
+int gone_load(struct store *store)
+{
+    struct buffer value = {0};
+    struct gone_state state = {0};
+    struct list_node removals;
+    list_init(&removals);
+    int result = disk_get(store->log, LOG_META, bytes_of_text(META_GONE), &value);
+    if (result == 0) {
+        result = state_decode(buffer_bytes(&value), &state);
+    }
+    if (result == 0) {
+        result = load_pending(store->log, &removals);
+    }
+    if (result == 0) {
+        result = load_digest(store, &state);
+    }
+    if (result == 0) {
+        store->published.gone_serial = state.serial;
+        gone_add(store->gone, &removals, &state);
+    }
+    pending_removals_free(&removals);
+    gone_state_deinit(&state);
+    buffer_deinit(&value);
+    return result == DISK_NOT_FOUND ? 0 : result;
+}

@@ -1,0 +1,601 @@
+// A round sweeps the removals that are pending at its beginning, as far as the log holds their
+// positions then. It sorts them by name, and takes them in groups that share one search: a pattern
+// alone, as many exact names as a filter takes, or all exact names if one scan is cheaper.
+// All removals with a due time form the last group.
+//
+// When a search has ended, the group's removals are settled. A removal stays pending, with `swept`
+// raised, if chunks of its position are damaged or have not arrived.
+
+#include <stdlib.h>
+
+#include "proto/base/planted.h"
+#include "storage/removal/gone_records.h"
+#include "storage/removal/sweep_state.h"
+#include "storage/removal/ttl_list.h"
+
+enum {
+    MEMBERS_PER_STEP = SWEEP_STEP_CHUNKS,
+    CHUNKS_PER_NAME = 8, // a scan passes about so many chunks while the index looks up one name
+    TRIMS_GATHER_MS = 250,
+};
+
+static void round_end(struct sweep_round *round)
+{
+    free(round->members);
+    round->members = NULL;
+}
+
+void sweep_round_deinit(struct sweep_round *round)
+{
+    round_end(round);
+    sweep_search_deinit(&round->search);
+    version_vector_deinit(&round->held);
+    version_vector_deinit(&round->damaged);
+}
+
+// --- Positions -----------------------------------------------------------------------------------
+
+// A position consists of spans: the entries of its vector, and its ranges.
+static uint32_t spans_count(const struct pending_removal *pending)
+{
+    return pending->removal.position.vector.count + pending->removal.position.ranges_count;
+}
+
+// Returns the part of a span that is not swept yet. It is empty if first > last.
+static struct done_range span_left(const struct pending_removal *pending, uint32_t i)
+{
+    const struct position *position = &pending->removal.position;
+    struct done_range span = {.first = 1};
+    if (i < position->vector.count) {
+        span.actor = position->vector.entries[i].actor;
+        span.last = position->vector.entries[i].counter;
+    } else {
+        span = position->ranges[i - position->vector.count];
+    }
+    uint64_t swept = version_vector_get(&pending->swept, span.actor);
+    span.first = swept >= span.first ? swept + 1 : span.first;
+    return span;
+}
+
+// Returns the part of a span that the log holds and that is not swept yet.
+static struct done_range span_held(const struct pending_removal *pending, uint32_t i,
+                                   const struct version_vector *held)
+{
+    struct done_range span = span_left(pending, i);
+    uint64_t end = version_vector_get(held, span.actor);
+    span.last = end < span.last ? end : span.last;
+    return span;
+}
+
+static bool has_work(const struct pending_removal *pending, const struct version_vector *held)
+{
+    for (uint32_t i = 0; i < spans_count(pending); i++) {
+        struct done_range span = span_held(pending, i, held);
+        if (span.first <= span.last) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// The counters after a seal never arrive.
+static bool is_swept(const struct pending_removal *pending, const struct version_vector *held)
+{
+    if (pending->removal.is_behind_seals) {
+        return !has_work(pending, held);
+    }
+    for (uint32_t i = 0; i < spans_count(pending); i++) {
+        struct done_range span = span_left(pending, i);
+        if (span.first <= span.last) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// --- The beginning -------------------------------------------------------------------------------
+
+enum member_kind { MEMBER_EXACT, MEMBER_PATTERN, MEMBER_DUE };
+
+static enum member_kind kind_of(const struct pending_removal *pending)
+{
+    if (pending->removal.due_ms != 0 && !pending->removal.is_behind_seals) {
+        return MEMBER_DUE;
+    }
+    return pending->removal.names.is_exact ? MEMBER_EXACT : MEMBER_PATTERN;
+}
+
+static int names_compare(const struct pending_removal *a, const struct pending_removal *b)
+{
+    if (kind_of(a) != kind_of(b)) {
+        return kind_of(a) < kind_of(b) ? -1 : 1;
+    }
+    return bytes_compare(a->removal.names.text, b->removal.names.text);
+}
+
+static int member_compare(const void *a, const void *b)
+{
+    const struct pending_removal *first = *(struct pending_removal *const *)a;
+    const struct pending_removal *second = *(struct pending_removal *const *)b;
+    int order = names_compare(first, second);
+    if (order != 0) {
+        return order;
+    }
+    return first->id.actor != second->id.actor ? first->id.actor - second->id.actor
+                                               : event_id_compare(first->id, second->id);
+}
+
+static bool is_retry_due(const struct sweep *sweep)
+{
+    const struct sweep_round *round = &sweep->round;
+    return round->is_retry_wanted || atomic_load(&sweep->repairs) != round->retried_repairs ||
+           sweep->now_ms - round->retried_ms >= SWEEP_RETRY_MS;
+}
+
+// Removals that met damage are left out until a retry is due.
+static int collect_members(struct store *store, bool retries)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct gone *gone = store->gone;
+    size_t idle = 0;
+    round->had_trims = false;
+    pthread_rwlock_rdlock(&gone->lock);
+    round->members =
+        calloc(atomic_load(&gone->pending_count) + 1, sizeof(struct pending_removal *));
+    LIST_FOR_EACH(&gone->pending, link)
+    {
+        struct pending_removal *pending = container_of(link, struct pending_removal, link);
+        if (!round->members || pending->serial > round->serial) {
+            break;
+        }
+        if (!has_work(pending, &round->held) && !is_swept(pending, &round->held)) {
+            idle++;
+        } else if (retries || pending->serial < round->blocked_first ||
+                   pending->serial > round->blocked_last) {
+            round->members[round->count++] = pending;
+            round->had_trims |= pending->removal.trimmed.length > 0;
+        }
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    atomic_store(&store->sweep->removals_idle, idle);
+    return round->members ? 0 : ERR_MEMORY;
+}
+
+static int round_begin(struct store *store)
+{
+    struct sweep *sweep = store->sweep;
+    struct sweep_round *round = &sweep->round;
+    bool retries = round->blocked_first == 0 || is_retry_due(sweep);
+    unsigned repairs = atomic_load(&sweep->repairs);
+    pthread_mutex_lock(&store->published.lock);
+    uint64_t serial = store->published.gone_serial;
+    int err = version_vector_copy(&round->held, &store->published.vector);
+    pthread_mutex_unlock(&store->published.lock);
+    if (err) {
+        return err;
+    }
+    round->serial = serial;
+    round->count = 0;
+    round->prepared = 0;
+    round->finished = 0;
+    round->group_end = 0;
+    round->began_ms = sweep->now_ms;
+    err = collect_members(store, retries);
+    if (err) {
+        return err;
+    }
+    if (retries) {
+        round->blocked_first = 0;
+        round->blocked_last = 0;
+        round->is_retry_wanted = false;
+        round->retried_ms = sweep->now_ms;
+        round->retried_repairs = repairs;
+    }
+    qsort(round->members, round->count, sizeof(struct pending_removal *), member_compare);
+    return 0;
+}
+
+static int visit_settled(struct record_reader *reader, struct disk *log,
+                         const struct filter_entry *names, removal_found *found, void *context)
+{
+    int err = record_reader_seek_name(reader, log, names, true);
+    return err ? err : record_reader_visit(reader, found, context);
+}
+
+// Members with the same name.
+struct preparation {
+    struct gone *gone;
+    struct pending_removal *const *members;
+    size_t count;
+};
+
+// Each trim repeats the gaps of the previous one, so the sweep resumes at the first new event.
+static int skip_repeated(struct pending_removal *pending, const struct position *settled)
+{
+    for (uint32_t i = 0; i < spans_count(pending); i++) {
+        struct done_range span = span_left(pending, i);
+        bool is_settled = false;
+        uint64_t run = position_run(settled, span.actor, span.first, span.last, &is_settled);
+        if (run > 0 && is_settled &&
+            version_vector_raise(&pending->swept, span.actor, span.first + run - 1)) {
+            return ERR_MEMORY;
+        }
+        if (run > 0 && (!is_settled || span.first + run <= span.last)) {
+            break;
+        }
+    }
+    return 0;
+}
+
+static int skip_settled(struct gone *gone, struct pending_removal *pending,
+                        const struct pending_removal *settled)
+{
+    uint64_t due_ms = settled->removal.due_ms;
+    bool is_trim = settled->removal.trimmed.length > 0;
+    if (settled->removal.is_behind_seals || (is_trim && pending->removal.trimmed.length == 0) ||
+        (due_ms != 0 && (kind_of(pending) != MEMBER_DUE || pending->removal.due_ms > due_ms))) {
+        return 0;
+    }
+    pthread_rwlock_wrlock(&gone->lock);
+    int err = version_vector_merge(&pending->swept, &settled->removal.position.vector);
+    if (err == 0 && is_trim) {
+        err = skip_repeated(pending, &settled->removal.position);
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    return err;
+}
+
+static int prepare_name(void *context, const struct pending_removal *settled)
+{
+    const struct preparation *preparation = context;
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < preparation->count; i++) {
+        err = skip_settled(preparation->gone, preparation->members[i], settled);
+    }
+    return err;
+}
+
+// A removal need not look at the events that settled removals of its name have taken.
+static int prepare_members(struct store *store)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct record_reader reader = {0};
+    int err = 0;
+    for (unsigned i = 0; err == 0 && i < MEMBERS_PER_STEP && round->prepared < round->count; i++) {
+        struct pending_removal *const *members = round->members + round->prepared;
+        struct preparation preparation = {store->gone, members, 1};
+        while (round->prepared + preparation.count < round->count &&
+               names_compare(members[0], members[preparation.count]) == 0) {
+            preparation.count++;
+        }
+        err = visit_settled(&reader, store->log, &members[0]->removal.names, prepare_name,
+                            &preparation);
+        round->prepared += err == 0 ? preparation.count : 0;
+    }
+    record_reader_deinit(&reader);
+    return err;
+}
+
+// --- Groups --------------------------------------------------------------------------------------
+
+// Sets the bounds of the search to those of the members up to `end`.
+static int set_bounds(struct sweep_round *round, size_t end)
+{
+    struct sweep_search *search = &round->search;
+    sweep_search_deinit(search);
+    for (size_t at = round->finished; at < end; at++) {
+        for (uint32_t i = 0; i < spans_count(round->members[at]); i++) {
+            struct done_range span = span_held(round->members[at], i, &round->held);
+            if (span.first > span.last) {
+                continue;
+            }
+            bool is_lower = version_vector_get(&search->upper, span.actor) == 0 ||
+                            span.first <= version_vector_get(&search->lower, span.actor);
+            if ((is_lower && version_vector_set(&search->lower, span.actor, span.first - 1)) ||
+                version_vector_raise(&search->upper, span.actor, span.last)) {
+                return ERR_MEMORY;
+            }
+        }
+    }
+    return 0;
+}
+
+static size_t exact_names_end(const struct sweep_round *round)
+{
+    size_t end = round->finished;
+    while (end < round->count && kind_of(round->members[end]) == MEMBER_EXACT) {
+        end++;
+    }
+    return end;
+}
+
+static bool is_scan_cheaper(struct store *store, const struct sweep_search *search, size_t names)
+{
+    uint64_t counters = 0;
+    for (uint32_t i = 0; i < search->upper.count; i++) {
+        const struct version_entry *upper = &search->upper.entries[i];
+        counters += upper->counter - version_vector_get(&search->lower, upper->actor);
+    }
+    pthread_mutex_lock(&store->published.lock);
+    uint64_t chunks = store->published.totals.chunks - store->sweep->ledger.swept.chunks;
+    pthread_mutex_unlock(&store->published.lock);
+    return (counters < chunks ? counters : chunks) / CHUNKS_PER_NAME <= names;
+}
+
+// Returns the end of the next group of at most `*count` different names, and sets their count.
+static size_t list_names(const struct sweep_round *round, struct filter_entry *names, size_t *count)
+{
+    size_t count_max = *count;
+    size_t end = round->finished;
+    for (*count = 0; end < round->count; end++) {
+        const struct pending_removal *pending = round->members[end];
+        if (*count > 0 && names_compare(round->members[end - 1], pending) == 0) {
+            continue;
+        }
+        if (*count == count_max || (*count > 0 && kind_of(pending) != MEMBER_EXACT)) {
+            break;
+        }
+        names[(*count)++] = pending->removal.names;
+    }
+    return end;
+}
+
+static void due_group_begin(struct store *store)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct sweep_search *search = &round->search;
+    sweep_search_deinit(search);
+    search->listed = ttl_list_start(store->ttl);
+    for (size_t at = round->finished; at < round->count; at++) {
+        uint64_t due_ms = round->members[at]->removal.due_ms;
+        search->due_ms = due_ms > search->due_ms ? due_ms : search->due_ms;
+    }
+    version_vector_clear(&round->damaged);
+    round->group_end = round->count;
+    round->is_searching = true;
+}
+
+static int group_begin(struct store *store)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct filter_entry names[PATTERNS_MAX];
+    bool is_exact = round->members[round->finished]->removal.names.is_exact;
+    size_t count = is_exact ? PATTERNS_MAX : 1;
+    size_t end = list_names(round, names, &count);
+    bool scans = false;
+    int err = 0;
+    if (round->finished == 0 && count == PATTERNS_MAX) {
+        err = set_bounds(round, exact_names_end(round));
+        scans = is_scan_cheaper(store, &round->search, exact_names_end(round));
+    }
+    if (err == 0 && !scans) {
+        err = set_bounds(round, end);
+    }
+    if (err == 0 && !scans && round->search.upper.count > 0) {
+        err = sweep_search_use_index(store, &round->search, names, count);
+        scans = !round->search.filter;
+    }
+    if (err == 0 && scans && is_exact) {
+        end = exact_names_end(round);
+        err = set_bounds(round, end);
+    }
+    if (err) {
+        return err;
+    }
+    version_vector_clear(&round->damaged);
+    round->group_end = end;
+    round->is_searching = true;
+    return 0;
+}
+
+// --- Settling ------------------------------------------------------------------------------------
+
+static int raise_swept(struct store *store, struct pending_removal *pending)
+{
+    const struct sweep_round *round = &store->sweep->round;
+    int err = 0;
+    pthread_rwlock_wrlock(&store->gone->lock);
+    for (uint32_t i = 0; i < spans_count(pending) && err == 0; i++) {
+        struct done_range span = IS_PLANTED(PLANTED_SETTLED_TOO_EARLY)
+                                     ? span_left(pending, i)
+                                     : span_held(pending, i, &round->held);
+        uint64_t damaged = version_vector_get(&round->damaged, span.actor);
+        uint64_t swept = damaged != 0 && damaged <= span.last ? damaged - 1 : span.last;
+        err = version_vector_raise(&pending->swept, span.actor, swept);
+    }
+    pthread_rwlock_unlock(&store->gone->lock);
+    return err;
+}
+
+struct settling {
+    struct disk_batch *batch;
+    struct record_reader reader;
+    const struct pending_removal *pending;
+    struct sweep_targets targets;
+};
+
+// A node that has the earlier removal's hole gets the later one through the same strand.
+static bool is_superseded(const struct pending_removal *earlier,
+                          const struct pending_removal *later)
+{
+    return earlier->id.actor == later->id.actor && earlier->id.counter < later->id.counter &&
+           removal_covers(&later->removal, &earlier->removal);
+}
+
+static int drop_superseded(void *context, const struct pending_removal *settled)
+{
+    struct settling *settling = context;
+    if (!is_superseded(settled, settling->pending)) {
+        return 0;
+    }
+    if (settling->targets.count == SWEEP_STEP_CHUNKS) {
+        return SWEEP_AGAIN;
+    }
+    gone_delete_settled(settling->batch, settled);
+    sweep_targets_add(&settling->targets, settled->id, true);
+    return 0;
+}
+
+static void note_replacing(struct gone *gone, const struct pending_removal *pending)
+{
+    if (pending && pending->serial > atomic_load(&gone->replacing_serial) &&
+        details_have_sources(pending->removal.details)) {
+        atomic_store(&gone->replacing_serial, pending->serial);
+    }
+}
+
+// A removal that lists namespaces takes only new events, so it supersedes no other. Any other
+// removal of a pattern may supersede such lists.
+static int drop_all_superseded(struct store *store, struct settling *settling)
+{
+    const struct removal *removal = &settling->pending->removal;
+    struct record_reader *reader = &settling->reader;
+    if (removal_has_list(removal)) {
+        return 0;
+    }
+    int result = visit_settled(reader, store->log, &removal->names, drop_superseded, settling);
+    if (result != 0 || removal->names.is_exact) {
+        return result;
+    }
+    result = record_reader_seek_lists(reader, store->log, removal->names.text);
+    return result != 0 ? result : record_reader_visit(reader, drop_superseded, settling);
+}
+
+// Reads do not see the batch, so the next member would not find this one's record. Returns 0,
+// SWEEP_AGAIN if the batch is full, or ERR_*.
+static int settle_member(struct store *store, struct settling *settling, size_t at)
+{
+    const struct sweep_round *round = &store->sweep->round;
+    const struct pending_removal *pending = round->members[at];
+    const struct pending_removal *next = at + 1 < round->group_end ? round->members[at + 1] : NULL;
+    settling->pending = pending;
+    note_replacing(store->gone, pending);
+    note_replacing(store->gone, next);
+    if (!next || names_compare(pending, next) != 0 || !is_superseded(pending, next)) {
+        int result = drop_all_superseded(store, settling);
+        return result != 0 ? result : gone_put_settled(settling->batch, pending);
+    }
+    if (settling->targets.count == SWEEP_STEP_CHUNKS) {
+        return SWEEP_AGAIN;
+    }
+    gone_delete_pending(settling->batch, pending);
+    sweep_targets_add(&settling->targets, pending->id, true);
+    return 0;
+}
+
+// Builds the batch for some members, and sets *end_out to the first member that is left.
+static int settle_members(struct store *store, size_t *end_out)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct sweep_edit *edit = &store->sweep->edit;
+    struct settling settling = {.batch = edit->batch};
+    size_t at = round->finished;
+    int result = 0;
+    edit->is_empty = false;
+    while (result == 0 && at < round->group_end && at - round->finished < MEMBERS_PER_STEP) {
+        struct pending_removal *pending = round->members[at];
+        edit->ledger.needs_erasure |= pending->removal.is_erasure;
+        result = raise_swept(store, pending);
+        if (result == 0 && is_swept(pending, &round->held)) {
+            result = settle_member(store, &settling, at);
+        }
+        at += result == 0;
+    }
+    record_reader_deinit(&settling.reader);
+    *end_out = at;
+    return result < 0 ? result : sweep_edit_chunks(store, &settling.targets);
+}
+
+static void note_blocked(struct store *store, const struct pending_removal *pending)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct reason reason;
+    if (round->blocked_first == 0 || pending->serial < round->blocked_first) {
+        round->blocked_first = pending->serial;
+    }
+    if (pending->serial > round->blocked_last) {
+        round->blocked_last = pending->serial;
+    }
+    reason_set(&reason, ERR_CORRUPT,
+               "a damaged chunk may still hold removed events (see weir status). They are erased "
+               "once it is repaired from another member, or given up with weir cluster lost");
+    sweep_report_failure(store, ERR_CORRUPT, &reason);
+}
+
+static int group_settle(struct store *store)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct pending_removal *settled[MEMBERS_PER_STEP];
+    size_t count = 0;
+    size_t end = 0;
+    int result = sweep_edit_begin(store);
+    if (result == 0) {
+        result = settle_members(store, &end);
+    }
+    if (result == 0) {
+        result = sweep_edit_write(store);
+    }
+    sweep_edit_end(store);
+    if (result != 0) {
+        return result;
+    }
+    for (; round->finished < end; round->finished++) {
+        struct pending_removal *pending = round->members[round->finished];
+        if (is_swept(pending, &round->held)) {
+            settled[count++] = pending;
+        } else if (has_work(pending, &round->held)) {
+            note_blocked(store, pending);
+        }
+    }
+    gone_drop(store->gone, settled, count);
+    return 0;
+}
+
+// --- The step ------------------------------------------------------------------------------------
+
+// Trims may come with every commit, and a round costs about as much for many of them as for one.
+static bool should_gather_trims(struct store *store)
+{
+    const struct sweep_round *round = &store->sweep->round;
+    return round->had_trims && !round->is_retry_wanted &&
+           store->sweep->now_ms - round->began_ms < TRIMS_GATHER_MS &&
+           atomic_load(&store->gone->pending_count) < SWEEP_TRIMS_GATHERED;
+}
+
+int sweep_step_round(struct store *store)
+{
+    struct sweep_round *round = &store->sweep->round;
+    if (!round->members && should_gather_trims(store)) {
+        return SWEEP_IDLE;
+    }
+    if (!round->members) {
+        int err = round_begin(store);
+        if (err) {
+            return err;
+        }
+    }
+    if (round->finished == round->count) {
+        uint64_t before = round->swept_serial;
+        round->swept_serial = round->blocked_first != 0 ? round->blocked_first - 1 : round->serial;
+        round_end(round);
+        return round->count > 0 || round->swept_serial > before ? 0 : SWEEP_IDLE;
+    }
+    if (round->prepared < round->count) {
+        return prepare_members(store);
+    }
+    if (round->finished == round->group_end &&
+        kind_of(round->members[round->finished]) == MEMBER_DUE) {
+        due_group_begin(store);
+    }
+    if (round->finished == round->group_end) {
+        return group_begin(store);
+    }
+    if (round->is_searching) {
+        int result = sweep_search_step(store, &round->search, &round->damaged);
+        if (result != SWEEP_IDLE) {
+            return result;
+        }
+        round->is_searching = false;
+    }
+    return group_settle(store);
+}

@@ -1,0 +1,262 @@
+// Finds the chunks that a group of removals may touch: first the hits of the index, then the
+// strands' records above its watermark. Unlike a consumer's source, the search goes on after a
+// damaged chunk. It keeps no iterator between steps, because that would keep old tables on the
+// disk.
+
+#include "storage/indexer/indexer.h"
+#include "storage/read/steps.h"
+#include "storage/removal/sweep_state.h"
+
+enum { HITS_PER_STEP = 4096 }; // those that lead to no chunk included
+
+void sweep_search_deinit(struct sweep_search *search)
+{
+    filter_unref(search->filter);
+    version_vector_deinit(&search->lower);
+    version_vector_deinit(&search->upper);
+    version_vector_deinit(&search->indexed);
+    *search = (struct sweep_search){0};
+}
+
+// --- The index -----------------------------------------------------------------------------------
+
+// Returns 0, INDEX_SCAN (also if the index has passed over a damaged chunk), or ERR_MEMORY.
+static int cursor_open(struct store *store, const struct filter *filter,
+                       struct index_cursor **cursor_out, struct version_vector *watermark_out)
+{
+    struct buffer passed = {0};
+    if (filter_is_every_name(filter)) {
+        return INDEX_SCAN;
+    }
+    int result = index_open_with_passed(store, filter, cursor_out, watermark_out, &passed);
+    if (result == 0 && passed.length > 0) {
+        index_cursor_close(*cursor_out);
+        result = INDEX_SCAN;
+    }
+    buffer_deinit(&passed);
+    return result;
+}
+
+static void leave_index(struct sweep_search *search)
+{
+    filter_unref(search->filter);
+    search->filter = NULL;
+}
+
+int sweep_search_use_index(struct store *store, struct sweep_search *search,
+                           const struct filter_entry *names, size_t count)
+{
+    struct index_cursor *cursor;
+    struct reason ignored;
+    int result = filter_new(names, count, &search->filter, &ignored);
+    if (result == 0) {
+        result = cursor_open(store, search->filter, &cursor, &search->indexed);
+    }
+    if (result != 0) {
+        leave_index(search);
+        return result == ERR_MEMORY ? result : 0;
+    }
+    index_cursor_close(cursor);
+    uint64_t lowest = UINT64_MAX;
+    for (uint32_t i = 0; i < search->upper.count; i++) {
+        uint64_t lower = version_vector_get(&search->lower, search->upper.entries[i].actor);
+        lowest = lower < lowest ? lower : lowest;
+    }
+    search->hit.counter = lowest > CHUNK_EVENTS_MAX ? lowest - CHUNK_EVENTS_MAX : 0;
+    return 0;
+}
+
+static uint64_t highest_counter(const struct version_vector *vector)
+{
+    uint64_t highest = 0;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        highest = vector->entries[i].counter > highest ? vector->entries[i].counter : highest;
+    }
+    return highest;
+}
+
+// The index still names swept events. The strand's record tells them apart without the chunk.
+static int add_hit(struct store *store, const struct sweep_search *search,
+                   const struct index_hit *hit, struct sweep_targets *targets)
+{
+    struct event_id id = {.counter = hit->first, .actor = hit->actor};
+    struct chunk_place place;
+    if (!version_vector_covers(&search->upper, id) ||
+        hit->first + CHUNK_EVENTS_MAX <= version_vector_get(&search->lower, hit->actor)) {
+        return 0;
+    }
+    int result = sweep_edit_look_up(store, id, &place);
+    if (result == STRAND_NONE) {
+        return sweep_note_damage(&store->sweep->edit.damaged, id);
+    }
+    if (result == 0 && !place.record.is_empty && (hit->positions & ~place.record.gone) != 0) {
+        sweep_targets_add(targets, id, false);
+    }
+    return result;
+}
+
+// Takes the hits after *last. Returns 0, INDEX_END, INDEX_SCAN if the index fails, or ERR_*.
+static int take_hits(struct store *store, const struct sweep_search *search,
+                     struct index_cursor *cursor, struct event_id *last,
+                     struct sweep_targets *targets)
+{
+    uint64_t highest = highest_counter(&search->upper);
+    int result = index_cursor_seek(cursor, last->counter);
+    for (unsigned i = 0; result == 0 && i < HITS_PER_STEP && targets->count < SWEEP_STEP_CHUNKS;
+         i++) {
+        struct index_hit hit;
+        result = index_cursor_next(cursor, &hit);
+        if (result != 0 || hit.first > highest) {
+            result = result == 0 ? INDEX_END : result;
+            break;
+        }
+        struct event_id id = {.counter = hit.first, .actor = hit.actor};
+        if (event_id_compare(id, *last) <= 0) {
+            continue;
+        }
+        int err = add_hit(store, search, &hit, targets);
+        if (err) {
+            return err;
+        }
+        *last = id;
+    }
+    if (result < 0 && result != ERR_MEMORY) {
+        store_lose_index(store, result);
+        return INDEX_SCAN;
+    }
+    return result;
+}
+
+// The same results. An index that is being built again may know less than it did at first.
+static int find_hits(struct store *store, const struct sweep_search *search, struct event_id *last,
+                     struct sweep_targets *targets)
+{
+    struct index_cursor *cursor;
+    struct version_vector watermark = {0};
+    int result = cursor_open(store, search->filter, &cursor, &watermark);
+    if (result == 0) {
+        result = version_vector_includes(&watermark, &search->indexed)
+                     ? take_hits(store, search, cursor, last, targets)
+                     : INDEX_SCAN;
+        index_cursor_close(cursor);
+    }
+    version_vector_deinit(&watermark);
+    return result;
+}
+
+// --- The strands ---------------------------------------------------------------------------------
+
+// Takes the chunks of one strand that follow *last, which is raised. A missing record makes the
+// next chunk name a `prev` that was not met, or the strand end too early.
+static int find_in_strand(struct sweep_edit *edit, struct event_id *last, uint64_t upper,
+                          struct sweep_targets *targets)
+{
+    struct event_id next = {.counter = last->counter + 1, .actor = last->actor};
+    struct chunk_place place;
+    int result = sweep_edit_find(edit, next, &place);
+    if (result == STRAND_NONE) {
+        result = strand_find_from(edit->strands, next.actor, next.counter, &place);
+    }
+    while (result == 0) {
+        struct event_id id = {.counter = place.first, .actor = place.actor};
+        sweep_targets_add(targets, id, false);
+        targets->items[targets->count - 1].met = last->counter + 1;
+        last->counter = place.record.last;
+        if (last->counter >= upper || targets->count == SWEEP_STEP_CHUNKS) {
+            return 0;
+        }
+        disk_iterator_next(edit->strands);
+        result = strand_at(edit->strands, id.actor, &place);
+    }
+    if (result != STRAND_NONE && result != ERR_CORRUPT) {
+        return result;
+    }
+    next.counter = last->counter + 1;
+    last->counter = upper;
+    return sweep_note_damage(&edit->damaged, next);
+}
+
+// --- Steps ---------------------------------------------------------------------------------------
+
+static int write_edit(struct store *store, struct version_vector *damaged)
+{
+    const struct version_vector *met = &store->sweep->edit.damaged;
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < met->count; i++) {
+        struct event_id id = {.counter = met->entries[i].counter, .actor = met->entries[i].actor};
+        err = sweep_note_damage(damaged, id);
+    }
+    return err ? err : sweep_edit_write(store);
+}
+
+static int sweep_and_write(struct store *store, struct sweep_targets *targets,
+                           struct version_vector *damaged)
+{
+    int err = sweep_edit_chunks(store, targets);
+    return err ? err : write_edit(store, damaged);
+}
+
+static int step_due(struct store *store, struct sweep_search *search,
+                    struct version_vector *damaged)
+{
+    struct due_entry last = search->listed;
+    int result = sweep_edit_due(store, search->due_ms, &last);
+    if (result == 0) {
+        result = write_edit(store, damaged);
+    }
+    if (result == 0) {
+        search->listed = last;
+    }
+    return result;
+}
+
+static int step_hits(struct store *store, struct sweep_search *search,
+                     struct version_vector *damaged)
+{
+    struct sweep_targets targets = {0};
+    struct event_id last = search->hit;
+    int found = find_hits(store, search, &last, &targets);
+    int result = found < 0 ? found : sweep_and_write(store, &targets, damaged);
+    if (result != 0) {
+        return result;
+    }
+    search->hit = last;
+    if (found != 0) {
+        leave_index(search);
+    }
+    return found == INDEX_END ? version_vector_merge(&search->lower, &search->indexed) : 0;
+}
+
+static int step_scan(struct store *store, struct sweep_search *search,
+                     struct version_vector *damaged)
+{
+    for (uint32_t i = 0; i < search->upper.count; i++) {
+        const struct version_entry *upper = &search->upper.entries[i];
+        struct event_id last = {.counter = version_vector_get(&search->lower, upper->actor),
+                                .actor = upper->actor};
+        if (last.counter >= upper->counter) {
+            continue;
+        }
+        struct sweep_targets targets = {0};
+        int result = find_in_strand(&store->sweep->edit, &last, upper->counter, &targets);
+        if (result == 0) {
+            result = sweep_and_write(store, &targets, damaged);
+        }
+        return result != 0 ? result : version_vector_set(&search->lower, last.actor, last.counter);
+    }
+    return SWEEP_IDLE;
+}
+
+int sweep_search_step(struct store *store, struct sweep_search *search,
+                      struct version_vector *damaged)
+{
+    int result = sweep_edit_begin(store);
+    if (result == 0 && search->due_ms != 0) {
+        result = step_due(store, search, damaged);
+    } else if (result == 0) {
+        result =
+            search->filter ? step_hits(store, search, damaged) : step_scan(store, search, damaged);
+    }
+    sweep_edit_end(store);
+    return result;
+}

@@ -1,0 +1,183 @@
+// The calls through which the sweep and the other threads reach each other.
+
+#include "storage/removal/gone.h"
+#include "storage/removal/sweep_state.h"
+
+static uint64_t subtract_or_0(uint64_t total, uint64_t part)
+{
+    return total > part ? total - part : 0;
+}
+
+void sweep_status(struct store *store, struct store_status *status)
+{
+    struct sweep *sweep = store->sweep;
+    pthread_mutex_lock(&sweep->lock);
+    status->events = subtract_or_0(status->events, sweep->ledger.swept.events);
+    status->user_events = subtract_or_0(status->user_events, sweep->ledger.swept.events -
+                                                                 sweep->ledger.swept.system_events);
+    status->bytes = subtract_or_0(status->bytes, sweep->ledger.swept.bytes);
+    status->chunks = subtract_or_0(status->chunks, sweep->ledger.swept.chunks);
+    status->swept_events = sweep->ledger.swept.events;
+    status->swept_bytes = sweep->ledger.swept.bytes;
+    status->uncompacted_bytes = sweep->ledger.garbage_bytes;
+    pthread_mutex_unlock(&sweep->lock);
+    status->removals_waiting =
+        subtract_or_0(atomic_load(&store->gone->pending_count), atomic_load(&sweep->removals_idle));
+}
+
+size_t store_removals_pending(struct store *store)
+{
+    return atomic_load(&store->gone->pending_count);
+}
+
+// --- The commit ----------------------------------------------------------------------------------
+
+// A sender keeps a stub of every event that may need one, and cuts empty ranges at its blocks.
+void sweep_note_chunk(struct store *store, struct disk_batch *batch,
+                      const struct chunk_header *header)
+{
+    if (header->stubs != 0 || chunk_is_empty(header)) {
+        struct due_entry entry = {.chunk = {.counter = header->first, .actor = header->actor}};
+        due_list_put(batch, DUE_REVISIT, entry);
+    }
+    if (header->flags & CHUNK_HAS_SYSTEM) {
+        atomic_fetch_add(&store->sweep->system_chunks, 1);
+    }
+}
+
+void sweep_note_write(struct store *store, const struct append *appends)
+{
+    for (const struct append *append = appends; append; append = append->next) {
+        if ((append->kind == APPEND_REPAIR || append->kind == APPEND_HOLLOW) &&
+            append->result == 0) {
+            atomic_fetch_add(&store->sweep->repairs, 1);
+        }
+    }
+}
+
+void sweep_note_publish(struct store *store, bool has_thin_chunk, bool is_urgent)
+{
+    if (has_thin_chunk) {
+        atomic_store(&store->sweep->has_new_revisits, true);
+    }
+    if (is_urgent) {
+        sweep_wake(store);
+    }
+}
+
+// --- Stubs ---------------------------------------------------------------------------------------
+
+void store_set_keeper_time(struct store *store, uint64_t now_ms)
+{
+    atomic_store(&store->sweep->keeper_ms, now_ms);
+}
+
+void store_set_first_recent(struct store *store, uint64_t ordinal)
+{
+    assert(ordinal > 0);
+    atomic_store(&store->sweep->first_recent, ordinal);
+}
+
+void store_hold_stubs(struct store *store)
+{
+    atomic_fetch_add(&store->sweep->stub_holds, 1);
+}
+
+void store_release_stubs(struct store *store)
+{
+    unsigned before = atomic_fetch_sub(&store->sweep->stub_holds, 1);
+    assert(before > 0);
+}
+
+// --- Erasure -------------------------------------------------------------------------------------
+
+void store_request_erasure(struct store *store, uint64_t serial)
+{
+    struct sweep *sweep = store->sweep;
+    pthread_mutex_lock(&sweep->lock);
+    sweep->wanted_serial = serial > sweep->wanted_serial ? serial : sweep->wanted_serial;
+    sweep->has_new_request = true;
+    sweep->erasure_error = 0;
+    pthread_mutex_unlock(&sweep->lock);
+    sweep_wake(store);
+}
+
+int store_erasure_result(struct store *store, uint64_t serial, struct reason *reason)
+{
+    struct sweep *sweep = store->sweep;
+    int result = STORE_ERASING;
+    if (store->config.is_read_only) {
+        return store_refusal(store, reason);
+    }
+    pthread_mutex_lock(&sweep->lock);
+    if (sweep->erased_serial >= serial) {
+        result = 0;
+    } else if (sweep->erasure_error) {
+        result = reason_set(reason, sweep->erasure_error, "%s", sweep->erasure_reason.text);
+    }
+    pthread_mutex_unlock(&sweep->lock);
+    return result;
+}
+
+static void wake_ports(struct store *store)
+{
+    pthread_mutex_lock(&store->published.lock);
+    store_wake_ports(store);
+    pthread_mutex_unlock(&store->published.lock);
+}
+
+void sweep_report_erased(struct store *store, uint64_t serial)
+{
+    struct sweep *sweep = store->sweep;
+    pthread_mutex_lock(&sweep->lock);
+    sweep->erased_serial = serial > sweep->erased_serial ? serial : sweep->erased_serial;
+    if (sweep->erased_serial >= sweep->wanted_serial) {
+        sweep->erasure_error = 0;
+    }
+    pthread_mutex_unlock(&sweep->lock);
+    wake_ports(store);
+}
+
+void sweep_report_failure(struct store *store, int error, const struct reason *reason)
+{
+    struct sweep *sweep = store->sweep;
+    pthread_mutex_lock(&sweep->lock);
+    sweep->erasure_error = error;
+    sweep->erasure_reason = *reason;
+    pthread_mutex_unlock(&sweep->lock);
+    wake_ports(store);
+}
+
+// --- Failing and waking --------------------------------------------------------------------------
+
+void sweep_fail_store(struct store *store, int error)
+{
+    pthread_mutex_lock(&store->published.lock);
+    if (store->published.fatal == 0) {
+        store->published.fatal = error;
+    }
+    store_wake_ports(store);
+    pthread_mutex_unlock(&store->published.lock);
+}
+
+void sweep_wake(struct store *store)
+{
+    struct sweep *sweep = store->sweep;
+    pthread_mutex_lock(&sweep->lock);
+    sweep->is_woken = true;
+    pthread_cond_signal(&sweep->woken);
+    pthread_mutex_unlock(&sweep->lock);
+}
+
+void store_wait_sweep(struct store *store, uint64_t timeout_ms)
+{
+    struct sweep *sweep = store->sweep;
+    struct timespec until = store_deadline(CLOCK_MONOTONIC, timeout_ms);
+    int result = 0;
+    pthread_mutex_lock(&sweep->lock);
+    while (!sweep->is_woken && result == 0) {
+        result = pthread_cond_timedwait(&sweep->woken, &sweep->lock, &until);
+    }
+    sweep->is_woken = false;
+    pthread_mutex_unlock(&sweep->lock);
+}

@@ -1,0 +1,269 @@
+// The inside of the sweep, shared by the files sweep*.c. Unless a field says otherwise, it belongs
+// to the thread that runs store_step_sweep.
+#pragma once
+
+#include "proto/model/thin_chunk.h"
+#include "storage/index/rows.h"
+#include "storage/removal/due_list.h"
+#include "storage/removal/sweep.h"
+#include "storage/store_state.h"
+
+enum {
+    SWEEP_STEP_CHUNKS = 128,
+    SWEEP_REGIONS_MAX = 64,
+    SWEEP_KEY_LENGTH = 10,      // of the longest key of a chunk, a strand record or an arrival
+    SWEEP_RETRY_MS = 60 * 1000, // after damage or a failed compaction
+    SWEEP_ERASURE_DELAY_MS = 10 * 60 * 1000, // so that many removals share one compaction
+};
+
+// Positive outcomes of a task's step. 0 means that it did some work.
+enum {
+    SWEEP_IDLE = 1,
+    SWEEP_AGAIN = 2, // nothing was written, and the next step repeats this one
+};
+
+// Keys of one family between which the files hold values that the sweep has replaced or deleted.
+struct sweep_region {
+    uint8_t family;
+    uint8_t first[SWEEP_KEY_LENGTH];
+    uint8_t last[SWEEP_KEY_LENGTH];
+};
+
+// The sweep's durable state. Each of its batches includes it.
+struct sweep_ledger {
+    struct totals swept;
+    uint64_t garbage_bytes; // an estimate of the replaced values in the regions
+    uint64_t tombstones;    // chunks deleted since the last compaction
+    bool needs_erasure;
+    uint32_t regions_count;
+    struct sweep_region regions[SWEEP_REGIONS_MAX];
+};
+
+// A chunk that the sweep must look at.
+struct sweep_target {
+    struct event_id id; // any event of the chunk
+    bool drops_event;   // that event is a superseded system event
+    uint64_t met;       // if not 0, a scan has met no other chunk from this counter on
+};
+
+struct sweep_targets {
+    size_t count;
+    struct sweep_target items[SWEEP_STEP_CHUNKS];
+};
+
+static inline void sweep_targets_add(struct sweep_targets *targets, struct event_id id,
+                                     bool drops_event)
+{
+    assert(targets->count < SWEEP_STEP_CHUNKS);
+    targets->items[targets->count++] = (struct sweep_target){.id = id, .drops_event = drops_event};
+}
+
+// One batch of changes, from sweep_edit_begin to sweep_edit_end.
+struct sweep_edit {
+    struct disk_batch *batch;
+    bool is_empty; // the batch; sweep_edit_write then writes nothing
+    bool has_changed_chunks;
+    struct sweep_ledger ledger; // as it will be after the write
+    struct version_vector held; // the published events
+    unsigned repairs;           // sweep.repairs at the beginning
+    struct disk_iterator *strands;
+    struct version_vector damaged; // the first damaged chunk that was met in each strand
+    uint64_t revisit_ms;           // the earliest time that the batch adds to DUE_REVISIT
+    struct empty_range range;      // the bounds of the last empty range that was found on the disk
+    struct empty_range written;    // the last one in the batch
+    struct row_reader rows;
+    bool has_rows; // the reader is open
+    struct buffer chunk;
+    struct buffer thin;
+    struct buffer plain;
+    struct thin_scratch scratch;
+};
+
+// Finds the chunks that may hold events of some names between two vectors.
+struct sweep_search {
+    struct filter *filter;       // NULL once the index has given all its hits, or is not used
+    struct version_vector lower; // exclusive; the scan raises it
+    struct version_vector upper;
+    struct version_vector indexed; // the hits cover the events up to here
+    struct event_id hit;           // the last hit that was taken
+    uint64_t due_ms;         // if not 0, the search only walks the list DUE_TTL up to this time
+    struct due_entry listed; // the last entry that was taken
+};
+
+// One pass over the removals that were pending at its beginning, in groups that share a search.
+struct sweep_round {
+    struct pending_removal **members; // NULL between rounds
+    size_t count;
+    size_t prepared; // members whose `swept` includes the settled removals of their names
+    size_t finished;
+    size_t group_end; // equals `finished` between groups
+    bool is_searching;
+    struct sweep_search search;
+    struct version_vector held;    // at the beginning
+    struct version_vector damaged; // as in the edit, for the whole group
+    uint64_t serial;               // of the newest removal at the beginning
+    uint64_t blocked_first;        // the lowest serial of a removal that met damage, or 0
+    uint64_t blocked_last;
+    bool is_retry_wanted;
+    bool had_trims; // among the members of this round, or of the last one
+    uint64_t began_ms;
+    uint64_t retried_ms;      // when the last round began that included those removals
+    unsigned retried_repairs; // sweep.repairs at that time
+    uint64_t swept_serial;    // no removal up to it takes an event that the log still has
+};
+
+enum sweep_purpose {
+    SWEEP_FOR_SPACE,
+    SWEEP_FOR_ERASURE,
+    SWEEP_FOR_SEEKS, // drops the tombstones of strands and arrivals only
+};
+
+// One compaction of the regions.
+struct sweep_job {
+    bool is_running;
+    enum sweep_purpose purpose;
+    bool has_failed;
+    struct sweep_region failed; // the job skips the regions up to this one
+    uint64_t serial;            // swept_serial at the beginning; 0 if the job erases nothing
+    struct disk_compaction compaction;
+    bool is_leaving; // the job is done, but old files may still be open
+    bool is_resting; // after a failure
+    uint64_t ended_ms;
+    uint64_t busy_until_ms; // until then, another job needs more garbage
+};
+
+// One pass over the system chunks, from the newest to the oldest.
+struct sweep_checkpoints {
+    struct event_id before; // the chunk that was read last; the none id between passes
+    struct buffer seen;     // a sorted list of the checkpoints that stay
+    uint64_t chunks_kept;   // chunks without a superseded checkpoint
+    uint64_t next_at;       // the next pass begins when sweep.system_chunks reaches it
+};
+
+struct sweep {
+    struct sweep_edit edit;
+    struct sweep_round round;
+    struct sweep_job job;
+    struct sweep_checkpoints checkpoints;
+    bool is_revisiting;
+    struct due_entry revisited; // the last entry that the running walk of DUE_REVISIT has taken
+    uint64_t revisit_ms;        // no other entry is due earlier
+    struct empty_range range;   // the last one that was written, to find it again with one seek
+    uint64_t now_ms;
+    uint64_t changed_ms; // when a chunk was last changed
+    uint64_t erase_ms;   // when the ledger's erasure is due
+    unsigned lock_wait_ms;
+    unsigned turn;
+
+    atomic_uint_fast64_t keeper_ms;
+    atomic_uint_fast64_t first_recent; // an ordinal; 0: only timestamps count
+    atomic_uint stub_holds;
+    atomic_uint repairs;                // commits that repaired chunks or gave them up
+    atomic_uint_fast64_t system_chunks; // stored since the start
+    atomic_bool has_new_revisits;
+    atomic_size_t removals_idle; // pending, but only because chunks have not arrived
+
+    // The sweep's thread changes the ledger under the lock, and may read it without.
+    pthread_mutex_t lock;
+    pthread_cond_t woken;
+    bool is_woken;
+    struct sweep_ledger ledger;
+    uint64_t wanted_serial; // of store_request_erasure
+    bool has_new_request;
+    uint64_t erased_serial;
+    int erasure_error;
+    struct reason erasure_reason;
+};
+
+// --- sweep.c ---
+
+// Publish the outcome of an erasure, and wake the ports.
+void sweep_report_erased(struct store *store, uint64_t serial);
+void sweep_report_failure(struct store *store, int error, const struct reason *reason);
+
+// Ends the store's commits after a write or flush with an unknown outcome.
+void sweep_fail_store(struct store *store, int error);
+
+// --- sweep_edit.c ---
+
+// sweep_edit_end must follow, also after a failure. ERR_*.
+int sweep_edit_begin(struct store *store) MUST_CHECK;
+void sweep_edit_end(struct store *store);
+void sweep_edit_deinit(struct sweep_edit *edit);
+
+// Finds the chunk or hollow range that holds this id. 0, STRAND_NONE, ERR_*.
+int sweep_edit_find(struct sweep_edit *edit, struct event_id id,
+                    struct chunk_place *place_out) MUST_CHECK;
+
+// The same for an id that is probably the first of its chunk. It may leave edit.strands unmoved.
+int sweep_edit_look_up(struct store *store, struct event_id id,
+                       struct chunk_place *place_out) MUST_CHECK;
+
+// Applies all pending removals and the rules for stubs to these chunks, and merges empty ranges.
+// Sorts the targets. Damaged chunks are only noted. Call it once in an edit. ERR_*.
+int sweep_edit_chunks(struct store *store, struct sweep_targets *targets) MUST_CHECK;
+
+// Lowers the actor's entry in a vector of damaged chunks to `id`. ERR_MEMORY.
+int sweep_note_damage(struct version_vector *damaged, struct event_id id) MUST_CHECK;
+
+// Writes the batch and the ledger. 0, SWEEP_AGAIN, ERR_*.
+int sweep_edit_write(struct store *store) MUST_CHECK;
+
+// --- sweep_stubs.c ---
+
+// Chooses the events in `gone` that stay as stubs, and lists the chunk for its next visit. ERR_*.
+int sweep_choose_stubs(struct store *store, const struct chunk_header *header, struct bytes chunk,
+                       uint64_t ordinal, uint64_t gone, uint64_t *stubs_out) MUST_CHECK;
+int sweep_step_revisits(struct store *store) MUST_CHECK;
+
+// --- sweep_search.c ---
+
+void sweep_search_deinit(struct sweep_search *search);
+
+// Sets the filter if the index can answer for these names, which must be valid. ERR_MEMORY.
+int sweep_search_use_index(struct store *store, struct sweep_search *search,
+                           const struct filter_entry *names, size_t count) MUST_CHECK;
+
+// Finds some targets, sweeps them and writes the edit. 0, SWEEP_AGAIN, SWEEP_IDLE at the end,
+// ERR_*. Only 0 moves the search.
+int sweep_search_step(struct store *store, struct sweep_search *search,
+                      struct version_vector *damaged) MUST_CHECK;
+
+// --- sweep_ttl.c ---
+
+// Edits the next chunks after *last that are listed up to `due_ms`, and moves *last. Returns 0,
+// SWEEP_IDLE at the end, or ERR_*.
+int sweep_edit_due(struct store *store, uint64_t due_ms, struct due_entry *last) MUST_CHECK;
+
+// --- sweep_round.c ---
+
+void sweep_round_deinit(struct sweep_round *round);
+int sweep_step_round(struct store *store) MUST_CHECK;
+
+// --- sweep_checkpoints.c ---
+
+int sweep_step_checkpoints(struct store *store) MUST_CHECK;
+
+// --- sweep_ledger.c ---
+
+int sweep_ledger_load(struct disk *log, struct sweep_ledger *ledger) MUST_CHECK; // ERR_*
+void sweep_ledger_put(struct disk_batch *batch, const struct sweep_ledger *ledger);
+
+// Adds the chunk's keys in all three families to the regions.
+void sweep_ledger_mark(struct sweep_ledger *ledger, const struct chunk_place *place);
+
+// Adds the chunks of a strand from counter `from` on to the ledger on the disk, so that a later
+// erasure also takes their bytes. Recovery calls this before it cuts them off. ERR_*.
+int sweep_ledger_mark_cut(struct disk *log, struct disk_iterator *strands, uint16_t actor,
+                          uint64_t from) MUST_CHECK;
+
+// Returns `first` or `last` of the region, with the length of its family's keys.
+struct bytes sweep_region_key(const struct sweep_region *region, const uint8_t *key);
+
+// Takes the keys from the first of `compacted` up to `end` out of the regions that begin there.
+void sweep_ledger_unmark(struct sweep_ledger *ledger, struct sweep_region compacted,
+                         struct bytes end);
+
+// --- sweep_compaction.c ---
+
+int sweep_step_compaction(struct store *store) MUST_CHECK;
