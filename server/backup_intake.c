@@ -193,7 +193,7 @@ static int read_chunk(struct backup_intake *intake, const struct chunk_header *h
     struct bytes whole = bytes_of(chunk, length);
     int err = chunk_validate_ttl(whole, EVENT_DATA_BYTES_CEILING, &intake->scratch,
                                  &batch->append.has_ttl, reason);
-    if (batch->append.has_ttl) {
+    if (batch->append.has_ttl && intake->list.format < FORMAT_NUMBERED) {
         intake->list.format = FORMAT_NUMBERED; // an imported export has no other sign of it
     }
     return err ? err : notice_terms(intake, header, whole, reason);

@@ -244,9 +244,11 @@ static int print_numbering(struct output *output, const struct weir_cluster_stat
     if (cluster->actor == 0) {
         return 0;
     }
-    int err =
-        output_text(output, "Format:    %" PRIu32 "%s\n", cluster->format,
-                    cluster->format == 1 ? " (numbered events need 2: weir cluster upgrade)" : "");
+    const char *advice = cluster->format == 1 ? " (numbered events need 2: weir cluster upgrade)"
+                         : cluster->format == 2
+                             ? " (long-lived Redis queues need 3: weir cluster upgrade)"
+                             : "";
+    int err = output_text(output, "Format:    %" PRIu32 "%s\n", cluster->format, advice);
     if (err != 0 || cluster->voters_count == 0) {
         return err;
     }

@@ -55,12 +55,17 @@ enum peer_ability {
     PEER_TELLS_LOST = 1 << 5,
     PEER_READS_FORMAT_2 = 1 << 6,  // format.h; the gate decides, so not among PEER_ABILITIES
     PEER_READS_ACCOUNTED = 1 << 7, // in HTTP cursors; cursor_gate.c decides
+    PEER_READS_FORMAT_3 = 1 << 8,
 };
 #define PEER_ABILITIES ((uint32_t)(PEER_READS_CHUNK_1 | PEER_READS_LZ4 | PEER_COORDINATES))
+#define PEER_READS_ALL_FORMATS ((uint32_t)(PEER_READS_FORMAT_2 | PEER_READS_FORMAT_3))
 
 // The highest format of a cluster that a node with these abilities reads.
 static inline uint32_t peer_format_max(uint32_t abilities)
 {
+    if (abilities & PEER_READS_FORMAT_3) {
+        return FORMAT_COMPACT;
+    }
     return abilities & PEER_READS_FORMAT_2 ? FORMAT_NUMBERED : FORMAT_FIRST;
 }
 

@@ -23,7 +23,7 @@ struct cluster_config {
     struct uuid home;         // actor 0: the only cluster that it may join; zero: any
     uint16_t wanted_actor;
     bool bootstrap;
-    bool founds_first_format; // as an older version would; for tests of the upgrade
+    uint32_t founds_format; // for tests of the upgrade; 0: the newest
     bool was_clean;
     bool is_restored; // the data directory was put there since the last run
     bool is_last;     // no other member is left

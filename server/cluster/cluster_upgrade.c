@@ -6,16 +6,22 @@
 
 enum { MEMBERS_WAIT_MS = 5000 };
 
-static bool has_newest_format(const struct peer *peer)
+static uint32_t own_format(const struct cluster *cluster)
 {
-    return peer && peer->state == PEER_LINKED && peer->hello->message.hello.format >= FORMAT_NEWEST;
+    return identity_format(node_identity(cluster->node));
+}
+
+static bool has_format(const struct peer *peer, uint32_t format)
+{
+    return peer && peer->state == PEER_LINKED && peer->hello->message.hello.format >= format;
 }
 
 static void name_lacking(struct member_names *names, const struct cluster *cluster)
 {
     struct replica_member member;
     while (member_names_next(names, cluster, &member)) {
-        if (!member.is_self && !has_newest_format(cluster_peer(cluster, member.link))) {
+        if (!member.is_self &&
+            !has_format(cluster_peer(cluster, member.link), own_format(cluster))) {
             member_names_add(names, &member, "");
         }
     }
@@ -32,8 +38,12 @@ void cluster_upgrade_describe(const struct cluster *cluster, struct reason *text
     struct member_names lacking = {0};
     struct reason head;
     name_lacking(&lacking, cluster);
-    reason_set(&head, 0, "the cluster %s has format %d",
-               cluster->upgrade_until.ns == INSTANT_NEVER.ns ? "already" : "now", FORMAT_NEWEST);
+    reason_set(&head, 0, "the cluster %s has format %u%s",
+               cluster->upgrade_until.ns == INSTANT_NEVER.ns ? "already" : "now",
+               own_format(cluster),
+               own_format(cluster) < FORMAT_NEWEST
+                   ? " (for a newer one, upgrade all members and repeat this command)"
+                   : "");
     *text_out = head;
     if (lacking.count > 0 && is_large(cluster)) {
         reason_set(text_out, 0,
@@ -48,22 +58,32 @@ void cluster_upgrade_describe(const struct cluster *cluster, struct reason *text
     buffer_deinit(&lacking.text);
 }
 
+static bool all_can_read(const struct cluster *cluster, uint32_t format, struct reason *why_not)
+{
+    struct member_names unable = {0};
+    member_names_add_unable(&unable, cluster,
+                            format == FORMAT_NUMBERED ? PEER_READS_FORMAT_2 : PEER_READS_FORMAT_3);
+    if (unable.count > 0) {
+        reason_set(why_not, 0, "not all members can change to format %u now: %.*s", format,
+                   (int)unable.text.length, (const char *)unable.text.data);
+    }
+    buffer_deinit(&unable.text);
+    return unable.count == 0;
+}
+
+// Takes the highest format that all members read, as a node of 0.3.0 among them would.
 static enum wire_error raise_format(struct cluster *cluster, struct reason *why_not)
 {
     if (!replica_may_produce(cluster->replica, why_not)) {
         return WIRE_NOT_MEMBER;
     }
-    struct member_names unable = {0};
-    member_names_add_unable(&unable, cluster, PEER_READS_FORMAT_2);
-    if (unable.count > 0) {
-        reason_set(why_not, 0, "not all members can change to format %d now: %.*s", FORMAT_NEWEST,
-                   (int)unable.text.length, (const char *)unable.text.data);
+    uint32_t format = FORMAT_NEWEST;
+    while (!all_can_read(cluster, format, why_not)) {
+        if (--format == own_format(cluster)) {
+            return WIRE_REFUSED;
+        }
     }
-    buffer_deinit(&unable.text);
-    if (unable.count > 0) {
-        return WIRE_REFUSED;
-    }
-    int err = format_gate_raise(cluster, FORMAT_NEWEST);
+    int err = format_gate_raise(cluster, format);
     if (err) {
         reason_set(why_not, 0,
                    "cannot write the new format to the file identity (%s): check this node's disk, "

@@ -104,7 +104,7 @@ enum format_outcome format_gate_follow(const struct peer *peer, bool brings_chun
 // The nodes that found a cluster together are all linked to the founder, and must be able to join.
 static uint32_t format_to_found(const struct cluster *cluster)
 {
-    uint32_t format = cluster->config.founds_first_format ? FORMAT_FIRST : FORMAT_NEWEST;
+    uint32_t format = cluster->config.founds_format ? cluster->config.founds_format : FORMAT_NEWEST;
     LIST_FOR_EACH(&cluster->peers, link)
     {
         const struct peer *peer = container_of(link, struct peer, link);

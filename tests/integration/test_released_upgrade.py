@@ -4,10 +4,10 @@
 import os
 
 from cluster import Member, wait_for_one_cluster
-from released import Programs, each_format_1_version
+from released import Programs, each_format_1_version, each_format_2_version
 from weir_test import SERVER, Process, expect, expect_equal, main, run_weir, slow_test, wait_until
 
-CANNOT_READ = r"the cluster has format 2, which weir 0\.[12]\.0 cannot read: upgrade that node"
+CANNOT_READ = r"the cluster has format 3, which weir 0\.[12]\.0 cannot read: upgrade that node"
 
 
 def member(folder, name, program=SERVER):
@@ -32,6 +32,31 @@ def expect_refused(*command):
     expect("start the version that wrote it" in process.stderr.text(), process.stderr.text())
 
 
+@each_format_2_version
+def format_3_waits_for_every_member(folder, version):
+    old = Programs(version).server
+    one, two = member(folder, "one", old), member(folder, "two", old)
+    wait_until(one.start_with().may_produce, "a cluster is founded")
+    wait_for_one_cluster(one, two.start_with(one))
+    for node in (one, two):
+        node.stop()
+        node.set_first_format()
+    one.program = SERVER
+    wait_for_one_cluster(one.start(), two.start())
+    said = one.weir("cluster", "upgrade", "--yes").stdout
+    expect("now has format 2 (for a newer one, upgrade all members" in said, "the answer", said)
+    wait_for_one_cluster(one, two)
+    refused = one.weir("cluster", "upgrade", "--yes", status=1).stderr
+    expect("format 3" in refused and "upgrade it" in refused, "no remedy", refused)
+    for program in (SERVER, old, SERVER):
+        wait_for_one_cluster(run_as(one, program), run_as(two, program))
+    one.weir("cluster", "upgrade", "--yes")
+    expect_equal([format_of(one), format_of(two)], [3, 3], "formats")
+    one.stop()
+    one.program = old
+    expect_refused(*one.arguments())
+
+
 @each_format_1_version
 def the_way_back_is_open_until_the_upgrade(folder, version):
     old = Programs(version).server
@@ -49,7 +74,7 @@ def the_way_back_is_open_until_the_upgrade(folder, version):
         two.produce("/a", "y")
     two.weir("cluster", "upgrade", "--yes")
     for node in (one, two):
-        expect_equal((format_of(node), len(node.events())), (2, 4), "format and events")
+        expect_equal((format_of(node), len(node.events())), (3, 4), "format and events")
     one.stop()
     one.program = old
     expect_refused(*one.arguments())
@@ -72,7 +97,7 @@ def an_old_member_that_missed_the_upgrade_is_refused_until_it_is_upgraded(folder
         wait_until(lambda n=node: n.has_alarm("version"), "an alarm")
     expect_equal(late.events(), [], "events at the old member")
     wait_for_one_cluster(new, run_as(late, SERVER))
-    expect_equal(format_of(late), 2, "format")
+    expect_equal(format_of(late), 3, "format")
 
 
 @each_format_1_version
@@ -142,7 +167,7 @@ def numbered_events_in_a_backup_by_version_0_2_are_restored_with_format_2(folder
     run_weir(*restore, backup + "2", env=old_server, program=programs.weir, status=1)
     run_weir(*restore, restored.data, env={"PATH": os.path.dirname(SERVER)})
     wait_until(restored.start_with().may_produce, "a cluster is founded")
-    expect_equal(format_of(restored), 2, "format")
+    expect_equal(format_of(restored), 3, "format")
     restored.produce("/orders", "y", options=("--expect", "1"))
 
 

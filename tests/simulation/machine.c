@@ -23,6 +23,7 @@
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/redis_clients.h"
+#include "tests/simulation/upgrade.h"
 
 enum {
     TURN_NS_MAX = 20000,
@@ -429,7 +430,7 @@ static void open_cluster(struct machine *machine)
     struct cluster_config config = {
         .identity = machine->identity,
         .home = machine->identity.actor == 0 ? machine->home : (struct uuid){{0}},
-        .founds_first_format = world->options.upgrades,
+        .founds_format = upgrade_first_format(world),
         .start_wait_ms = world->options.start_wait_ms,
         .peers = peers,
         .secret = world->options.has_secret ? bytes_of_text("a secret of the simulation")

@@ -11,6 +11,14 @@ static void order_upgrade(struct happening *happening)
     admin_order(world->admin, CLUSTER_UPGRADE, 0, UINT32_MAX);
 }
 
+uint32_t upgrade_first_format(const struct world *world)
+{
+    if (!world->options.upgrades) {
+        return FORMAT_NEWEST;
+    }
+    return world->options.seed % 2 == 0 ? FORMAT_FIRST : FORMAT_NUMBERED;
+}
+
 void upgrade_start(struct world *world)
 {
     if (!world->options.upgrades) {
@@ -40,7 +48,7 @@ void upgrade_check_chunk(const struct machine *machine, const struct history_chu
                         machine->index, format, chunk->first, actor, chunk->format);
     }
     bool is_ordered = world->upgrade.happen && !happening_is_set(&world->upgrade);
-    if (world->options.upgrades && !is_ordered && format > FORMAT_FIRST) {
+    if (!is_ordered && format > upgrade_first_format(world)) {
         world_violation(world, "format", "m%u has format %u before the upgrade", machine->index,
                         format);
     }

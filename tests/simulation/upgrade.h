@@ -1,4 +1,4 @@
-// Some clusters begin with format 1 (options.upgrades) and are upgraded while faults go on.
+// Some clusters begin with format 1 or 2 (options.upgrades) and are upgraded while faults go on.
 #pragma once
 
 #include "tests/simulation/history.h"
@@ -7,6 +7,7 @@
 struct machine;
 
 // Plans the command for some time in the phase of faults.
+uint32_t upgrade_first_format(const struct world *world);
 void upgrade_start(struct world *world);
 // Repeats it if it may have been lost with the only disk that had it.
 void upgrade_end(struct world *world);

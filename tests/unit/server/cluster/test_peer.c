@@ -19,7 +19,7 @@ static const struct peer_message HAND_HELLO = {
         {
             .version_min = 1,
             .version_max = 1,
-            .abilities = PEER_READS_FORMAT_2,
+            .abilities = PEER_READS_ALL_FORMATS,
             .node = {{1}},
             .runs_count = 1,
             .run_number = 1,
