@@ -84,6 +84,7 @@ void trimmed_raise_floor(struct trimmed *trimmed, uint64_t number, uint64_t coun
     const struct gap *gaps = gaps_of(trimmed);
     size_t at = find_gap(trimmed, number);
     trimmed->floor = number;
+    trimmed->is_floor_vague = false;
     trimmed->floor_counter = counter > trimmed->floor_counter ? counter : trimmed->floor_counter;
     if (at < trimmed_gaps_count(trimmed) && gaps[at].first == number + 1) {
         trimmed->floor = gaps[at].last;
@@ -162,7 +163,7 @@ static int add_to_all(struct position *position, const struct series_spans *span
 int trimmed_position(const struct trimmed *trimmed, const struct series_spans *spans,
                      struct position *position)
 {
-    int err = add_to_all(position, spans, 1, trimmed->floor_counter);
+    int err = add_to_all(position, spans, 1, trimmed->floor_counter + trimmed->is_floor_vague);
     for (size_t i = 0; err == 0 && i < trimmed_gaps_count(trimmed); i++) {
         const struct gap *gap = &gaps_of(trimmed)[i];
         err = gap->actor != 0
@@ -170,6 +171,16 @@ int trimmed_position(const struct trimmed *trimmed, const struct series_spans *s
                   : add_to_all(position, spans, gap->first_counter, gap->last_counter);
     }
     return err;
+}
+
+bool trimmed_is_floor_vague(struct bytes data, const struct position *position)
+{
+    for (uint32_t i = 0; data.length >= TRIMMED_HEAD_LENGTH && i < position->vector.count; i++) {
+        if (position->vector.entries[i].counter > load_be64(data.data + 24)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 int trimmed_encode(const struct trimmed *trimmed, struct buffer *out)
@@ -232,6 +243,7 @@ int trimmed_decode(struct bytes data, struct trimmed *trimmed)
     trimmed->floor_counter = load_be64(data.data + 24);
     trimmed->deleted_number = load_be64(data.data + 32);
     trimmed->deleted_time_ms = load_be64(data.data + 40);
+    trimmed->is_floor_vague = false;
     buffer_clear(&trimmed->gaps);
     if (trimmed->floor > trimmed->version || trimmed->floor_counter > COUNTER_MAX) {
         return ERR_INVALID;

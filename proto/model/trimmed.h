@@ -26,6 +26,9 @@ struct trimmed {
     uint64_t deleted_number; // the highest number that was deleted on its own, or 0
     uint64_t deleted_time_ms;
     struct buffer gaps; // struct gap, sorted; they touch neither each other nor the floor
+    // Another removal had taken the floor's event, so its counter is not known, and may be one
+    // above `floor_counter`. The position then ends there. Only the position records this.
+    bool is_floor_vague;
 };
 
 void trimmed_deinit(struct trimmed *trimmed);
@@ -59,6 +62,9 @@ struct series_spans {
 // Adds the ids of the set to a position. ERR_MEMORY.
 int trimmed_position(const struct trimmed *trimmed, const struct series_spans *spans,
                      struct position *position) MUST_CHECK;
+
+// Returns `is_floor_vague` of an encoded set, from the position that was stored with it.
+bool trimmed_is_floor_vague(struct bytes data, const struct position *position);
 
 // The encoding has TRIMMED_HEAD_LENGTH bytes, and GAP_LENGTH for each gap. ERR_MEMORY.
 enum { TRIMMED_HEAD_LENGTH = 48, GAP_LENGTH = 34 };

@@ -38,6 +38,7 @@ struct leader_step {
     struct extent after;
     uint32_t deletes;       // in its namespace, up to this step
     uint64_t floor_counter; // of the last step, if the floor rises
+    bool is_floor_vague;    // as in struct trimmed
 };
 
 // --- Rows --------------------------------------------------------------------------------------
@@ -248,11 +249,13 @@ static bool find_floor_counter(struct steps_plan *plan, struct leader_step *last
 {
     uint64_t floor = last->after.floor;
     struct row found;
+    last->is_floor_vague = false;
     if (floor <= last->row->last.number) {
         if (!trimming_find_number(last->row->trimming, floor, &found)) {
             return miss_number(plan, last->row, floor);
         }
-        last->floor_counter = found.id.counter - (found.number > floor);
+        last->is_floor_vague = found.number > floor;
+        last->floor_counter = found.id.counter - (last->is_floor_vague ? 2 : 0);
         return true;
     }
     const struct leader_step *step = last;
@@ -371,6 +374,15 @@ static void apply_delete(struct leader *leader, struct leader_step *step)
     note_change(leader, step->row);
 }
 
+static void apply_floor(struct leader *leader, const struct leader_step *step)
+{
+    struct trimmed *trimmed = &step->row->trimming->trimmed;
+    trimmed_raise_floor(trimmed, step->after.floor, step->floor_counter);
+    bool has_joined_gap = trimmed->floor > step->after.floor;
+    trimmed->is_floor_vague = step->is_floor_vague && !has_joined_gap;
+    note_change(leader, step->row);
+}
+
 static void apply_append(struct leader *leader, const struct leader_step *step)
 {
     const struct event_number first = {step->result.number, step->result.time_ms};
@@ -393,9 +405,7 @@ int leader_steps_apply(struct leader *leader, struct leader_request *request)
             apply_append(leader, step);
         }
         if (raises_floor(step)) {
-            trimmed_raise_floor(&step->row->trimming->trimmed, step->after.floor,
-                                step->floor_counter);
-            note_change(leader, step->row);
+            apply_floor(leader, step);
         }
         step_result_encode(&step->result, request->results + (size_t)i * STEP_RESULT_LENGTH);
     }

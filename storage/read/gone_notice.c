@@ -14,6 +14,7 @@
 
 #include "proto/base/planted.h"
 #include "proto/model/gone_notice.h"
+#include "proto/model/trimmed.h"
 #include "storage/removal/gone_records.h"
 #include "storage/store_state.h"
 
@@ -331,11 +332,13 @@ static int search_details(struct search *search, const struct pending_removal *f
 }
 
 // Without details, each range of one name's removal ends at an event. So does its vector, if it is
-// for a time to live or a trim. Others are by version 0.3.0, or had too long a list.
+// for a time to live. Others are by version 0.3.0, or had too long a list.
 static bool ends_at_events(const struct removal *removal)
 {
-    return removal->names.is_exact && (removal->position.vector.count == 0 ||
-                                       removal->due_ms != 0 || removal->trimmed.length > 0);
+    if (removal->trimmed.length > 0) {
+        return !trimmed_is_floor_vague(removal->trimmed, &removal->position);
+    }
+    return removal->names.is_exact && (removal->position.vector.count == 0 || removal->due_ms != 0);
 }
 
 static int search_removal(void *context, const struct pending_removal *found)

@@ -43,6 +43,8 @@ static int note_removal(void *context, const struct pending_removal *found)
     }
     search->newest = found->id;
     int err = trimmed_decode(removal->trimmed, search->lookup->trimmed);
+    search->lookup->trimmed->is_floor_vague =
+        trimmed_is_floor_vague(removal->trimmed, &removal->position);
     return err == ERR_INVALID ? ERR_CORRUPT : err;
 }
 

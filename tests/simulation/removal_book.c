@@ -8,6 +8,7 @@
 #include "proto/model/glob.h"
 #include "proto/model/member_event.h"
 #include "proto/model/subscription_event.h"
+#include "proto/model/trimmed.h"
 #include "proto/model/ttl.h"
 #include "storage/removal/gone_records.h"
 #include "tests/simulation/branch.h"
@@ -192,6 +193,31 @@ static bool may_be_vague(const struct removal *removal, const struct machine *wr
     return removal->trimmed.length == 0;
 }
 
+// The leader cannot know the id of an event that another removal has taken before the trim.
+static bool trims_to_removed_event(const struct removal_book *book,
+                                   const struct known_removal *trim)
+{
+    const struct history *history = &book->world->history;
+    struct trimmed trimmed = {0};
+    memory_must(trimmed_decode(trim->removal.trimmed, &trimmed));
+    uint64_t floor = trimmed.floor;
+    trimmed_deinit(&trimmed);
+    for (uint16_t actor = 1; floor > 0 && actor < history->strands_count; actor++) {
+        const struct history_strand *strand = history->strands[actor];
+        for (uint32_t i = 0; strand && strand->is_series && i < strand->events_count; i++) {
+            const struct history_event *event = &strand->events[i];
+            bool is_floor = event->number.number == floor && (trim->names >> event->name & 1);
+            for (uint32_t k = 0; is_floor && k < book->removals_count; k++) {
+                if (book->removals[k].removal.trimmed.length == 0 &&
+                    known_removal_takes(&book->removals[k], actor, event)) {
+                    return true;
+                }
+            }
+        }
+    }
+    return false;
+}
+
 static bool knew_all(const struct removal_book *book, const struct machine *writer)
 {
     int64_t before_ns = book->world->schedule.now.ns - IN_FLIGHT_NS;
@@ -238,7 +264,8 @@ static void take_removal(struct removal_book *book, const struct machine *writer
 {
     memory_must(removal_decode(data, &known.removal));
     known.names = names_matching(&known.removal.names);
-    known.may_be_vague = may_be_vague(&known.removal, writer);
+    known.may_be_vague = may_be_vague(&known.removal, writer) ||
+                         (known.removal.trimmed.length > 0 && trims_to_removed_event(book, &known));
     known.has_sources = details_have_sources(known.removal.details);
     find_sources(&known);
     known.had_unknown_holes =

@@ -2,6 +2,7 @@
 
 #include "proto/model/gone_notice.h"
 #include "proto/model/member_event.h"
+#include "proto/model/trimmed.h"
 #include "storage/removal/gone_records.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
@@ -393,6 +394,35 @@ START_TEST(a_removal_that_never_comes_does_not_end_the_wait_for_others)
 }
 END_TEST
 
+static void trim_up_to(struct trimmed trimmed)
+{
+    struct removal removal = {.names = {bytes_of_text("/a"), .is_exact = true}};
+    struct series_spans spans = {0};
+    struct buffer numbers = {0};
+    ck_assert_int_eq(version_vector_set(&spans.heads, 1, 100), 0);
+    ck_assert_int_eq(trimmed_position(&trimmed, &spans, &removal.position), 0);
+    ck_assert_int_eq(trimmed_encode(&trimmed, &numbers), 0);
+    removal.trimmed = buffer_bytes(&numbers);
+    fixture_remove(&fixture, &removal);
+    buffer_deinit(&numbers);
+    version_vector_deinit(&spans.heads);
+    removal_deinit(&removal);
+}
+
+START_TEST(a_trim_is_certain_only_if_it_ends_at_a_known_event)
+{
+    begin();
+    trim_up_to(
+        (struct trimmed){.version = 9, .floor = 2, .floor_counter = 49, .is_floor_vague = true});
+    ck_assert_str_eq(report("/a", 49, 100, 0), "/a");
+    ck_assert_uint_eq(step.gone.flags, GONE_MAYBE);
+    trim_up_to((struct trimmed){.version = 9, .floor = 3, .floor_counter = 51});
+    ck_assert_str_eq(report("/a", 49, 100, 0), "/a");
+    ck_assert_uint_eq(step.gone.flags, 0);
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("gone_notice");
@@ -411,5 +441,6 @@ int main(void)
     suite_add(suite, a_removal_after_a_seal_does_not_keep_other_removals_unaccounted);
     suite_add(suite, a_removal_in_the_own_tail_does_not_end_the_wait_for_others);
     suite_add(suite, a_removal_that_never_comes_does_not_end_the_wait_for_others);
+    suite_add(suite, a_trim_is_certain_only_if_it_ends_at_a_known_event);
     return check_main(suite);
 }

@@ -4,6 +4,7 @@
 #include "tests/unit/server/numbered/leader_fixture.h"
 
 #include "proto/model/chunk.h"
+#include "proto/model/removal.h"
 #include "tests/unit/check_main.h"
 
 // --- The series --------------------------------------------------------------------------------
@@ -15,6 +16,10 @@ static void note_event(struct leader_fixture *fixture, const struct event *event
     *logged = (struct logged){.counter = counter, .tag = load_be32(event->data.data)};
     memcpy(logged->name, event->name.data, event->name.length);
     event_number_of(event, &logged->number);
+    if (bytes_equal(event->name, bytes_of_text(REMOVALS_NAMESPACE))) {
+        buffer_clear(&fixture->removal);
+        (void)!buffer_append(&fixture->removal, event->data); // a test may let allocations fail
+    }
     if (event_origin_of(event, &logged->origin)) {
         struct bytes *producer = &logged->origin.producer;
         producer->data = memcpy(logged->producer, producer->data, producer->length);
@@ -152,7 +157,8 @@ static void look_up_runs(const struct leader_fixture *fixture, uint32_t count,
     runs->last = 0;
     for (uint32_t i = 0; i < count; i++) {
         struct row row;
-        if (bytes_equal(bytes_of_text(fixture->events[i].name), lookup->name)) {
+        if (bytes_equal(bytes_of_text(fixture->events[i].name), lookup->name) &&
+            fixture->events[i].number.number > fixture->forgotten) {
             row_of(&fixture->events[i], &row);
             row.count = 1;
             runs->last = row.number;
@@ -325,6 +331,7 @@ void fixture_free(struct leader_fixture *fixture)
         fixture_return_read(fixture, which);
     }
     leader_free(fixture->leader);
+    buffer_deinit(&fixture->removal);
     free(fixture->events);
     free(fixture);
 }

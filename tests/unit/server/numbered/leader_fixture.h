@@ -53,6 +53,8 @@ struct leader_fixture {
     struct version_entry head;    // of the log
     struct version_vector vector; // has only `head`
     size_t removals_pending;
+    struct buffer removal; // the data of the last one that was proposed
+    uint64_t forgotten;    // the index has no runs up to this number
     uint64_t plain_ordinal;
     uint64_t index_ordinal; // at most `ordinal`
 

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "proto/model/removal.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/numbered/leader_fixture.h"
 
@@ -188,6 +189,32 @@ START_TEST(trims_slow_down_while_the_sweep_is_far_behind)
 }
 END_TEST
 
+static void assert_position(const struct leader_fixture *fixture, uint64_t end, bool is_vague)
+{
+    struct removal removal;
+    ck_assert_int_eq(removal_decode(buffer_bytes(&fixture->removal), &removal), 0);
+    ck_assert_uint_eq(version_vector_get(&removal.position.vector, SERIES), end);
+    ck_assert_int_eq(trimmed_is_floor_vague(removal.trimmed, &removal.position), is_vague);
+    removal_deinit(&removal);
+}
+
+START_TEST(a_trim_that_ends_at_a_removed_event_says_that_its_end_is_vague)
+{
+    struct test_request append;
+    struct trim trim;
+    struct leader_fixture *fixture = begin_with_chosen_slot(&append);
+    fixture_settle(fixture);
+    fixture->forgotten = 2;
+    submit_trim(fixture, &trim, 2);
+    fixture_settle(fixture);
+    assert_position(fixture, fixture->events[2].counter - 1, true);
+    submit_trim(fixture, &trim, 1);
+    fixture_settle(fixture);
+    assert_position(fixture, fixture->events[2].counter, false);
+    fixture_free(fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leader_steps");
@@ -196,5 +223,6 @@ int main(void)
     suite_add(suite, the_first_trims_of_many_namespaces_share_their_reads);
     suite_add(suite, numbers_continue_after_a_removal_found_no_memory);
     suite_add(suite, trims_slow_down_while_the_sweep_is_far_behind);
+    suite_add(suite, a_trim_that_ends_at_a_removed_event_says_that_its_end_is_vague);
     return check_main(suite);
 }
