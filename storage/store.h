@@ -118,6 +118,9 @@ int store_port_account_all(struct store_port *port, struct accounted *accounted,
 // Returns a serial up to which a reader that has accounted for these removals needs no report.
 uint64_t store_port_accounted_serial(struct store_port *port, const struct accounted *accounted);
 
+// Whether one of a member's removals has an id at which the log may have an event of a branch.
+bool store_port_reaches_branch(struct store_port *port, const struct version_vector *removals);
+
 // Whether the log lacks only retired actors' removals of these, and one of them may never arrive.
 bool store_port_misses_only_sealed(struct store_port *port, const struct version_vector *removals);
 

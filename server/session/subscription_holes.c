@@ -8,7 +8,7 @@
 
 enum {
     PATIENCE_MS = 5000, // without progress
-    LOOK_MS = 250,      // between the looks for progress and for new seals
+    LOOK_MS = 250,      // between the looks for progress, new seals and confirmed events
 };
 
 // Returns the sum of the counters by which the node is behind the awaited removals.
@@ -55,10 +55,10 @@ void subscription_holes_resolved(struct waiter *waiter, int result)
 {
     struct subscription *subscription = container_of(waiter, struct subscription, holes_waiter);
     const struct service *service = subscription->session->service;
-    if (result == 0) {
-        read_on(subscription, HOLES_IGNORED);
-    } else if (result == ERR_CLOSED) {
+    if (result == ERR_CLOSED) {
         subscription_finish(subscription, END_SHUTDOWN);
+    } else if (waiter_is_covered(waiter)) {
+        read_on(subscription, HOLES_IGNORED);
     } else if (store_port_misses_only_sealed(service->port, &waiter->need)) {
         read_on(subscription, HOLES_AWAITED);
     } else if (find_lag(subscription) < subscription->holes_lag ||
@@ -83,6 +83,7 @@ bool subscription_await_removals(struct subscription *subscription)
     }
     version_vector_deinit(&waiter->need);
     waiter->need = *awaited;
+    waiter->needs_removals = true;
     *awaited = (struct version_vector){0};
     if (waiter_is_covered(waiter)) {
         read_on(subscription, HOLES_IGNORED);

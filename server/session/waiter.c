@@ -47,8 +47,11 @@ int waiter_take_after(struct waiter *waiter, const struct request_after *after)
 bool waiter_is_covered(const struct waiter *waiter)
 {
     const struct service *service = waiter->session->service;
-    return waiter->need.count == 0 || IS_PLANTED(PLANTED_AFTER_IGNORED) ||
-           version_vector_includes(store_port_vector(service->port), &waiter->need);
+    if (waiter->need.count == 0 || IS_PLANTED(PLANTED_AFTER_IGNORED)) {
+        return true;
+    }
+    return version_vector_includes(store_port_vector(service->port), &waiter->need) &&
+           !(waiter->needs_removals && store_port_reaches_branch(service->port, &waiter->need));
 }
 
 int waiter_begin(struct waiter *waiter)

@@ -215,7 +215,7 @@ static void commit_begin(struct store *store)
     undo->ordinal = store->commit->ordinal;
     undo->actor = store->config.actor;
     undo->totals = store->commit->totals;
-    undo->spared = store->commit->spared;
+    undo->spared = store->commit->branches.spared;
     undo->heads_count = 0;
     store->commit->must_write = false;
     store->commit->has_thin_chunk = false;
@@ -234,7 +234,7 @@ static void commit_undo(struct store *store)
     store->commit->clock = undo->clock;
     store->commit->ordinal = undo->ordinal;
     store->commit->totals = undo->totals;
-    store->commit->spared = undo->spared;
+    store->commit->branches.spared = undo->spared;
     actor_set(store, undo->actor);
     commit_undo_gone(store);
     for (size_t i = 0; i < store->commit->blocks_count; i++) {

@@ -46,8 +46,7 @@ struct commit {
     bool has_changed_gone;
     struct gone_state gone;    // valid if has_changed_gone
     struct list_node removals; // struct pending_removal, of the commit being built
-    struct event_id spared;    // see spare_record.h; without an actor if there is no record
-    struct event_id rescued;   // the former `spared`, while the log still has that branch
+    struct own_branches branches;
 
     atomic_int_fast64_t commit_since_us; // monotonic; 0: no commit is running
     struct duration last_sync; // of the running commit, or 0; belongs to the thread with the turn

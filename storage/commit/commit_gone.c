@@ -63,15 +63,6 @@ int commit_add_removals(struct store *store, const struct chunk_header *header, 
     return err;
 }
 
-// Whether one of a member's removals has an id at which this log may have a branch of its own.
-static bool reach_a_branch(const struct store *store, const struct version_vector *removals)
-{
-    const struct event_id spared = store->commit->spared;
-    const struct event_id rescued = store->commit->rescued;
-    return (spared.actor != 0 && version_vector_get(removals, spared.actor) > spared.counter) ||
-           (rescued.actor != 0 && version_vector_get(removals, rescued.actor) > rescued.counter);
-}
-
 // Whether the log holds these removals. One that arrived as a hole does not count until the later
 // removal of the same actor that superseded it is here too.
 static bool holds_removals(const struct store *store, const struct version_vector *removals)
@@ -86,7 +77,7 @@ static bool holds_removals(const struct store *store, const struct version_vecto
             return false;
         }
     }
-    return !reach_a_branch(store, removals);
+    return !own_branches_reach(&store->commit->branches, removals);
 }
 
 int commit_add_hole(struct store *store, const struct append *append, struct event_id last)
@@ -126,7 +117,8 @@ int commit_put_gone(struct store *store)
     const struct version_vector *held =
         commit_has_moved(store) ? &store->commit->vector : &store->published.vector;
     if (state->needed.count > 0 && !store->config.is_read_only &&
-        version_vector_includes(held, &state->needed) && !reach_a_branch(store, &state->needed)) {
+        version_vector_includes(held, &state->needed) &&
+        !own_branches_reach(&store->commit->branches, &state->needed)) {
         struct gone_state *explained = commit_change_gone(store);
         if (!explained) {
             return ERR_MEMORY;
@@ -188,16 +180,29 @@ bool commit_has_urgent_removals(struct store *store)
     return false;
 }
 
-void commit_publish_gone(struct store *store)
+static void publish_removals(struct store *store)
 {
-    if (!store->commit->has_changed_gone) {
-        return;
-    }
     if (!list_is_empty(&store->commit->removals) && !IS_PLANTED(PLANTED_CACHE_KEEPS_GONE)) {
         recent_drop_up_to(&store->recent, newest_touched(store));
     }
     gone_add(store->gone, &store->commit->removals, &store->commit->gone);
     store->commit->has_changed_gone = false;
+}
+
+// The postponed removals come first, because readers go on when their events are no longer spared.
+void commit_publish_gone(struct store *store)
+{
+    const struct own_branches *branches = &store->commit->branches;
+    struct gone *gone = store->gone;
+    if (store->commit->has_changed_gone) {
+        publish_removals(store);
+    }
+    if (event_id_compare(branches->spared, gone->branches.spared) != 0 ||
+        event_id_compare(branches->rescued, gone->branches.rescued) != 0) {
+        pthread_rwlock_wrlock(&gone->lock);
+        gone->branches = *branches;
+        pthread_rwlock_unlock(&gone->lock);
+    }
 }
 
 bool commit_may_cache(struct store *store, const struct block *block)

@@ -24,16 +24,17 @@ static int note_postponed(void *context, struct bytes id, struct bytes data)
 
 int commit_load_spared(struct store *store)
 {
-    int err = gone_read_spared(store, &store->commit->spared);
-    if (err || store->commit->spared.actor == 0) {
+    int err = gone_read_spared(store, &store->commit->branches.spared);
+    if (err || store->commit->branches.spared.actor == 0) {
         return err;
     }
+    store->gone->branches = store->commit->branches;
     return store_visit_meta(store, bytes_of_text(META_POSTPONED), note_postponed, store);
 }
 
 bool commit_spare_events(struct store *store, struct pending_removal *pending, struct bytes data)
 {
-    struct event_id spared = store->commit->spared;
+    struct event_id spared = store->commit->branches.spared;
     if (spared.actor == 0 || pending->id.actor == spared.actor ||
         !removal_cut(&pending->removal, spared)) {
         return true;
@@ -64,7 +65,7 @@ static int add_postponed(void *context, struct bytes id, struct bytes data)
 // they are read from the disk.
 int commit_update_spared(struct store *store)
 {
-    struct event_id before = store->commit->spared;
+    struct event_id before = store->commit->branches.spared;
     if (store->config.is_read_only) {
         return 0;
     }
@@ -72,16 +73,16 @@ int commit_update_spared(struct store *store)
          append = append->next) {
         for (uint32_t i = 0; append->kind == APPEND_RECORDS && i < append->records_count; i++) {
             if (bytes_equal(append->records[i].key, bytes_of_text(SPARE_RECORD_KEY))) {
-                store->commit->spared = spare_record_decode(append->records[i].value);
+                store->commit->branches.spared = spare_record_decode(append->records[i].value);
             }
         }
     }
-    if (before.actor == 0 || store->commit->spared.actor != 0) {
+    if (before.actor == 0 || store->commit->branches.spared.actor != 0) {
         return 0;
     }
     if (before.actor != store->config.actor &&
         version_vector_get(&store->published.vector, before.actor) > before.counter) {
-        store->commit->rescued = before; // the next start cuts the branch off
+        store->commit->branches.rescued = before; // the next start cuts the branch off
     }
     return store_visit_meta(store, bytes_of_text(META_POSTPONED), add_postponed, store);
 }

@@ -719,6 +719,15 @@ bool store_port_is_past_gone(struct store_port *port, const struct version_vecto
     return is_past;
 }
 
+bool store_port_reaches_branch(struct store_port *port, const struct version_vector *removals)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    bool reaches = own_branches_reach(&gone->branches, removals);
+    pthread_rwlock_unlock(&gone->lock);
+    return reaches;
+}
+
 bool store_port_misses_only_sealed(struct store_port *port, const struct version_vector *removals)
 {
     struct gone *gone = port->store->gone;

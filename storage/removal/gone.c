@@ -83,6 +83,16 @@ int gone_state_copy(struct gone_state *to, const struct gone_state *from)
     return has_failed ? ERR_MEMORY : 0;
 }
 
+static bool reaches_above(const struct version_vector *vector, struct event_id id)
+{
+    return id.actor != 0 && version_vector_get(vector, id.actor) > id.counter;
+}
+
+bool own_branches_reach(const struct own_branches *branches, const struct version_vector *removals)
+{
+    return reaches_above(removals, branches->spared) || reaches_above(removals, branches->rescued);
+}
+
 void gone_state_deinit(struct gone_state *state)
 {
     version_vector_deinit(&state->ids);

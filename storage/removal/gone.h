@@ -53,6 +53,15 @@ enum { GONE_RECENT_MAX = 4096 };
 int gone_state_copy(struct gone_state *to, const struct gone_state *from) MUST_CHECK;
 void gone_state_deinit(struct gone_state *state);
 
+// The last ids before the events of this node that may be on a branch. Each has no actor if unused.
+struct own_branches {
+    struct event_id spared;  // see spare_record.h
+    struct event_id rescued; // the former `spared`, while the log still has that branch
+};
+
+// Whether one of a member's removals has an id at which this log may have a branch of its own.
+bool own_branches_reach(const struct own_branches *branches, const struct version_vector *removals);
+
 // Any thread may read the fields under `lock`. The commit adds removals, and the sweep alone drops
 // them, so the sweep may keep pointers to them without the lock.
 struct gone {
@@ -74,6 +83,7 @@ struct gone {
     // The highest serial of a removal with sources that the sweep has begun to settle.
     atomic_uint_fast64_t replacing_serial;
     struct version_vector seals; // of retired actors, plus one
+    struct own_branches branches;
 };
 
 struct gone *gone_new(uint64_t seed); // NULL: no memory

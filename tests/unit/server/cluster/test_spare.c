@@ -1,6 +1,8 @@
 // The record that spares unconfirmed events from removals, on a slow disk. The replica is scripted.
 
 #include "proto/model/spare_record.h"
+#include "storage/commit/commit.h"
+#include "storage/removal/gone.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
@@ -65,7 +67,7 @@ START_TEST(a_removal_does_not_overtake_a_change_of_the_record)
         cluster_settle(&fixture);
         commit_once();
         ck_assert_uint_eq(cluster_held(&fixture, 0, 2), cluster_held(&fixture, 1, 2));
-        ck_assert_uint_eq(atomic_load(&fixture.nodes[0].store->gone.pending_count), !is_spared);
+        ck_assert_uint_eq(atomic_load(&fixture.nodes[0].store->gone->pending_count), !is_spared);
         end();
     }
 }
@@ -80,7 +82,7 @@ START_TEST(a_change_that_has_waited_does_not_undo_a_later_one)
     unsigned saved = scripted.saved;
     while (scripted.saved < saved + 3) {
         commit_once();
-        ck_assert_uint_eq(fixture.nodes[0].store->commit.spared.actor, 1);
+        ck_assert_uint_eq(fixture.nodes[0].store->commit->branches.spared.actor, 1);
     }
     end();
 }

@@ -1,5 +1,6 @@
 // A subscription never passes removed events in silence, and never delivers them.
 
+#include "proto/model/spare_record.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "storage/removal/gone.h"
@@ -212,15 +213,14 @@ START_TEST(last_is_complete_although_a_removal_comes_between_its_steps)
 }
 END_TEST
 
-// The node has holes up to event 40, whose removal is event 7 of actor 9.
-static const struct stream *wait_at_holes(uint32_t features)
+// The node gets holes up to event 40, whose removal is event 7 of that actor.
+static const struct stream *wait_at_holes(uint16_t actor)
 {
-    begin(features);
     struct gone_state *state = &fixture.log.store->gone->state;
     state->serial = state->unexplained_serial = 1;
     ck_assert_int_eq(version_vector_set(&state->unexplained, 1, 40), 0);
     ck_assert_int_eq(version_vector_set(&state->bound, 1, 40), 0);
-    ck_assert_int_eq(version_vector_set(&state->needed, 9, 7), 0);
+    ck_assert_int_eq(version_vector_set(&state->needed, actor, 7), 0);
     remove_kind0();
     const struct stream *stream = subscribe_at_empty_cursor(1, PATTERNS[UNTOUCHED]);
     client_run(&client);
@@ -232,7 +232,8 @@ static const struct stream *wait_at_holes(uint32_t features)
 
 START_TEST(the_wait_for_a_removal_ends_when_a_seal_cuts_it_off)
 {
-    const struct stream *stream = wait_at_holes(FEATURE_GONE);
+    begin(FEATURE_GONE);
+    const struct stream *stream = wait_at_holes(9);
     ck_assert_int_eq(store_note_seal(fixture.log.store, 9, 6), 0);
     node_pass_ms(&fixture, 1000);
     client_run(&client);
@@ -244,7 +245,8 @@ END_TEST
 
 START_TEST(the_wait_for_a_removal_ends_after_five_seconds_without_progress)
 {
-    const struct stream *stream = wait_at_holes(0);
+    begin(0);
+    const struct stream *stream = wait_at_holes(9);
     node_pass_ms(&fixture, 3500);
     client_run(&client);
     ck_assert_uint_eq(stream->error, 0);
@@ -252,6 +254,33 @@ START_TEST(the_wait_for_a_removal_ends_after_five_seconds_without_progress)
     client_run(&client);
     ck_assert_uint_eq(stream->error, WIRE_BUSY);
     end();
+}
+END_TEST
+
+static void spare_own_events(bool is_spared)
+{
+    uint8_t value[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key((struct event_id){.counter = 5, .actor = 1}, value);
+    const struct append_record record = {bytes_of_text(SPARE_RECORD_KEY),
+                                         bytes_of(value, is_spared ? sizeof value : 0)};
+    struct append append = {.kind = APPEND_RECORDS, .records = &record, .records_count = 1};
+    ck_assert_int_eq(fixture_submit(&fixture.log, &append), 0);
+}
+
+// The node's own event 7 may be on a branch, and the removal in the other history.
+START_TEST(an_unconfirmed_event_does_not_count_as_the_awaited_removal)
+{
+    for (int is_confirmed = 0; is_confirmed < 2; is_confirmed++) {
+        begin(FEATURE_GONE);
+        spare_own_events(true);
+        const struct stream *stream = wait_at_holes(1);
+        spare_own_events(!is_confirmed);
+        node_pass_ms(&fixture, is_confirmed ? 500 : 5000);
+        client_run(&client);
+        ck_assert_uint_eq(stream->gone_count, !is_confirmed);
+        ck_assert_uint_gt(stream->count, 0);
+        end();
+    }
 }
 END_TEST
 
@@ -299,6 +328,7 @@ int main(void)
     suite_add(suite, last_is_complete_although_a_removal_comes_between_its_steps);
     suite_add(suite, the_wait_for_a_removal_ends_when_a_seal_cuts_it_off);
     suite_add(suite, the_wait_for_a_removal_ends_after_five_seconds_without_progress);
+    suite_add(suite, an_unconfirmed_event_does_not_count_as_the_awaited_removal);
     suite_add(suite, stable_order_tells_the_end_of_a_round_before_it_leaves_out_events);
     return check_main(suite);
 }
