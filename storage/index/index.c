@@ -9,6 +9,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "storage/index/row_tail.h"
+
 enum {
     PART_EVENTS_MIN = 1 << (POSTING_WINDOW_BITS - 1),
     PART_EVENTS_MAX = 1 << (POSTING_WINDOW_BITS + 1),
@@ -16,12 +18,24 @@ enum {
 
 static const struct name_table NO_TABLE;
 
+static int put_state(struct index *index)
+{
+    struct buffer *value = &index->scratch.value;
+    buffer_clear(value);
+    int err = index_state_encode(&index->state, value);
+    return err ? err : index_batch_put(index, INDEX_META, INDEX_STATE_KEY, buffer_bytes(value));
+}
+
 static int load_state(struct index *index)
 {
     struct buffer value = {0};
     int result = disk_get(index->disk, INDEX_META, INDEX_STATE_KEY, &value);
     if (result == 0) {
         result = index_state_decode(buffer_bytes(&value), &index->state);
+    }
+    if (result == 0 && index_state_is_older(buffer_bytes(&value))) {
+        result = put_state(index);
+        result = result ? result : index_batch_write(index);
     }
     buffer_deinit(&value);
     return result;
@@ -97,16 +111,14 @@ static int begin_at_state(struct index *index)
 
 static int begin_anew(struct index *index)
 {
-    struct buffer *value = &index->scratch.value;
     index_state_deinit(&index->state);
     index->redo_ordinal = 0;
     index->redo_vector_hash = 0;
     index->rows.newest = (struct event_id){0};
-    buffer_clear(value);
-    int err = index_state_encode(&index->state, value);
-    err = err ? err : index_batch_put(index, INDEX_META, INDEX_STATE_KEY, buffer_bytes(value));
+    int err = put_state(index);
     err = err ? err : index_batch_put(index, INDEX_NAMESPACES, INDEX_NAMES_END, bytes_of("", 0));
     err = err ? err : index_batch_write(index);
+    err = err ? err : key_table_open(index);
     return err ? err : begin_at_state(index);
 }
 
@@ -132,7 +144,8 @@ int index_replace(struct index *index, struct disk *spare, struct reason *reason
     index->generation++;
     int err = disk_take_spare(index->disk, spare, reason);
     if (!err) {
-        err = index_resume(index);
+        err = key_table_open(index);
+        err = err ? err : index_resume(index);
         err = err ? reason_set(reason, err, "%s", err_text(err)) : 0;
     }
     index->failed = err;
@@ -192,9 +205,11 @@ int index_resume(struct index *index)
     return result;
 }
 
+// Readers rely on the tail of rows being newer than the disk, also after a passed chunk is added.
 int index_put_note(struct index *index, struct bytes note)
 {
-    int err = index_batch_put(index, INDEX_META, INDEX_NOTE_KEY, note);
+    int err = index_rows_write(index);
+    err = err ? err : index_batch_put(index, INDEX_META, INDEX_NOTE_KEY, note);
     return err ? err : index_batch_write(index);
 }
 
@@ -217,6 +232,9 @@ static int recover(struct index *index)
     }
     if (result == 0) {
         result = index_rows_load(index);
+    }
+    if (result == 0) {
+        result = key_table_open(index);
     }
     return result ? result : begin_at_state(index);
 }
@@ -289,7 +307,7 @@ void index_close(struct index *index)
     buffer_deinit(&index->fresh_names);
     buffer_deinit(&index->number_value);
     buffer_deinit(&index->census.next);
-    version_vector_deinit(&index->rows.shown.vector);
+    index_rows_deinit(&index->rows);
     struct part_scratch *scratch = &index->scratch;
     free(scratch->events[0]);
     free(scratch->events[1]);
@@ -346,7 +364,8 @@ void index_account(struct index *index)
                      2 * scratch->events_capacity * sizeof *scratch->events[0] +
                      scratch->touches_capacity * sizeof *scratch->touches +
                      scratch->shared.sections.capacity + scratch->own.sections.capacity +
-                     scratch->value.capacity;
+                     scratch->value.capacity + row_tail_bytes(index->rows.tail) +
+                     key_table_bytes(&index->rows.keys);
     for (uint32_t i = 0; i < index->view->segments_count; i++) {
         const struct tail_segment *segment = index->view->segments[i];
         bytes += segment->events_count * sizeof *segment->events +

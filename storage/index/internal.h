@@ -7,6 +7,7 @@
 
 #include "storage/disk/disk.h"
 #include "storage/index/index.h"
+#include "storage/index/key_table.h"
 #include "storage/index/name_table.h"
 #include "storage/index/posting.h"
 #include "storage/index/rows.h"
@@ -61,6 +62,9 @@ int index_state_copy(struct index_state *to, const struct index_state *from) MUS
 int index_state_encode(const struct index_state *state, struct buffer *out) MUST_CHECK;
 // ERR_CORRUPT, ERR_VERSION, ERR_MEMORY; *state is zeroed or a former state.
 int index_state_decode(struct bytes bytes, struct index_state *state) MUST_CHECK;
+// Whether an encoded state is of 0.3.0, which must not read the index once this version has
+// written.
+bool index_state_is_older(struct bytes bytes);
 int index_state_add_sheet(struct index_state *state, const struct sheet_bounds *bounds) MUST_CHECK;
 
 int index_intent_encode(const struct index_intent *intent, struct buffer *out) MUST_CHECK;
@@ -178,7 +182,11 @@ struct index_rows {
     atomic_bool has_any;    // false saves readers the disk
     bool has_new;
     bool is_inside_slot;
-    struct row_watermark shown; // under the index's lock
+    bool is_newest_noted;
+    struct row_tail *tail; // NULL: all rows are in the batch or on the disk
+    struct key_table keys;
+    struct row_watermark shown;  // under the index's lock
+    struct row_tail *shown_tail; // likewise; NULL or a reference to `tail`
 };
 
 struct index {
@@ -253,11 +261,14 @@ int index_number_decode(struct bytes value, uint32_t *number_out) MUST_CHECK;
 
 // Reads the note of the newest row. ERR_MEMORY, ERR_IO, ERR_CORRUPT.
 int index_rows_load(struct index *index) MUST_CHECK;
-// Puts the rows of a chunk into the batch, if it has any.
+// Puts the rows of a chunk into the tail or the batch, if it has any.
 int index_rows_add(struct index *index, const struct chunk_header *header,
                    struct bytes body) MUST_CHECK;
-// Sets the watermark of rows back to the state on the disk. ERR_MEMORY.
+// Writes the tail and the batch. Errors of index_flush.
+int index_rows_write(struct index *index) MUST_CHECK;
+// Sets the watermark of rows back to the state on the disk, and drops the tail. ERR_MEMORY.
 int index_rows_begin(struct index *index) MUST_CHECK;
+void index_rows_deinit(struct index_rows *rows);
 
 // --- Names (names.c) ---------------------------------------------------------------------
 

@@ -3,9 +3,9 @@
 // with few events does not read past those with many; the others of a group share one, which names
 // those, and is there even if nothing else is in it.
 //
-// Order of writing: intent, names, blocks, sheets of places, state. What a crash leaves of that is
-// a beginning; after it the same part is made again from the same chunks, with the same numbers and
-// keys.
+// Order of writing: rows, intent, names, blocks, sheets of places, state. What a crash leaves of
+// that is a beginning; after it the same part is made again from the same chunks, with the same
+// numbers and keys.
 
 #include "storage/index/internal.h"
 
@@ -295,7 +295,11 @@ static int part_put(struct index *index, struct index_state *state)
 {
     assert(index->state.parts < UINT32_MAX);
     struct part_scratch *scratch = &index->scratch;
-    int err = index_state_copy(state, &index->state);
+    int err = index_rows_write(index);
+    if (err) {
+        return err;
+    }
+    err = index_state_copy(state, &index->state);
     scratch->sheet = err ? NULL : sheet_new(index->sheet, groups_of_names(index->names_next));
     err = err || scratch->sheet ? err : ERR_MEMORY;
     err = err ? err : intent_put(index);

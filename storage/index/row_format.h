@@ -1,14 +1,17 @@
 // The keys and values of rows in the family INDEX_ROWS.
 //
-// A key begins with its kind (1 byte), the length of the namespace (2) and the namespace. Then:
-//   'n'  the number of a run's last event (8), inverted
-//   'p'  the length of a producer's name (1), the name, and the id of the request's last event
+// A key begins with its kind (1 byte). The kinds 'h' and 'r' belong to key_table.c. In the others,
+// the length of the namespace (2) and the namespace follow, and then:
+//   'n'  a block of runs: its last number (8), inverted, and its actor (2)
+//   'p'  a request: the length of its producer's name (1), the name, and the id of its last event
 //        (counter 8, actor 2), inverted
-//   'k'  the hash of a key
-// Inverting puts the newest row first, where one forward seek finds it. A key is stored only once,
-// so its row needs no id, and the disk's bloom filters answer for a key that does not exist.
+// Inverting puts the newest row first, where one forward seek finds it.
 //
-// A value is a struct row as varints, and 4 bytes of a hash over key and value.
+// An index that 0.3.0 began also has single rows, which are still read:
+//   'n'  a run: its last number (8), inverted
+//   'k'  a request: the hash of its key
+//
+// Every value ends with 4 bytes of a hash over key and value.
 #pragma once
 
 #include "proto/base/limits.h"
@@ -16,25 +19,51 @@
 #include "storage/row_lookup.h"
 
 enum {
+    ROW_CHECK_LENGTH = 4,
+    BLOCK_ACTOR_LENGTH = 2,
     ROW_KEY_BYTES_MAX = 3 + NAMESPACE_BYTES_MAX + 1 + PRODUCER_BYTES_MAX + EVENT_ID_KEY_LENGTH,
-    ROW_VALUE_BYTES_MAX = 7 * VARINT_LENGTH_MAX + 4,
+    ROW_VALUE_BYTES_MAX = 7 * VARINT_LENGTH_MAX + ROW_CHECK_LENGTH,
+    RUN_BLOCK_RUNS_MAX = 64,
+    RUN_BLOCK_NUMBERS_MAX = RUN_BLOCK_RUNS_MAX * CHUNK_EVENTS_MAX,
+    RUN_BLOCK_BYTES_MAX = RUN_BLOCK_RUNS_MAX * (1 + 2 * VARINT_LENGTH_MAX) + ROW_CHECK_LENGTH,
 };
 
 struct row_key {
     size_t length;
-    size_t prefix_length; // shared by the namespace's numbers, or by the producer's rows
+    size_t prefix_length; // shared by the namespace's blocks, or by the producer's rows
     uint8_t bytes[ROW_KEY_BYTES_MAX];
 };
 
-void row_key_of_number(struct row_key *key, struct bytes name, uint64_t number);
-void row_key_of_producer(struct row_key *key, struct bytes name, enum producer_kind kind,
-                         struct bytes producer, struct event_id id);
+// A run is a struct row: the last of `count` neighbouring events in one chunk, with consecutive
+// numbers and one time. The runs of a block have one actor, and no number is missing between them.
+struct run_block {
+    uint32_t count;
+    struct row runs[RUN_BLOCK_RUNS_MAX]; // the newest first
+};
+
+static inline uint64_t run_first_number(const struct row *run)
+{
+    return run->number - (run->count - 1);
+}
+
+void row_key_of_block(struct row_key *key, struct bytes name, uint64_t number, uint16_t actor);
+void row_key_of_producer(struct row_key *key, struct bytes name, struct bytes producer,
+                         struct event_id id);
+void row_key_of_single_key(struct row_key *key, struct bytes name, struct bytes hash);
 
 static inline struct bytes row_key_bytes(const struct row_key *key)
 {
     return bytes_of(key->bytes, key->length);
 }
 
-// In a row of numbers, `count` is the length of the run. Returns a view of `out`.
+// Writes the check at `end`, after the bytes from `begin` on. Returns the whole value.
+struct bytes row_value_finish(struct bytes key, const uint8_t *begin, uint8_t *end);
+// Verifies the check, and takes it off the value. ERR_CORRUPT.
+int row_value_verify(struct bytes key, struct bytes *value) MUST_CHECK;
+
+// The encoders return a view of `out`. The decoders fail with ERR_CORRUPT.
 struct bytes row_encode(struct bytes key, const struct row *row, uint8_t out[ROW_VALUE_BYTES_MAX]);
-int row_decode(struct bytes key, struct bytes value, struct row *row_out) MUST_CHECK; // ERR_CORRUPT
+int row_decode(struct bytes key, struct bytes value, struct row *row_out) MUST_CHECK;
+struct bytes run_block_encode(struct bytes key, const struct run_block *block,
+                              uint8_t out[RUN_BLOCK_BYTES_MAX]);
+int run_block_decode(struct bytes key, struct bytes value, struct run_block *block) MUST_CHECK;

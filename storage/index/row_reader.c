@@ -1,18 +1,20 @@
-// A key costs one get, a time a bisection, and every other lookup one seek. Rows above the reader's
-// watermark are skipped: the indexer may be in the middle of a slot, and half a request must never
-// be seen.
+// A reader takes the tail together with the watermark, and reads the disk afterwards, so it misses
+// no row that moves to the disk meanwhile. Rows above its watermark are skipped: the indexer may be
+// in the middle of a slot, and half a request must never be seen.
 
 #include "storage/index/internal.h"
 
-#include "storage/index/row_format.h"
+#include <assert.h>
 
-enum { ROW_NONE = 1 };
+#include "storage/index/row_tail.h"
+#include "storage/index/run_search.h"
 
 int row_reader_open(struct row_reader *reader, struct index *index)
 {
     *reader = (struct row_reader){.index = index};
     index_read_begin_new(index);
     pthread_mutex_lock(&index->lock);
+    reader->tail = row_tail_ref(index->rows.shown_tail);
     reader->watermark = index->rows.shown;
     reader->watermark.vector = (struct version_vector){0};
     int err = version_vector_copy(&reader->watermark.vector, &index->rows.shown.vector);
@@ -26,6 +28,7 @@ void row_reader_close(struct row_reader *reader)
         disk_iterator_close(reader->iterator);
     }
     index_read_end(reader->index);
+    row_tail_unref(reader->tail);
     version_vector_deinit(&reader->watermark.vector);
     buffer_deinit(&reader->value);
 }
@@ -37,80 +40,36 @@ static bool is_hidden(const struct row_reader *reader, const struct row *row)
     return first != 0 && row->id.counter >= first;
 }
 
-static bool is_visible(const struct row_reader *reader, const struct row *row)
-{
-    return version_vector_covers(&reader->watermark.vector, row->id) && !is_hidden(reader, row);
-}
-
-static int iterator_prepare(struct row_reader *reader)
-{
-    if (reader->iterator != NULL) {
-        return 0;
-    }
-    return disk_iterator_open(reader->index->disk, INDEX_ROWS, DISK_READ_POINT, &reader->iterator);
-}
-
 // The row at the iterator, if it has the prefix of `key`. 0, ROW_NONE, ERR_*.
 static int row_at(const struct row_reader *reader, const struct row_key *key, struct row *row_out)
 {
-    if (!disk_iterator_is_valid(reader->iterator)) {
-        int err = disk_iterator_status(reader->iterator);
-        return err ? err : ROW_NONE;
+    int result = row_reader_check_prefix(reader, key);
+    if (result != 0) {
+        return result;
     }
-    struct bytes found = disk_iterator_key(reader->iterator);
-    if (found.length != key->length || memcmp(found.data, key->bytes, key->prefix_length) != 0) {
-        return ROW_NONE;
-    }
-    return row_decode(found, disk_iterator_value(reader->iterator), row_out);
+    return row_decode(disk_iterator_key(reader->iterator), disk_iterator_value(reader->iterator),
+                      row_out);
 }
 
 // The newest visible row with the prefix of `key`; the iterator stays there. 0, ROW_NONE, ERR_*.
 static int find_newest(struct row_reader *reader, const struct row_key *key, struct row *row_out)
 {
-    int result = iterator_prepare(reader);
+    int result = row_reader_prepare(reader);
     if (result != 0) {
         return result;
     }
     disk_iterator_seek(reader->iterator, bytes_of(key->bytes, key->prefix_length));
-    while ((result = row_at(reader, key, row_out)) == 0 && !is_visible(reader, row_out)) {
+    while ((result = row_at(reader, key, row_out)) == 0 && !row_reader_sees(reader, row_out)) {
         disk_iterator_next(reader->iterator);
     }
     return result;
 }
 
-// As row_at, but moves to higher numbers past hidden rows: a later series uses their numbers again.
-static int row_from(struct row_reader *reader, const struct row_key *key, struct row *row_out)
+static int find_number(struct run_search *search, uint64_t number, struct row *row)
 {
-    int result;
-    while ((result = row_at(reader, key, row_out)) == 0 && is_hidden(reader, row_out)) {
-        disk_iterator_previous(reader->iterator);
-    }
-    return result;
-}
-
-static int find_version(struct row_reader *reader, struct bytes name, struct row *row_out)
-{
-    struct row_key key;
-    row_key_of_number(&key, name, 0);
-    return find_newest(reader, &key, row_out);
-}
-
-static int find_number(struct row_reader *reader, struct bytes name, uint64_t number,
-                       struct row *row)
-{
-    struct row_key key;
-    int result = iterator_prepare(reader);
+    int result = run_search_from(search, number, row);
     if (result != 0) {
         return result;
-    }
-    row_key_of_number(&key, name, number);
-    disk_iterator_seek_for_prev(reader->iterator, row_key_bytes(&key));
-    result = row_from(reader, &key, row);
-    if (result != 0) {
-        return result;
-    }
-    if (!is_visible(reader, row)) {
-        return ROW_NONE;
     }
     uint64_t back = row->number - number;
     back = back < row->count ? back : row->count - 1;
@@ -127,9 +86,9 @@ static bool is_before(const struct row *row, struct event_number bound)
 
 // Clients usually name an event that exists, or the number after it. So the first two probes are
 // the named number and its predecessor, which then end the search.
-static int find_from_time(struct row_reader *reader, struct row_lookup *lookup)
+static int find_from_time(struct run_search *search, struct row_lookup *lookup)
 {
-    int result = find_version(reader, lookup->name, &lookup->row);
+    int result = run_search_until(search, UINT64_MAX, &lookup->row);
     if (result != 0) {
         return result;
     }
@@ -145,7 +104,7 @@ static int find_from_time(struct row_reader *reader, struct row_lookup *lookup)
             number = low + (high - low) / 2;
         }
         struct row row;
-        result = find_number(reader, lookup->name, number, &row);
+        result = find_number(search, number, &row);
         if (result != 0) {
             return result;
         }
@@ -159,15 +118,32 @@ static int find_from_time(struct row_reader *reader, struct row_lookup *lookup)
     return 0;
 }
 
-static int find_key(struct row_reader *reader, const struct row_key *key, struct row *row_out)
+static int find_key(struct row_reader *reader, struct row_lookup *lookup)
 {
-    buffer_clear(&reader->value);
-    int result = disk_get(reader->index->disk, INDEX_ROWS, row_key_bytes(key), &reader->value);
-    if (result != 0) {
-        return result == DISK_NOT_FOUND ? ROW_NONE : result;
+    assert(lookup->producer.length == KEY_HASH_LENGTH);
+    const struct row_tail *tail = reader->tail;
+    struct key_row key = {.name = lookup->name, .key = lookup->producer.data};
+    key.hash = key_row_hash(&reader->index->rows.keys, key.name, key.key);
+    int result = 0;
+    if (!tail ||
+        !row_tail_find_key(tail, &key, row_reader_counter_max(reader, row_tail_actor(tail)))) {
+        result = key_table_find(reader, &key);
     }
-    result = row_decode(row_key_bytes(key), buffer_bytes(&reader->value), row_out);
-    return result == 0 && !is_visible(reader, row_out) ? ROW_NONE : result;
+    lookup->row = key.row;
+    return result == KEY_NOT_FOUND ? ROW_NONE : result;
+}
+
+void row_reader_prefetch(const struct row_reader *reader, const struct row_lookup *lookup)
+{
+    if (lookup->kind != ROW_PRODUCER || lookup->producer_kind != PRODUCER_KEY) {
+        return;
+    }
+    const struct key_table *keys = &reader->index->rows.keys;
+    uint64_t hash = key_row_hash(keys, lookup->name, lookup->producer.data);
+    key_table_prefetch(keys, hash);
+    if (reader->tail) {
+        row_tail_prefetch_key(reader->tail, hash);
+    }
 }
 
 // Walks from the producer's newest row, where the iterator stands, to the wanted sequence.
@@ -209,13 +185,12 @@ static bool is_stale(const struct row_reader *reader, const struct row *row)
 
 static int find_producer(struct row_reader *reader, struct row_lookup *lookup)
 {
-    struct row_key key;
-    row_key_of_producer(&key, lookup->name, lookup->producer_kind, lookup->producer,
-                        (struct event_id){0});
     if (lookup->producer_kind == PRODUCER_KEY) {
-        int result = find_key(reader, &key, &lookup->row);
+        int result = find_key(reader, lookup);
         return result == 0 && is_stale(reader, &lookup->row) ? ROW_NONE : result;
     }
+    struct row_key key;
+    row_key_of_producer(&key, lookup->name, lookup->producer, (struct event_id){0});
     int result = find_newest(reader, &key, &lookup->row);
     while (result == 0 && is_stale(reader, &lookup->row)) {
         disk_iterator_next(reader->iterator);
@@ -229,13 +204,15 @@ static int find_row(struct row_reader *reader, struct row_lookup *lookup)
     if (!atomic_load(&reader->index->rows.has_any)) {
         return ROW_NONE;
     }
+    struct run_search search;
+    run_search_init(&search, reader, lookup->name);
     switch (lookup->kind) {
     case ROW_VERSION:
-        return find_version(reader, lookup->name, &lookup->row);
+        return run_search_until(&search, UINT64_MAX, &lookup->row);
     case ROW_NUMBER:
-        return find_number(reader, lookup->name, lookup->number, &lookup->row);
+        return find_number(&search, lookup->number, &lookup->row);
     case ROW_FROM_TIME:
-        return find_from_time(reader, lookup);
+        return find_from_time(&search, lookup);
     case ROW_PRODUCER:
         return find_producer(reader, lookup);
     }
@@ -271,21 +248,16 @@ int row_reader_find(struct row_reader *reader, struct row_lookup *lookup)
 
 int row_reader_runs(struct row_reader *reader, struct bytes name, struct number_runs *runs)
 {
-    struct row_key key;
+    struct run_search search;
     struct row row;
-    int result = iterator_prepare(reader);
-    if (result != 0) {
-        return result;
-    }
-    row_key_of_number(&key, name, runs->last + 1);
-    disk_iterator_seek_for_prev(reader->iterator, row_key_bytes(&key));
+    int result = 0;
+    run_search_init(&search, reader, name);
     while (runs->rows.length < NUMBER_RUNS_MAX * sizeof row &&
-           (result = row_from(reader, &key, &row)) == 0 && is_visible(reader, &row)) {
+           (result = run_search_from(&search, runs->last + 1, &row)) == 0) {
         if (buffer_append(&runs->rows, bytes_of(&row, sizeof row))) {
             return ERR_MEMORY;
         }
         runs->last = row.number;
-        disk_iterator_previous(reader->iterator);
     }
     return result < 0 ? result : 0;
 }
@@ -293,14 +265,12 @@ int row_reader_runs(struct row_reader *reader, struct bytes name, struct number_
 int row_reader_find_run(struct row_reader *reader, struct bytes name, uint64_t floor,
                         row_run_matches *matches, void *context, bool *is_found_out)
 {
-    struct row_key key;
+    struct run_search search;
     struct row run;
-    row_key_of_number(&key, name, 0);
-    int result = find_newest(reader, &key, &run);
-    while (result == 0 && run.number > floor &&
-           (is_hidden(reader, &run) || !matches(context, &run))) {
-        disk_iterator_next(reader->iterator);
-        result = row_at(reader, &key, &run);
+    run_search_init(&search, reader, name);
+    int result = run_search_until(&search, UINT64_MAX, &run);
+    while (result == 0 && run.number > floor && !matches(context, &run)) {
+        result = run_search_until(&search, run_first_number(&run) - 1, &run);
     }
     if (result < 0) {
         return result;

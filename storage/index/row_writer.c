@@ -1,13 +1,17 @@
-// A row follows from its chunk alone, so rows are written while the chunk is added and need no
-// part. They reach the disk before the state that covers their chunk. A crash can leave rows above
-// the state: readers skip those until the chunk is added again, which writes the same bytes.
+// A row follows from its chunk alone, so rows need no part. Runs and keys are gathered in the tail,
+// which takes an eighth of the indexer's memory, and are written many to a value. The rows of named
+// producers are written at once. All reach the disk before the state that covers their chunk. A
+// crash can leave rows above the state: readers skip those until the chunk is added again.
 //
 // Such rows would be wrong if the log had lost their chunk. So the newest chunk with rows is noted
 // before its rows, and a start compares that note with the log.
 
 #include "storage/index/internal.h"
 
-#include "storage/index/row_format.h"
+#include <assert.h>
+
+#include "proto/base/planted.h"
+#include "storage/index/row_tail.h"
 
 static const struct bytes NEWEST_ROW_KEY = {.data = (const uint8_t *)"newest row", .length = 10};
 
@@ -21,6 +25,7 @@ int index_rows_load(struct index *index)
     }
     buffer_deinit(&value);
     index->rows.newest = row.id;
+    index->rows.is_newest_noted = true;
     if (result == 0) {
         atomic_store(&index->rows.has_any, true);
     }
@@ -33,20 +38,123 @@ static int put(struct index *index, unsigned family, struct bytes key, const str
     return index_batch_put(index, family, key, row_encode(key, row, value));
 }
 
-static int row_put(struct index *index, const struct chunk_header *header,
-                   const struct row_key *key, const struct row *row)
+static int note_newest(struct index *index)
+{
+    if (index->rows.is_newest_noted || event_id_is_none(index->rows.newest)) {
+        return 0;
+    }
+    index->rows.is_newest_noted = true;
+    return put(index, INDEX_META, NEWEST_ROW_KEY, &(struct row){.id = index->rows.newest});
+}
+
+// --- The tail ----------------------------------------------------------------------------------
+
+// The caller holds the index's lock.
+static void show_tail(struct index_rows *rows)
+{
+    if (rows->shown_tail != rows->tail) {
+        row_tail_unref(rows->shown_tail);
+        rows->shown_tail = row_tail_ref(rows->tail);
+    }
+}
+
+static int put_block(void *index, struct bytes name, const struct run_block *block)
+{
+    struct row_key key;
+    uint8_t value[RUN_BLOCK_BYTES_MAX];
+    row_key_of_block(&key, name, block->runs[0].number, block->runs[0].id.actor);
+    return index_batch_put(index, INDEX_ROWS, row_key_bytes(&key),
+                           run_block_encode(row_key_bytes(&key), block, value));
+}
+
+int index_rows_write(struct index *index)
+{
+    struct row_tail *tail = index->rows.tail;
+    if (!tail) {
+        return 0;
+    }
+    int err = note_newest(index);
+    if (!err) {
+        err = key_table_put(index, tail);
+    }
+    if (!err) {
+        err = row_tail_each_block(tail, put_block, index);
+    }
+    if (!err) {
+        err = index_batch_write(index);
+    }
+    if (err) {
+        return err;
+    }
+    index->rows.tail = NULL;
+    pthread_mutex_lock(&index->lock);
+    show_tail(&index->rows);
+    pthread_mutex_unlock(&index->lock);
+    row_tail_unref(tail);
+    return 0;
+}
+
+static int add_to_tail(struct row_tail *tail, const struct key_row *added)
+{
+    return added->key ? row_tail_add_key(tail, added)
+                      : row_tail_add_run(tail, added->name, &added->row);
+}
+
+// Adds a key, or without one a run.
+static int gather(struct index *index, const struct key_row *added)
+{
+    struct index_rows *rows = &index->rows;
+    if (rows->tail && add_to_tail(rows->tail, added) == 0) {
+        return 0;
+    }
+    int result = index_rows_write(index);
+    if (result != 0) {
+        return result;
+    }
+    // The simulator's tail is tiny, so that its short runs write rows.
+    size_t bytes_max = IS_CHECKED ? 0 : index->memory_bytes_max / 8;
+    rows->tail = row_tail_new(bytes_max, added->row.id.actor, index->seed);
+    if (!rows->tail) {
+        return ERR_MEMORY;
+    }
+    result = add_to_tail(rows->tail, added);
+    assert(result == 0);
+    return 0;
+}
+
+// --- The rows of a chunk -----------------------------------------------------------------------
+
+static void note_chunk(struct index_rows *rows, const struct chunk_header *header)
 {
     struct event_id last = {.counter = chunk_last(header), .actor = header->actor};
-    if (event_id_compare(last, index->rows.newest) > 0) {
-        int err = put(index, INDEX_META, NEWEST_ROW_KEY, &(struct row){.id = last});
-        if (err) {
-            return err;
-        }
-        index->rows.newest = last;
-        atomic_store(&index->rows.has_any, true);
+    if (event_id_compare(last, rows->newest) > 0) {
+        rows->newest = last;
+        rows->is_newest_noted = false;
+        atomic_store(&rows->has_any, true);
     }
-    index->rows.has_new = true;
-    return put(index, INDEX_ROWS, row_key_bytes(key), row);
+    rows->has_new = true;
+}
+
+static int add_request(struct index *index, struct bytes name, const struct event_origin *origin,
+                       struct row row)
+{
+    row.count = origin->count;
+    if (origin->kind == PRODUCER_KEY) {
+        assert(origin->producer.length == KEY_HASH_LENGTH);
+        struct key_row key = {.name = name, .key = origin->producer.data, .row = row};
+        key.hash = key_row_hash(&index->rows.keys, name, key.key);
+        index->rows.keys.loads_due++;
+        return gather(index, &key);
+    }
+    int err = note_newest(index);
+    if (err) {
+        return err;
+    }
+    row.epoch = origin->epoch;
+    row.sequence = origin->sequence;
+    struct row_key key;
+    row_key_of_producer(&key, name, origin->producer, row.id);
+    return put(index, INDEX_ROWS, row_key_bytes(&key), &row);
 }
 
 // Neighbouring events of one namespace with consecutive numbers and the same time.
@@ -60,9 +168,8 @@ static int run_end(struct index *index, const struct chunk_header *header, struc
     if (run->last.count == 0) {
         return 0;
     }
-    struct row_key key;
-    row_key_of_number(&key, run->name, run->last.number);
-    int err = row_put(index, header, &key, &run->last);
+    note_chunk(&index->rows, header);
+    int err = gather(index, &(struct key_row){.name = run->name, .row = run->last});
     run->last.count = 0;
     return err;
 }
@@ -87,12 +194,8 @@ static int add_event(struct index *index, const struct chunk_header *header, str
     if (!event_origin_of(event, &origin)) {
         return 0;
     }
-    row.epoch = origin.epoch;
-    row.sequence = origin.sequence;
-    row.count = origin.count;
-    struct row_key key;
-    row_key_of_producer(&key, event->name, origin.kind, origin.producer, id);
-    return row_put(index, header, &key, &row);
+    note_chunk(&index->rows, header);
+    return add_request(index, event->name, &origin, row);
 }
 
 int index_rows_add(struct index *index, const struct chunk_header *header, struct bytes body)
@@ -115,12 +218,15 @@ int index_rows_add(struct index *index, const struct chunk_header *header, struc
     return run_end(index, header, &run);
 }
 
+// --- The watermark -----------------------------------------------------------------------------
+
 static int publish(struct index *index, bool is_usable)
 {
     struct row_watermark *shown = &index->rows.shown;
     pthread_mutex_lock(&index->lock);
     int err = version_vector_copy(&shown->vector, &index->added.vector);
     if (!err) {
+        show_tail(&index->rows);
         shown->ordinal = index->added.ordinal;
         shown->names = index->names_next;
         shown->is_usable = is_usable;
@@ -133,8 +239,18 @@ static int publish(struct index *index, bool is_usable)
 // A part may have ended inside a slot.
 int index_rows_begin(struct index *index)
 {
+    row_tail_unref(index->rows.tail);
+    index->rows.tail = NULL;
     index->rows.is_inside_slot = !event_id_is_none(index->rows.newest);
     return publish(index, !index->rows.is_inside_slot);
+}
+
+void index_rows_deinit(struct index_rows *rows)
+{
+    row_tail_unref(rows->tail);
+    row_tail_unref(rows->shown_tail);
+    key_table_close(&rows->keys);
+    version_vector_deinit(&rows->shown.vector);
 }
 
 int index_show_rows(struct index *index)
@@ -144,6 +260,9 @@ int index_show_rows(struct index *index)
     }
     if (index->failed == 0) {
         index->failed = publish(index, true);
+    }
+    if (index->failed == 0) {
+        index->failed = key_table_load_filter(index);
     }
     return index->failed;
 }

@@ -7,6 +7,7 @@
 
 struct disk_iterator;
 struct index;
+struct row_tail;
 
 // --- The indexing thread -----------------------------------------------------------------------
 
@@ -16,8 +17,8 @@ bool index_has_new_rows(const struct index *index);
 bool index_is_inside_slot(const struct index *index);
 // Moves the watermark of rows to everything added. Errors of index_flush.
 int index_show_rows(struct index *index) MUST_CHECK;
-// The last event of the newest chunk that has rows on the disk, perhaps above the index's state;
-// the none id if there are no rows.
+// The last event of the newest chunk that has rows, perhaps above the index's state; the none id if
+// there are no rows.
 struct event_id index_newest_row(const struct index *index);
 
 // --- Any thread --------------------------------------------------------------------------------
@@ -37,6 +38,7 @@ struct row_watermark {
 struct row_reader {
     struct index *index;
     struct row_watermark watermark;
+    struct row_tail *tail;          // may be NULL
     struct disk_iterator *iterator; // opened by the first lookup that needs it
     struct buffer value;
     // The caller may set these after opening. The rows of keys and producers are then ignored
@@ -51,6 +53,8 @@ struct row_reader {
 int row_reader_open(struct row_reader *reader, struct index *index) MUST_CHECK;
 void row_reader_close(struct row_reader *reader);
 
+// Gets the memory on its way that row_reader_find will need for the lookup.
+void row_reader_prefetch(const struct row_reader *reader, const struct row_lookup *lookup);
 // Sets the results of the lookup. ERR_MEMORY; ERR_IO, ERR_CORRUPT: the index is damaged.
 int row_reader_find(struct row_reader *reader, struct row_lookup *lookup) MUST_CHECK;
 // Appends the runs after `runs->last` and raises it, up to NUMBER_RUNS_MAX runs. The same errors.

@@ -11,7 +11,8 @@
 #include "storage/index/varint.h"
 
 enum {
-    STATE_FORMAT = 2,
+    STATE_FORMAT = 3,
+    STATE_FORMAT_SINGLE_ROWS = 2, // of 0.3.0; see row_format.h
     STATE_FIXED_LENGTH = 44,
     STATE_CHECK_LENGTH = 8,
     INTENT_LENGTH = 28,
@@ -143,12 +144,17 @@ static int sheets_decode(struct index_state *state, const uint8_t **at, const ui
     return 0;
 }
 
+bool index_state_is_older(struct bytes bytes)
+{
+    return bytes.length >= 4 && load_be32(bytes.data) == STATE_FORMAT_SINGLE_ROWS;
+}
+
 int index_state_decode(struct bytes bytes, struct index_state *state)
 {
     if (bytes.length < 4) {
         return ERR_CORRUPT;
     }
-    if (load_be32(bytes.data) != STATE_FORMAT) {
+    if (load_be32(bytes.data) != STATE_FORMAT && !index_state_is_older(bytes)) {
         return ERR_VERSION;
     }
     if (bytes.length < STATE_FIXED_LENGTH + STATE_CHECK_LENGTH) {

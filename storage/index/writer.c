@@ -139,6 +139,7 @@ int index_add_late(struct index *index, const struct chunk_header *header, struc
     assert(index_has_reached(index, header->actor, chunk_last(header)));
     bool was_inside_slot = index->rows.is_inside_slot;
     int err = index->failed;
+    err = err ? err : index_rows_write(index); // readers must not take the late rows for the newest
     err = err ? err : append_chunk(index, header, body);
     index->rows.is_inside_slot = was_inside_slot;
     index->rows.has_new = true; // also a plain chunk may bring names

@@ -76,6 +76,9 @@ static int answer_lookups(struct remaining *remaining, struct row_reader *reader
     reader->has_rows = read->hides_by > 0 ? has_rows : NULL;
     reader->context = remaining;
     for (uint32_t i = 0; i < read->lookups_count; i++) {
+        row_reader_prefetch(reader, &read->lookups[i]);
+    }
+    for (uint32_t i = 0; i < read->lookups_count; i++) {
         int err = answer_lookup(remaining, reader, &read->lookups[i], &read->reason);
         if (err) {
             return err;

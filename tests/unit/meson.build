@@ -194,7 +194,7 @@ unit_tests += {
   },
   'storage/index': {
     'dependencies': [storage],
-    'names': ['damage', 'index', 'name_table', 'posting'],
+    'names': ['damage', 'index', 'name_table', 'posting', 'row_costs'],
     'sources': files('storage/index/index_fixture.c'),
   },
   'storage/index/threads': {

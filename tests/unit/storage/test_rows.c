@@ -1,7 +1,6 @@
 // The rows of numbered events against a model, which is a list of the requests that were stored.
 #include "proto/base/limits.h"
 #include "storage/index/internal.h"
-#include "storage/index/row_format.h"
 #include "storage/indexer/indexer.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
@@ -343,6 +342,8 @@ static void disturb(struct world *world)
         store_lose_index(world->log.store, INDEX_KNOWS_LOST);
     } else if (choice == 13) { // the next series continues the numbers
         world->head = (struct chunk_header){.actor = (uint16_t)(world->head.actor + 1)};
+    } else if (choice < 18) { // blocks end at other places than before a crash
+        ck_assert_int_eq(index_rows_write(world->log.store->index), 0);
     }
 }
 
@@ -493,23 +494,34 @@ START_TEST(a_damaged_chunk_fails_lookups_until_it_is_repaired)
 }
 END_TEST
 
+// Flips a bit in the first value of this kind of row.
+static void damage_row(struct world *world, char kind)
+{
+    struct disk_iterator *rows;
+    struct buffer key = {0};
+    ck_assert_int_eq(disk_iterator_open(world->log.index, INDEX_ROWS, DISK_READ_POINT, &rows), 0);
+    disk_iterator_seek(rows, bytes_of(&kind, 1));
+    ck_assert_int_eq(buffer_append(&key, disk_iterator_key(rows)), 0);
+    disk_iterator_close(rows);
+    ck_assert_int_eq(key.data[0], kind);
+    ck_assert_int_eq(disk_medium_flip(world->log.index_medium, INDEX_ROWS, buffer_bytes(&key), 1),
+                     0);
+    buffer_deinit(&key);
+}
+
 START_TEST(a_damaged_or_unreadable_row_is_rebuilt)
 {
-    for (unsigned round = 0; round < 4; round++) {
+    static const char KINDS[] = "nhrnr";
+    for (unsigned round = 0; KINDS[round] != '\0'; round++) {
         struct world world;
-        struct row_key key;
         world_init(&world, 1, DISK_KIND_MEMORY);
         struct stored_request *request = commit_keyed(&world, 1);
         ck_assert_uint_eq(version_of(&world, true), 1);
+        ck_assert_int_eq(index_rows_write(world.log.store->index), 0);
         struct row_lookup lookup = producer_lookup(request);
-        row_key_of_producer(&key, lookup.name, PRODUCER_KEY, lookup.producer, request->row.id);
-        if (round % 2 == 0) {
-            lookup.kind = ROW_VERSION;
-            row_key_of_number(&key, lookup.name, 1);
-        }
-        if (round < 2) {
-            ck_assert_int_eq(
-                disk_medium_flip(world.log.index_medium, INDEX_ROWS, row_key_bytes(&key), 1), 0);
+        lookup.kind = KINDS[round] == 'n' ? ROW_VERSION : ROW_PRODUCER;
+        if (round < 3) {
+            damage_row(&world, KINDS[round]);
         } else {
             disk_medium_fail(world.log.index_medium, DISK_FAULT_READ, 1, false);
         }
@@ -541,6 +553,7 @@ START_TEST(rows_of_chunks_that_the_log_no_longer_has_are_dropped)
     world_init(&world, 1, DISK_KIND_MEMORY);
     struct row_lookup lookup = producer_lookup(commit_keyed(&world, 1));
     ck_assert_uint_eq(version_of(&world, true), 1);
+    ck_assert_int_eq(index_rows_write(world.log.store->index), 0);
     fixture_close(&world.log);
     world_open(&world);
     ck_assert_uint_eq(world.rebuilds, 0);
@@ -596,12 +609,19 @@ START_TEST(rows_after_a_seal_are_ignored)
     world.head = (struct chunk_header){.actor = SERIES_ACTOR_MIN + 1};
     struct event_id last = commit_keyed(&world, 4)->row.id;
     ck_assert_uint_eq(version_of(&world, true), 6);
+    if (_i == 1) {
+        ck_assert_int_eq(index_rows_write(world.log.store->index), 0);
+        ck_assert_uint_eq(version_of(&world, true), 6);
+    }
     lookup = version_lookup(SPACE_NAMES[0]);
     lookup.kind = ROW_NUMBER;
     lookup.number = 3;
     ck_assert_int_ge(look_up(&world, &lookup, 1, true), 0);
     ck_assert(lookup.is_found && lookup.row.number == 3);
     ck_assert_uint_eq(lookup.row.id.counter, last.counter - 3);
+    lookup.number = 2;
+    ck_assert_int_ge(look_up(&world, &lookup, 1, true), 0);
+    ck_assert(lookup.is_found && lookup.row.id.counter == seal);
     world_deinit(&world);
 }
 END_TEST
@@ -704,7 +724,7 @@ int main(void)
     suite_add(suite, an_index_that_cannot_be_made_fails_lookups);
     suite_add(suite, rows_of_chunks_that_the_log_no_longer_has_are_dropped);
     suite_add(suite, a_page_of_namespaces_tells_their_versions);
-    suite_add(suite, rows_after_a_seal_are_ignored);
+    suite_add_loop(suite, rows_after_a_seal_are_ignored, 0, 2);
     suite_add(suite, the_floor_stays_below_the_first_event_that_a_removal_leaves);
     suite_add_loop(suite, a_trim_after_a_seal_leaves_the_numbers_of_the_next_series, 0, 2);
     return check_main(suite);
