@@ -25,6 +25,7 @@ model_sources = files(
   'model/attribute_match.c',
   'model/block.c',
   'model/chunk.c',
+  'model/chunk_prefix.c',
   'model/cluster_row.c',
   'model/event.c',
   'model/event_id.c',

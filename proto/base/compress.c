@@ -36,3 +36,13 @@ int decompress_block(struct bytes encoded, uint8_t *out, size_t plain_length)
                                      (int)plain_length);
     return length >= 0 && (size_t)length == plain_length ? 0 : ERR_CORRUPT;
 }
+
+int decompress_prefix(struct bytes encoded, uint8_t *out, size_t length)
+{
+    if (encoded.length > INT_MAX || length > INT_MAX) {
+        return ERR_CORRUPT;
+    }
+    int found = LZ4_decompress_safe_partial((const char *)encoded.data, (char *)out,
+                                            (int)encoded.length, (int)length, (int)length);
+    return found >= 0 && (size_t)found == length ? 0 : ERR_CORRUPT;
+}

@@ -14,3 +14,5 @@ size_t compress_block(void *state, struct bytes plain, uint8_t *out, size_t out_
 
 // Decompresses exactly `plain_length` bytes into out. ERR_CORRUPT when the input is not that.
 int decompress_block(struct bytes encoded, uint8_t *out, size_t plain_length) MUST_CHECK;
+// The same for the first `length` bytes of a longer input.
+int decompress_prefix(struct bytes encoded, uint8_t *out, size_t length) MUST_CHECK;

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
+#include "proto/model/chunk_prefix.h"
 #include "proto/model/slice.h"
 #include "storage/read/source.h"
 #include "storage/read/steps.h"
@@ -216,6 +217,22 @@ static int open_chunk_walk(struct open_chunk *open)
     return rest.length == 0 ? 0 : ERR_CORRUPT;
 }
 
+// The index has told the positions, so the events after the last of them are not parsed, and mostly
+// not decompressed. The other events of a chunk are the main cost of reading one namespace.
+static int open_chunk_take_matches(struct open_chunk *open, struct bytes chunk,
+                                   const struct filter *filter)
+{
+    unsigned count = 64 - (unsigned)__builtin_clzll(open->positions);
+    int result = chunk_body_prefix(&open->header, chunk, count, &open->body, open->offsets);
+    for (uint64_t left = open->positions; result == 0 && left != 0; left &= left - 1) {
+        unsigned i = (unsigned)__builtin_ctzll(left);
+        struct bytes event =
+            bytes_of(open->body.data + open->offsets[i], open->offsets[i + 1] - open->offsets[i]);
+        open->positions ^= (filter_narrow(filter, event, 1, 1) ^ 1) << i;
+    }
+    return result;
+}
+
 // Opens a chunk for merging, or passes it when nothing in it matches.
 static int canonical_open_chunk(struct store *store, struct read *read,
                                 const struct source_chunk *chunk)
@@ -235,8 +252,10 @@ static int canonical_open_chunk(struct store *store, struct read *read,
     }
     open->header = chunk->header;
     open->positions = chunk->positions;
-    int result = open_chunk_take_body(open, chunk->chunk);
-    result = result == 0 ? open_chunk_walk(open) : result;
+    int result = chunk->is_exact_match
+                     ? open_chunk_take_matches(open, chunk->chunk, read->filter)
+                     : chunk_body_prefix(&open->header, chunk->chunk, open->header.count,
+                                         &open->body, open->offsets);
     if (result == ERR_CORRUPT) {
         result = store_corrupt(store, open->header.actor, open->header.first, &read->reason);
     }
@@ -244,9 +263,6 @@ static int canonical_open_chunk(struct store *store, struct read *read,
     if (result == 0 && must_match) {
         open->positions &=
             filter_positions(canonical->cache, buffer_bytes(&open->body), open->header.count);
-    } else if (result == 0 && chunk->is_exact_match) {
-        open->positions = filter_narrow(read->filter, buffer_bytes(&open->body), open->header.count,
-                                        open->positions);
     }
     if (result != 0) {
         open_chunk_release(canonical, open);

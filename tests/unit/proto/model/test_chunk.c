@@ -4,6 +4,7 @@
 
 #include "proto/base/compress.h"
 #include "proto/base/limits.h"
+#include "proto/model/chunk_prefix.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/proto/model/sample_event.h"
 
@@ -400,6 +401,36 @@ START_TEST(a_body_that_is_not_lz4_is_corrupt)
 }
 END_TEST
 
+// The first event is far longer than the average, so the guess is too short for some prefixes.
+START_TEST(every_prefix_of_a_body_has_its_events)
+{
+    struct buffer body = {0};
+    struct buffer chunk = {0};
+    struct buffer prefix = {0};
+    struct chunk_header header;
+    uint32_t expected[CHUNK_EVENTS_MAX + 1] = {0};
+    char data[300] = {0};
+    memset(data, 'x', sizeof data - 1);
+    for (unsigned i = 0; i < CHUNK_EVENTS_MAX; i++) {
+        append_event(&body, "/a", i == 0 ? data : data + sizeof data - 1 - i);
+        expected[i + 1] = (uint32_t)body.length;
+    }
+    append_chunk(&chunk, buffer_bytes(&body), CHUNK_EVENTS_MAX, _i == 1);
+    ck_assert_int_eq(chunk_header_parse(buffer_bytes(&chunk), &header), 0);
+    for (unsigned count = 1; count <= CHUNK_EVENTS_MAX; count++) {
+        uint32_t offsets[CHUNK_EVENTS_MAX + 1];
+        ck_assert_int_eq(chunk_body_prefix(&header, buffer_bytes(&chunk), count, &prefix, offsets),
+                         0);
+        ck_assert_mem_eq(offsets, expected, (count + 1) * sizeof *offsets);
+        ck_assert_uint_ge(prefix.length, expected[count]);
+        ck_assert_mem_eq(prefix.data, body.data, prefix.length);
+    }
+    buffer_deinit(&body);
+    buffer_deinit(&chunk);
+    buffer_deinit(&prefix);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("chunk");
@@ -415,5 +446,6 @@ int main(void)
     suite_add(suite, namespaces_of_the_system_stand_in_chunks_of_their_own);
     suite_add(suite, a_chunk_with_something_behind_it_is_no_chunk);
     suite_add(suite, a_body_that_is_not_lz4_is_corrupt);
+    suite_add_loop(suite, every_prefix_of_a_body_has_its_events, 0, 2);
     return check_main(suite);
 }
