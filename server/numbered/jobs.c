@@ -96,6 +96,22 @@ static void copy_views(struct job *job)
     }
 }
 
+// Leaves the results alone: zeroing their text would double the memory that a request touches.
+static void fill_request(struct leader_request *request, const struct peer_numbered *numbered,
+                         const struct produce_draft *draft)
+{
+    request->ballot = numbered->ballot;
+    request->clock = numbered->clock;
+    request->is_barrier = (numbered->flags & NUMBERED_BARRIER) != 0;
+    request->name = draft->name;
+    request->events = numbered->events;
+    request->events_count = numbered->events_count;
+    request->conditions = numbered->conditions;
+    request->steps = numbered->steps;
+    request->steps_count = draft->steps_count;
+    request->finished = job_done;
+}
+
 int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
                 const struct produce_draft *draft, struct numbered_request *owner, bool is_member)
 {
@@ -117,20 +133,9 @@ int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
         jobs->chain = (struct leader_chain){0};
         jobs->is_chain_refused = false;
     }
-    job->request = (struct leader_request){
-        .ballot = numbered->ballot,
-        .clock = numbered->clock,
-        .is_barrier = (numbered->flags & NUMBERED_BARRIER) != 0,
-        .name = draft->name,
-        .events = numbered->events,
-        .events_count = numbered->events_count,
-        .conditions = numbered->conditions,
-        .steps = numbered->steps,
-        .steps_count = draft->steps_count,
-        .results = results,
-        .chain = (numbered->flags & NUMBERED_CHAINED) ? &jobs->chain : NULL,
-        .finished = job_done,
-    };
+    fill_request(&job->request, numbered, draft);
+    job->request.results = results;
+    job->request.chain = (numbered->flags & NUMBERED_CHAINED) ? &jobs->chain : NULL;
     list_init(&job->link);
     job->jobs = jobs;
     job->token = numbered->token;

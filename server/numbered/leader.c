@@ -137,6 +137,7 @@ void leader_submit(struct leader *leader, struct leader_request *request)
     request->stored_events = 0;
     list_init(&request->link);
     list_append(&leader->submitted, &request->link);
+    leader_rows_announce(leader, request);
     raise_clock(leader, request->clock);
     bool is_first = leader->request_bytes == 0;
     leader->request_bytes += bytes_of_request(request);

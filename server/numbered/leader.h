@@ -50,6 +50,7 @@ struct leader_request {
     struct list_node link;
     uint64_t serial;
     uint64_t round;
+    uint8_t key_hash[KEY_HASH_LENGTH];
     struct cached_row *version_row;
     struct cached_row *producer_row;
     struct cached_row *older_row;

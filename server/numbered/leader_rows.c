@@ -10,7 +10,10 @@
 #include "proto/base/planted.h"
 #include "server/numbered/leader_state.h"
 
-enum { CATCH_UP_CHUNKS_MAX = 1024 }; // the indexer needs milliseconds for so many
+enum {
+    CATCH_UP_CHUNKS_MAX = 1024,       // the indexer needs milliseconds for so many
+    PINNED_BYTES_WANTED = 256 * 1024, // more rows would not stay in the processor's cache
+};
 
 void leader_rows_reset(struct leader *leader)
 {
@@ -26,6 +29,29 @@ void leader_rows_reset(struct leader *leader)
 }
 
 // --- The rows of a request ---------------------------------------------------------------------
+
+static struct cached_key producer_key_of(const struct leader_request *request)
+{
+    enum producer_kind kind = request->conditions.producer_kind;
+    return (struct cached_key){
+        .kind = CACHED_PRODUCER,
+        .producer_kind = kind,
+        .name = request->name,
+        .producer = kind == PRODUCER_KEY ? bytes_of(request->key_hash, KEY_HASH_LENGTH)
+                                         : request->conditions.producer,
+    };
+}
+
+void leader_rows_announce(struct leader *leader, struct leader_request *request)
+{
+    if (request->is_barrier || request->steps_count > 0 ||
+        request->conditions.producer_kind != PRODUCER_KEY) {
+        return;
+    }
+    key_hash(request->conditions.producer, request->key_hash);
+    const struct cached_key key = producer_key_of(request);
+    row_cache_prefetch(&leader->cache, &key);
+}
 
 static int hold_rows(struct leader *leader, struct leader_request *request)
 {
@@ -44,14 +70,7 @@ static int hold_rows(struct leader *leader, struct leader_request *request)
     if (conditions->producer_kind == PRODUCER_NONE) {
         return 0;
     }
-    uint8_t hash[KEY_HASH_LENGTH];
-    key.kind = CACHED_PRODUCER;
-    key.producer_kind = conditions->producer_kind;
-    key.producer = conditions->producer;
-    if (conditions->producer_kind == PRODUCER_KEY) {
-        key_hash(conditions->producer, hash);
-        key.producer = bytes_of(hash, sizeof hash);
-    }
+    key = producer_key_of(request);
     request->producer_row = row_cache_get(&leader->cache, &key);
     if (!request->producer_row) {
         return ERR_MEMORY;
@@ -241,7 +260,7 @@ static void begin_lookups(struct leader *leader)
 static bool wants_cover(const struct leader *leader)
 {
     return leader->confirmed_events > leader->covered.events &&
-           (leader_rows_are_behind(leader) ||
+           (leader_rows_are_behind(leader) || leader->cache.pinned_bytes > PINNED_BYTES_WANTED ||
             leader->cache.pinned_bytes > leader->cache.bytes_max / 4 ||
             lag_events(leader) > leader->config.lag_events_max / 4);
 }

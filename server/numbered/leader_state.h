@@ -129,6 +129,9 @@ bool request_fail_if_chain_broken(struct leader *leader, struct leader_request *
 // Empties the cache for a new term. No read may be under way.
 void leader_rows_reset(struct leader *leader);
 
+// Hashes the key of a new request, and gets the cache's memory for it on its way.
+void leader_rows_announce(struct leader *leader, struct leader_request *request);
+
 // Gives submitted requests their rows, as far as the cache has room.
 void leader_rows_prepare(struct leader *leader);
 

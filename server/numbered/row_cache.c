@@ -10,7 +10,7 @@
 
 enum {
     BUCKETS_MIN = 256,
-    ROW_OVERHEAD_BYTES = 32, // the allocator's header, and two buckets
+    ROW_OVERHEAD_BYTES = 48, // the allocator's header, and four buckets
 };
 
 static size_t row_bytes(const struct cached_row *row)
@@ -136,7 +136,7 @@ static struct cached_row *find_row(const struct row_cache *cache, const struct c
 static struct cached_row *add_row(struct row_cache *cache, const struct cached_key *key,
                                   uint64_t hash)
 {
-    if (cache->rows_count >= cache->buckets_count) {
+    if (cache->rows_count >= cache->buckets_count / 2) {
         grow_buckets(cache);
     }
     size_t name_length = key->name.length;
@@ -158,6 +158,13 @@ static struct cached_row *add_row(struct row_cache *cache, const struct cached_k
     cache->held_bytes += row_bytes(row);
     evict_idle(cache);
     return row;
+}
+
+void row_cache_prefetch(const struct row_cache *cache, const struct cached_key *key)
+{
+    if (cache->buckets) {
+        __builtin_prefetch(bucket_of(cache, hash_of(cache, key)));
+    }
 }
 
 struct cached_row *row_cache_get(struct row_cache *cache, const struct cached_key *key)

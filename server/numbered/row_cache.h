@@ -68,6 +68,8 @@ void row_cache_init(struct row_cache *cache, size_t bytes_max, uint64_t seed);
 // Frees all rows, also the pinned ones; none may be referenced. The cache can be used again.
 void row_cache_clear(struct row_cache *cache);
 
+void row_cache_prefetch(const struct row_cache *cache, const struct cached_key *key);
+
 // Returns the row with a reference. A row that was not cached is CACHED_WANTED. NULL: no memory.
 struct cached_row *row_cache_get(struct row_cache *cache, const struct cached_key *key);
 void row_cache_unref(struct row_cache *cache, struct cached_row *row); // NULL is fine

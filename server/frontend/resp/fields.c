@@ -7,6 +7,8 @@
 
 #include "proto/text/json_writer.h"
 
+enum { JSON_BYTES_USUAL = 1000 }; // so that the buffer seldom grows
+
 // The encoded attributes of an event with fields: an array of two strings.
 static const char ATTRIBUTES[] = "\x92\xac"
                                  "content-type"
@@ -56,6 +58,9 @@ int fields_append_event(struct buffer *out, struct bytes key, const struct bytes
         return event_append(out, key, words[1], bytes_of(NULL, 0));
     }
     buffer_clear(scratch);
+    if (buffer_reserve(scratch, JSON_BYTES_USUAL)) {
+        return ERR_MEMORY;
+    }
     struct json_writer to = {.out = scratch};
     json_write(&to, "{");
     for (size_t i = 0; i < words_count && to.err == 0; i += 2) {

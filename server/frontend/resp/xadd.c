@@ -40,7 +40,10 @@ static void join_next_calls(struct resp_call *call, const struct write_command *
                             struct write_batch *batch, struct buffer *scratch)
 {
     const struct resp_call *next = call->resp->next_call;
-    size_t event_bytes_max = next ? joined_event_bytes_max(call) : 0;
+    if (!next || !write_command_can_join(command, call, next)) {
+        return;
+    }
+    size_t event_bytes_max = joined_event_bytes_max(call);
     if (batch->events.length > event_bytes_max) {
         return;
     }
