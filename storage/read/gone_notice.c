@@ -507,7 +507,7 @@ static int search_by_name(struct search *search, struct record_reader *reader, s
 
 static int search_disk(struct search *search, struct store *store)
 {
-    int result = search->has_new_losses ? gone_each_lost(store, lost_found, search) : 0;
+    int result = search->has_new_losses ? gone_each_lost(store->log, lost_found, search) : 0;
     if (result != 0) {
         return result;
     }

@@ -108,7 +108,7 @@ static int find_repeat(struct store *store, struct finding *finding)
 // The pending removals come first, so that none is missed while the sweep settles it.
 static int find_next(struct store *store, struct read *read, struct finding *finding)
 {
-    int result = gone_each_lost(store, add_range, finding);
+    int result = gone_each_lost(store->log, add_range, finding);
     if (result == 0) {
         result = search_pending(finding, store->gone, read->gone_serial);
     }

@@ -429,23 +429,28 @@ int gone_read_spared(struct store *store, struct event_id *spared_out)
     return result == DISK_NOT_FOUND ? 0 : result;
 }
 
-int gone_each_lost(struct store *store, lost_range_found *found, void *context)
+int record_reader_seek_lost(struct record_reader *reader, struct disk *log)
 {
-    struct record_reader reader = {0};
-    struct bytes prefix = bytes_of_text(META_LOST);
-    int result = reader_seek(&reader, store->log, prefix, prefix);
-    while (result == 0 && (result = reader_settle(&reader)) == 0) {
-        struct bytes key = disk_iterator_key(reader.iterator);
-        struct bytes value = disk_iterator_value(reader.iterator);
-        struct bytes rest = bytes_of(key.data + prefix.length, key.length - prefix.length);
-        struct done_range range;
-        bool is_sound = value.length == SERIAL_LENGTH && done_range_next(&rest, &range) == 0;
-        result = is_sound ? found(context, load_be64(value.data), range) : ERR_CORRUPT;
-        disk_iterator_next(reader.iterator);
+    return reader_seek_anew(reader, log, bytes_of_text(META_LOST), bytes_of_text(META_LOST));
+}
+
+int record_reader_next_lost(struct record_reader *reader, uint64_t *serial_out,
+                            struct done_range *range_out)
+{
+    int result = reader_settle(reader);
+    if (result != 0) {
+        return result;
     }
-    bool has_ended = reader.has_passed;
-    record_reader_deinit(&reader);
-    return has_ended ? 0 : result;
+    struct bytes key = disk_iterator_key(reader->iterator);
+    struct bytes value = disk_iterator_value(reader->iterator);
+    struct bytes rest =
+        bytes_of(key.data + reader->prefix.length, key.length - reader->prefix.length);
+    if (value.length != SERIAL_LENGTH || done_range_next(&rest, range_out) != 0) {
+        return ERR_CORRUPT;
+    }
+    *serial_out = load_be64(value.data);
+    disk_iterator_next(reader->iterator);
+    return 0;
 }
 
 typedef int record_change(struct disk_batch *batch, const struct pending_removal *removal,
@@ -549,7 +554,7 @@ static int add_to_digest(void *context, uint64_t serial, struct done_range range
 // A damaged table must not prevent a start. No reader has that digest, so each meets the damage.
 static int load_digest(struct store *store, struct gone_state *state)
 {
-    int result = gone_each_lost(store, add_to_digest, state);
+    int result = gone_each_lost(store->log, add_to_digest, state);
     if (result == ERR_CORRUPT) {
         state->losses = UINT32_MAX;
     }

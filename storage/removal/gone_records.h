@@ -112,8 +112,30 @@ static inline MUST_CHECK int gone_each_settled(struct disk *log, const struct fi
 // Ranges that were given up as lost. gone_find_lost returns 0, DISK_NOT_FOUND or ERR_*.
 void gone_put_lost(struct disk_batch *batch, struct done_range range, uint64_t serial);
 int gone_find_lost(struct store *store, struct done_range range) MUST_CHECK;
+
+// Selects the lost ranges. The second function returns 0 and the next one, RECORDS_END, or an
+// error.
+int record_reader_seek_lost(struct record_reader *reader, struct disk *log) MUST_CHECK;
+int record_reader_next_lost(struct record_reader *reader, uint64_t *serial_out,
+                            struct done_range *range_out) MUST_CHECK;
+
+// Visits the lost ranges. A result other than 0 ends the walk, which returns it.
 typedef int lost_range_found(void *context, uint64_t serial, struct done_range range);
-int gone_each_lost(struct store *store, lost_range_found *found, void *context) MUST_CHECK;
+static inline MUST_CHECK int gone_each_lost(struct disk *log, lost_range_found *found,
+                                            void *context)
+{
+    struct record_reader reader = {0};
+    uint64_t serial;
+    struct done_range range;
+    int result = 0;
+    int step = record_reader_seek_lost(&reader, log);
+    while (step == 0 && result == 0 &&
+           (step = record_reader_next_lost(&reader, &serial, &range)) == 0) {
+        result = found(context, serial, range);
+    }
+    record_reader_deinit(&reader);
+    return step < 0 ? step : result;
+}
 
 // Reads the record of spare_record.h. A missing record leaves `spared_out` unchanged. ERR_*.
 int gone_read_spared(struct store *store, struct event_id *spared_out) MUST_CHECK;
