@@ -413,7 +413,8 @@ struct read {
     uint32_t lookups_count;     // ROWS: may be 0
     bool tells_gone;            // CANONICAL, ARRIVAL: report events above `lower` that may be gone
     bool is_gone_check;         // with tells_gone: the step ends after the report, and is done
-    uint64_t gone_serial; // with tells_gone: those up to it need no report (advanced by reads)
+    uint64_t gone_serial;  // with tells_gone: those up to it need no report (advanced by reads)
+    uint64_t began_serial; // with tells_gone: the newest one when the reader began
     struct accounted accounted; // with tells_gone: these need no report either (advanced by reads)
     struct position finished;   // with tells_gone: nor do these events, which the reader has had
     enum read_holes holes;

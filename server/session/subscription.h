@@ -73,6 +73,7 @@ struct subscription {
     uint64_t ordinal_next;        // LIVE
     uint64_t tails_version;       // the service's, when `upper` and `ordinal_next` were set
     uint64_t gone_serial;         // removals and losses up to this serial need no notice
+    uint64_t began_serial;        // the newest one when the subscription began
     struct accounted accounted;   // neither do these; the client gets them with its cursor
     uint32_t searches_repeated;   // for the start, because of removals
     uint64_t delivered;

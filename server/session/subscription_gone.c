@@ -17,7 +17,8 @@ static bool takes_marks(const struct subscription *subscription)
 int subscription_account_start(struct subscription *subscription, bool is_fresh)
 {
     struct store_port *port = subscription->session->service->port;
-    if (store_port_gone_serial(port) == 0) {
+    subscription->began_serial = store_port_gone_serial(port);
+    if (subscription->began_serial == 0) {
         return 0;
     }
     if (is_fresh) {
@@ -33,6 +34,7 @@ int subscription_watch_gone(struct subscription *subscription)
     read->holes = read->tells_gone ? read->holes : HOLES_AWAITED;
     read->tells_gone = true;
     read->gone_serial = subscription->gone_serial;
+    read->began_serial = subscription->began_serial;
     return accounted_copy(&read->accounted, &subscription->accounted);
 }
 

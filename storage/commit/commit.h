@@ -120,9 +120,11 @@ int commit_add_removal(struct store *store, struct event_id id, struct bytes dat
 // Records the removals among the events of a system chunk.
 int commit_add_removals(struct store *store, const struct chunk_header *header,
                         struct bytes chunk) MUST_CHECK;
-// Notes that the append brought a chunk that lacks events, and ends at `last`.
+// Notes that the append brought a chunk that lacks events.
 int commit_add_hole(struct store *store, const struct append *append,
-                    struct event_id last) MUST_CHECK;
+                    struct done_range chunk) MUST_CHECK;
+// Notes a lost range that this log has never held, and so does not know the removals of.
+int commit_skip_lost(struct store *store, struct done_range range) MUST_CHECK;
 // Records a range that was given up as lost, unless it has a record already.
 int commit_add_lost(struct store *store, struct done_range range) MUST_CHECK;
 // Writes the state, if it has changed. The commit's vector must be set.

@@ -517,8 +517,8 @@ int builder_add_chunks(struct builder *builder, struct append *append)
             result = builder_add_following(builder, &header, chunk);
         }
         if (i >= skip && result == 0 && header.gone != 0) {
-            struct event_id last = {.counter = chunk_last(&header), .actor = header.actor};
-            result = commit_add_hole(builder->store, append, last);
+            const struct done_range range = {header.actor, header.first, chunk_last(&header)};
+            result = commit_add_hole(builder->store, append, range);
         }
     }
     return result;

@@ -80,19 +80,77 @@ static bool holds_removals(const struct store *store, const struct version_vecto
     return !own_branches_reach(&store->commit->branches, removals);
 }
 
-int commit_add_hole(struct store *store, const struct append *append, struct event_id last)
+static const struct gone_state *newest_state(const struct store *store)
 {
-    if (!append->removals || IS_PLANTED(PLANTED_HOLE_UNMARKED) ||
-        holds_removals(store, append->removals)) {
+    return store->commit->has_changed_gone ? &store->commit->gone : &store->gone->state;
+}
+
+// Notes the holes as doubted if one of their `removals` may lie in a skipped range of this actor. A
+// removal takes only events below its own counter.
+static int doubt_holes(struct store *store, uint16_t actor, const struct version_vector *removals,
+                       struct done_range holes)
+{
+    uint64_t first = version_vector_get(&newest_state(store)->skipped_firsts, actor);
+    uint64_t last = version_vector_get(&newest_state(store)->skipped_lasts, actor);
+    uint64_t removal = version_vector_get(removals, actor);
+    if (removal < first || holes.first >= last) {
+        return 0;
+    }
+    uint64_t end = holes.last < last ? holes.last : last;
+    struct gone_state *state = commit_change_gone(store);
+    if (!state || version_vector_raise(&state->ids, actor, removal < last ? removal : last) ||
+        version_vector_raise(&state->doubted, holes.actor, end) ||
+        version_vector_raise(&state->bound, holes.actor, end)) {
+        return ERR_MEMORY;
+    }
+    state->doubted_serial = ++state->serial;
+    return 0;
+}
+
+int commit_add_hole(struct store *store, const struct append *append, struct done_range chunk)
+{
+    if (!append->removals || IS_PLANTED(PLANTED_HOLE_UNMARKED)) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < newest_state(store)->skipped_lasts.count; i++) {
+        uint16_t actor = newest_state(store)->skipped_lasts.entries[i].actor;
+        int err = doubt_holes(store, actor, append->removals, chunk);
+        if (err) {
+            return err;
+        }
+    }
+    if (holds_removals(store, append->removals)) {
         return 0;
     }
     struct gone_state *state = commit_change_gone(store);
     if (!state || version_vector_merge(&state->needed, append->removals) ||
-        version_vector_raise(&state->unexplained, last.actor, last.counter) ||
-        version_vector_raise(&state->bound, last.actor, last.counter)) {
+        version_vector_raise(&state->unexplained, chunk.actor, chunk.last) ||
+        version_vector_raise(&state->bound, chunk.actor, chunk.last)) {
         return ERR_MEMORY;
     }
     state->unexplained_serial = ++state->serial;
+    return 0;
+}
+
+int commit_skip_lost(struct store *store, struct done_range range)
+{
+    struct gone_state *state = commit_change_gone(store);
+    if (!state || version_vector_raise(&state->skipped_lasts, range.actor, range.last)) {
+        return ERR_MEMORY;
+    }
+    uint64_t first = version_vector_get(&state->skipped_firsts, range.actor);
+    if ((first == 0 || range.first < first) &&
+        version_vector_set(&state->skipped_firsts, range.actor, range.first)) {
+        return ERR_MEMORY;
+    }
+    for (uint32_t i = 0; i < state->unexplained.count; i++) {
+        const struct version_entry holes = state->unexplained.entries[i];
+        int err = doubt_holes(store, range.actor, &state->needed,
+                              (struct done_range){holes.actor, 1, holes.counter});
+        if (err) {
+            return err;
+        }
+    }
     return 0;
 }
 
@@ -112,8 +170,7 @@ int commit_add_lost(struct store *store, struct done_range range)
 
 int commit_put_gone(struct store *store)
 {
-    const struct gone_state *state =
-        store->commit->has_changed_gone ? &store->commit->gone : &store->gone->state;
+    const struct gone_state *state = newest_state(store);
     const struct version_vector *held =
         commit_has_moved(store) ? &store->commit->vector : &store->published.vector;
     if (state->needed.count > 0 && !store->config.is_read_only &&

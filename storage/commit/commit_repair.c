@@ -218,8 +218,8 @@ static int put_thin_copy(struct store *store, const struct append *append,
     if (err) {
         return err;
     }
-    struct event_id last = {.counter = place->record.last, .actor = place->actor};
-    return (copy->gone & ~place->record.gone) != 0 ? commit_add_hole(store, append, last) : 0;
+    const struct done_range range = {place->actor, place->first, place->record.last};
+    return (copy->gone & ~place->record.gone) != 0 ? commit_add_hole(store, append, range) : 0;
 }
 
 // Sets the result of the append. An error fails the whole commit.
@@ -359,8 +359,8 @@ static int rebuild_put(struct rebuild *rebuild, const struct append *append)
     put_thin_chunk(store, buffer_bytes(&chunk), &rebuild->last.record);
     buffer_deinit(&chunk);
     store->commit->must_write = true;
-    struct event_id last = {.counter = range->last, .actor = range->actor};
-    return had_events ? commit_add_hole(store, append, last) : 0;
+    const struct done_range holes = {range->actor, range->first, range->last};
+    return had_events ? commit_add_hole(store, append, holes) : 0;
 }
 
 // The two would not see each other's changes of the records.
@@ -590,7 +590,7 @@ static int hollow_at_head(struct builder *builder, const struct append *append)
     if (head->last > store->commit->clock) {
         store->commit->clock = head->last;
     }
-    return 0;
+    return commit_skip_lost(store, (struct done_range){append->actor, append->first, append->last});
 }
 
 int builder_add_hollow(struct builder *builder, struct append *append)

@@ -33,6 +33,7 @@ struct search {
     const struct position *finished; // may be NULL
     uint64_t after;                  // serials above this one are searched
     uint64_t newest;                 // up to this one
+    uint64_t began;                  // as `began_serial` of a read
     struct gone_report *report;      // NULL if only `is_due` is wanted
     bool is_due;                     // a removal reaches inside `upper`
     bool is_complete;                // no record on the disk can add anything
@@ -443,6 +444,28 @@ static int search_holes_locked(struct search *search, const struct gone *gone,
     return result < 0 ? result : version_vector_merge(&search->report->sources, &state->needed);
 }
 
+// Adds the holes whose removals may be lost. A running reader cannot have accounted for new ones.
+static int search_doubted(struct search *search, const struct gone_state *state)
+{
+    if (state->doubted_serial <= search->after ||
+        (state->doubted_serial <= search->began &&
+         gone_are_doubts_accounted(state, search->accounted))) {
+        return 0;
+    }
+    const struct position position = {.vector = state->doubted};
+    const struct loss loss = {
+        .serial = state->doubted_serial,
+        .position = &position,
+        .names = bytes_of_text("**"),
+        .flags = GONE_PARTLY | GONE_MAYBE,
+    };
+    int result = search_add(search, &loss);
+    if (result != 0 || !search->report || position_reach(search, &position) == REACH_NONE) {
+        return result;
+    }
+    return version_vector_merge(&search->report->sources, &state->ids);
+}
+
 // --- Searching -----------------------------------------------------------------------------------
 
 static int search_memory_locked(struct search *search, struct gone *gone)
@@ -457,6 +480,9 @@ static int search_memory_locked(struct search *search, struct gone *gone)
         return 0;
     }
     int result = search->report ? version_vector_copy(&search->seals, &gone->seals) : 0;
+    if (result == 0) {
+        result = search_doubted(search, state);
+    }
     uint64_t count = 0;
     for (struct list_node *link = gone->pending.previous; link != &gone->pending && result == 0;
          link = link->previous) {
@@ -612,6 +638,7 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
         .accounted = &read->accounted,
         .finished = &read->finished,
         .after = after,
+        .began = read->began_serial,
         .report = report,
     };
     report_clear(report);

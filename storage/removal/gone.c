@@ -74,12 +74,16 @@ int gone_state_copy(struct gone_state *to, const struct gone_state *from)
 {
     to->serial = from->serial;
     to->unexplained_serial = from->unexplained_serial;
+    to->doubted_serial = from->doubted_serial;
     to->losses = from->losses;
     to->has_postponed = from->has_postponed;
     bool has_failed = version_vector_copy(&to->ids, &from->ids) ||
                       version_vector_copy(&to->bound, &from->bound) ||
                       version_vector_copy(&to->unexplained, &from->unexplained) ||
-                      version_vector_copy(&to->needed, &from->needed);
+                      version_vector_copy(&to->needed, &from->needed) ||
+                      version_vector_copy(&to->skipped_firsts, &from->skipped_firsts) ||
+                      version_vector_copy(&to->skipped_lasts, &from->skipped_lasts) ||
+                      version_vector_copy(&to->doubted, &from->doubted);
     return has_failed ? ERR_MEMORY : 0;
 }
 
@@ -99,6 +103,9 @@ void gone_state_deinit(struct gone_state *state)
     version_vector_deinit(&state->bound);
     version_vector_deinit(&state->unexplained);
     version_vector_deinit(&state->needed);
+    version_vector_deinit(&state->skipped_firsts);
+    version_vector_deinit(&state->skipped_lasts);
+    version_vector_deinit(&state->doubted);
 }
 
 uint32_t lost_range_digest(struct done_range range)
@@ -228,6 +235,19 @@ static void recent_add(struct gone *gone, struct list_node *removals,
     }
 }
 
+bool gone_are_doubts_accounted(const struct gone_state *state, const struct accounted *accounted)
+{
+    for (uint32_t i = 0; state->doubted.count > 0 && i < state->skipped_lasts.count; i++) {
+        const struct version_entry *last = &state->skipped_lasts.entries[i];
+        uint64_t newest = version_vector_get(&state->ids, last->actor);
+        uint64_t known = version_vector_get(&accounted->removals, last->actor);
+        if (known < newest && known < last->counter) {
+            return false;
+        }
+    }
+    return true;
+}
+
 uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *accounted)
 {
     const struct gone_state *state = &gone->state;
@@ -246,7 +266,9 @@ uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *
         version_vector_covers(&accounted->removals, gone->recent[(serial + 1) % GONE_RECENT_MAX])) {
         serial++;
     }
-    return serial;
+    bool passes_doubts =
+        serial >= state->doubted_serial && !gone_are_doubts_accounted(state, accounted);
+    return passes_doubts ? state->doubted_serial - 1 : serial;
 }
 
 void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *state)

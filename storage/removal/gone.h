@@ -40,6 +40,13 @@ struct gone_state {
     struct version_vector unexplained;
     struct version_vector needed;
     uint64_t unexplained_serial;
+    // The span of each actor's lost ranges that this log has never held. They may have had
+    // removals.
+    struct version_vector skipped_firsts;
+    struct version_vector skipped_lasts;
+    // Includes the holes that such a removal may have made. `ids` includes that removal too.
+    struct version_vector doubted;
+    uint64_t doubted_serial;
     // These two are not written to `meta`.
     bool has_postponed; // a removal will take effect once more, under the same id
     uint32_t losses;    // the digest of the ranges that were given up
@@ -96,6 +103,9 @@ void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *
 void gone_drop(struct gone *gone, struct pending_removal *const *settled, size_t count);
 
 uint64_t gone_serial(struct gone *gone);
+
+// Whether the reader has accounted for the removals that the doubted holes may have had.
+bool gone_are_doubts_accounted(const struct gone_state *state, const struct accounted *accounted);
 
 // Returns a serial up to which the reader has accounted for everything. The caller holds the lock.
 uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *accounted);

@@ -123,6 +123,18 @@ static struct bytes list_entries(const struct removal *removal)
 
 // --- Writing -------------------------------------------------------------------------------------
 
+// This part follows the others, and only in a log that has skipped a lost range.
+static int doubts_encode(const struct gone_state *state, struct buffer *out)
+{
+    uint8_t serial[SERIAL_LENGTH];
+    store_be64(serial, state->doubted_serial);
+    bool has_failed = buffer_append(out, bytes_of(serial, sizeof serial)) ||
+                      version_vector_encode(&state->skipped_firsts, out) ||
+                      version_vector_encode(&state->skipped_lasts, out) ||
+                      version_vector_encode(&state->doubted, out);
+    return has_failed ? ERR_MEMORY : 0;
+}
+
 int gone_put_state(struct disk_batch *batch, const struct gone_state *state)
 {
     struct buffer value = {0};
@@ -133,7 +145,8 @@ int gone_put_state(struct disk_batch *batch, const struct gone_state *state)
                       version_vector_encode(&state->ids, &value) ||
                       version_vector_encode(&state->bound, &value) ||
                       version_vector_encode(&state->unexplained, &value) ||
-                      version_vector_encode(&state->needed, &value);
+                      version_vector_encode(&state->needed, &value) ||
+                      (state->skipped_lasts.count > 0 && doubts_encode(state, &value));
     if (!has_failed) {
         disk_batch_put(batch, LOG_META, bytes_of_text(META_GONE), buffer_bytes(&value));
     }
@@ -511,6 +524,29 @@ int gone_delete_after(struct store *store, struct event_id last)
     return change_records(store->log, META_PENDING, delete_if_after, &last);
 }
 
+static int vectors_decode(struct bytes *rest, struct version_vector *const *vectors, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        int err = version_vector_decode(rest, vectors[i]);
+        if (err) {
+            return err == ERR_INVALID ? ERR_CORRUPT : err;
+        }
+    }
+    return 0;
+}
+
+static int doubts_decode(struct bytes value, struct gone_state *state)
+{
+    if (value.length < SERIAL_LENGTH) {
+        return ERR_CORRUPT;
+    }
+    state->doubted_serial = load_be64(value.data);
+    struct bytes rest = bytes_of(value.data + SERIAL_LENGTH, value.length - SERIAL_LENGTH);
+    struct version_vector *vectors[] = {&state->skipped_firsts, &state->skipped_lasts,
+                                        &state->doubted};
+    return vectors_decode(&rest, vectors, sizeof vectors / sizeof vectors[0]);
+}
+
 static int state_decode(struct bytes value, struct gone_state *state)
 {
     const size_t serials = 2 * (size_t)SERIAL_LENGTH;
@@ -522,13 +558,8 @@ static int state_decode(struct bytes value, struct gone_state *state)
     struct bytes rest = bytes_of(value.data + serials, value.length - serials);
     struct version_vector *vectors[] = {&state->ids, &state->bound, &state->unexplained,
                                         &state->needed};
-    for (size_t i = 0; i < sizeof vectors / sizeof vectors[0]; i++) {
-        int err = version_vector_decode(&rest, vectors[i]);
-        if (err) {
-            return err == ERR_INVALID ? ERR_CORRUPT : err;
-        }
-    }
-    return 0;
+    int err = vectors_decode(&rest, vectors, sizeof vectors / sizeof vectors[0]);
+    return err || rest.length == 0 ? err : doubts_decode(rest, state);
 }
 
 static int load_pending(struct disk *log, struct list_node *removals)

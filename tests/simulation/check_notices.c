@@ -186,7 +186,7 @@ static bool is_cause(const struct stream *stream, uint32_t removal, uint32_t nam
         return false;
     }
     if (is_maybe) {
-        return known->may_be_vague || repeats_vague_removal(stream, removal) ||
+        return known->may_be_vague || known->had_doubts || repeats_vague_removal(stream, removal) ||
                includes_unknown_holes(stream, known);
     }
     return takes_from_reader(stream, removal, names) || reaches_by_branch(stream, known);
@@ -278,7 +278,8 @@ static int64_t check_notice(const struct stream *stream, uint32_t named, uint32_
         return 0; // a range that was given up has no names
     }
     bool may_be_holes = is_maybe && has_words(text, "**") && !has_words(text, "/**");
-    if (may_be_holes && has_waited_in_vain(stream)) {
+    if (may_be_holes && (has_waited_in_vain(stream) ||
+                         removal_book_may_have_skipped(&world->removals, stream->machine))) {
         return 0;
     }
     uint32_t names = names_of_reader(stream) & (is_maybe ? UINT32_MAX : named);

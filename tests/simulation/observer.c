@@ -236,6 +236,7 @@ static bool take_hollow(struct machine *machine, uint16_t actor)
         }
         (*held)++;
     }
+    machine->world->removals.has_skipped[machine->index] |= is_hollow;
     return is_hollow;
 }
 

@@ -230,6 +230,21 @@ static bool knew_all(const struct removal_book *book, const struct machine *writ
     return writer->frozen_until.ns < before_ns;
 }
 
+// A member names only the newest removal of each actor with its holes.
+bool removal_book_may_have_skipped(const struct removal_book *book, unsigned machine)
+{
+    for (uint32_t i = 0; book->has_skipped[machine] && i < book->removals_count; i++) {
+        const struct known_removal *known = &book->removals[i];
+        const struct history_strand *strand = book->world->history.strands[known->id.actor];
+        for (uint32_t k = 0; !known->is_loss && k < strand->chunks_count; k++) {
+            if (strand->chunks[k].is_lost && strand->chunks[k].first <= known->id.counter) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 // Whether the writer got holes before a source, and may still have lacked it during its count.
 static bool had_unknown_holes(const struct removal_book *book, const struct machine *writer,
                               const struct version_vector *sources)
@@ -270,6 +285,8 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     find_sources(&known);
     known.had_unknown_holes =
         known.removal.is_erasure && had_unknown_holes(book, writer, &known.sources);
+    known.had_doubts = known.removal.is_erasure && known.has_sources &&
+                       removal_book_may_have_skipped(book, writer->index);
     known.branch_actor = writer->branch ? writer->branch_actor : 0;
     known.writer_knew_all = knew_all(book, writer);
     if (known.removal.due_ms != 0 && known.has_sources) {

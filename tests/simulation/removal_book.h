@@ -23,8 +23,9 @@ struct known_removal {
     bool may_be_vague;      // it may cause a notice that events may be gone
     bool has_sources;       // it names the removals that took its events before
     bool had_unknown_holes; // when this `rm` counted, its writer had holes and lacked a source
-    bool writer_knew_all;   // its writer had got all earlier removals a while before
-    uint16_t branch_actor;  // its writer had a branch of this actor, and may mean those events
+    bool had_doubts; // the writer of this `rm` had skipped a lost range that may have had a removal
+    bool writer_knew_all;  // its writer had got all earlier removals a while before
+    uint16_t branch_actor; // its writer had a branch of this actor, and may mean those events
     int64_t at_ns;
     int64_t came_ns[HOSTS_WITH_PATHS_MAX];    // as `held_ns`, but also if it has been swept since
     int64_t held_ns[HOSTS_WITH_PATHS_MAX];    // by machine; 0 if it does not hold the removal
@@ -53,7 +54,8 @@ struct removal_book {
     struct step *steps; // all trims and deletes that were sent; answered ones have no name
     uint32_t steps_count;
     uint32_t steps_capacity;
-    bool has_losses;      // a range was given up, perhaps of a series
+    bool has_skipped[HOSTS_WITH_PATHS_MAX]; // by machine: it passed a lost range that it never had
+    bool has_losses;                        // a range was given up, perhaps of a series
     struct event_id hole; // the last one of the current commit that came without its removal
 };
 
@@ -67,6 +69,9 @@ void removal_book_end_steps(struct removal_book *book, uint32_t first, uint32_t 
 // Takes an event that `writer` is the first to hold. It must be the last one of its strand.
 void removal_book_take(struct removal_book *book, const struct machine *writer,
                        struct history_strand *strand, uint16_t actor, const struct event *event);
+
+// Whether the machine has skipped a lost range, and cannot rule out that a removal was in it.
+bool removal_book_may_have_skipped(const struct removal_book *book, unsigned machine);
 
 // Lets the removals of the other history take the events of a branch that a rescue has saved.
 void removal_book_release_branch(struct removal_book *book, const struct machine *owner);

@@ -1,5 +1,6 @@
 // Thin chunks and empty ranges on their way from one log to another, and in repairs.
 #include "proto/base/limits.h"
+#include "proto/model/gone_notice.h"
 #include "proto/model/spare_record.h"
 #include "proto/model/thin_chunk.h"
 #include "storage/removal/gone.h"
@@ -250,6 +251,126 @@ START_TEST(the_ordinal_of_a_lost_range_at_the_head_survives_a_restart)
     fixture_close(&pair.copy);
     fixture_open(&pair.copy);
     ck_assert_uint_eq(store_port_ordinal(pair.copy.port), 2);
+    teardown(&pair);
+}
+END_TEST
+
+static void skip_lost(struct log_fixture *log, struct done_range range)
+{
+    const struct hash128 hash = {{1}};
+    struct append lost = {.kind = APPEND_HOLLOW,
+                          .actor = range.actor,
+                          .first = range.first,
+                          .last = range.last,
+                          .bytes = bytes_of(hash.bytes, sizeof hash.bytes)};
+    ck_assert_int_eq(fixture_submit(log, &lost), 0);
+}
+
+// Returns the counter up to which a new read of the first 20 events is told "may be", or 0.
+static uint64_t find_doubted(struct log_fixture *log, struct accounted *accounted)
+{
+    struct read read;
+    read_init(&read, READ_CANONICAL);
+    read.tells_gone = true;
+    read.holes = HOLES_AWAITED;
+    read.gone_serial = store_port_accounted_serial(log->port, accounted);
+    read.began_serial = store_port_gone_serial(log->port);
+    ck_assert_int_eq(accounted_copy(&read.accounted, accounted), 0);
+    ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
+    fixture_read(log, &read);
+    ck_assert(read.result == 0 && read.gone.awaited.count == 0);
+    uint64_t doubted = version_vector_get(&read.gone.up_to, ORIGIN);
+    ck_assert_int_eq(accounted_copy(accounted, &read.accounted), 0);
+    read_deinit(&read);
+    return doubted;
+}
+
+static void expect_one_notice(struct log_fixture *log, uint64_t up_to)
+{
+    struct accounted accounted = {0};
+    ck_assert_uint_eq(find_doubted(log, &accounted), up_to);
+    ck_assert_uint_eq(find_doubted(log, &accounted), 0);
+    accounted_deinit(&accounted);
+}
+
+// Sends the origin's next ten events, as if the removal 15.2 had made their holes.
+static void send_with_other_removal(struct pair *pair)
+{
+    struct read read;
+    strand_init(&read, head_of(&pair->copy), head_of(&pair->copy) + 10);
+    fixture_read(&pair->origin, &read);
+    version_vector_clear(&read.removals);
+    ck_assert_int_eq(version_vector_set(&read.removals, 2, 15), 0);
+    struct append append = {
+        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.removals};
+    ck_assert_int_eq(fixture_submit(&pair->copy, &append), 0);
+    read_deinit(&read);
+}
+
+// The loop's index is 1 if the lost range arrives before the holes.
+START_TEST(holes_whose_removal_is_lost_are_told_once_also_after_a_restart)
+{
+    const struct done_range lost = {2, 1, 16};
+    struct pair pair;
+    struct read read;
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    remove_counters(&pair.origin, 3, 3);
+    if (_i == 1) {
+        skip_lost(&pair.copy, lost);
+    }
+    send_with_other_removal(&pair);
+    send_with_other_removal(&pair);
+    skip_lost(&pair.copy, lost);
+    expect_one_notice(&pair.copy, 10);
+    fixture_close(&pair.copy);
+    fixture_open(&pair.copy);
+    expect_one_notice(&pair.copy, 10);
+    strand_init(&read, 0, 20);
+    fixture_read(&pair.copy, &read);
+    ck_assert_uint_eq(version_vector_get(&read.removals, 2), 15); // the next node must doubt too
+    read_deinit(&read);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(a_running_reader_is_told_of_further_holes_whose_removal_is_lost)
+{
+    struct pair pair;
+    struct accounted accounted = {0};
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    remove_counters(&pair.origin, 10, 11);
+    skip_lost(&pair.copy, (struct done_range){2, 1, 16});
+    send_with_other_removal(&pair);
+    uint64_t began;
+    ck_assert_int_eq(store_port_account_all(pair.copy.port, &accounted, &began), 0);
+    send_with_other_removal(&pair);
+    struct read read;
+    read_init(&read, READ_CANONICAL);
+    read.tells_gone = true;
+    read.gone_serial = read.began_serial = began;
+    read.accounted = accounted;
+    ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
+    fixture_read(&pair.copy, &read);
+    ck_assert_uint_eq(read.gone.flags, GONE_PARTLY | GONE_MAYBE);
+    ck_assert_uint_eq(version_vector_get(&read.gone.up_to, ORIGIN), 16);
+    read_deinit(&read);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(a_lost_range_that_cannot_have_the_removal_of_a_hole_causes_no_doubt)
+{
+    struct pair pair;
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    remove_counters(&pair.origin, 13, 13);
+    skip_lost(&pair.copy, (struct done_range){2, 1, 9});  // ends before the hole
+    skip_lost(&pair.copy, (struct done_range){3, 1, 30}); // its actor has written no removal
+    send_with_other_removal(&pair);
+    send_with_other_removal(&pair);
+    ck_assert_uint_eq(pair.copy.store->gone->state.doubted.count, 0);
     teardown(&pair);
 }
 END_TEST
@@ -586,6 +707,9 @@ static Suite *suite(void)
     suite_add(suite, unconfirmed_events_explain_a_hole_only_once_they_are_confirmed);
     suite_add(suite, a_rescued_branch_explains_no_hole);
     suite_add(suite, the_ordinal_of_a_lost_range_at_the_head_survives_a_restart);
+    suite_add_loop(suite, holes_whose_removal_is_lost_are_told_once_also_after_a_restart, 0, 2);
+    suite_add(suite, a_running_reader_is_told_of_further_holes_whose_removal_is_lost);
+    suite_add(suite, a_lost_range_that_cannot_have_the_removal_of_a_hole_causes_no_doubt);
     suite_add(suite, a_head_inside_an_empty_range_gets_the_rest_of_it);
     suite_add(suite, duplicates_with_other_holes_are_not_forks);
     suite_add(suite, an_empty_range_is_cut_at_a_seal);
