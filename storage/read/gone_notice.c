@@ -384,6 +384,13 @@ static int lost_found(void *context, uint64_t serial, struct done_range range)
 
 // --- Holes whose removals have not arrived -------------------------------------------------------
 
+static int search_add_holes(struct search *search, uint64_t serial, const struct position *holes)
+{
+    const struct loss loss = {serial, .position = holes, .names = bytes_of_text("**"),
+                              .flags = GONE_PARTLY | GONE_MAYBE};
+    return search_add(search, &loss);
+}
+
 static bool meets_holes(const struct search *search, const struct gone_state *state)
 {
     const struct position holes = {.vector = state->unexplained};
@@ -433,14 +440,8 @@ static int search_holes_locked(struct search *search, const struct gone *gone,
         return version_vector_copy(&search->report->awaited, &state->needed);
     }
     const struct position position = {.vector = state->unexplained};
-    const struct loss loss = {
-        .serial = state->unexplained_serial,
-        .position = &position,
-        .names = bytes_of_text("**"),
-        .flags = GONE_PARTLY | GONE_MAYBE,
-    };
     search->has_holes = true;
-    int result = search_add(search, &loss);
+    int result = search_add_holes(search, state->unexplained_serial, &position);
     return result < 0 ? result : version_vector_merge(&search->report->sources, &state->needed);
 }
 
@@ -453,13 +454,7 @@ static int search_doubted(struct search *search, const struct gone_state *state)
         return 0;
     }
     const struct position position = {.vector = state->doubted};
-    const struct loss loss = {
-        .serial = state->doubted_serial,
-        .position = &position,
-        .names = bytes_of_text("**"),
-        .flags = GONE_PARTLY | GONE_MAYBE,
-    };
-    int result = search_add(search, &loss);
+    int result = search_add_holes(search, state->doubted_serial, &position);
     if (result != 0 || !search->report || position_reach(search, &position) == REACH_NONE) {
         return result;
     }
