@@ -178,7 +178,8 @@ static int disk_rocksdb_write_synced(struct disk *base, struct disk_batch *batch
     if (!disk->has_write_log) {
         return ERR_UNSUPPORTED;
     }
-    write_log_space_prepare(&disk->space, disk->directory_fd, batch_bytes(batch));
+    write_log_space_prepare(&disk->space, disk->directory_fd, &disk->write_lock,
+                            batch_bytes(batch));
     return write_to_log(disk, batch);
 }
 

@@ -44,6 +44,7 @@ struct rocksdb_disk {
     bool has_write_log;
     atomic_bool has_failed;
     // Synced writes share it. A write whose sync is a separate call holds it alone until then.
+    // So does the lengthening of the write-ahead log.
     pthread_rwlock_t write_lock;
     rocksdb_cache_t *cache;
     rocksdb_writeoptions_t *write_options;

@@ -1,8 +1,9 @@
 // The sync of an append also commits the file's new length, which costs a small write as much time
 // as its data. RocksDB allocates blocks ahead, but keeps the length (FALLOC_FL_KEEP_SIZE). It
 // writes at its own offset and reads zeros as unused space, so the file can be lengthened from
-// outside. fallocate never changes written bytes: it needs no lock, and a wrong estimate does no
-// harm.
+// outside. The new space is also written, because the first sync of a block that is only allocated
+// commits that change too: 10 KB took 230 µs instead of 130. The zeros go after the end of the
+// file while no other write runs, so a wrong estimate does no harm.
 //
 // A crash can now leave a partial write followed by zeros: see write_log_cut_torn_end.
 #include "storage/disk/write_log_space.h"
@@ -10,6 +11,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -18,10 +20,23 @@
 
 enum {
     STEP_BYTES = 1 * MIB,
+    PIECE_BYTES = 16 * KIB,
     SMALL_BYTES_MAX = 32 * KIB, // larger writes gain nothing
     SMALL_WRITES_MIN = 32,
     RECORD_HEADER_BYTES = 7,
 };
+
+// The next sync of the file writes the zeros to the disk. Until then, the allocation makes sure
+// that a crash leaves no other bytes there.
+static void append_zeros(int fd, off_t length)
+{
+    void *zeros = calloc(1, PIECE_BYTES);
+    bool goes_on = zeros && fallocate(fd, 0, length, STEP_BYTES) == 0;
+    for (off_t offset = 0; goes_on && offset < STEP_BYTES; offset += PIECE_BYTES) {
+        goes_on = pwrite(fd, zeros, PIECE_BYTES, length + offset) == PIECE_BYTES;
+    }
+    free(zeros);
+}
 
 static void lengthen_newest_file(int directory_fd)
 {
@@ -33,12 +48,13 @@ static void lengthen_newest_file(int directory_fd)
         return;
     }
     if (fstat(fd, &status) == 0) {
-        (void)fallocate(fd, 0, status.st_size, STEP_BYTES);
+        append_zeros(fd, status.st_size);
     }
     close(fd);
 }
 
-void write_log_space_prepare(struct write_log_space *space, int directory_fd, size_t bytes)
+void write_log_space_prepare(struct write_log_space *space, int directory_fd,
+                             pthread_rwlock_t *write_lock, size_t bytes)
 {
     uint64_t left = atomic_load(&space->left_bytes);
     uint64_t needed = bytes + RECORD_HEADER_BYTES;
@@ -47,7 +63,9 @@ void write_log_space_prepare(struct write_log_space *space, int directory_fd, si
     } else if (atomic_load(&space->small_writes) < SMALL_WRITES_MIN) {
         atomic_fetch_add(&space->small_writes, 1);
     } else if (left < needed) {
+        pthread_rwlock_wrlock(write_lock);
         lengthen_newest_file(directory_fd);
+        pthread_rwlock_unlock(write_lock);
         left += STEP_BYTES;
     }
     atomic_store(&space->left_bytes, left > needed ? left - needed : 0);

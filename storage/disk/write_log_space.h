@@ -1,6 +1,7 @@
 // Space at the end of the write-ahead log, allocated before small writes need it.
 #pragma once
 
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -12,5 +13,7 @@ struct write_log_space {
 };
 
 // Call before each synced write of `bytes` to the database in this directory. Lengthens the newest
-// file with zeros if that will make the next syncs faster. A failure only costs that gain.
-void write_log_space_prepare(struct write_log_space *space, int directory_fd, size_t bytes);
+// file with zeros if that will make the next syncs faster. A failure only costs that gain. Every
+// write to the database must hold `write_lock`, and the caller must not hold it.
+void write_log_space_prepare(struct write_log_space *space, int directory_fd,
+                             pthread_rwlock_t *write_lock, size_t bytes);

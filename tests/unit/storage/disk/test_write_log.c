@@ -4,6 +4,7 @@
 #include "tests/unit/check_main.h"
 
 #include <fcntl.h>
+#include <pthread.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -122,6 +123,39 @@ START_TEST(small_writes_do_not_change_the_length_of_the_file)
     ck_assert_uint_eq(log_length, length);
     ck_assert_int_eq(reopen_with_changed_log(&reason), 0);
     ck_assert_uint_eq(count_values(), SMALL_WRITES + 1);
+    disk_fixture_deinit(&fixture);
+}
+END_TEST
+
+enum { RACING_WRITES = 150, RACING_BYTES = 30000 };
+
+// The log does not count these writes when it estimates its space, so they reach its end.
+static void *write_to_second_family(void *unused)
+{
+    static uint8_t value[RACING_BYTES];
+    memset(value, 1, sizeof value);
+    struct disk_batch *batch = disk_batch_new(fixture.disk);
+    disk_batch_put(batch, 1, bytes_of_text("key"), bytes_of(value, sizeof value));
+    for (int i = 0; i < RACING_WRITES; i++) {
+        ck_assert_int_eq(disk_write(fixture.disk, batch), 0);
+    }
+    disk_batch_free(batch);
+    return NULL;
+}
+
+START_TEST(zeros_do_not_replace_the_writes_of_another_thread)
+{
+    struct reason reason = {0};
+    pthread_t other;
+    (void)begin_with_small_writes();
+    ck_assert_int_eq(pthread_create(&other, NULL, write_to_second_family, NULL), 0);
+    for (uint32_t number = 1; number <= RACING_WRITES; number++) {
+        write_value(SMALL_WRITES + number, RACING_BYTES);
+    }
+    ck_assert_int_eq(pthread_join(other, NULL), 0);
+    disk_fixture_close(&fixture);
+    ck_assert_msg(disk_fixture_open(&fixture, false, &reason) == 0, "%s", reason.text);
+    ck_assert_uint_eq(count_values(), SMALL_WRITES + RACING_WRITES);
     disk_fixture_deinit(&fixture);
 }
 END_TEST
@@ -245,6 +279,7 @@ int main(void)
     Suite *suite = suite_create("write_log");
     random_init(&random_source, test_seed());
     suite_add(suite, small_writes_do_not_change_the_length_of_the_file);
+    suite_add(suite, zeros_do_not_replace_the_writes_of_another_thread);
     suite_add(suite, a_power_failure_loses_only_the_write_that_it_interrupts);
     suite_add(suite, a_flipped_bit_in_the_last_write_is_damage);
     suite_add(suite, a_zeroed_sector_before_a_later_write_is_damage);
