@@ -22,7 +22,7 @@ struct floor {
     long unanswered_bytes[FOLLOWERS_MAX];
 };
 
-// Writes single pages, because the kernel would otherwise cache and sync the file in larger units.
+// Overwriting needs no change of the file's metadata, so it has the cheapest sync.
 static int open_file(const char *zeros)
 {
     const int fd = open("data", O_WRONLY | O_CREAT | O_TRUNC, 0600);
