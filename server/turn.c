@@ -287,25 +287,49 @@ bool service_has_new_requests(const struct service *service)
     return service->has_new_requests;
 }
 
+static void hand_over_read(struct service *service)
+{
+    if (service->held_read) {
+        store_read(service->port, service->held_read);
+        service->held_read = NULL;
+    }
+}
+
+static void hand_over(struct service *service)
+{
+    hand_over_read(service);
+    store_port_flush(service->port);
+}
+
 void service_turn(struct service *service, struct instant now)
 {
     run_turn(service, now);
-    store_port_flush(service->port);
+    hand_over(service);
 }
 
-bool service_turn_or_claim(struct service *service, struct instant now)
+struct claim service_turn_or_claim(struct service *service, struct instant now, bool may_read)
 {
     run_turn(service, now);
     if (store_port_claim_commit(service->port)) {
-        return true;
+        hand_over_read(service);
+        return (struct claim){.service = service};
     }
-    store_port_flush(service->port);
-    return false;
+    struct claim claim = {0};
+    if (may_read && service->held_read) {
+        claim = (struct claim){.service = service, .read = service->held_read};
+        service->held_read = NULL;
+    }
+    hand_over(service);
+    return claim;
 }
 
-void service_commit(struct service *service)
+void claim_run(const struct claim *claim)
 {
-    (void)store_run_commit(service->node->store);
+    if (claim->read) {
+        store_run_read(claim->service->port, claim->read);
+    } else {
+        (void)store_run_commit(claim->service->node->store);
+    }
 }
 
 struct instant service_deadline(const struct service *service)
@@ -320,7 +344,7 @@ void service_tick(struct service *service, struct instant now)
     while ((timer = timers_take_expired(&service->timers, now)) != NULL) {
         timer->expired(timer);
     }
-    store_port_flush(service->port);
+    hand_over(service);
 }
 
 static void *take_patient(struct service *service, bool is_idle)
@@ -367,7 +391,7 @@ void service_shut_down(struct service *service)
         }
         consumers_shut_down(session);
     }
-    store_port_flush(service->port);
+    hand_over(service);
 }
 
 void service_free(struct service *service)

@@ -6,18 +6,24 @@
 
 #include "proto/base/instant.h"
 
+struct read;
 struct service;
 
 // Call after env->wake asked for it, and at the end of every loop turn in which requests were
 // submitted: takes completions, advances subscriptions, hands new appends to the commit.
 void service_turn(struct service *service, struct instant now);
 
-// The same for a caller that can afford to wait for the disk. True: a single small append was not
-// handed to the commit thread, and the caller must call service_commit soon.
-bool service_turn_or_claim(struct service *service, struct instant now);
+// Work for the store that a turn did not hand to the store's threads.
+struct claim {
+    struct service *service; // NULL: there is none
+    struct read *read;       // a small read of rows; NULL: the commit of a single small append
+};
 
-// Writes and syncs that append. It does not touch the service: another thread may run it meanwhile.
-void service_commit(struct service *service);
+// The same turn for a caller that can afford to wait for the disk. It must run the claim soon.
+struct claim service_turn_or_claim(struct service *service, struct instant now, bool may_read);
+
+// Does not change the service, so another thread may run that meanwhile.
+void claim_run(const struct claim *claim);
 
 // Whether requests were submitted since the last turn. A front end may submit while it sends.
 bool service_has_new_requests(const struct service *service);

@@ -461,6 +461,10 @@ void read_deinit(struct read *read); // must not be in flight; closes what read_
 // Submits a step; goes to a reader thread.
 void store_read(struct store_port *port, struct read *read);
 
+// The same for a READ_ROWS, but runs the step in the calling thread, which may be any thread. The
+// read completes like any other: later, if it must wait for the indexer.
+void store_run_read(struct store_port *port, struct read *read);
+
 // The next completed read; NULL: none.
 struct read *store_port_take_read(struct store_port *port);
 

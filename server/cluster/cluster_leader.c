@@ -14,6 +14,9 @@ enum {
     REQUEST_BYTES_MAX = 256 * MIB, // sessions and links have lower limits of their own
 };
 
+// So many lookups take about as long as the wake-ups of a reader and of the loop.
+enum { SMALL_READ_LOOKUPS_MAX = 64 };
+
 static void series_of(void *context, struct series_status *status_out)
 {
     const struct cluster *cluster = context;
@@ -33,7 +36,11 @@ static void propose_slot(void *context, struct block *slot)
 static void read_rows(void *context, struct read *read)
 {
     struct cluster *cluster = context;
-    service_read(cluster->service, read, READ_OF_ROWS);
+    if (read->lookups_count > 0 && read->lookups_count <= SMALL_READ_LOOKUPS_MAX) {
+        service_read_rows(cluster->service, read, READ_OF_ROWS);
+    } else {
+        service_read(cluster->service, read, READ_OF_ROWS);
+    }
 }
 
 static uint64_t newest_ordinal(void *context)

@@ -8,7 +8,8 @@
 // writing exist only while a socket is full, and timers are moved lazily.
 //
 // A loop that had nothing else to do commits a single small append itself, between two turns, which
-// saves two wake-ups. Should the disk stall, its second thread takes over (standby.h).
+// saves two wake-ups. So it does with the leader's lookup for a few numbered requests. Should the
+// disk stall, its second thread takes over (standby.h).
 #include "server/net/loop.h"
 
 #include <assert.h>
@@ -24,6 +25,8 @@ enum {
     PASSES_MAX = 4,
     SENDS_MAX = 32,    // connections that send in one pass; must exceed HOSTS_PER_TURN_MAX
     FLUSHES_MAX = 256, // the same, including connections that have nothing to send
+    QUICK_READ_MS_MAX = 1,
+    SLOW_READ_PAUSE_MS = 100, // after a slower read, the readers have all reads for so long
 };
 
 static struct instant clock_now(void)
@@ -228,10 +231,14 @@ static void look_for_the_end(struct loop *loop)
 static void turn_service(struct loop *loop)
 {
     loop->turn_wanted = false;
-    if (ev_is_active(&loop->busy) || loop->is_shutting_down) {
+    if (ev_is_active(&loop->busy) || loop->is_shutting_down || loop->claim.service ||
+        !standby_is_ready(&loop->standby)) {
         service_turn(loop->service, loop->now);
-    } else if (service_turn_or_claim(loop->service, loop->now)) {
-        loop->must_commit = true;
+        return;
+    }
+    bool may_read = !loop->has_just_read && instant_reached(loop->may_read_at, loop->now);
+    loop->claim = service_turn_or_claim(loop->service, loop->now, may_read);
+    if (loop->claim.service) {
         ev_break(loop->ev, EVBREAK_ALL); // after this turn, before libev waits
     }
 }
@@ -270,7 +277,9 @@ static void on_end_of_turn(struct ev_loop *ev, ev_prepare *watcher, int events)
 
 static void on_begin_of_turn(struct ev_loop *ev, ev_check *watcher, int events)
 {
-    container_of(watcher, struct loop, begin_of_turn)->now = clock_now();
+    struct loop *loop = container_of(watcher, struct loop, begin_of_turn);
+    loop->now = clock_now();
+    loop->has_just_read = false;
 }
 
 static void on_busy(struct ev_loop *ev, ev_idle *watcher, int events)
@@ -353,9 +362,34 @@ void loop_deinit(struct loop *loop)
     pthread_mutex_destroy(&loop->arrivals_lock);
 }
 
-static void commit_claimed(void *service)
+static void call_claim(void *claim)
 {
-    service_commit(service);
+    claim_run(claim);
+}
+
+// False: the other thread has taken over. The next turn comes before libev looks at the sockets, so
+// it may claim only the commit that follows a quick read.
+static bool run_claim(struct loop *loop)
+{
+    struct claim claim = loop->claim;
+    loop->claim = (struct claim){0};
+    loop->turn_wanted = true; // for its result
+    if (!claim.read) {
+        ev_idle_start(loop->ev, &loop->busy);
+        return standby_call(&loop->standby, call_claim, &claim);
+    }
+    struct instant begun = clock_now();
+    loop->may_read_at = instant_add(begun, duration_ms(SLOW_READ_PAUSE_MS));
+    if (!standby_call(&loop->standby, call_claim, &claim)) {
+        return false;
+    }
+    if (instant_reached(instant_add(begun, duration_ms(QUICK_READ_MS_MAX)), clock_now())) {
+        ev_idle_start(loop->ev, &loop->busy);
+    } else {
+        loop->may_read_at = begun;
+        loop->has_just_read = true;
+    }
+    return true;
 }
 
 static bool run(void *context)
@@ -365,14 +399,8 @@ static bool run(void *context)
         loop->now = clock_now();
         ev_now_update(loop->ev);
         ev_run(loop->ev, 0);
-        if (loop->must_commit) {
-            loop->must_commit = false;
-            loop->turn_wanted = true; // for its result
-            // That turn comes before libev looks at the sockets, so it must not claim again.
-            ev_idle_start(loop->ev, &loop->busy);
-            if (!standby_call(&loop->standby, commit_claimed, loop->service)) {
-                return false;
-            }
+        if (loop->claim.service && !run_claim(loop)) {
+            return false;
         }
     }
     atomic_fetch_sub(&loop->net->running_count, 1);

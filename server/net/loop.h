@@ -10,6 +10,7 @@
 #include "server/net/net.h"
 #include "server/net/standby.h"
 #include "server/net/uploads.h"
+#include "server/turn.h"
 
 struct connection;
 
@@ -42,9 +43,11 @@ struct loop {
     ev_async called; // by another loop or by net: arrivals, ping, shutdown
     ev_timer tick;   // service_deadline
     struct instant tick_armed;
-    ev_timer over;    // the end of the shutdown's time
-    bool turn_wanted; // the service has something to do
-    bool must_commit; // the service has claimed a commit
+    ev_timer over;              // the end of the shutdown's time
+    bool turn_wanted;           // the service has something to do
+    struct claim claim;         // to run before the next turn
+    struct instant may_read_at; // it claims no read before then
+    bool has_just_read;         // and libev has not looked at the sockets since
     bool has_ended;
 
     struct list_node connections; // all that live here

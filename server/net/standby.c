@@ -1,44 +1,43 @@
-// The waiting thread looks at the active one every LOOK_US, and takes over if it finds it in the
-// same call twice. It looks only while calls are being made, so an idle loop causes no wake-ups,
-// and a busy one needs no system call to begin or end a call. The lock also hands the loop's memory
-// from one thread to the other.
+// The waiting thread sleeps on a timer, which a call sets if it would otherwise expire too soon. So
+// neither an idle loop nor one that makes calls all the time wakes that thread, and most calls need
+// no system call. The lock also hands the loop's memory from one thread to the other.
 #include "server/net/standby.h"
 
 #include <assert.h>
+#include <sys/timerfd.h>
 #include <time.h>
+#include <unistd.h>
 
-enum { LOOK_US = 2000, NS_PER_S = 1000000000 };
+enum { CALL_NS_MAX = 2000000, NS_PER_S = 1000000000 }; // a call is taken over within twice that
+
+static int64_t now_ns(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (int64_t)now.tv_sec * NS_PER_S + now.tv_nsec;
+}
 
 // Under the lock.
-static void wait_one_look(struct standby *standby)
+static void set_timer(struct standby *standby, long after_ns)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_nsec += LOOK_US * 1000L;
-    until.tv_sec += until.tv_nsec / NS_PER_S;
-    until.tv_nsec %= NS_PER_S;
-    while (!standby->has_ended &&
-           pthread_cond_timedwait(&standby->changed, &standby->lock, &until) == 0) {
-    }
+    struct itimerspec timer = {.it_value.tv_nsec = after_ns};
+    standby->timer_ns = now_ns() + after_ns;
+    int result = timerfd_settime(standby->timer_fd, 0, &timer, NULL);
+    assert(result == 0);
 }
 
 // Under the lock. True: this thread is now the active one. False: the loop has ended.
 static bool wait_to_take_over(struct standby *standby)
 {
-    uint64_t calls_seen = standby->calls;
     while (!standby->has_ended) {
-        standby->is_watching = standby->is_left || standby->calls != calls_seen;
-        if (!standby->is_watching) {
-            pthread_cond_wait(&standby->changed, &standby->lock);
-            continue;
-        }
-        calls_seen = standby->calls;
-        wait_one_look(standby);
-        if (standby->is_left && standby->calls == calls_seen) {
+        if (standby->is_left && now_ns() - standby->left_ns >= CALL_NS_MAX) {
             standby->is_left = false;
-            standby->is_watching = false;
             return true;
         }
+        uint64_t expirations;
+        pthread_mutex_unlock(&standby->lock);
+        (void)!read(standby->timer_fd, &expirations, sizeof expirations);
+        pthread_mutex_lock(&standby->lock);
     }
     return false;
 }
@@ -55,6 +54,7 @@ static void *take_turns(void *context)
         pthread_mutex_lock(&standby->lock);
         standby->has_ended |= has_ended;
     }
+    set_timer(standby, 1); // the other thread ends too
     pthread_cond_broadcast(&standby->changed);
     pthread_mutex_unlock(&standby->lock);
     return NULL;
@@ -62,12 +62,12 @@ static void *take_turns(void *context)
 
 int standby_start(struct standby *standby, const char *name, standby_run *run, void *context)
 {
-    pthread_condattr_t attributes;
-    *standby = (struct standby){.run = run, .context = context};
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&standby->changed, &attributes);
-    pthread_condattr_destroy(&attributes);
+    int timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+    if (timer_fd < 0) {
+        return ERR_IO;
+    }
+    *standby = (struct standby){.run = run, .context = context, .timer_fd = timer_fd};
+    pthread_cond_init(&standby->changed, NULL);
     pthread_mutex_init(&standby->lock, NULL);
 
     pthread_mutex_lock(&standby->lock); // neither runs before both exist
@@ -85,18 +85,26 @@ int standby_start(struct standby *standby, const char *name, standby_run *run, v
     return 0;
 }
 
+bool standby_is_ready(struct standby *standby)
+{
+    pthread_mutex_lock(&standby->lock);
+    bool is_ready = standby->calls_open == 0;
+    pthread_mutex_unlock(&standby->lock);
+    return is_ready;
+}
+
 bool standby_call(struct standby *standby, void (*function)(void *), void *argument)
 {
     pthread_mutex_lock(&standby->lock);
     assert(!standby->is_left && !standby->has_ended);
     uint64_t call = ++standby->calls;
-    bool must_wake = !standby->is_watching;
     standby->is_left = true;
+    standby->left_ns = now_ns();
     standby->calls_open++;
-    pthread_mutex_unlock(&standby->lock);
-    if (must_wake) {
-        pthread_cond_broadcast(&standby->changed);
+    if (standby->timer_ns < standby->left_ns + CALL_NS_MAX) {
+        set_timer(standby, 2L * CALL_NS_MAX);
     }
+    pthread_mutex_unlock(&standby->lock);
 
     function(argument);
 
@@ -131,6 +139,7 @@ void standby_join(struct standby *standby)
     for (unsigned i = 0; i < standby->threads_count; i++) {
         pthread_join(standby->threads[i], NULL);
     }
+    close(standby->timer_fd);
     pthread_cond_destroy(&standby->changed);
     pthread_mutex_destroy(&standby->lock);
 }

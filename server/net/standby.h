@@ -16,20 +16,26 @@ struct standby {
     void *context;
     pthread_t threads[2];
     unsigned threads_count;
+    int timer_fd;
 
     pthread_mutex_t lock; // for everything below
     pthread_cond_t changed;
     uint64_t calls;        // begun so far
     unsigned calls_open;   // not returned yet
     bool is_left;          // the active thread is in a call, so the loop may be taken
-    bool is_watching;      // the waiting thread wakes by itself
+    int64_t left_ns;       // when that call began
+    int64_t timer_ns;      // when the timer wakes the waiting thread
     bool has_first_thread; // one of the two has begun to run the loop
     bool has_ended;
 };
 
-// Starts both threads, under this name. ERR_MEMORY: neither runs, and there is nothing to join.
+// Starts both threads, under this name. ERR_MEMORY, ERR_IO: neither runs, and there is nothing to
+// join.
 int standby_start(struct standby *standby, const char *name, standby_run *run,
                   void *context) MUST_CHECK;
+
+// For the active thread: whether the other thread could take over, or is still in a call itself.
+bool standby_is_ready(struct standby *standby);
 
 // For the active thread: calls `function`, which must not touch the loop. False: the other thread
 // has taken over meanwhile, and the caller must return from `run` without touching the loop.

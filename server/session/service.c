@@ -177,6 +177,18 @@ void service_read(struct service *service, struct read *read, enum read_owner ow
     store_read(service->port, read);
 }
 
+void service_read_rows(struct service *service, struct read *read, enum read_owner owner)
+{
+    assert(read->kind == READ_ROWS);
+    if (service->held_read) {
+        service_read(service, read, owner);
+        return;
+    }
+    read->owner = owner;
+    service->in_flight++;
+    service->held_read = read;
+}
+
 void service_log(struct service *service, enum log_level level, const char *format, ...)
 {
     struct reason text;

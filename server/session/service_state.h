@@ -40,7 +40,8 @@ struct service {
     struct buffer cursor; // the node's vector, encoded
     bool is_stuck;        // as the cluster's view said at the start of the turn
     bool is_cursor_stale;
-    bool has_new_requests; // submitted since the last turn
+    struct read *held_read; // see service_read_rows
+    bool has_new_requests;  // submitted since the last turn
 
     struct timers timers;
     struct list_node waiters;
@@ -131,6 +132,8 @@ enum append_owner {
     APPEND_OF_SPARE,
 };
 void service_read(struct service *service, struct read *read, enum read_owner owner);
+// The same for a small READ_ROWS, inside a turn. An idle loop may run it itself after that turn.
+void service_read_rows(struct service *service, struct read *read, enum read_owner owner);
 void service_append(struct service *service, struct append *append, enum append_owner owner);
 // Events of the system, encoded, as one chunk. `append`, `run` and the bytes are the caller's until
 // it is done.

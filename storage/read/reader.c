@@ -119,21 +119,17 @@ static int read_step_checked(struct store *store, struct read *read)
     return result == READ_REPORTED ? 0 : result;
 }
 
-bool store_step_read(struct store *store)
+static void run_step(struct store *store, struct read *read)
 {
-    struct read *read = readers_take(store->readers);
-    if (read == NULL) {
-        return false;
-    }
     do {
         if (indexer_holds_read(store, read)) {
-            return true;
+            return;
         }
         read->reason.text[0] = '\0';
         read->result = read_step_checked(store, read);
     } while (read->result == READ_AGAIN);
     if (read->result < 0 && indexer_holds_read(store, read)) {
-        return true; // it was damaged, and is built again
+        return; // it was damaged, and is built again
     }
     if (read->result < 0) {
         read_park(read);
@@ -144,5 +140,22 @@ bool store_step_read(struct store *store)
         }
     }
     store_complete_read(store, read);
+}
+
+bool store_step_read(struct store *store)
+{
+    struct read *read = readers_take(store->readers);
+    if (read == NULL) {
+        return false;
+    }
+    run_step(store, read);
     return true;
+}
+
+void store_run_read(struct store_port *port, struct read *read)
+{
+    assert(read->kind == READ_ROWS);
+    read->port = port;
+    read->result = 0;
+    run_step(port->store, read);
 }

@@ -7,6 +7,7 @@
 //   "late"      the same, but the connection ends then, after "late" was sent
 //   "done"      the connection ends in good order once everything is sent, as with HTTP
 //   "commit"    is echoed; the service claims a commit in every turn from now on, until "enough"
+//   "read"      the same with a read, whenever the loop allows it
 //   "refuse"    answers "refused" and gives up
 // When more than ECHO_OUT_MAX bytes wait to be sent, the session is saturated.
 //
@@ -33,8 +34,9 @@ struct service *echo_service_new(const struct node_env *env, unsigned loop);
 void echo_service_free(struct service *service); // asserts that no session is left
 // Any thread.
 int echo_service_connections(struct service *service);
-void echo_service_fail(struct service *service); // is fatal from the next turn on
-void echo_service_hold(struct service *service); // is never idle again
+void echo_service_fail(struct service *service);          // is fatal from the next turn on
+void echo_service_hold(struct service *service);          // is never idle again
+void echo_service_stall(struct service *service, int fd); // claims wait for the end of this pipe
 
 // Lets the service, which must be the first loop's, dial an address; one at a time.
 void echo_service_dial(struct service *service, uint64_t dial, const char *address);

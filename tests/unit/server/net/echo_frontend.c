@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "proto/base/list.h"
 #include "server/cluster/peer.h"
@@ -23,6 +24,8 @@ struct service {
     atomic_bool is_held;
     bool is_shut_down;
     bool claims;
+    bool claims_reads;
+    atomic_int stall_fd; // 0: none
     pthread_mutex_t dials_lock;
     uint64_t dial; // to be made; 0: none
     char address[300];
@@ -123,6 +126,8 @@ static int take(struct echo *echo, struct bytes payload, struct instant now)
         echo->ends_when_due = is_command(payload, "late");
     } else {
         echo->service->claims |= is_command(payload, "commit");
+        echo->service->claims_reads |= is_command(payload, "read");
+        echo->service->claims_reads &= !is_command(payload, "enough");
         echo->service->claims &= !is_command(payload, "enough");
         answer(echo, payload);
     }
@@ -383,10 +388,13 @@ void service_turn(struct service *service, struct instant now)
     }
 }
 
-bool service_turn_or_claim(struct service *service, struct instant now)
+struct claim service_turn_or_claim(struct service *service, struct instant now, bool may_read)
 {
     service_turn(service, now);
-    return service->claims;
+    if (may_read && service->claims_reads) {
+        return (struct claim){.service = service, .read = (struct read *)service};
+    }
+    return (struct claim){.service = service->claims ? service : NULL};
 }
 
 bool service_has_new_requests(const struct service *service)
@@ -394,8 +402,19 @@ bool service_has_new_requests(const struct service *service)
     return false;
 }
 
-void service_commit(struct service *service)
+void echo_service_stall(struct service *service, int fd)
 {
+    atomic_store(&service->stall_fd, fd);
+}
+
+void claim_run(const struct claim *claim)
+{
+    struct service *service = claim->service;
+    int stall_fd = atomic_load(&service->stall_fd);
+    char byte;
+    if (stall_fd != 0) {
+        ck_assert_int_ge(read(stall_fd, &byte, 1), 0);
+    }
     service->env->wake(service->env->context);
 }
 

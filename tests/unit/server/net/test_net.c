@@ -395,6 +395,43 @@ START_TEST(commits_in_a_row_do_not_keep_the_loop_from_its_sockets)
 }
 END_TEST
 
+static void talk_between_claims(int fd)
+{
+    static const char *const TEXTS[] = {"read", "a", "commit", "b", "enough"};
+    for (size_t i = 0; i < sizeof TEXTS / sizeof TEXTS[0]; i++) {
+        echo_send_text(fd, TEXTS[i]);
+        echo_expect_text(fd, TEXTS[i]);
+    }
+}
+
+START_TEST(reads_in_a_row_do_not_keep_the_loop_from_its_sockets)
+{
+    struct echo_server server;
+    echo_server_start(&server, (struct echo_options){0});
+    int fd = echo_connect(&server);
+    talk_between_claims(fd);
+    close(fd);
+    ck_assert(echo_server_stop(&server));
+}
+END_TEST
+
+// A second claim would leave no thread for the loop.
+START_TEST(the_loop_claims_nothing_while_a_read_stalls)
+{
+    struct echo_server server;
+    int stall[2];
+    ck_assert_int_eq(pipe(stall), 0);
+    echo_server_start(&server, (struct echo_options){.loops = 1});
+    echo_service_stall(server.services[0], stall[0]);
+    int fd = echo_connect(&server);
+    talk_between_claims(fd);
+    close(stall[1]);
+    close(fd);
+    ck_assert(echo_server_stop(&server));
+    close(stall[0]);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("net");
@@ -406,6 +443,8 @@ int main(void)
     suite_add(suite, connections_are_spread_over_the_loops);
     suite_add(suite, a_wake_from_the_service_is_answered);
     suite_add(suite, commits_in_a_row_do_not_keep_the_loop_from_its_sockets);
+    suite_add(suite, reads_in_a_row_do_not_keep_the_loop_from_its_sockets);
+    suite_add(suite, the_loop_claims_nothing_while_a_read_stalls);
     suite_add(suite, deadlines_are_kept);
     suite_add(suite, the_last_answer_arrives_although_more_was_sent);
     suite_add(suite, a_client_that_has_said_all_still_gets_its_answers);
