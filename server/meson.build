@@ -191,6 +191,7 @@ node_sources = files(
   'session/session.c',
   'session/session_requests.c',
   'session/session_take.c',
+  'session/sleepers.c',
   'session/status.c',
   'session/stripping.c',
   'session/subscription.c',

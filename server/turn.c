@@ -67,8 +67,10 @@ static void adopt_chunks(struct service *service)
         live_blocks_skip(&service->live_blocks, ordinal);
     }
     if (has_new_tails) {
+        sleepers_wake_all(service);
         subscriptions_adopt_tails(service);
     }
+    sleepers_pass_blocks(service);
     waiters_check(service);
     wake_live(service);
     frontier_wake(service, true);
@@ -407,6 +409,7 @@ void service_free(struct service *service)
     timer_clear(&service->timers, &service->congestion);
     timers_deinit(&service->timers);
     live_blocks_clear(&service->live_blocks);
+    sleepers_deinit(&service->sleepers);
     filter_table_deinit(&service->filters);
     selection_scratch_deinit(&service->selection);
     version_vector_deinit(&service->parents);

@@ -287,6 +287,7 @@ static int note_cursor(struct hosting *hosting, uint64_t spent)
     if (spent > 0) {
         subscription_credit(subscription, spent);
     }
+    subscription_wake(subscription);
     return group_passed(hosting->group, &subscription->cursor);
 }
 

@@ -7,6 +7,7 @@
 #include "server/session/live_blocks.h"
 #include "server/session/node_env.h"
 #include "server/session/selection.h"
+#include "server/session/sleepers.h"
 #include "server/session/timer.h"
 #include "storage/store.h"
 
@@ -72,6 +73,7 @@ struct service {
     struct list_node replica_waits; // produces that wait for other nodes
     struct filter_table filters;
     struct live_blocks live_blocks;
+    struct sleepers sleepers;
     uint32_t live_count; // subscriptions past their replay
 
     // scratch

@@ -22,8 +22,7 @@
 #include "server/session/subscription_stranded.h"
 
 enum {
-    PROGRESS_EVENTS = 65536, // a mark after so many events without a match
-    PROGRESS_MS = 1000,      // or after so long, while there is something to read
+    PROGRESS_MS = 1000, // a mark after so long without a match, while there is something to read
     HEARTBEAT_MS_MIN = 10,
     LATEST_CURSOR_WAIT_MS = 20000,
 };
@@ -48,6 +47,7 @@ void subscription_free(struct subscription *subscription)
     kept_notice_deinit(&subscription->notice);
     accounted_deinit(&subscription->accounted);
     shared_filter_put(subscription->filter);
+    free(subscription->sleeper.keys);
     free(subscription);
 }
 
@@ -56,6 +56,7 @@ static void subscription_let_go(struct subscription *subscription)
 {
     struct service *service = subscription->session->service;
     bool was_live = subscription->state == SUBSCRIPTION_LIVE;
+    subscription_wake(subscription);
     subscription->state = SUBSCRIPTION_OVER;
     service->live_count -= was_live;
     waiter_deinit(&subscription->waiter);
@@ -304,6 +305,7 @@ static bool take_item(struct subscription *subscription, struct session_item *it
 
 bool subscription_take(struct subscription *subscription, struct session_item *item_out)
 {
+    subscription_wake(subscription);
     subscription->is_rewound = false; // asked: it is read again
     bool is_taken = subscription->state != SUBSCRIPTION_OVER && take_item(subscription, item_out);
     if (!is_taken && subscription->state == SUBSCRIPTION_OVER) {
@@ -346,6 +348,7 @@ static bool has_item(const struct subscription *subscription)
 
 void subscription_advance(struct subscription *subscription)
 {
+    subscription_wake(subscription);
     if (subscription->tails_version != subscription->session->service->tails_version) {
         subscription_adopt_tails(subscription);
     }

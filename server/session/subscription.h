@@ -16,6 +16,8 @@
 struct session;
 struct session_item;
 
+enum { PROGRESS_EVENTS = 65536 }; // a mark is sent after so many events without a match
+
 enum subscription_state {
     SUBSCRIPTION_WAITING,  // for `after`
     SUBSCRIPTION_STARTING, // the store looks for the start
@@ -41,6 +43,7 @@ struct subscription {
     enum subscription_state state;
     struct list_node ready_link; // of the session's that have an item
     struct list_node wait_link;  // of those that wait for a place to read, or for the next chunk
+    struct sleeper sleeper;      // wake it before you use its position
     struct waiter waiter;
     struct waiter holes_waiter; // for removals that are on their way
     uint64_t holes_lag;         // behind them, at the last look

@@ -9,8 +9,11 @@ static void check_one(const struct subscription *subscription)
 {
     bool is_ready = !list_is_empty(&subscription->ready_link);
     bool is_over = subscription->state == SUBSCRIPTION_OVER;
-    bool waits =
-        !list_is_empty(&subscription->wait_link) || waiter_is_waiting(&subscription->holes_waiter);
+    bool is_asleep = subscription->sleeper.is_asleep;
+    bool waits = !list_is_empty(&subscription->wait_link) || is_asleep ||
+                 waiter_is_waiting(&subscription->holes_waiter);
+    assert(!is_asleep || (subscription->state == SUBSCRIPTION_LIVE && !subscription->is_reading &&
+                          list_is_empty(&subscription->wait_link)));
     assert(!subscription->is_closed);
     // It holds at most one step of a read, and reads the next one once that is taken.
     assert(!subscription->step.block || !subscription->is_reading);

@@ -3,6 +3,7 @@
 // that a filter selects from them, computed once, to whoever has that filter. A subscription that
 // has everything there is waits in the service's list; each turn with new chunks walks that list
 // once, passes those for which nothing matches, and leaves the others to be asked by their session.
+// After a few such turns without a match, a subscription leaves the list (sleepers.h).
 //
 // One that falls behind finds older blocks in the store's cache (everything) or reads them in
 // order of arrival like a replay (filters, or when the cache no longer reaches).
@@ -317,6 +318,7 @@ static void wait_for_chunks(struct subscription *subscription)
     }
     if (list_is_empty(&subscription->wait_link) && !IS_PLANTED(PLANTED_LIVE_FORGOTTEN)) {
         list_append(&service->live, &subscription->wait_link);
+        subscription_try_sleep(subscription);
     }
 }
 

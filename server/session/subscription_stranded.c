@@ -24,8 +24,9 @@ bool subscription_waits_in_vain(const struct subscription *subscription)
     if (subscription->state == SUBSCRIPTION_AWAITING) {
         return subscription->end == END_NEVER && !subscription->step.block;
     }
-    return subscription->state == SUBSCRIPTION_LIVE && !list_is_empty(&subscription->wait_link) &&
-           !subscription->is_catching_up && !subscription->is_live_due;
+    bool waits = !list_is_empty(&subscription->wait_link) || subscription->sleeper.is_asleep;
+    return subscription->state == SUBSCRIPTION_LIVE && waits && !subscription->is_catching_up &&
+           !subscription->is_live_due;
 }
 
 bool subscription_is_stranded(const struct subscription *subscription)

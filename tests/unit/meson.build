@@ -110,6 +110,7 @@ unit_tests += {
       'session/service_produce',
       'session/service_query',
       'session/service_session',
+      'session/service_sleepers',
       'session/service_stable',
       'session/service_tails',
       'session/service_subscribe',
