@@ -163,6 +163,7 @@ node_sources = files(
   'retention/erase.c',
   'retention/retention.c',
   'retention/size_limit.c',
+  'retention/superseded.c',
   'retention/tally_scan.c',
   'session/access.c',
   'session/alarms.c',

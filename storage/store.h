@@ -527,7 +527,15 @@ void store_set_first_recent(struct store *store, uint64_t ordinal);
 // Notes that the actor is retired, so that no read waits for a removal after its seal. ERR_MEMORY.
 int store_note_seal(struct store *store, uint16_t actor, uint64_t seal) MUST_CHECK;
 
-// The sweep keeps a stub of every numbered or keyed event while there are more holds than releases.
+// Whether the log has ever held a removal. Until then nothing is swept. Any thread.
+bool store_has_removals(struct store *store);
+
+// Says that every member holds these events, so that no seal or fork can take them back. The sweep
+// then drops the events that the resets and deletions among them supersede. ERR_MEMORY.
+int store_set_held_by_all(struct store *store, const struct version_vector *held) MUST_CHECK;
+
+// While there are more holds than releases, the sweep keeps a stub of every numbered or keyed
+// event, and every creation, reset and deletion of a subscription.
 void store_hold_stubs(struct store *store);
 void store_release_stubs(struct store *store);
 

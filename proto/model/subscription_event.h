@@ -20,6 +20,12 @@ static inline bool namespace_is_parked(struct bytes name)
     return name.length >= prefix && memcmp(name.data, PARKED_NAMESPACE, prefix) == 0;
 }
 
+static inline bool namespace_is_subscription(struct bytes name)
+{
+    size_t prefix = sizeof SUBSCRIPTIONS_NAMESPACE - 1;
+    return name.length >= prefix && memcmp(name.data, SUBSCRIPTIONS_NAMESPACE, prefix) == 0;
+}
+
 enum subscription_event_kind {
     SUBSCRIPTION_CREATED = 1,
     SUBSCRIPTION_RESET = 2,

@@ -26,6 +26,7 @@ int retention_new(struct service *service, const struct replica *replica,
     keeper_init(retention);
     parked_copies_init(retention);
     lost_removals_init(retention);
+    superseded_init(retention);
     *retention_out = retention;
     return 0;
 }
@@ -41,6 +42,7 @@ void retention_free(struct retention *retention)
     keeper_deinit(retention);
     parked_copies_deinit(retention);
     lost_removals_deinit(retention);
+    superseded_deinit(retention);
     free(retention);
 }
 
@@ -49,6 +51,8 @@ int retention_take_event(struct retention *retention, struct bytes name, struct 
 {
     if (namespace_is_parked(name)) {
         parked_copies_note_parking(retention);
+    } else if (namespace_is_subscription(name)) {
+        retention->superseded.events_count++;
     } else if (bytes_equal(name, bytes_of_text(RETENTION_NAMESPACE))) {
         return policies_take_event(retention, id, data);
     } else if (bytes_equal(name, bytes_of_text(REMOVALS_NAMESPACE))) {
@@ -75,6 +79,7 @@ void retention_turn(struct retention *retention, bool is_repairing)
 {
     parked_copies_turn(retention);
     lost_removals_turn(retention);
+    superseded_turn(retention);
     removes_turn(retention);
     erases_turn(retention);
     keeper_clock_turn(retention);

@@ -111,6 +111,15 @@ struct keeper_clock {
     struct instant mark_due;
 };
 
+struct superseded {
+    uint64_t events_count; // of subscriptions, that this run has read or stored
+    struct instant next_look;
+    struct version_vector candidate; // all members have held these events at each look
+    struct instant confirmed_at;     // the store gets the candidate then
+    struct event_writer writer;
+    struct instant next_write;
+};
+
 struct retention {
     struct service *service;
     const struct replica *replica;
@@ -122,6 +131,7 @@ struct retention {
     uint32_t erases_count;
     struct parked_copies parked;
     struct lost_removals lost;
+    struct superseded superseded;
     struct policies policies;
     struct list_node enforcements;    // one for each policy in force
     struct list_node policy_requests; // under way
@@ -149,6 +159,12 @@ bool retention_is_spread(const struct retention *retention, struct event_id id);
 // Returns the next member, from the index *next on, that may lack the event, or 0 after the last.
 uint16_t retention_next_unreached(const struct retention *retention, struct event_id id,
                                   uint32_t *next);
+
+// --- superseded.c --------------------------------------------------------------------------------
+
+void superseded_init(struct retention *retention);
+void superseded_deinit(struct retention *retention);
+void superseded_turn(struct retention *retention);
 
 // --- policies.c ----------------------------------------------------------------------------------
 

@@ -31,7 +31,8 @@ void sweep_close(struct store *store)
     }
     sweep_edit_deinit(&sweep->edit);
     sweep_round_deinit(&sweep->round);
-    buffer_deinit(&sweep->checkpoints.seen);
+    sweep_checkpoints_deinit(&sweep->checkpoints);
+    version_vector_deinit(&sweep->held_by_all);
     pthread_cond_destroy(&sweep->woken);
     pthread_mutex_destroy(&sweep->lock);
     free(sweep);
@@ -40,10 +41,7 @@ void sweep_close(struct store *store)
 // A log without removals stays as older versions can read it.
 static bool may_sweep(struct store *store)
 {
-    pthread_rwlock_rdlock(&store->gone->lock);
-    bool has_removals = store->gone->state.ids.count > 0;
-    pthread_rwlock_unlock(&store->gone->lock);
-    if (!has_removals || store->config.is_read_only) {
+    if (!store_has_removals(store) || store->config.is_read_only) {
         return false;
     }
     pthread_mutex_lock(&store->published.lock);

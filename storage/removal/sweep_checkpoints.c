@@ -1,83 +1,163 @@
-// Drops superseded checkpoints of durable subscriptions. Their fold keeps only the last checkpoint
-// of each writer for each generation. A pass reads the system chunks from the newest to the
-// oldest, so every checkpoint but the first that it meets for these three is superseded.
+// Drops superseded events of durable subscriptions. A pass reads the system chunks from the newest
+// to the oldest. The fold keeps only the last checkpoint of each writer for each generation, so
+// every checkpoint but the first that the pass meets for these three is superseded.
+//
+// A reset or deletion is a barrier: it supersedes the earlier creations, resets and deletions of
+// its name, and their checkpoints. The last deletion of a name stays, because a member that comes
+// back from an old backup still has the creation.
+
+#include <stdlib.h>
 
 #include "proto/base/planted.h"
 #include "proto/model/subscription_event.h"
 #include "storage/removal/sweep_state.h"
 
 enum {
-    SEEN_MAX = 65536,     // checkpoints of further writers and generations all stay
+    IDS_MAX = 4 * SUBSCRIPTIONS_MAX, // the events of further hashes all stay
+    SLOTS_FIRST = 64,
     CHUNKS_PER_PASS = 64, // new system chunks that a pass waits for, at least
     KEY_LENGTH = SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH,
 };
 
-// A checkpoint that stays.
-struct seen {
-    struct hash128 hash; // of its subscription, generation and writer
-    uint64_t counter;
+// --- The newest ids ------------------------------------------------------------------------------
+
+struct newest_id {
+    struct hash128 hash;
+    struct event_id id; // none in a free slot
 };
 
-static struct hash128 hash_of(struct bytes name, struct event_id generation, uint16_t writer)
+static void newest_ids_deinit(struct newest_ids *ids)
 {
-    uint8_t key[sizeof(struct hash128) + EVENT_ID_KEY_LENGTH + 2];
-    struct hash128 hash = hash128(name);
-    memcpy(key, hash.bytes, sizeof hash.bytes);
-    event_id_encode_key(generation, key + sizeof hash.bytes);
+    free(ids->slots);
+    *ids = (struct newest_ids){0};
+}
+
+void sweep_checkpoints_deinit(struct sweep_checkpoints *pass)
+{
+    newest_ids_deinit(&pass->seen);
+    newest_ids_deinit(&pass->barriers);
+}
+
+// Returns the slot that has the hash, or the free slot for it.
+static struct newest_id *slot_of(const struct newest_ids *ids, const struct hash128 *hash)
+{
+    assert(ids->count < ids->slots_count);
+    for (uint64_t at = load_be64(hash->bytes);; at++) {
+        struct newest_id *slot = &ids->slots[at & (ids->slots_count - 1)];
+        if (event_id_is_none(slot->id) || hash128_equal(&slot->hash, hash)) {
+            return slot;
+        }
+    }
+}
+
+static bool has_newer(const struct newest_ids *ids, const struct hash128 *hash, struct event_id id)
+{
+    return ids->count > 0 && event_id_compare(slot_of(ids, hash)->id, id) > 0;
+}
+
+static int grow_ids(struct newest_ids *ids)
+{
+    struct newest_ids old = *ids;
+    size_t count = old.slots_count > 0 ? 2 * old.slots_count : SLOTS_FIRST;
+    struct newest_id *slots = calloc(count, sizeof *slots);
+    if (!slots) {
+        return ERR_MEMORY;
+    }
+    ids->slots = slots;
+    ids->slots_count = count;
+    for (size_t i = 0; i < old.slots_count; i++) {
+        if (!event_id_is_none(old.slots[i].id)) {
+            *slot_of(ids, &old.slots[i].hash) = old.slots[i];
+        }
+    }
+    free(old.slots);
+    return 0;
+}
+
+// `id` must not be older than the id that the hash has. ERR_MEMORY.
+static int note_newest(struct newest_ids *ids, const struct hash128 *hash, struct event_id id)
+{
+    if (ids->count < IDS_MAX && 2 * ids->count >= ids->slots_count && grow_ids(ids)) {
+        return ERR_MEMORY;
+    }
+    struct newest_id *slot = slot_of(ids, hash);
+    bool is_new = event_id_is_none(slot->id);
+    if (!is_new || ids->count < IDS_MAX) {
+        *slot = (struct newest_id){*hash, id};
+        ids->count += is_new;
+    }
+    return 0;
+}
+
+// --- Events --------------------------------------------------------------------------------------
+
+static struct hash128 hash_of(struct hash128 name, struct event_id generation, uint16_t writer)
+{
+    uint8_t key[sizeof name.bytes + EVENT_ID_KEY_LENGTH + 2];
+    memcpy(key, name.bytes, sizeof name.bytes);
+    event_id_encode_key(generation, key + sizeof name.bytes);
     store_be16(key + sizeof key - 2, writer);
     return hash128(bytes_of(key, sizeof key));
 }
 
-// Finds the newest checkpoint with this hash, which is `met` itself if it is the first.
-static int find_newest(struct buffer *list, const struct seen *met, uint64_t *counter_out)
+static bool is_held_by_all(struct sweep *sweep, struct event_id id)
 {
-    size_t low = 0;
-    size_t high = list->length / sizeof *met;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        struct seen seen;
-        memcpy(&seen, list->data + middle * sizeof seen, sizeof seen);
-        int order = memcmp(seen.hash.bytes, met->hash.bytes, sizeof seen.hash.bytes);
-        if (order == 0) {
-            *counter_out = seen.counter;
-            return 0;
-        }
-        low = order < 0 ? middle + 1 : low;
-        high = order < 0 ? high : middle;
-    }
-    *counter_out = met->counter;
-    if (list->length / sizeof *met == SEEN_MAX) {
-        return 0;
-    }
-    if (buffer_reserve(list, sizeof *met)) {
-        return ERR_MEMORY;
-    }
-    uint8_t *place = list->data + low * sizeof *met;
-    memmove(place + sizeof *met, place, list->length - low * sizeof *met);
-    memcpy(place, met, sizeof *met);
-    list->length += sizeof *met;
-    return 0;
+    pthread_mutex_lock(&sweep->lock);
+    bool is_held = version_vector_covers(&sweep->held_by_all, id);
+    pthread_mutex_unlock(&sweep->lock);
+    return is_held;
 }
 
-static int judge_event(struct sweep_checkpoints *pass, const struct event *event,
-                       struct event_id id, struct sweep_targets *targets)
+// A backup reads strand after strand, and could miss both a change and its barrier.
+static bool is_before_barrier(struct sweep *sweep, struct hash128 name, struct event_id id)
 {
-    const struct bytes prefix = bytes_of_text(SUBSCRIPTIONS_NAMESPACE);
-    struct subscription_event decoded;
-    uint64_t newest;
-    if (event->name.length < prefix.length ||
-        memcmp(event->name.data, prefix.data, prefix.length) != 0 ||
-        subscription_event_decode(event->data, &decoded) != 0 ||
-        decoded.kind != SUBSCRIPTION_CHECKPOINT) {
+    return has_newer(&sweep->checkpoints.barriers, &name, id) &&
+           atomic_load(&sweep->stub_holds) == 0;
+}
+
+static int judge_change(struct sweep *sweep, struct hash128 name,
+                        const struct subscription_event *change, struct sweep_targets *targets)
+{
+    struct newest_ids *barriers = &sweep->checkpoints.barriers;
+    if (is_before_barrier(sweep, name, change->id)) {
+        sweep_targets_add(targets, change->id, true);
+    }
+    bool is_new_barrier = change->kind != SUBSCRIPTION_CREATED &&
+                          !has_newer(barriers, &name, change->id) &&
+                          is_held_by_all(sweep, change->id);
+    return is_new_barrier ? note_newest(barriers, &name, change->id) : 0;
+}
+
+static int judge_checkpoint(struct sweep *sweep, struct hash128 name,
+                            const struct subscription_event *checkpoint,
+                            struct sweep_targets *targets)
+{
+    struct newest_ids *seen = &sweep->checkpoints.seen;
+    struct hash128 hash = hash_of(name, checkpoint->generation, checkpoint->id.actor);
+    if (has_newer(seen, &hash, checkpoint->id) ||
+        is_before_barrier(sweep, name, checkpoint->generation) ||
+        IS_PLANTED(PLANTED_SWEEP_TAKES_CHECKPOINT)) {
+        sweep_targets_add(targets, checkpoint->id, true);
         return 0;
     }
-    struct seen met = {hash_of(event->name, decoded.generation, id.actor), id.counter};
-    int err = find_newest(&pass->seen, &met, &newest);
-    if (err == 0 && (newest > id.counter || IS_PLANTED(PLANTED_SWEEP_TAKES_CHECKPOINT))) {
-        sweep_targets_add(targets, id, true);
-    }
-    return err;
+    return note_newest(seen, &hash, checkpoint->id);
 }
+
+static int judge_event(struct sweep *sweep, const struct event *event, struct event_id id,
+                       struct sweep_targets *targets)
+{
+    struct subscription_event decoded;
+    if (!namespace_is_subscription(event->name) ||
+        subscription_event_decode(event->data, &decoded) != 0) {
+        return 0;
+    }
+    decoded.id = id;
+    return decoded.kind == SUBSCRIPTION_CHECKPOINT
+               ? judge_checkpoint(sweep, hash128(event->name), &decoded, targets)
+               : judge_change(sweep, hash128(event->name), &decoded, targets);
+}
+
+// --- Passes --------------------------------------------------------------------------------------
 
 // A damaged chunk is left for a later pass.
 static int judge_chunk(struct store *store, struct event_id first, struct sweep_targets *targets)
@@ -103,7 +183,7 @@ static int judge_chunk(struct store *store, struct event_id first, struct sweep_
     }
     for (unsigned i = header.count; i-- > 0 && err == 0;) {
         struct event_id id = {.counter = header.first + i, .actor = header.actor};
-        err = judge_event(&store->sweep->checkpoints, &events[i], id, targets);
+        err = judge_event(store->sweep, &events[i], id, targets);
     }
     return err;
 }
@@ -159,16 +239,27 @@ static int pass_step(struct store *store, struct event_id *before)
     return result;
 }
 
+static bool knows_members(struct sweep *sweep)
+{
+    pthread_mutex_lock(&sweep->lock);
+    bool is_known = sweep->held_by_all.count > 0;
+    pthread_mutex_unlock(&sweep->lock);
+    return is_known;
+}
+
 // The next pass waits for as many new system chunks as this one read in vain, so that all passes
-// together read each chunk about twice.
+// together read each chunk about twice. The first pass after a start knows no barriers, unless the
+// members have answered by then, so it is repeated.
 int sweep_step_checkpoints(struct store *store)
 {
     struct sweep_checkpoints *pass = &store->sweep->checkpoints;
     if (event_id_is_none(pass->before)) {
         uint64_t stored = atomic_load(&store->sweep->system_chunks);
-        if (stored < pass->next_at) {
+        bool is_repeated = !pass->knows_members && knows_members(store->sweep);
+        if (stored < pass->next_at && !is_repeated) {
             return SWEEP_IDLE;
         }
+        pass->knows_members |= is_repeated;
         pass->before = (struct event_id){.counter = COUNTER_MAX, .actor = UINT16_MAX};
         pass->chunks_kept = 0;
         pass->next_at = stored;
@@ -181,7 +272,7 @@ int sweep_step_checkpoints(struct store *store)
     pass->before = before;
     if (event_id_is_none(before)) {
         pass->next_at += CHUNKS_PER_PASS + pass->chunks_kept;
-        buffer_deinit(&pass->seen);
+        newest_ids_deinit(&pass->seen);
     }
     return 0;
 }

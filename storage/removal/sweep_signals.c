@@ -89,6 +89,25 @@ void store_release_stubs(struct store *store)
     assert(before > 0);
 }
 
+// --- Events of subscriptions ---------------------------------------------------------------------
+
+bool store_has_removals(struct store *store)
+{
+    pthread_rwlock_rdlock(&store->gone->lock);
+    bool has_removals = store->gone->state.ids.count > 0;
+    pthread_rwlock_unlock(&store->gone->lock);
+    return has_removals;
+}
+
+int store_set_held_by_all(struct store *store, const struct version_vector *held)
+{
+    struct sweep *sweep = store->sweep;
+    pthread_mutex_lock(&sweep->lock);
+    int err = version_vector_copy(&sweep->held_by_all, held);
+    pthread_mutex_unlock(&sweep->lock);
+    return err;
+}
+
 // --- Erasure -------------------------------------------------------------------------------------
 
 void store_request_erasure(struct store *store, uint64_t serial)

@@ -132,12 +132,21 @@ struct sweep_job {
     uint64_t busy_until_ms; // until then, another job needs more garbage
 };
 
+// The highest id for each hash.
+struct newest_ids {
+    struct newest_id *slots;
+    size_t slots_count; // 0, or a power of two
+    size_t count;
+};
+
 // One pass over the system chunks, from the newest to the oldest.
 struct sweep_checkpoints {
-    struct event_id before; // the chunk that was read last; the none id between passes
-    struct buffer seen;     // a sorted list of the checkpoints that stay
-    uint64_t chunks_kept;   // chunks without a superseded checkpoint
-    uint64_t next_at;       // the next pass begins when sweep.system_chunks reaches it
+    struct event_id before;     // the chunk that was read last; the none id between passes
+    struct newest_ids seen;     // the checkpoints that stay
+    struct newest_ids barriers; // resets and deletions that all members hold; of earlier passes too
+    bool knows_members;         // a pass has begun with `held_by_all`
+    uint64_t chunks_kept;       // chunks without a superseded checkpoint
+    uint64_t next_at;           // the next pass begins when sweep.system_chunks reaches it
 };
 
 struct sweep {
@@ -158,6 +167,7 @@ struct sweep {
     atomic_uint_fast64_t keeper_ms;
     atomic_uint_fast64_t first_recent; // an ordinal; 0: only timestamps count
     atomic_uint stub_holds;
+    struct version_vector held_by_all;  // under `lock`
     atomic_uint repairs;                // commits that repaired chunks or gave them up
     atomic_uint_fast64_t system_chunks; // stored since the start
     atomic_bool has_new_revisits;
@@ -242,6 +252,7 @@ int sweep_step_round(struct store *store) MUST_CHECK;
 
 // --- sweep_checkpoints.c ---
 
+void sweep_checkpoints_deinit(struct sweep_checkpoints *pass);
 int sweep_step_checkpoints(struct store *store) MUST_CHECK;
 
 // --- sweep_ledger.c ---

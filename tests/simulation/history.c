@@ -58,9 +58,29 @@ const struct history_chunk *history_chunk_of(const struct history_strand *strand
     return &strand->chunks[chunk];
 }
 
-bool history_may_be_superseded(const struct history_strand *strand, uint32_t index)
+static bool has_barrier(const struct history *history, const struct history_event *event)
+{
+    for (uint32_t actor = 1; actor < history->strands_count; actor++) {
+        const struct history_strand *strand = history->strands[actor];
+        for (uint32_t i = 0; strand && i < strand->events_count; i++) {
+            const struct history_event *other = &strand->events[i];
+            if (other->kind == KIND_BARRIER && other->subscription == event->subscription &&
+                event_id_compare(other->generation, event->generation) > 0 &&
+                (!strand->is_sealed || other->counter <= strand->seal)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+bool history_may_be_superseded(const struct history *history, const struct history_strand *strand,
+                               uint32_t index)
 {
     uint8_t kind = strand->events[index].kind;
+    if (kind == KIND_CREATION || kind == KIND_BARRIER) {
+        return has_barrier(history, &strand->events[index]);
+    }
     if (kind != KIND_CHECKPOINT && kind != KIND_REMOVAL) {
         return false;
     }
@@ -69,7 +89,7 @@ bool history_may_be_superseded(const struct history_strand *strand, uint32_t ind
             return true;
         }
     }
-    return false;
+    return kind == KIND_CHECKPOINT && has_barrier(history, &strand->events[index]);
 }
 
 uint32_t history_chunk_at(const struct history_strand *strand, uint64_t last)

@@ -30,7 +30,14 @@ extern const char *const HISTORY_NAMES[NAMES_COUNT];
 enum { EVENT_MARK_LENGTH = 12 };
 
 // The kinds of system events that can go.
-enum event_kind { KIND_OTHER, KIND_REMOVAL, KIND_CHECKPOINT, KIND_PARKED };
+enum event_kind {
+    KIND_OTHER,
+    KIND_REMOVAL,
+    KIND_CHECKPOINT,
+    KIND_PARKED,
+    KIND_CREATION, // of a subscription
+    KIND_BARRIER,  // a reset or a deletion
+};
 
 struct history_event {
     uint64_t counter;
@@ -49,6 +56,8 @@ struct history_event {
     uint32_t removal;   // KIND_REMOVAL: its index in the removal book
     uint32_t operation; // of a numbered client, or UINT32_MAX
     struct event_number number;
+    uint64_t subscription;      // the hash of its name, if the event is about one
+    struct event_id generation; // of a checkpoint; for the other events of a subscription their id
 };
 
 struct history_chunk {
@@ -141,8 +150,10 @@ uint32_t history_event_above(const struct history_strand *strand, uint64_t count
 // Returns the chunk that has the event with this index.
 const struct history_chunk *history_chunk_of(const struct history_strand *strand, uint32_t event);
 
-// Whether the event is a checkpoint or a removal that a later one of its writer may replace.
-bool history_may_be_superseded(const struct history_strand *strand, uint32_t index);
+// Whether the event is a checkpoint or a removal that a later one of its writer may replace, or
+// belongs to a generation that a reset or deletion of the cluster's log has ended.
+bool history_may_be_superseded(const struct history *history, const struct history_strand *strand,
+                               uint32_t index);
 
 // Returns the fields that can be read from the event itself.
 struct history_event history_event_read(const struct event *event, uint64_t counter);

@@ -170,9 +170,8 @@ void ledgers_take_event(struct world *world, struct event_id id, uint32_t chunk,
                         const struct event *event);
 // A machine holds a chunk from now on.
 void ledgers_hold(struct world *world, unsigned machine, uint16_t actor, uint32_t chunk);
-// The machine has got that chunk with holes, so it may lack its checkpoints.
-void ledgers_miss_checkpoints(struct world *world, unsigned machine, uint16_t actor,
-                              uint32_t chunk);
+// The machine has got that chunk with holes, so it may lack its events about subscriptions.
+void ledgers_miss(struct world *world, unsigned machine, uint16_t actor, uint32_t chunk);
 // A node that starts passes over the chunks that are damaged on its disk. It knows what they say as
 // soon as another member's copy has taken their place: look after each commit.
 void ledgers_begin_life(struct machine *machine);

@@ -157,10 +157,11 @@ void ledgers_hold(struct world *world, unsigned machine, uint16_t actor, uint32_
     }
 }
 
-void ledgers_miss_checkpoints(struct world *world, unsigned machine, uint16_t actor, uint32_t chunk)
+void ledgers_miss(struct world *world, unsigned machine, uint16_t actor, uint32_t chunk)
 {
     for (unsigned i = 0; i < world->ledgers_count; i++) {
         note_held(&world->ledgers[i]->checkpoints, machine, actor, chunk, SWEPT_NS);
+        note_held(&world->ledgers[i]->changes, machine, actor, chunk, SWEPT_NS);
     }
 }
 
@@ -213,13 +214,13 @@ static int64_t find_absence(struct machine *machine, const struct ledger_record 
         chunk_header_load(chunk.data, &header);
         bool is_hole =
             chunk_is_empty(&header) || (header.gone >> (record->id.counter - first.counter) & 1);
-        absence = is_hole && record->kind == SUBSCRIPTION_CHECKPOINT ? SWEPT_NS : 0;
+        absence = is_hole ? SWEPT_NS : 0;
     }
     buffer_deinit(&chunk);
     return absence;
 }
 
-// The sweep may have dropped a checkpoint for a later one, which the damage has taken since.
+// The sweep may have dropped a record for a later one, which the damage has taken since.
 static void pass_over_damage(struct ledger_records *records, struct machine *machine)
 {
     for (uint32_t i = 0; i < records->count; i++) {

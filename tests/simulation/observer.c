@@ -106,7 +106,7 @@ static void hold_next(struct machine *machine, struct history_strand *strand, ui
     removal_book_hold(&world->removals, machine, strand, actor, chunk, gone);
     ledgers_hold(world, machine->index, actor, chunk);
     if (gone != 0) {
-        ledgers_miss_checkpoints(world, machine->index, actor, chunk);
+        ledgers_miss(world, machine->index, actor, chunk);
     }
     access_book_hold(world->access, machine->index, actor, chunk);
 }
@@ -430,8 +430,7 @@ static uint64_t pass_empty_to_seal(const struct history_strand *strand, uint64_t
     for (uint32_t i = history_event_above(strand, counter);
          strand->is_sealed && i < strand->events_count && counter < strand->seal; i++) {
         const struct history_event *event = &strand->events[i];
-        if (event->removed_ns == 0 && event->kind != KIND_CHECKPOINT &&
-            event->kind != KIND_REMOVAL) {
+        if (event->removed_ns == 0 && (event->kind == KIND_OTHER || event->kind == KIND_PARKED)) {
             break;
         }
         counter = event->counter;

@@ -76,9 +76,11 @@ static void judge_last_start(const struct question *question, const struct versi
 }
 
 // Whether a node may lack the event although no removal takes it.
-static bool may_be_missing(const struct history_strand *strand, uint32_t index)
+static bool may_be_missing(const struct history *history, const struct history_strand *strand,
+                           uint32_t index)
 {
-    return history_chunk_of(strand, index)->is_lost || history_may_be_superseded(strand, index);
+    return history_chunk_of(strand, index)->is_lost ||
+           history_may_be_superseded(history, strand, index);
 }
 
 // Returns false also if the node that answered has ended since.
@@ -110,7 +112,7 @@ static uint32_t first_due(const struct question *question, const struct request_
         // A read can use up a disk fault, so the disk is asked only if the verdict depends on it.
         bool has_passed_any =
             next_wanted(question, strand, first) < history_event_above(strand, start);
-        if (!has_passed_any || !may_be_missing(strand, first) ||
+        if (!has_passed_any || !may_be_missing(&question->world->history, strand, first) ||
             still_holds(question, actor, event->counter)) {
             break;
         }

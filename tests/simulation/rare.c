@@ -52,6 +52,7 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_INDEX_SWAPPED] = "a second index replaces the first",
     [RARE_REMOVAL_SWEPT] = "a superseded removal is swept",
     [RARE_CHECKPOINT_SWEPT] = "a superseded checkpoint is swept",
+    [RARE_CHANGE_SWEPT] = "a superseded creation or reset is swept",
     [RARE_PARKED_COPY_ERASED] = "a parked copy is erased",
     [RARE_GONE_PASSED] = "a consumer passes a removed event after a notice",
     [RARE_TOLD_CERTAINLY] = "a reader is told that events are gone",

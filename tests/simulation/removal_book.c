@@ -355,7 +355,9 @@ static void check_reissued(const struct machine *writer, const struct history_ev
     }
 }
 
-static enum event_kind kind_of(const struct event *event)
+// Also notes the subscription that the event is about.
+static enum event_kind classify_event(const struct event *event, struct event_id id,
+                                      struct history_event *added)
 {
     struct subscription_event about;
     if (bytes_equal(event->name, bytes_of_text(REMOVALS_NAMESPACE))) {
@@ -364,10 +366,16 @@ static enum event_kind kind_of(const struct event *event)
     if (has_prefix(event->name, PARKED_NAMESPACE)) {
         return KIND_PARKED;
     }
-    bool is_checkpoint = has_prefix(event->name, SUBSCRIPTIONS_NAMESPACE) &&
-                         subscription_event_decode(event->data, &about) == 0 &&
-                         about.kind == SUBSCRIPTION_CHECKPOINT;
-    return is_checkpoint ? KIND_CHECKPOINT : KIND_OTHER;
+    if (!namespace_is_subscription(event->name) ||
+        subscription_event_decode(event->data, &about) != 0) {
+        return KIND_OTHER;
+    }
+    added->subscription = hash64(event->name);
+    added->generation = about.kind == SUBSCRIPTION_CHECKPOINT ? about.generation : id;
+    if (about.kind == SUBSCRIPTION_CHECKPOINT) {
+        return KIND_CHECKPOINT;
+    }
+    return about.kind == SUBSCRIPTION_CREATED ? KIND_CREATION : KIND_BARRIER;
 }
 
 void removal_book_take(struct removal_book *book, const struct machine *writer,
@@ -376,7 +384,7 @@ void removal_book_take(struct removal_book *book, const struct machine *writer,
     struct history_event *added = &strand->events[strand->events_count - 1];
     struct event_id id = {.counter = added->counter, .actor = actor};
     added->name_at_issue = added->name;
-    added->kind = added->name == NAME_SYSTEM ? kind_of(event) : KIND_OTHER;
+    added->kind = added->name == NAME_SYSTEM ? classify_event(event, id, added) : KIND_OTHER;
     added->due_ms = event_due_ms(event, added->timestamp_ms);
     added->length = (uint32_t)event->encoded.length;
     if (added->kind == KIND_REMOVAL) {
@@ -431,10 +439,11 @@ void removal_book_check_holes(const struct machine *machine, const struct histor
         if (!(gone >> i & 1) || event->removed_ns > 0) {
             continue;
         }
-        if (history_may_be_superseded(strand, known->event_first + i) ||
+        if (history_may_be_superseded(&machine->world->history, strand, known->event_first + i) ||
             is_replaced_by_rescue(&machine->world->removals, actor, event)) {
-            world_note(machine->world,
-                       event->kind == KIND_REMOVAL ? RARE_REMOVAL_SWEPT : RARE_CHECKPOINT_SWEPT);
+            world_note(machine->world, event->kind == KIND_REMOVAL      ? RARE_REMOVAL_SWEPT
+                                       : event->kind == KIND_CHECKPOINT ? RARE_CHECKPOINT_SWEPT
+                                                                        : RARE_CHANGE_SWEPT);
         } else {
             world_violation(machine->world, "kept",
                             "m%u has a hole in place of event %" PRIu64
