@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "proto/base/hash.h"
 #include "proto/base/planted.h"
 
 void access_fold_deinit(struct access_fold *fold)
@@ -82,6 +83,9 @@ int access_fold_add(struct access_fold *fold, const struct access_event *event)
     entry->data = data;
     entry->latest = event->id;
     entry->is_over = ends;
+    entry->kind = event->kind;
+    entry->expires_ms = event->expires_ms;
+    entry->name_hash = hash64(event->name);
     return 0;
 }
 
@@ -90,14 +94,35 @@ bool access_fold_knows(const struct access_fold *fold, const struct uuid *id)
     return uuid_is_zero(id) || find(fold, id);
 }
 
+static bool decode_entry(const struct access_entry *entry, struct access_event *event_out)
+{
+    if (entry->is_over || access_event_decode(buffer_bytes(&entry->data), event_out) != 0) {
+        return false;
+    }
+    event_out->id = entry->latest;
+    return true;
+}
+
 bool access_fold_next(const struct access_fold *fold, enum access_event_kind kind, uint32_t *next,
                       struct access_event *event_out)
 {
     while (*next < fold->count) {
         const struct access_entry *entry = &fold->entries[(*next)++];
-        if (!entry->is_over && access_event_decode(buffer_bytes(&entry->data), event_out) == 0 &&
-            event_out->kind == kind) {
-            event_out->id = entry->latest;
+        if (entry->kind == kind && decode_entry(entry, event_out)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool access_fold_next_named(const struct access_fold *fold, struct bytes name, uint32_t *next,
+                            struct access_event *event_out)
+{
+    uint64_t hash = hash64(name);
+    while (*next < fold->count) {
+        const struct access_entry *entry = &fold->entries[(*next)++];
+        if (entry->name_hash == hash && entry->kind == ACCESS_GRANTED &&
+            decode_entry(entry, event_out) && bytes_equal(event_out->name, name)) {
             return true;
         }
     }

@@ -17,6 +17,10 @@ struct access_entry {
     struct event_id latest; // of the event that says what it is, or that it has ended
     bool is_over;
     struct buffer data; // of that event
+    // Fields of that event, so that a search need not decode it.
+    enum access_event_kind kind;
+    uint64_t expires_ms;
+    uint64_t name_hash;
 };
 
 void access_fold_deinit(struct access_fold *fold);
@@ -32,3 +36,7 @@ bool access_fold_knows(const struct access_fold *fold, const struct uuid *id);
 // *next is 0 at first. Views into the fold until the next add. False: that was the last.
 bool access_fold_next(const struct access_fold *fold, enum access_event_kind kind, uint32_t *next,
                       struct access_event *event_out);
+
+// The same for the tokens with this name.
+bool access_fold_next_named(const struct access_fold *fold, struct bytes name, uint32_t *next,
+                            struct access_event *event_out);

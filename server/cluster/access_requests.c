@@ -153,13 +153,9 @@ static bool is_switch(const struct request_access *request)
 static bool next_named(const struct cluster *cluster, const struct request_access *request,
                        uint32_t *next, struct access_event *event_out)
 {
-    enum access_event_kind kind = is_switch(request) ? ACCESS_SWITCHED_ON : ACCESS_GRANTED;
-    while (access_fold_next(&cluster->access.fold, kind, next, event_out)) {
-        if (is_switch(request) || bytes_equal(event_out->name, request->name)) {
-            return true;
-        }
-    }
-    return false;
+    const struct access_fold *fold = &cluster->access.fold;
+    return is_switch(request) ? access_fold_next(fold, ACCESS_SWITCHED_ON, next, event_out)
+                              : access_fold_next_named(fold, request->name, next, event_out);
 }
 
 // Makes of a token what the request says; what it does not name stays.

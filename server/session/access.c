@@ -47,8 +47,12 @@ static const struct denial ACCESS_RETIRED = {
     WIRE_BUSY, "this node is retired, and no longer learns which tokens are valid: use another "
                "node. On its machine, root and the node's user can use --socket DATA_DIR/socket"};
 
+// A decoded token is large, so each version of the access shares the unchanged ones with the next.
 struct access_token {
+    atomic_uint references;
+    struct uuid id;
     uint8_t hash[HMAC_LENGTH]; // SHA-256 of the token's bytes
+    struct bytes data;         // of its event, which follows the struct
     struct bytes name;
     struct rights rights;
 };
@@ -59,59 +63,116 @@ struct access {
     bool is_closed;
     bool is_retired;
     bool may_lack_tokens; // an unknown token may be valid
-    struct buffer texts;  // to which the tokens point
     size_t count;
-    struct access_token tokens[]; // by hash
+    size_t slots_count;            // a power of two, above the count
+    struct access_token **by_hash; // a hash table, in the same allocation
+    struct access_token *tokens[]; // sorted by id
 };
 
-static int token_compare(const void *a, const void *b)
+// Returns the slot of the token with this hash, or the free slot for it.
+static struct access_token **slot_of(const struct access *access, const uint8_t hash[HMAC_LENGTH])
 {
-    const struct access_token *left = a;
-    const struct access_token *right = b;
-    return memcmp(left->hash, right->hash, sizeof left->hash);
+    for (uint64_t at = load_be64(hash);; at++) {
+        struct access_token **slot = &access->by_hash[at & (access->slots_count - 1)];
+        if (!*slot || memcmp((*slot)->hash, hash, HMAC_LENGTH) == 0) {
+            return slot;
+        }
+    }
+}
+
+// Sets *token_out to NULL if the rights are of a newer version. ERR_MEMORY.
+static int token_new(const struct access_entry *entry, struct access_token **token_out)
+{
+    struct access_event event;
+    struct access_token *token = malloc(sizeof *token + entry->data.length);
+    *token_out = NULL;
+    if (!token) {
+        return ERR_MEMORY;
+    }
+    token->data =
+        bytes_of(memcpy(token + 1, entry->data.data, entry->data.length), entry->data.length);
+    if (access_event_decode(token->data, &event) != 0 ||
+        rights_decode(&event.rights, &token->rights) != 0) {
+        free(token);
+        return 0;
+    }
+    atomic_init(&token->references, 1);
+    token->id = entry->id;
+    token->name = event.name;
+    memcpy(token->hash, event.hash, sizeof token->hash);
+    *token_out = token;
+    return 0;
+}
+
+// Returns a new reference to the entry's token if `before` has it unchanged, or else NULL. The
+// entries must come in the order of their ids, and *next is 0 at first.
+static struct access_token *share_token(const struct access *before,
+                                        const struct access_entry *entry, size_t *next)
+{
+    while (before && *next < before->count) {
+        struct access_token *token = before->tokens[*next];
+        int order = uuid_compare(&token->id, &entry->id);
+        if (order > 0) {
+            break;
+        }
+        ++*next;
+        if (order == 0 && bytes_equal(token->data, buffer_bytes(&entry->data))) {
+            atomic_fetch_add_explicit(&token->references, 1, memory_order_relaxed);
+            return token;
+        }
+    }
+    return NULL;
 }
 
 // Of all tokens that are valid then. Lowers *until_ms to when one expires. NULL: no memory.
-static struct access *access_new(const struct access_fold *fold, uint64_t now_ms,
-                                 uint64_t *until_ms)
+static struct access *access_new(const struct access_fold *fold, const struct access *before,
+                                 uint64_t now_ms, uint64_t *until_ms)
 {
-    struct access *access = calloc(1, sizeof *access + fold->count * sizeof *access->tokens);
-    struct access_event event;
-    uint32_t next = 0;
-    size_t length = 0;
-    for (uint32_t i = 0; i < fold->count; i++) {
-        length += fold->entries[i].data.length; // more than the rights and names in them
+    size_t slots_count = 1;
+    while (slots_count < 2 * (size_t)fold->count) {
+        slots_count *= 2;
     }
-    if (!access || buffer_reserve(&access->texts, length)) {
-        free(access);
+    struct access *access =
+        calloc(1, sizeof *access + (fold->count + slots_count) * sizeof(struct access_token *));
+    if (!access) {
         return NULL;
     }
     atomic_init(&access->references, 1);
-    while (access_fold_next(fold, ACCESS_GRANTED, &next, &event)) {
-        struct access_token *token = &access->tokens[access->count];
-        struct bytes rights = {access->texts.data + access->texts.length, event.rights.length};
-        if (event.expires_ms != 0 && event.expires_ms <= now_ms) {
+    access->slots_count = slots_count;
+    access->by_hash = access->tokens + fold->count;
+    size_t next = 0;
+    for (uint32_t i = 0; i < fold->count; i++) {
+        const struct access_entry *entry = &fold->entries[i];
+        uint64_t expires_ms = entry->expires_ms != 0 ? entry->expires_ms : UINT64_MAX;
+        if (entry->kind != ACCESS_GRANTED || expires_ms <= now_ms) {
             continue;
         }
-        if (event.expires_ms != 0 && event.expires_ms < *until_ms) {
-            *until_ms = event.expires_ms;
+        *until_ms = expires_ms < *until_ms ? expires_ms : *until_ms;
+        struct access_token *token = share_token(before, entry, &next);
+        if (!token && token_new(entry, &token) != 0) {
+            access_unref(access);
+            return NULL;
         }
-        (void)!buffer_append(&access->texts, event.rights); // there is room
-        token->name = bytes_of(access->texts.data + access->texts.length, event.name.length);
-        (void)!buffer_append(&access->texts, event.name);
-        memcpy(token->hash, event.hash, sizeof token->hash);
-        access->count += rights_decode(&rights, &token->rights) == 0; // else of a newer version
+        if (token) {
+            access->tokens[access->count++] = token;
+            *slot_of(access, token->hash) = token;
+        }
     }
-    qsort(access->tokens, access->count, sizeof *access->tokens, token_compare);
     return access;
 }
 
 void access_unref(struct access *access)
 {
-    if (access && atomic_fetch_sub_explicit(&access->references, 1, memory_order_acq_rel) == 1) {
-        buffer_deinit(&access->texts);
-        free(access);
+    if (!access || atomic_fetch_sub_explicit(&access->references, 1, memory_order_acq_rel) > 1) {
+        return;
     }
+    for (size_t i = 0; i < access->count; i++) {
+        struct access_token *token = access->tokens[i];
+        if (atomic_fetch_sub_explicit(&token->references, 1, memory_order_acq_rel) == 1) {
+            free(token);
+        }
+    }
+    free(access);
 }
 
 // --- Nodes and sessions ------------------------------------------------------------------------
@@ -119,7 +180,8 @@ void access_unref(struct access *access)
 int node_set_access(struct node *node, const struct access_fold *fold, bool is_on, bool is_closed,
                     uint64_t now_ms, uint64_t *until_ms)
 {
-    struct access *access = access_new(fold, now_ms, until_ms);
+    // Only the caller's thread replaces node->access.
+    struct access *access = access_new(fold, node->access, now_ms, until_ms);
     if (!access) {
         return ERR_MEMORY;
     }
@@ -145,11 +207,7 @@ int node_set_access(struct node *node, const struct access_fold *fold, bool is_o
 static const struct access_token *find_token(const struct access *access,
                                              const uint8_t hash[HMAC_LENGTH])
 {
-    struct access_token wanted;
-    memcpy(wanted.hash, hash, sizeof wanted.hash);
-    return access && access->count > 0
-               ? bsearch(&wanted, access->tokens, access->count, sizeof wanted, token_compare)
-               : NULL;
+    return access ? *slot_of(access, hash) : NULL;
 }
 
 static void judge(struct session *session)

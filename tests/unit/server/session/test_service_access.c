@@ -520,6 +520,36 @@ START_TEST(a_version_needs_either_right_and_a_page_the_right_to_consume)
 }
 END_TEST
 
+START_TEST(a_change_decodes_no_other_token_again)
+{
+    enum { COUNT = 100 };
+    static struct given_token tokens[COUNT];
+    node_fixture_init(&fixture, 1);
+    client_open(&client, &fixture);
+    for (unsigned i = 0; i < COUNT; i++) {
+        tokens[i] = (struct given_token){.hash = {0, (uint8_t)i}, .rights.consume = LIST("/a")};
+    }
+    ck_assert_int_eq(sha256(bytes_of(TOKEN, sizeof TOKEN), tokens[50].hash), 0);
+    give_access(fixture.node, true, false, tokens, COUNT);
+    client_run(&client);
+    ck_assert_int_eq(session_set_token(client.session, bytes_of(TOKEN, sizeof TOKEN)), 0);
+    const struct rights *rights = session_rights(client.session);
+    ck_assert(rights_cover_name(&rights->consume, bytes_of_text("/a")));
+
+    tokens[49].rights.consume = LIST("/b");
+    give_access(fixture.node, true, false, tokens, COUNT - 1);
+    client_run(&client);
+    ck_assert_ptr_eq(session_rights(client.session), rights);
+
+    tokens[50].rights.consume = LIST("/b");
+    give_access(fixture.node, true, false, tokens, COUNT);
+    client_run(&client);
+    ck_assert(!rights_cover_name(&session_rights(client.session)->consume, bytes_of_text("/a")));
+    client_close(&client);
+    node_fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("service_access");
@@ -539,5 +569,6 @@ int main(void)
     suite_add(suite, events_of_access_are_hidden_from_everybody);
     suite_add(suite, a_parked_event_needs_the_right_to_where_it_was);
     suite_add(suite, a_version_needs_either_right_and_a_page_the_right_to_consume);
+    suite_add(suite, a_change_decodes_no_other_token_again);
     return check_main(suite);
 }
