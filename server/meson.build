@@ -87,6 +87,7 @@ node_sources = files(
   'cluster/cluster_upgrade.c',
   'cluster/cursor_gate.c',
   'cluster/dispatch.c',
+  'cluster/folded_events.c',
   'cluster/format_gate.c',
   'cluster/member_names.c',
   'cluster/member_waits.c',

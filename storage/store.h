@@ -37,6 +37,7 @@ struct store_config {
     bool accept_loss;          // open although the walk of the strands found a hole
     bool has_peers;            // the same: what is lost is pulled from them again
     bool has_lost_log;         // the newest part of the log of writes is missing, which is accepted
+    bool bars_old_versions;    // by its format, no version without copies of access can open it
     uint64_t counters_dropped; // that may have been issued above the lease: see --drop-torn-log
     uint64_t recent_bytes_max; // the cache of recent blocks
     uint64_t index_bytes_max;  // memory of the indexer

@@ -19,6 +19,7 @@
 #include "proto/model/removal.h"
 #include "proto/model/slice.h"
 #include "server/cluster/cluster_state.h"
+#include "server/cluster/folded_events.h"
 #include "server/durable/groups.h"
 
 enum { SCAN_READ_BYTES = 256 * 1024 };
@@ -311,10 +312,8 @@ int cluster_read_log(struct cluster *cluster, struct reason *reason)
 {
     struct store *store = cluster->node->store;
     int err = store_records(store, record_found, cluster);
-    const char *names[] = {MEMBERS_NAMESPACE, TERMS_NAMESPACE, SUBSCRIPTIONS_NAMESPACE,
-                           ACCESS_NAMESPACE, RETENTION_NAMESPACE};
-    for (size_t i = 0; err == 0 && i < sizeof names / sizeof *names; i++) {
-        err = store_system_events(store, names[i], tell_event, cluster);
+    if (err == 0) {
+        err = folded_events_read(store, tell_event, cluster);
     }
     if (err) {
         return reason_set(reason, err, "cannot read the cluster's events from the log: %s",

@@ -8,6 +8,8 @@
 #include "storage/removal/hidden.h"
 #include "storage/store_state.h"
 
+#define META_ACCESS_COPIED "access copied" // every event of access has its copy, and will have
+
 int store_visit_meta(struct store *store, struct bytes prefix, store_record_found *found,
                      void *context)
 {
@@ -229,14 +231,26 @@ uint64_t store_counters_origin(struct store *store)
     return first;
 }
 
+static bool has_all_access_copies(struct store *store)
+{
+    struct buffer value = {0};
+    int result = disk_get(store->log, LOG_META, bytes_of_text(META_ACCESS_COPIED), &value);
+    buffer_deinit(&value);
+    return result == 0;
+}
+
+// A damaged chunk gets its copies at the first start after its repair.
 int commit_copy_old_access_events(struct store *store)
 {
-    if (store->config.is_read_only) {
+    if (store->config.is_read_only || has_all_access_copies(store)) {
         return 0;
     }
     struct disk_batch *batch = store->commit->batch;
     size_t empty_bytes = disk_batch_bytes(batch);
     int err = store_system_events(store, ACCESS_NAMESPACE, access_copies_add_missing, store);
+    if (store->config.bars_old_versions && store->damage.found == 0) {
+        disk_batch_put(batch, LOG_META, bytes_of_text(META_ACCESS_COPIED), bytes_of_text("1"));
+    }
     if (err == 0 && disk_batch_bytes(batch) > empty_bytes) {
         err = disk_write(store->log, batch);
     }

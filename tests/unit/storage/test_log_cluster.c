@@ -735,6 +735,7 @@ static void check_access_survives_damage(bool is_of_older_version)
         ck_assert_int_eq(
             disk_medium_remove(fixture.log_medium, LOG_META, bytes_of(copy_key, sizeof copy_key)),
             0);
+        fixture.config.bars_old_versions = true; // so this is the last start that looks for it
         ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
     }
     ck_assert_int_eq(
@@ -743,6 +744,11 @@ static void check_access_survives_damage(bool is_of_older_version)
     ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
     store_status(fixture.store, &status);
     ck_assert_uint_eq(status.damaged_chunks, 1);
+    fixture_close(&fixture);
+    fixture_open(&fixture);
+    store_status(fixture.store, &status);
+    ck_assert_uint_eq(status.damaged_chunks, !is_of_older_version); // only a search finds it
+    ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
     struct append give_up = {.kind = APPEND_HOLLOW,
                              .actor = id.actor,
                              .first = id.counter,
