@@ -24,7 +24,9 @@ void store_status(struct store *store, struct store_status *status_out)
     pthread_mutex_unlock(&store->damage.lock);
     sweep_status(store, &status);
     scrub_status(store, &status);
-    status.namespaces = index_namespaces_count(store->index);
+    uint64_t names = index_namespaces_count(store->index);
+    uint64_t emptied = index_emptied_count(store->index);
+    status.namespaces = names > emptied ? names - emptied : 0;
     uint64_t system_names = indexer_system_names(store);
     status.user_namespaces =
         status.namespaces > system_names ? status.namespaces - system_names : 0;

@@ -405,9 +405,10 @@ struct read {
     // STRAND with tells_hollow: the hash of the chunk that ends at `upper`, so that an empty range
     // can be cut there; or zero. Without tells_hollow such a range comes whole.
     struct hash128 upper_hash;
-    struct buffer after_name;   // NAMESPACES: names behind this one
-    uint32_t page_max;          // NAMESPACES
-    bool tells_versions;        // NAMESPACES: fill `versions`
+    struct buffer after_name; // NAMESPACES: names behind this one
+    uint32_t page_max;        // NAMESPACES
+    bool lists_keys;     // NAMESPACES: sets NAMESPACE_HAS_ENTRY; needs the port's `gone_serial`
+    bool tells_versions; // NAMESPACES: fill `versions`
     struct row_lookup *lookups; // ROWS: the submitter's array, which also takes the answers
     struct expired *expired;    // EXPIRED: the submitter's, which takes the results
     struct latest *latest;      // LATEST: the submitter's; new or reset before the first step

@@ -255,6 +255,20 @@ int strand_find_next(struct disk_iterator *strands, uint16_t actor, uint64_t cou
 int strand_find_from(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
                      struct chunk_place *place_out) MUST_CHECK;
 
+// Finds the records of many ids. It remembers the last record of a few actors, because an empty
+// range may hold very many ids, and a seek into it passes the tombstones of its chunks.
+// Zero-initialised is ready.
+struct strand_finder {
+    struct disk_iterator *strands;
+    struct chunk_place places[8];
+};
+
+// Returns the record that includes the id, until the next call. NULL: there is none, or an error.
+const struct chunk_place *strand_finder_find(struct strand_finder *finder, struct disk *log,
+                                             struct event_id id);
+// Call it before the sweep may go on. The finder stays usable, and keeps its empty ranges.
+void strand_finder_close(struct strand_finder *finder);
+
 // The record of `actor` that includes `counter`. 0, STRAND_NONE, ERR_*.
 int strand_place_of(struct store *store, uint16_t actor, uint64_t counter,
                     struct chunk_place *place_out) MUST_CHECK;

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "storage/indexer/indexer.h"
 #include "storage/removal/sweep_state.h"
 #include "storage/store_state.h"
 
@@ -120,6 +121,7 @@ static void step_sweep(struct store *store)
     enum { SLOW_STEP_MS = 50 };
     uint64_t begun_ms = monotonic_ms();
     if (!store_step_sweep(store, begun_ms)) {
+        indexer_note_swept(store, store->sweep->ledger.swept.events);
         store_wait_sweep(store, SWEEP_EVERY_MS);
         return;
     }

@@ -137,6 +137,38 @@ int strand_find_from(struct disk_iterator *strands, uint16_t actor, uint64_t cou
     return strand_at(strands, actor, place_out);
 }
 
+const struct chunk_place *strand_finder_find(struct strand_finder *finder, struct disk *log,
+                                             struct event_id id)
+{
+    struct chunk_place *place =
+        &finder->places[id.actor % (sizeof finder->places / sizeof *finder->places)];
+    if (place->actor == id.actor && place->first <= id.counter &&
+        id.counter <= place->record.last) {
+        return place;
+    }
+    if (!finder->strands &&
+        disk_iterator_open(log, LOG_STRANDS, DISK_READ_POINT, &finder->strands) != 0) {
+        return NULL;
+    }
+    if (strand_find(finder->strands, id.actor, id.counter, place) != 0 ||
+        place->record.last < id.counter) {
+        *place = (struct chunk_place){0};
+        return NULL;
+    }
+    return place;
+}
+
+void strand_finder_close(struct strand_finder *finder)
+{
+    disk_iterator_close(finder->strands);
+    finder->strands = NULL;
+    for (size_t i = 0; i < sizeof finder->places / sizeof *finder->places; i++) {
+        if (!finder->places[i].record.is_empty) {
+            finder->places[i] = (struct chunk_place){0};
+        }
+    }
+}
+
 int strand_place_of(struct store *store, uint16_t actor, uint64_t counter,
                     struct chunk_place *place_out)
 {

@@ -26,6 +26,8 @@ uint64_t namespace_version_next(struct bytes *rest);
 // Frozen numbers of the protocol; bits.
 enum namespace_flag {
     NAMESPACE_AT_MOST = 1 << 0, // the row's counts and ids may include removed events
+    // Not on the wire, and only for a request with `lists_keys`: a numbered event remains.
+    NAMESPACE_HAS_ENTRY = 1 << 7,
 };
 
 // The flags of a page travel beside its rows too, 1 byte for each row. Takes the next flags off

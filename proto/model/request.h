@@ -195,6 +195,7 @@ struct request_namespaces {
     struct bytes pattern;    // empty: everything
     struct bytes after_name; // names behind this one, in byte order; empty: from the first
     uint32_t page_max;       // 0: NAMESPACES_PAGE_MAX
+    bool lists_keys;         // not on the wire: see NAMESPACE_HAS_ENTRY
 };
 
 enum cluster_request_kind {

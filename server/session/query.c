@@ -118,6 +118,9 @@ static int query_prepare(struct query *query)
     query->read.filter = query->filter ? filter_ref(query->filter) : NULL;
     query->read.ordinal_end = service->ordinal;
     query->gone_serial = store_port_gone_serial(service->port);
+    if (query->read.lists_keys) {
+        query->read.gone_serial = query->gone_serial;
+    }
     query->read.slices_only = true;
     query->read.tells_versions = query->kind == REQUEST_NAMESPACES &&
                                  session_takes_numbers(query->session) &&
@@ -420,6 +423,7 @@ static int read_of_namespaces(struct read *read, const struct request_namespaces
     read->page_max = namespaces->page_max > 0 && namespaces->page_max < NAMESPACES_PAGE_MAX
                          ? namespaces->page_max
                          : NAMESPACES_PAGE_MAX;
+    read->lists_keys = namespaces->lists_keys;
     return buffer_append(&read->after_name, namespaces->after_name);
 }
 

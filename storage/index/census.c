@@ -68,28 +68,36 @@ int index_count_names(struct index *index)
     return result < 0 ? result : 0;
 }
 
-int index_count_system_names(struct index *index, uint64_t *count_out)
+static int count_system_names(struct index *index)
 {
+    struct system_names *system = &index->system_names;
     struct disk_iterator *iterator;
-    uint64_t count = 0;
-    (void)index_read_begin_new(index);
     int err = disk_iterator_open(index->disk, INDEX_NAMESPACES, DISK_READ_POINT, &iterator);
     if (err != 0) {
-        index_read_end(index);
         return err;
     }
+    system->count = 0;
     for (disk_iterator_seek(iterator, bytes_of_text("/$"));
          disk_iterator_is_valid(iterator) && namespace_is_system(disk_iterator_key(iterator));
          disk_iterator_next(iterator)) {
         uint32_t number;
-        count += index_number_decode(disk_iterator_value(iterator), &number) == 0 &&
-                 number < index_namespaces_count(index);
+        if (index_number_decode(disk_iterator_value(iterator), &number) == 0 &&
+            number < index_namespaces_count(index)) {
+            system->count += !emptied_has(&index->emptied, number);
+            system->numbers_end = number < system->numbers_end ? system->numbers_end : number + 1;
+        }
     }
     err = disk_iterator_status(iterator);
     disk_iterator_close(iterator);
-    index_read_end(index);
+    system->is_stale = err != 0;
+    return err;
+}
+
+int index_count_system_names(struct index *index, uint64_t *count_out)
+{
+    int err = index->system_names.is_stale ? count_system_names(index) : 0;
     if (err == 0) {
-        *count_out = count;
+        *count_out = index->system_names.count;
     }
     return err;
 }

@@ -56,7 +56,7 @@ static int select_names(struct index *index, const struct index_view *view,
     struct name_walk walk;
     uint64_t examined_max = view->state.events / EXAMINED_EVENTS;
     examined_max = examined_max < EXAMINED_MIN ? EXAMINED_MIN : examined_max;
-    int result = name_walk_open(&walk, index->disk, filter, view->state.names, examined_max);
+    int result = name_walk_open(&walk, index, filter, view->state.names, examined_max);
     if (result) {
         return result;
     }

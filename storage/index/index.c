@@ -95,6 +95,8 @@ static int begin_at_state(struct index *index)
     index->names_next = index->state.names;
     index->known_is_complete = index->state.names == 0;
     index->has_later_names = true;
+    index->system_names = (struct system_names){.is_stale = true};
+    emptied_clear(&index->emptied);
     int err = index_sheet_load(index);
     err = err ? err : version_vector_copy(&index->added.vector, &index->state.vector);
     err = err ? err : name_table_init(&index->known, index->memory_bytes_max / 2);
@@ -308,6 +310,7 @@ void index_close(struct index *index)
     buffer_deinit(&index->number_value);
     buffer_deinit(&index->census.next);
     index_rows_deinit(&index->rows);
+    emptied_deinit(&index->emptied);
     struct part_scratch *scratch = &index->scratch;
     free(scratch->events[0]);
     free(scratch->events[1]);

@@ -138,9 +138,29 @@ int index_names_page(struct index *index, const struct filter *filter, struct by
                      uint32_t rows_max, struct buffer *rows_out, bool *more_out,
                      struct buffer *next_name_out) MUST_CHECK;
 
-// Counts the system's namespaces among those that index_namespaces_count counts.
+// Counts the system's namespaces among those that index_namespaces_count counts, without emptied
+// ones. It reads the disk only if they may have changed. The indexing thread only.
 int index_count_system_names(struct index *index, uint64_t *count_out) MUST_CHECK;
 
 // Counts some of the names, and begins again behind the last: ERR_CORRUPT: one is missing. One
 // thread at a time.
 int index_count_names(struct index *index) MUST_CHECK;
+
+// --- Emptied names -----------------------------------------------------------------------------
+// A survey marks the names whose events are all swept. Pages and cursors leave them out.
+
+struct index_survey {
+    // Whether the log lacks all these events. `first` may also be the counter of one event.
+    bool (*is_swept)(void *context, const struct index_hit *hit);
+    void *context;
+    uint64_t work; // steps add a measure of their looks that have marked nothing
+};
+
+// Begins a round if one is due, and returns whether one is running. `has_swept`: since the last
+// call. The indexing thread only, as for the next function.
+bool index_begin_survey(struct index *index, bool has_swept);
+// Looks at some names. 0, INDEX_END (no round is running), ERR_*.
+int index_step_survey(struct index *index, struct index_survey *survey) MUST_CHECK;
+
+// How many of index_namespaces_count are marked. Any thread.
+uint64_t index_emptied_count(const struct index *index);

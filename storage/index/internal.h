@@ -176,6 +176,25 @@ struct name_census {
     struct buffer next; // to go on at
 };
 
+// census.c: the system's names that are in the view and not emptied.
+struct system_names {
+    uint64_t count;
+    uint32_t numbers_end; // every system name has a lower number
+    bool is_stale;
+};
+
+enum { EMPTIED_PAGE_BITS = 20, EMPTIED_PAGES = 1 << (32 - EMPTIED_PAGE_BITS) };
+
+// emptied.c. Any thread may read the first two members.
+struct emptied_names {
+    _Atomic(_Atomic uint64_t *) pages[EMPTIED_PAGES];
+    _Atomic uint64_t count;
+    bool is_surveying;
+    uint32_t next; // the round has yet to look at the numbers from here to `end`
+    uint32_t end;
+    unsigned rounds_due;
+};
+
 // row_writer.c
 struct index_rows {
     struct event_id newest; // see index_newest_row
@@ -214,6 +233,8 @@ struct index {
     pthread_mutex_t lock;       // view and the references of views
     struct index_view *view;
     struct name_census census;
+    struct system_names system_names;
+    struct emptied_names emptied;
     struct index_rows rows;
     _Atomic uint64_t ordinal;
     _Atomic uint64_t namespaces;
@@ -243,6 +264,13 @@ void index_view_release(struct index *index, struct index_view *view); // NULL i
 int index_view_new(const struct index *index, const struct index_view *old, uint32_t segments_count,
                    struct index_view **view_out) MUST_CHECK;
 void index_view_publish(struct index *index, struct index_view *view); // takes the reference
+
+// emptied.c
+bool emptied_has(const struct emptied_names *emptied, uint32_t number);
+// Ends the marks of the names that have events which the view lacks. Call it before they are shown.
+void index_revive_names(struct index *index);
+void emptied_clear(struct emptied_names *emptied);
+void emptied_deinit(struct emptied_names *emptied);
 
 // --- Numbers (numbers.c) -----------------------------------------------------------------
 
@@ -279,7 +307,8 @@ extern const struct bytes INDEX_NAMES_END; // behind all names, which are UTF-8
 struct name_walk {
     struct disk_iterator *iterator;
     const struct filter *filter;
-    uint32_t names; // numbers below it exist
+    const struct emptied_names *emptied; // are passed over
+    uint32_t names;                      // numbers below it exist
     uint64_t examined;
     uint64_t examined_max;
     bool is_begun;
@@ -291,7 +320,7 @@ enum {
     NAME_WALK_PAUSE = 2, // examined_max names were looked at; the walk stands at one of them
 };
 
-int name_walk_open(struct name_walk *walk, struct disk *disk, const struct filter *filter,
+int name_walk_open(struct name_walk *walk, const struct index *index, const struct filter *filter,
                    uint32_t names, uint64_t examined_max) MUST_CHECK;
 void name_walk_close(struct name_walk *walk);
 // The next call looks for names behind `name` (empty: from the first).
@@ -380,6 +409,9 @@ enum { INDEX_OUTDATED = 1 };
 int index_group_totals(struct disk *disk, const struct index_view *view, uint32_t group,
                        const uint64_t wanted[GROUP_BITMAP_WORDS],
                        struct posting_totals totals_out[GROUP_MEMBERS]) MUST_CHECK;
+
+// Where the totals' events are, and all places from that part on.
+struct index_extent index_extent_of(const struct posting_totals *summed, uint32_t part);
 
 // About how many hits a namespace has, and where; quick.
 int index_number_estimate(struct disk *disk, const struct index_view *view, uint32_t number,

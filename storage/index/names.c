@@ -15,11 +15,12 @@ enum { PAGE_EXAMINED_MAX = 16384 };
 
 const struct bytes INDEX_NAMES_END = {.data = (const uint8_t *)"\xff", .length = 1};
 
-int name_walk_open(struct name_walk *walk, struct disk *disk, const struct filter *filter,
+int name_walk_open(struct name_walk *walk, const struct index *index, const struct filter *filter,
                    uint32_t names, uint64_t examined_max)
 {
-    *walk = (struct name_walk){.filter = filter, .names = names, .examined_max = examined_max};
-    return disk_iterator_open(disk, INDEX_NAMESPACES, DISK_READ_POINT, &walk->iterator);
+    *walk = (struct name_walk){
+        .filter = filter, .emptied = &index->emptied, .names = names, .examined_max = examined_max};
+    return disk_iterator_open(index->disk, INDEX_NAMESPACES, DISK_READ_POINT, &walk->iterator);
 }
 
 void name_walk_close(struct name_walk *walk)
@@ -92,8 +93,9 @@ static int name_check(const struct name_walk *walk, struct bytes name, bool *is_
     if (err) {
         return err;
     }
-    bool matches = walk->filter ? filter_matches(walk->filter, name) : !namespace_is_system(name);
-    *is_match_out = number < walk->names && matches;
+    *is_match_out =
+        number < walk->names && !emptied_has(walk->emptied, number) &&
+        (walk->filter ? filter_matches(walk->filter, name) : !namespace_is_system(name));
     *number_out = number;
     return 0;
 }
@@ -273,7 +275,7 @@ static int page_of_view(struct index *index, const struct index_view *view,
 {
     struct page page = {0};
     struct name_walk walk = {0};
-    int result = name_walk_open(&walk, index->disk, filter, view->state.names, PAGE_EXAMINED_MAX);
+    int result = name_walk_open(&walk, index, filter, view->state.names, PAGE_EXAMINED_MAX);
     if (result == 0) {
         name_walk_seek(&walk, after_name);
         result = page_read(&page, index->disk, view, &walk, rows_max, next_name_out);

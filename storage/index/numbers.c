@@ -11,6 +11,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/model/namespace.h"
+
 int index_number_decode(struct bytes value, uint32_t *number_out)
 {
     if (value.length != 4) {
@@ -50,6 +52,9 @@ static int add_fresh(struct index *index, struct bytes name, const struct hash12
     memcpy(names->data + names->length + 2, name.data, name.length);
     names->length += 2 + name.length;
     *number_out = index->names_next++;
+    if (namespace_is_system(name)) {
+        index->system_names.numbers_end = index->names_next;
+    }
     return 0;
 }
 

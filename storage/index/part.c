@@ -313,6 +313,7 @@ int index_part_write(struct index *index)
 {
     struct index_state state = {0};
     struct index_view *view = NULL;
+    index_revive_names(index);
     int err = part_put(index, &state);
     err = err ? err : index_numbers_settle(index);
     if (!err) {

@@ -173,7 +173,7 @@ int index_group_totals(struct disk *disk, const struct index_view *view, uint32_
     return result;
 }
 
-static struct index_extent extent_of(const struct posting_totals *summed, uint32_t part)
+struct index_extent index_extent_of(const struct posting_totals *summed, uint32_t part)
 {
     struct index_extent extent = {.window_first = UINT64_MAX, .part_first = part};
     if (summed->events > 0) {
@@ -223,7 +223,7 @@ int index_number_estimate(struct disk *disk, const struct index_view *view, uint
     bitmap_set(wanted, number % GROUP_MEMBERS);
     *of = (struct posting_totals){0};
     int err = summary_read(&read, &part, totals);
-    *extent_out = extent_of(of, part);
+    *extent_out = index_extent_of(of, part);
     if (!err && part > 0) {
         of->hits = of->hits * view->state.parts / part;
     } else if (!err) {

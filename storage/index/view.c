@@ -73,6 +73,7 @@ void index_view_publish(struct index *index, struct index_view *view)
     struct index_view *old = index->view;
     index->view = view;
     pthread_mutex_unlock(&index->lock);
+    index->system_names.is_stale |= old && old->state.names < index->system_names.numbers_end;
     atomic_store_explicit(&index->namespaces, view->state.names, memory_order_relaxed);
     atomic_store_explicit(&index->ordinal, view->state.ordinal, memory_order_release);
     index_view_release(index, old);

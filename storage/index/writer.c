@@ -214,6 +214,7 @@ static int show_tail(struct index *index)
         events -= old->segments[kept]->events_count;
     }
     assert(kept < TAIL_SEGMENTS_MAX);
+    index_revive_names(index);
     struct index_view *view;
     int err = index_numbers_write(index);
     err = err ? err : index_view_new(index, old, kept, &view);

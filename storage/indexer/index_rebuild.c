@@ -1,6 +1,7 @@
 // The index only grows, so it keeps postings, names and rows of events that were swept. When half
-// of its events are stale, the indexing thread builds a second index from the log, between its
-// other steps, and then replaces the first. Readers use the first index until then.
+// of its events are stale, or most of its names, the indexing thread builds a second index from the
+// log, between its other steps, and then replaces the first. Readers use the first index until
+// then. The stale part must be large beside the log, so each swept event pays a constant share.
 //
 // The second index is only an improvement. If anything goes wrong, it is dropped, and a later look
 // begins again. The indexer adds the newest events, which the second index has not written, anew.
@@ -10,6 +11,9 @@
 
 enum {
     STALE_EVENTS_MIN = 1 << 20,
+    EMPTIED_NAMES_MIN = 1 << 15,
+    EMPTIED_PER_LIVE_NAME = 3,
+    EVENTS_PER_NAME = 16, // adding a name costs as much as adding so many events
     CHUNKS_PER_STEP = 64,
     LOCK_WAIT_MS = 100,
     HAS_CAUGHT_UP = 1,
@@ -43,13 +47,21 @@ static bool is_worthwhile(struct store *store)
     uint64_t stale_min =
         store->config.index_stale_min ? store->config.index_stale_min : STALE_EVENTS_MIN;
     uint64_t room = store->config.reserve_bytes / 2 + disk_used_bytes(store->index_disk) / 2;
-    return stale >= stale_min && stale >= status.events && status.damaged_chunks == 0 &&
+    uint64_t cost = status.events + store->indexer->rebuild.stubs;
+    uint64_t emptied = index_emptied_count(store->index);
+    bool has_stale_events = stale >= stale_min && stale >= cost;
+    bool has_stale_names =
+        emptied >= (stale_min < EMPTIED_NAMES_MIN ? stale_min : EMPTIED_NAMES_MIN) &&
+        emptied >= EMPTIED_PER_LIVE_NAME * status.namespaces &&
+        emptied * EVENTS_PER_NAME >= cost + status.chunks;
+    return (has_stale_events || has_stale_names) && status.damaged_chunks == 0 &&
            status.disk_free_bytes >= room;
 }
 
 static void begin_second(struct store *store)
 {
     struct reason why;
+    store->indexer->rebuild.stubs = 0;
     if (disk_open_spare(store->index_disk, &store->indexer->rebuild.disk, &why)) {
         give_up(store, why.text);
     } else if (index_open(store->indexer->rebuild.disk, store->config.index_bytes_max / 2,
@@ -102,6 +114,7 @@ static int add_arrival(struct store *store, uint64_t ordinal, struct bytes value
     buffer_clear(chunk);
     int err = chunk_load(store, arrival.actor, arrival.first, chunk, &header, &ignored);
     if (err == 0) {
+        store->indexer->rebuild.stubs += (unsigned)__builtin_popcountll(header.stubs);
         err = pass_lost(store, &header);
     }
     if (err == 0) {
@@ -162,6 +175,8 @@ static void replace_first(struct store *store)
         return;
     }
     store->indexer->rebuild.has_failed = false;
+    atomic_store(&store->indexer->survey.is_census, true); // the sweep has gone on meanwhile
+    atomic_store(&store->indexer->survey.is_look_due, true);
     index_rebuild_drop(store);
 }
 

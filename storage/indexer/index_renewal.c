@@ -17,6 +17,8 @@ void store_step_census(struct store *store)
 {
     if (gone_serial(store->gone) > 0 && !store->config.is_read_only) {
         atomic_store(&store->indexer->rebuild.is_look_due, true);
+        atomic_store(&store->indexer->survey.is_census, true);
+        atomic_store(&store->indexer->survey.is_look_due, true);
         store_signal_index(store);
     }
     int result = store_has_index(store) ? index_count_names(store->index) : 0;

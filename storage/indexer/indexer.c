@@ -426,12 +426,9 @@ static int indexer_show_rows(struct store *store)
 // The count is only for the status: after a failure, the next step tries again.
 static void indexer_count_system_names(struct store *store)
 {
-    uint64_t names = index_namespaces_count(store->index);
     uint64_t count;
-    if (names != store->indexer->system_names_of && store_has_index(store) &&
-        index_count_system_names(store->index, &count) == 0) {
+    if (store_has_index(store) && index_count_system_names(store->index, &count) == 0) {
         atomic_store(&store->indexer->system_names, count);
-        store->indexer->system_names_of = names;
     }
 }
 
@@ -579,8 +576,11 @@ bool store_step_index(struct store *store)
 {
     bool has_rebuilt = index_rebuild_step(store);
     bool has_worked = indexer_step(store);
-    indexer_count_system_names(store);
-    return has_worked || has_rebuilt;
+    bool has_surveyed = index_survey_step(store);
+    if (!has_surveyed) {
+        indexer_count_system_names(store);
+    }
+    return has_worked || has_rebuilt || has_surveyed;
 }
 
 static bool is_due(const struct timespec *due)

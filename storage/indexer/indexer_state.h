@@ -27,12 +27,20 @@ struct indexer {
     bool is_flush_due;             // something has waited long enough
     struct timespec flush_due;     // monotonic; tv_sec 0: nothing waits
     uint64_t unflushed_events;     // added since the last flush
-    _Atomic uint64_t system_names; // the number of system namespaces in the index,
-    uint64_t system_names_of;      // counted when it had this many namespaces in all
+    _Atomic uint64_t system_names; // the number of system namespaces in the index
+
+    struct { // index_survey.c
+        atomic_bool is_look_due;
+        atomic_bool is_census; // has asked for that look
+        struct strand_finder finder;
+        _Atomic uint64_t swept_events; // of the log, at the last look
+        uint64_t work_left;            // until the next look
+    } survey;
 
     struct { // the second index (index_rebuild.c); the indexing thread's
         struct disk *disk;
         struct index *index; // NULL unless one is being built
+        uint64_t stubs;      // that the last attempt has read
         bool has_failed;     // the last attempt; it has been logged
         atomic_bool is_look_due;
     } rebuild;
@@ -54,3 +62,8 @@ bool indexer_renew(struct store *store);
 // Takes a step towards a second index, if one is needed. Returns whether it did any work.
 bool index_rebuild_step(struct store *store);
 void index_rebuild_drop(struct store *store);
+
+// --- index_survey.c ------------------------------------------------------------------------------
+
+// Looks for emptied names, if that is due. Returns whether it did any work.
+bool index_survey_step(struct store *store);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "proto/model/namespace_row.h"
+#include "proto/model/numbered.h"
 #include "storage/indexer/indexer.h"
 #include "storage/read/remaining.h"
 #include "storage/read/steps.h"
@@ -12,6 +13,8 @@
 #include "storage/store_state.h"
 
 enum { CHUNKS_PER_ROW_MAX = 256 }; // a row that needs more is kept
+
+enum { ROW_EMPTY = -1, ROW_TOUCHED = 1 };
 
 struct checked_row {
     struct namespace_row row;
@@ -65,11 +68,34 @@ static int check_rows(void *context, const struct pending_removal *found)
     return err;
 }
 
-// The lists of pending removals need no search, because their patterns count.
-static int find_expired(struct store *store, struct checked_page *page)
+static int check_until_touched(void *context, const struct pending_removal *found)
 {
+    const struct checked_row *checked = context;
+    int err = check_row(context, found);
+    return err == 0 && checked->is_touched ? ROW_TOUCHED : err;
+}
+
+// A name may have very many records, and the first that touches the row is enough.
+static int visit_name(struct store *store, struct record_reader *reader,
+                      struct checked_row *checked)
+{
+    const struct filter_entry name = {.text = checked->row.name, .is_exact = true};
+    int result = record_reader_seek_name(reader, store->log, &name, true);
+    if (result == 0) {
+        result = record_reader_visit(reader, check_until_touched, checked);
+    }
+    return result == ROW_TOUCHED ? 0 : result;
+}
+
+// The lists of pending removals need no search, because their patterns count.
+static int find_settled(struct store *store, struct checked_page *page)
+{
+    const struct filter_entry patterns = {0};
     struct record_reader reader = {0};
-    int err = 0;
+    int err = gone_each_settled(store->log, &patterns, false, check_rows, page);
+    for (size_t i = 0; err == 0 && i < page->count; i++) {
+        err = page->rows[i].is_touched ? 0 : visit_name(store, &reader, &page->rows[i]);
+    }
     for (size_t i = 0; err == 0 && i < page->count; i++) {
         struct checked_row *checked = &page->rows[i];
         if (!checked->is_touched) {
@@ -81,21 +107,15 @@ static int find_expired(struct store *store, struct checked_page *page)
     return err;
 }
 
+// Pending removals come first, because the sweep writes a settled record before it frees the
+// pending one.
 static int find_removals(struct store *store, struct checked_page *page)
 {
-    const struct filter_entry patterns = {0};
-    int err = gone_each_settled(store->log, &patterns, false, check_rows, page);
-    if (err == 0) {
-        err = gone_each_pending(store->gone, patterns.text, check_rows, page);
-    }
+    int err = gone_each_pending(store->gone, bytes_of(NULL, 0), check_rows, page);
     for (size_t i = 0; err == 0 && i < page->count; i++) {
-        const struct filter_entry name = {.text = page->rows[i].row.name, .is_exact = true};
-        err = gone_each_settled(store->log, &name, true, check_row, &page->rows[i]);
-        if (err == 0) {
-            err = gone_each_pending(store->gone, name.text, check_row, &page->rows[i]);
-        }
+        err = gone_each_pending(store->gone, page->rows[i].row.name, check_row, &page->rows[i]);
     }
-    return err ? err : find_expired(store, page);
+    return err ? err : find_settled(store, page);
 }
 
 static bool may_have_hidden(const struct sealed_tails *tails, const struct namespace_row *row)
@@ -108,21 +128,53 @@ static bool may_have_hidden(const struct sealed_tails *tails, const struct names
     return false;
 }
 
-// True only if the search ends without an event. Damage and long searches leave that open.
-static bool is_empty(struct store *store, const struct read *read,
-                     const struct checked_row *checked)
+static bool is_visible(struct remaining *remaining, const struct read *read, struct event_id id)
 {
-    struct remaining remaining = {.store = store, .hides_by = read->hides_by};
-    bool lacks_events = remaining_lacks_name(&remaining, checked->row.name, &checked->removed,
-                                             &read->upper, CHUNKS_PER_ROW_MAX);
-    remaining_deinit(&remaining);
-    return lacks_events;
+    return version_vector_covers(&read->upper, id) && remaining_has_any(remaining, id, 1);
+}
+
+// True only if the search ends without an event. Damage and long searches leave that open.
+static bool is_empty(struct remaining *remaining, const struct read *read,
+                     struct checked_row *checked)
+{
+    const struct namespace_row *row = &checked->row;
+    if (is_visible(remaining, read, row->last) ||
+        (row->events > 1 && is_visible(remaining, read, row->first))) {
+        return false;
+    }
+    if (row->events <= 2) {
+        return true;
+    }
+    const struct filter_entry name = {.text = row->name, .is_exact = true};
+    return gone_each_settled(remaining->store->log, &name, true, check_row, checked) == 0 &&
+           remaining_lacks_name(remaining, row->name, &checked->removed, &read->upper,
+                                CHUNKS_PER_ROW_MAX);
+}
+
+// Returns the flags of a touched row, or ROW_EMPTY. A trim that came after the request may have
+// replaced the last entry of a key by one beyond `upper`, and a list of keys must keep that key.
+static int judge_row(struct remaining *remaining, const struct read *read,
+                     struct checked_row *checked)
+{
+    const struct event_id last = checked->row.last;
+    remaining->hides_by = read->hides_by;
+    if (read->lists_keys && last.actor >= SERIES_ACTOR_MIN) {
+        if (is_visible(remaining, read, last)) {
+            return NAMESPACE_AT_MOST | NAMESPACE_HAS_ENTRY;
+        }
+        if (!version_vector_covers(&read->upper, last)) {
+            return NAMESPACE_AT_MOST;
+        }
+        remaining->hides_by = read->gone_serial;
+    }
+    return is_empty(remaining, read, checked) ? ROW_EMPTY : NAMESPACE_AT_MOST;
 }
 
 // Replaces the read's rows with those that have events left, and sets their flags.
 static int apply_removals(struct store *store, struct read *read, const struct sealed_tails *tails)
 {
     struct checked_page page = {.rows = calloc(read->page_max, sizeof *page.rows)};
+    struct remaining remaining = {.store = store};
     struct buffer kept = {0};
     int err = page.rows ? 0 : ERR_MEMORY;
     for (struct bytes rest = buffer_bytes(&read->names); err == 0 && rest.length > 0;) {
@@ -135,14 +187,16 @@ static int apply_removals(struct store *store, struct read *read, const struct s
     for (size_t i = 0; i < page.count; i++) {
         struct checked_row *checked = &page.rows[i];
         checked->is_touched |= may_have_hidden(tails, &checked->row);
-        const uint8_t flags = checked->is_touched ? NAMESPACE_AT_MOST : 0;
-        if (err == 0 && !(checked->is_touched && is_empty(store, read, checked)) &&
+        int verdict = err == 0 && checked->is_touched ? judge_row(&remaining, read, checked) : 0;
+        const uint8_t flags = (uint8_t)verdict;
+        if (err == 0 && verdict != ROW_EMPTY &&
             (namespace_row_append(&kept, &checked->row) ||
              buffer_append(&read->flags, bytes_of(&flags, sizeof flags)))) {
             err = ERR_MEMORY;
         }
         version_vector_deinit(&checked->removed);
     }
+    remaining_deinit(&remaining);
     free(page.rows);
     buffer_deinit(&read->names);
     read->names = kept;

@@ -10,23 +10,17 @@
 
 void remaining_deinit(struct remaining *remaining)
 {
+    strand_finder_close(&remaining->finder);
     buffer_deinit(&remaining->chunk);
     buffer_deinit(&remaining->scratch);
 }
 
-// Callers walk through neighbouring ids, and one empty range may hold very many of them.
 static bool find_place(struct remaining *remaining, struct event_id id)
 {
-    struct chunk_place *place = &remaining->place;
-    if (place->actor == id.actor && place->first <= id.counter &&
-        id.counter <= place->record.last) {
-        return true;
-    }
-    if (strand_place_of(remaining->store, id.actor, id.counter, place) != 0) {
-        *place = (struct chunk_place){0};
-        return false;
-    }
-    return true;
+    const struct chunk_place *place =
+        strand_finder_find(&remaining->finder, remaining->store->log, id);
+    remaining->place = place ? *place : (struct chunk_place){0};
+    return place != NULL;
 }
 
 static bool load_chunk(struct remaining *remaining, struct chunk_header *header_out)
@@ -69,6 +63,9 @@ bool remaining_has_any(struct remaining *remaining, struct event_id last, uint32
     uint64_t positions = (run << (last.counter - (count - 1) - place->first)) & ~place->record.gone;
     if (positions == 0) {
         return false;
+    }
+    if (atomic_load(&remaining->store->gone->pending_count) == 0) {
+        return true;
     }
     return !load_chunk(remaining, &header) ||
            chunk_hidden(remaining->store, remaining->hides_by, &header,

@@ -8,7 +8,8 @@
 // Zero-initialise it, and set the first two members.
 struct remaining {
     struct store *store;
-    uint64_t hides_by;        // of the read
+    uint64_t hides_by; // of the read
+    struct strand_finder finder;
     struct chunk_place place; // the record that was looked up last
     struct buffer chunk;
     struct buffer scratch;

@@ -58,6 +58,7 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_TOLD_CERTAINLY] = "a reader is told that events are gone",
     [RARE_TOLD_MAYBE] = "a removal tells a reader that events may be gone",
     [RARE_LISTS_SUMMARISED] = "a summary replaces lists of expired namespaces",
+    [RARE_NAME_EMPTIED] = "the index marks an emptied namespace",
     [RARE_ERASED_NOW] = "an erasure is awaited and checked",
     [RARE_TTL_ENDED] = "a time to live ends",
     [RARE_TRIMMED] = "the leader trims or deletes an event",

@@ -138,6 +138,9 @@ void sweeping_look(struct machine *machine)
         !store->indexer->rebuild.has_failed) {
         world_note(machine->world, RARE_INDEX_SWAPPED);
     }
+    if (index_emptied_count(store->index) > 0) {
+        world_note(machine->world, RARE_NAME_EMPTIED);
+    }
     sweeping->is_rebuilding = store->indexer->rebuild.index;
     look_at_clock(machine);
     branch_follow_rescue(machine);

@@ -100,7 +100,8 @@ static int take_row(struct key_page *page, const struct namespace_row *row, uint
     if (version == 0 || !name_matches(page, row->name)) {
         return 0;
     }
-    bool has_entry = row->events == version && !(flags & NAMESPACE_AT_MOST);
+    bool has_entry =
+        (flags & NAMESPACE_HAS_ENTRY) || (row->events == version && !(flags & NAMESPACE_AT_MOST));
     return append_record(&page->keys, row->name, has_entry ? KEY_EXISTS : KEY_UNSURE);
 }
 
@@ -206,7 +207,9 @@ int key_page_start(struct key_page *page, struct resp_call *call)
     if (page->step == PAGE_NAMESPACES) {
         struct request request = {
             .kind = REQUEST_NAMESPACES,
-            .namespaces = {.after_name = buffer_bytes(&page->after), .page_max = page->names_max},
+            .namespaces = {.after_name = buffer_bytes(&page->after),
+                           .page_max = page->names_max,
+                           .lists_keys = true},
         };
         return resp_submit(call, 0, &request);
     }

@@ -164,6 +164,132 @@ START_TEST(a_cursor_of_the_first_index_does_not_cost_the_second)
 }
 END_TEST
 
+// --- Emptied names -------------------------------------------------------------------------------
+
+static void open_with_many_names(uint64_t stale_min)
+{
+    fixture_init(&fixture, test_seed());
+    fixture.config.index_stale_min = stale_min;
+    fixture.names_count = 400;
+    fixture_open(&fixture);
+    fixture.store->index->part_events_max = 600;
+    for (unsigned i = 0; i < 12; i++) {
+        fixture_produce(&fixture, 300);
+        fixture_replicate(&fixture, i % FIXTURE_PEERS, 2);
+        fixture_index(&fixture);
+    }
+}
+
+static void survey(void)
+{
+    (void)check_page("/no/such/name"); // the view has everything
+    store_step_census(fixture.store);
+    while (store_step_index(fixture.store)) {
+    }
+}
+
+// The status and the index's own page, which asks no removals, have exactly the model's names.
+static void check_live_names(void)
+{
+    struct buffer rows = {0};
+    struct buffer next = {0};
+    struct store_status status;
+    struct filter *filter = fixture_filter("**");
+    uint64_t names = 0;
+    bool more;
+    (void)check_page("/kind0/*");
+    ck_assert_int_eq(index_names_page(fixture.store->index, filter, bytes_of("", 0),
+                                      INDEX_PAGE_ROWS_MAX, &rows, &more, &next),
+                     0);
+    uint64_t events = 0;
+    for (struct bytes rest = buffer_bytes(&rows); rest.length > 0; names++) {
+        struct namespace_row row;
+        ck_assert_int_eq(namespace_row_next(&rest, &row), 0);
+        uint64_t count = model_count(row.name);
+        ck_assert_uint_gt(count, 0);
+        events += count;
+    }
+    ck_assert_uint_eq(events + model_count(bytes_of_text(REMOVALS_NAMESPACE)),
+                      fixture.events_count);
+    store_status(fixture.store, &status);
+    ck_assert_uint_eq(status.user_namespaces, names);
+    filter_unref(filter);
+    buffer_deinit(&rows);
+    buffer_deinit(&next);
+}
+
+START_TEST(emptied_names_leave_pages_and_the_count_until_they_get_an_event)
+{
+    open_with_many_names(UINT64_MAX);
+    fixture_remove_held(&fixture, "/kind1/*");
+    sweep();
+    survey();
+    ck_assert_uint_gt(index_emptied_count(fixture.store->index), 300);
+    check_live_names();
+    for (unsigned i = 0; i < 6; i++) {
+        fixture_produce(&fixture, 150);
+        fixture_index(&fixture);
+        check_live_names();
+    }
+    fixture_remove_held(&fixture, "/kind0/name2*");
+    sweep();
+    fixture_produce(&fixture, 200);
+    store_step_census(fixture.store); // the survey runs before these events are in the view
+    fixture_index(&fixture);
+    check_live_names();
+    fixture_close(&fixture);
+    fixture_open(&fixture);
+    survey();
+    ck_assert_uint_gt(index_emptied_count(fixture.store->index), 0);
+    check_live_names();
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
+START_TEST(a_name_with_an_event_between_its_removed_ends_stays)
+{
+    open_with_many_names(UINT64_MAX);
+    struct removal removal = {.names.text = bytes_of_text("/kind*/*")};
+    for (size_t i = 0; i < fixture.events_count; i++) {
+        struct event_id id = fixture.events[i].id;
+        if (i % 7 != 0) {
+            ck_assert_int_eq(position_add(&removal.position, id.actor, id.counter, id.counter), 0);
+        }
+    }
+    fixture_remove(&fixture, &removal);
+    removal_deinit(&removal);
+    (void)check_page("/kind2/*");
+    sweep();
+    survey();
+    ck_assert_uint_gt(index_emptied_count(fixture.store->index), 100);
+    check_live_names();
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
+START_TEST(emptied_names_cause_one_rebuild_although_most_events_remain)
+{
+    open_with_many_names(100);
+    fixture_remove_held(&fixture, "/kind*/*");
+    fixture.names_count = 3;
+    for (unsigned i = 0; i < 30; i++) {
+        fixture_produce(&fixture, 300);
+    }
+    sweep();
+    uint32_t generation = fixture.store->index->generation;
+    for (unsigned i = 0; i < 3; i++) {
+        survey();
+        ck_assert_uint_eq(fixture.store->index->generation, generation + 1);
+    }
+    check_live_names();
+    ck_assert_uint_eq(index_namespaces_count(fixture.store->index), 9 + 1);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("index_rebuild");
@@ -171,5 +297,8 @@ int main(void)
     suite_add(suite, an_index_that_is_mostly_fresh_stays);
     suite_add_loop(suite, the_second_index_has_only_the_events_that_are_left, 0, 2);
     suite_add(suite, a_cursor_of_the_first_index_does_not_cost_the_second);
+    suite_add(suite, emptied_names_leave_pages_and_the_count_until_they_get_an_event);
+    suite_add(suite, a_name_with_an_event_between_its_removed_ends_stays);
+    suite_add(suite, emptied_names_cause_one_rebuild_although_most_events_remain);
     return check_main(suite);
 }
