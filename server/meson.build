@@ -178,6 +178,7 @@ node_sources = files(
   'session/live_blocks.c',
   'session/mailbox.c',
   'session/metrics.c',
+  'session/namespaces_read.c',
   'session/newest_slices.c',
   'session/node.c',
   'session/number_lookup.c',

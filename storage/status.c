@@ -1,6 +1,7 @@
 // Collects the numbers that the parts of a store keep about themselves.
 
 #include "storage/indexer/indexer.h"
+#include "storage/key_tally.h"
 #include "storage/removal/sweep.h"
 #include "storage/store_state.h"
 
@@ -35,7 +36,7 @@ void store_status(struct store *store, struct store_status *status_out)
     status.disk_free_bytes = disk_free_bytes(store->log);
     status.memory_bytes = disk_memory_bytes(store->log) + index_disk_memory_bytes(store->index) +
                           recent_bytes(&store->recent) + index_memory_bytes(store->index) +
-                          atomic_load(&store->appended_bytes);
+                          key_tally_memory_bytes(store->keys) + atomic_load(&store->appended_bytes);
     status.reserve_bytes = store->config.reserve_bytes;
     latency_add(&status.syncs, &store->syncs);
     status.index_behind = atomic_load(&store->index_behind);

@@ -4,6 +4,7 @@
 
 #include "storage/commit/lifetime.h"
 #include "storage/indexer/indexer.h"
+#include "storage/key_tally.h"
 #include "storage/read/readers.h"
 #include "storage/removal/gone.h"
 #include "storage/removal/sweep.h"
@@ -35,7 +36,8 @@ static struct store *store_new(const struct store_config *config, struct disk *l
     store->ttl = ttl_list_new();
     store->readers = readers_new();
     store->indexer = indexer_new();
-    if (!store->gone || !store->ttl || !store->readers || !store->indexer ||
+    store->keys = key_tally_new(config->index_bytes_max / 2, config->seed);
+    if (!store->gone || !store->keys || !store->ttl || !store->readers || !store->indexer ||
         commit_init(store) != 0) {
         store_abandon(store);
         return NULL;
@@ -52,6 +54,7 @@ void store_abandon(struct store *store)
     indexer_close(store);
     commit_deinit(store);
     readers_free(store->readers);
+    key_tally_free(store->keys);
     ttl_list_free(store->ttl);
     gone_free(store->gone);
     damage_deinit(&store->damage);

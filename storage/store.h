@@ -408,6 +408,7 @@ struct read {
     struct buffer after_name; // NAMESPACES: names behind this one
     uint32_t page_max;        // NAMESPACES
     bool lists_keys;     // NAMESPACES: sets NAMESPACE_HAS_ENTRY; needs the port's `gone_serial`
+    bool counts_keys;    // NAMESPACES: see request_namespaces; needs `tells_versions`
     bool tells_versions; // NAMESPACES: fill `versions`
     struct row_lookup *lookups; // ROWS: the submitter's array, which also takes the answers
     struct expired *expired;    // EXPIRED: the submitter's, which takes the results
@@ -638,3 +639,6 @@ void store_wait_read(struct store *store);
 void store_wait_index(struct store *store);
 void store_wait_sweep(struct store *store, uint64_t timeout_ms);
 void store_interrupt(struct store *store);
+
+// Makes a name count as a key without events, or takes one such pin back. Any thread.
+void store_pin_key(struct store *store, struct bytes name, bool is_pinned);

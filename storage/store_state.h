@@ -161,6 +161,7 @@ struct store {
     struct commit *commit;   // commit/commit.h
     struct readers *readers; // read/readers.h
     struct indexer *indexer; // indexer/indexer_state.h
+    struct key_tally *keys;  // key_tally.h
     struct gone *gone;       // removal/gone.h
     struct ttl_list *ttl;    // removal/ttl_list.h
     struct sweep *sweep;     // removal/sweep_state.h

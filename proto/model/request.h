@@ -196,6 +196,10 @@ struct request_namespaces {
     struct bytes after_name; // names behind this one, in byte order; empty: from the first
     uint32_t page_max;       // 0: NAMESPACES_PAGE_MAX
     bool lists_keys;         // not on the wire: see NAMESPACE_HAS_ENTRY
+    // Not on the wire. The reply has one row. Without a pattern, its `events` is the number of
+    // Redis keys. With one, it counts the numbered namespaces that match, and `bytes` their events.
+    // After an error the asker must list the namespaces.
+    bool counts_keys;
 };
 
 enum cluster_request_kind {

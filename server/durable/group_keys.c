@@ -79,3 +79,25 @@ bool groups_next_by_key(const struct groups *groups, struct bytes first_key, str
     }
     return false;
 }
+
+static bool is_group_of(const struct durable *durable, struct bytes key)
+{
+    struct subscription_definition definition;
+    if (event_id_is_none(subscription_fold_generation(durable->fold))) {
+        return false;
+    }
+    subscription_fold_definition(durable->fold, &definition);
+    return definition.is_numbered && definition.entries_count == 1 &&
+           bytes_equal(definition.entries[0].text, key);
+}
+
+void durable_pin_key(struct durable *durable)
+{
+    struct key_text text;
+    struct bytes key = decode_key(durable_name(durable), &text);
+    bool is_group = key.length > 0 && is_group_of(durable, key);
+    if (is_group != durable->has_pinned_key) {
+        durable->has_pinned_key = is_group;
+        store_pin_key(durable->groups->service->node->store, key, is_group);
+    }
+}

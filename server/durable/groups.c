@@ -155,6 +155,7 @@ static int take(struct groups *groups, struct durable *durable,
     }
     if (event_id_compare(subscription_fold_generation(durable->fold), before) != 0) {
         durable_reset_gone(durable);
+        durable_pin_key(durable);
     }
     if (!durable->hosting) {
         return 0;
@@ -225,6 +226,7 @@ void groups_end_refold(struct groups *groups)
             continue;
         }
         durable_reset_gone(durable);
+        durable_pin_key(durable);
         if (durable->hosting) {
             host_changed(durable->hosting, NULL);
         }

@@ -83,6 +83,7 @@ struct durable {
     struct kept_notice gone;             // the last notice of removed events
     uint64_t told_serial;                // removals up to this serial need no further notice
     struct durable_metrics metrics;
+    bool has_pinned_key;
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];
 };
@@ -204,6 +205,9 @@ struct groups {
 
 // Call it before durables_count includes the new subscription.
 void groups_add_by_key(struct groups *groups, struct durable *durable);
+
+// A key with a group counts for DBSIZE. Call it after the generation has changed.
+void durable_pin_key(struct durable *durable);
 
 // --- groups.c ----------------------------------------------------------------------------------
 

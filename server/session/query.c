@@ -16,6 +16,7 @@
 #include "proto/model/request_type.h"
 #include "proto/model/slice.h"
 #include "server/session/access.h"
+#include "server/session/namespaces_read.h"
 #include "server/session/newest_slices.h"
 #include "server/session/node.h"
 #include "server/session/number_lookup.h"
@@ -122,9 +123,10 @@ static int query_prepare(struct query *query)
         query->read.gone_serial = query->gone_serial;
     }
     query->read.slices_only = true;
-    query->read.tells_versions = query->kind == REQUEST_NAMESPACES &&
-                                 session_takes_numbers(query->session) &&
-                                 service_may_hold_numbers(service);
+    query->read.tells_versions =
+        query->read.counts_keys ||
+        (query->kind == REQUEST_NAMESPACES && session_takes_numbers(query->session) &&
+         service_may_hold_numbers(service));
     // A backup gets the events after a seal too, because they may not be stored again yet.
     return version_vector_copy(&query->read.upper, query->kind == REQUEST_STRAND
                                                        ? store_port_vector(service->port)
@@ -418,15 +420,6 @@ static int read_of_neighbor(struct read *read, const struct request_neighbor *ne
     return 0;
 }
 
-static int read_of_namespaces(struct read *read, const struct request_namespaces *namespaces)
-{
-    read->page_max = namespaces->page_max > 0 && namespaces->page_max < NAMESPACES_PAGE_MAX
-                         ? namespaces->page_max
-                         : NAMESPACES_PAGE_MAX;
-    read->lists_keys = namespaces->lists_keys;
-    return buffer_append(&read->after_name, namespaces->after_name);
-}
-
 static struct event_id strand_position(const struct request_strand *strand)
 {
     return (struct event_id){.counter = strand->after, .actor = strand->actor};
@@ -467,12 +460,8 @@ static int query_fill(struct query *query, const struct request *request, struct
                                    request->neighbor.entries_count, &all, &query->filter, reason);
     }
     if (request->kind == REQUEST_NAMESPACES) {
-        const struct filter_entry pattern = {.text = request->namespaces.pattern};
-        read_init(&query->read, READ_NAMESPACES);
-        int err = read_of_namespaces(&query->read, &request->namespaces);
-        return err ? err
-                   : access_filter(session, &pattern, pattern.text.length > 0, NULL, &query->filter,
-                                   reason);
+        return namespaces_read_prepare(&query->read, &query->filter, session, &request->namespaces,
+                                       reason);
     }
     if (request->kind == REQUEST_VERSION) {
         return version_lookup_prepare(&query->version, &query->read, session, &request->version,

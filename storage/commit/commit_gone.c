@@ -6,6 +6,7 @@
 #include "proto/model/member_event.h"
 #include "storage/commit/commit.h"
 #include "storage/commit/lifetime.h"
+#include "storage/key_tally.h"
 #include "storage/removal/gone_records.h"
 #include "storage/removal/sweep.h"
 
@@ -242,6 +243,7 @@ static void publish_removals(struct store *store)
     if (!list_is_empty(&store->commit->removals) && !IS_PLANTED(PLANTED_CACHE_KEEPS_GONE)) {
         recent_drop_up_to(&store->recent, newest_touched(store));
     }
+    key_tally_note_removals(store->keys, &store->commit->removals, &store->commit->gone);
     gone_add(store->gone, &store->commit->removals, &store->commit->gone);
     store->commit->has_changed_gone = false;
 }

@@ -14,6 +14,7 @@
 #include "proto/base/limits.h"
 #include "storage/index/rows.h"
 #include "storage/indexer/indexer_state.h"
+#include "storage/key_tally.h"
 #include "storage/read/readers.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
@@ -163,6 +164,7 @@ static int indexer_add_late(struct store *store, struct damaged_chunk chunk)
         result = index_add_late(store->index, &header, body, buffer_bytes(&note));
     }
     if (result == 0) {
+        key_tally_forget(store->keys);
         damage_indexed(&store->damage, chunk);
     }
     buffer_deinit(&note);
@@ -195,6 +197,7 @@ static int indexer_add_chunk(struct store *store, uint64_t ordinal,
     }
     int result = chunk_body(header, chunk, &store->indexer->scratch, &body);
     if (result == 0) {
+        key_tally_note_chunk(store->keys, ordinal, header, body);
         result = index_add(store->index, ordinal, header, body);
     }
     if (result == 0) {

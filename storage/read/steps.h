@@ -20,6 +20,7 @@ int read_step_latest(struct store *store, struct read *read) MUST_CHECK;
 int read_step_neighbor(struct store *store, struct read *read) MUST_CHECK;
 int read_step_start(struct store *store, struct read *read) MUST_CHECK;
 int read_step_namespaces(struct store *store, struct read *read) MUST_CHECK;
+int read_step_keys(struct store *store, struct read *read) MUST_CHECK;
 int read_step_strand(struct store *store, struct read *read) MUST_CHECK;
 int read_step_chunk(struct store *store, struct read *read) MUST_CHECK;
 int read_step_expired(struct store *store, struct read *read) MUST_CHECK;

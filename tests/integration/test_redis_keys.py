@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 """SCAN, DBSIZE and DEL among many keys and groups."""
 
+import random
+import uuid
+
 from resp_client import Error, Resp
 from weir_test import Server
-from weir_test import expect, expect_equal, main, slow_test, test
+from weir_test import expect, expect_equal, main, slow_test, test, test_seed, wait_until
 
 
 def add(client, keys):
@@ -104,6 +107,65 @@ def pipelined_dels_share_requests_and_fail_alone(folder):
         client.call("AUTH", token)
         expect_equal(outcomes("DEL /open/x", "DEL /closed", "DEL /open/y"), [1, "NOPERM", 1])
         expect_equal(client.call("KEYS", "*"), [b"/closed"])
+
+
+@slow_test
+def dbsize_follows_every_kind_of_change(folder):
+    server = Server(folder)
+    choose = random.Random(test_seed(1)).choice
+    keys = [f"/k{i % 3}/{i}" for i in range(12)]
+    server.produce("/plain", "x")
+    with Resp(server.port) as client:
+        add(client, [f"old{i}" for i in range(600)])
+
+        def delete_newest(key):
+            for entry in client.call("XREVRANGE", key, "+", "-", "COUNT", 1):
+                client.call("XDEL", key, entry[0])
+
+        changes = [
+            lambda key: add(client, [key]),
+            lambda key: add(client, [key, key, choose(keys)]),
+            lambda key: client.call("XADD", key, "MAXLEN", 1, "*", "a", 1),
+            lambda key: client.call("XTRIM", key, "MAXLEN", 0),
+            lambda key: client.call("DEL", key),
+            lambda key: client.call("XGROUP", "CREATE", key, choose("gh"), "$", "MKSTREAM"),
+            lambda key: client.call("XGROUP", "DESTROY", key, choose("gh")),
+            lambda key: server.weir("rm", "--namespace", key, "--yes", status=None),
+            delete_newest,
+        ]
+        for step in range(200):
+            for _ in range(choose((1, 1, 3))):
+                choose(changes)(choose(keys))
+            existing = 600 + client.call("EXISTS", *keys)
+            expect_equal(client.call("DBSIZE"), existing, f"DBSIZE after step {step}")
+        expect_equal(len(client.call("KEYS", "*")), existing, "KEYS")
+        server.produce("/brief/1", "x", options=("--expect", "any", "--ttl", "2s"))
+        server.produce("/aged/1", "x", options=("--expect", "any"))
+        expect(client.call("DBSIZE") > existing, "new keys do not count")
+        wait_until(lambda: client.call("DBSIZE") == existing + 1, "the time to live", 60)
+        server.weir("retention", "set", "/aged/**", "--age", "1s", "--yes")
+        wait_until(lambda: client.call("DBSIZE") == existing, "the policy", 60)
+    server.restart()
+    with Resp(server.port) as client:
+        expect_equal(client.call("DBSIZE"), existing, "DBSIZE after a restart")
+
+
+@test
+def eventflow_counts_follow_appends_and_trims(folder):
+    server = Server(folder)
+    streams = [f"/eventflow/{uuid.UUID(int=0xABC + i)}" for i in range(3)]
+    with Resp(server.port) as client:
+
+        def counts():
+            return client.pipeline([("DBSIZE",), ("STREAMCOUNT",), ("EVENTCOUNT",)])
+
+        add(client, [*streams, streams[0], "/eventflow/other"])
+        expect_equal(counts(), [4, 3, 4])
+        add(client, [streams[1]] * 5)
+        client.call("DEL", streams[2])
+        expect_equal(counts(), [3, 2, 8])
+        client.call("XTRIM", streams[1], "MAXLEN", 2)
+        expect_equal(counts(), [3, 2, 4])
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ PART_OF_LOG = MODEL + [
     "storage/disk/disk.h",
     "storage/identity.h",
     "storage/index/rows.h",
+    "storage/key_tally.h",
     "storage/keys.h",
     "storage/store.h",
     "storage/store_state.h",

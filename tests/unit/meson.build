@@ -172,6 +172,7 @@ unit_tests += {
       'gone_notice',
       'identity',
       'index_rebuild',
+      'key_tally',
       'log_cluster',
       'log_commit',
       'log_cut',

@@ -1,4 +1,4 @@
-// EventflowDB's counts, SIZE, UPTIME and VERSION. The counts come from the namespace index.
+// EventflowDB's counts, SIZE, UPTIME and VERSION.
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,16 +9,20 @@
 
 // --- Counts ------------------------------------------------------------------------------------
 
+#define HEX4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
+#define STREAMS_PATTERN EVENTFLOW_PREFIX HEX4 HEX4 "-" HEX4 "-" HEX4 "-" HEX4 "-" HEX4 HEX4 HEX4
+
 struct eventflow_counts {
+    bool is_listing; // the node has no running count for this client
     struct stream_list list;
-    uint64_t streams;
-    uint64_t events;
+    struct stream_count total;
 };
 
 static int count_run(struct resp_call *call)
 {
     const struct eventflow_counts *counts = call->state;
-    return stream_list_submit(&counts->list, call, EVENTFLOW_PATTERN);
+    return counts->is_listing ? stream_list_submit(&counts->list, call, EVENTFLOW_PATTERN)
+                              : stream_count_submit(call, STREAMS_PATTERN);
 }
 
 // The row also counts plain events, and the version also counts removed events.
@@ -27,8 +31,8 @@ static int count_stream(struct resp_call *call, const struct namespace_row *row,
     struct eventflow_counts *counts = call->state;
     struct uuid stream;
     if (eventflow_stream_of(row->name, &stream)) {
-        counts->streams++;
-        counts->events += row->events < version ? row->events : version;
+        counts->total.streams++;
+        counts->total.events += row->events < version ? row->events : version;
     }
     return 0;
 }
@@ -37,9 +41,14 @@ static int take_count(struct resp_call *call, const struct session_item *item,
                       const uint64_t *count)
 {
     struct eventflow_counts *counts = call->state;
-    int result = stream_list_take(&counts->list, call, item, count_stream);
-    if (result != STREAM_LIST_READY) {
-        return result;
+    if (counts->is_listing) {
+        int result = stream_list_take(&counts->list, call, item, count_stream);
+        if (result != STREAM_LIST_READY) {
+            return result;
+        }
+    } else if (!stream_count_read(item, &counts->total)) {
+        counts->is_listing = true;
+        return count_run(call);
     }
     resp_write_integer(&call->reply, (int64_t)*count);
     return RESP_DONE;
@@ -49,14 +58,14 @@ static int event_count_take(struct resp_call *call, uint32_t tag, const struct s
 {
     (void)tag;
     const struct eventflow_counts *counts = call->state;
-    return take_count(call, item, &counts->events);
+    return take_count(call, item, &counts->total.events);
 }
 
 static int stream_count_take(struct resp_call *call, uint32_t tag, const struct session_item *item)
 {
     (void)tag;
     const struct eventflow_counts *counts = call->state;
-    return take_count(call, item, &counts->streams);
+    return take_count(call, item, &counts->total.streams);
 }
 
 static void count_end(struct resp_call *call)

@@ -7,6 +7,7 @@
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/handlers.h"
 #include "server/frontend/resp/key_page.h"
+#include "server/frontend/resp/stream_list.h"
 
 enum {
     MATCH_BYTES_MAX = NAMESPACE_BYTES_MAX,
@@ -193,8 +194,21 @@ static int run_dbsize(struct resp_call *call)
 {
     struct key_scan *scan = call->state;
     scan->answer = ANSWER_COUNT;
-    return scan->page.pattern ? key_page_start(&scan->page, call)
-                              : begin_scan(call, bytes_of_text("*"));
+    return scan->page.pattern ? key_page_start(&scan->page, call) : stream_count_submit(call, "");
+}
+
+static int take_dbsize(struct resp_call *call, uint32_t tag, const struct session_item *item)
+{
+    struct key_scan *scan = call->state;
+    struct stream_count count;
+    if (scan->page.pattern != NULL) {
+        return take_scan(call, tag, item);
+    }
+    if (!stream_count_read(item, &count)) {
+        return begin_scan(call, bytes_of_text("*"));
+    }
+    scan->count = count.streams;
+    return answer_keys(call, 0);
 }
 
 static void end_scan(struct resp_call *call)
@@ -221,7 +235,7 @@ const struct resp_handler RESP_KEYS = {
 
 const struct resp_handler RESP_DBSIZE = {
     .run = run_dbsize,
-    .take = take_scan,
+    .take = take_dbsize,
     .end = end_scan,
     .checks_existence = true,
     .state_size = sizeof(struct key_scan),

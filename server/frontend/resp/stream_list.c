@@ -44,6 +44,28 @@ int stream_list_take(struct stream_list *list, struct resp_call *call,
     return err ? err : call->command->handler->run(call);
 }
 
+int stream_count_submit(struct resp_call *call, const char *pattern)
+{
+    struct request request = {
+        .kind = REQUEST_NAMESPACES,
+        .namespaces = {.pattern = bytes_of_text(pattern), .counts_keys = true},
+    };
+    return resp_submit(call, 0, &request);
+}
+
+bool stream_count_read(const struct session_item *item, struct stream_count *count_out)
+{
+    if (item->head.kind == REPLY_ERROR) {
+        return false;
+    }
+    struct bytes rows = item->head.namespaces.rows;
+    struct namespace_row row;
+    int err = namespace_row_next(&rows, &row);
+    assert(err == 0);
+    *count_out = (struct stream_count){.streams = row.events, .events = row.bytes};
+    return true;
+}
+
 void stream_list_deinit(struct stream_list *list)
 {
     buffer_deinit(&list->after_name);

@@ -25,4 +25,16 @@ int stream_list_submit(const struct stream_list *list, struct resp_call *call,
 int stream_list_take(struct stream_list *list, struct resp_call *call,
                      const struct session_item *item, stream_list_visit *visit) MUST_CHECK;
 
+// Asks for the node's running count of the keys, or with a pattern of the streams and their events.
+// Returns as resp_submit.
+int stream_count_submit(struct resp_call *call, const char *pattern) MUST_CHECK;
+
+struct stream_count {
+    uint64_t streams;
+    uint64_t events;
+};
+
+// Returns false if the node has no such count for this client, which must then list the streams.
+bool stream_count_read(const struct session_item *item, struct stream_count *count_out);
+
 void stream_list_deinit(struct stream_list *list);

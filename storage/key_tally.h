@@ -1,0 +1,81 @@
+// Counts the keys: the namespaces that have numbered events left, or that are pinned. A count lists
+// them once (read/read_keys.c). From then on the commit and the indexer note the names that change,
+// and the next count checks only those. Any thread may call these functions.
+#pragma once
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "proto/base/list.h"
+#include "proto/model/chunk.h"
+#include "proto/model/filter.h"
+
+struct gone_state;
+struct key_entry;
+
+struct key_totals {
+    uint64_t keys;
+    uint64_t subset_keys; // of the subset, without those that are only pinned
+    uint64_t subset_events;
+};
+
+// The work of bringing the totals up to date.
+struct key_round {
+    bool is_listing;     // of all names; `names` is then the name at which the last page ended
+    struct buffer names; // to be checked, each with a NUL after it
+    size_t checked_bytes;
+    uint64_t ordinal; // the checks must cover the log up to here
+    uint64_t serial;  // and the removals
+};
+
+struct key_tally {
+    pthread_mutex_t step_lock; // for a whole step of a count, and these members; taken first
+    struct filter *subset;     // NULL: none was asked for
+    uint64_t subset_round;     // the first with that subset
+    struct key_round round;
+    uint64_t rounds_begun;
+    uint64_t rounds_ended;
+    bool has_result; // of the last round that has ended
+    struct key_totals result;
+    uint64_t seals;          // changes when a seal does
+    uint64_t names_too_many; // the index had so many names when the table was full; 0: never
+
+    pthread_mutex_t lock; // for the rest
+    atomic_bool is_following;
+    bool has_lost_pin;
+    bool is_listing;
+    unsigned parity;       // of the round that collects the changes
+    struct key_round next; // that round
+    uint64_t noted_events; // since the last round began
+    uint64_t holes;        // changes when events vanish without a removal
+    struct key_entry *entries;
+    size_t capacity; // a power of two, or 0
+    size_t count;
+    size_t bytes_max;
+    uint64_t seed;
+    struct key_totals totals;
+};
+
+struct key_tally *key_tally_new(size_t bytes_max, uint64_t seed); // NULL: no memory
+void key_tally_free(struct key_tally *tally);                     // NULL is fine
+uint64_t key_tally_memory_bytes(struct key_tally *tally);
+
+// Call it before the removals take effect, and the next one before the chunk's rows are shown.
+void key_tally_note_removals(struct key_tally *tally, struct list_node *removals,
+                             const struct gone_state *state);
+void key_tally_note_chunk(struct key_tally *tally, uint64_t ordinal,
+                          const struct chunk_header *header, struct bytes body);
+// Makes the next round list all names again.
+void key_tally_forget(struct key_tally *tally);
+
+// --- With step_lock ------------------------------------------------------------------------------
+
+// Fills `round` with the changes since the last one, or makes it a listing.
+void key_tally_begin_round(struct key_tally *tally);
+
+// Records how many numbered events a name has. Outside the subset, any number above 0 will do.
+// ERR_LIMIT: the table is full; ERR_MEMORY.
+int key_tally_set(struct key_tally *tally, struct bytes name, uint64_t length) MUST_CHECK;
+
+// Sets `result`. A round that is not complete has none, and frees the table.
+void key_tally_end_round(struct key_tally *tally, bool is_complete);

@@ -1,0 +1,256 @@
+// Counts the keys (key_tally.h). All reads share the rounds, and each read takes steps until a
+// round has ended that began after its own first step. By then the indexer has noted every chunk
+// that the read must cover.
+
+#include <stdlib.h>
+
+#include "proto/model/namespace_row.h"
+#include "storage/index/rows.h"
+#include "storage/key_tally.h"
+#include "storage/read/steps.h"
+#include "storage/removal/gone.h"
+
+enum { STEP_NAMES = 256 };
+
+// Names whose lengths are looked up together.
+struct length_checks {
+    uint32_t count;
+    struct row_lookup lookups[STEP_NAMES];
+    struct trimmed trimmed[STEP_NAMES];
+};
+
+// The newest trim tells the length also before its rows are there, so the lookup need not wait.
+static void add_check(struct length_checks *checks, struct bytes name)
+{
+    assert(checks->count < STEP_NAMES);
+    checks->lookups[checks->count] = (struct row_lookup){
+        .kind = ROW_VERSION,
+        .name = name,
+        .trimmed = &checks->trimmed[checks->count],
+        .counts_removals = true,
+        .has_waited = true,
+    };
+    checks->count++;
+}
+
+static void init_part(struct read *part, const struct read *read, enum read_kind kind)
+{
+    read_init(part, kind);
+    part->hides_by = read->hides_by;
+    part->ordinal_end = read->ordinal_end;
+}
+
+static int run_checks(struct store *store, struct read *read, struct length_checks *checks)
+{
+    struct read rows;
+    init_part(&rows, read, READ_ROWS);
+    rows.lookups = checks->lookups;
+    rows.lookups_count = checks->count;
+    int result = checks->count > 0 ? read_step_rows(store, &rows) : 0;
+    read->reason = rows.reason;
+    read_deinit(&rows);
+    for (uint32_t i = 0; i < checks->count; i++) {
+        struct trimmed *trimmed = &checks->trimmed[i];
+        if (result == 0) {
+            result = key_tally_set(store->keys, checks->lookups[i].name,
+                                   trimmed_count_kept(trimmed, trimmed->floor, trimmed->version));
+        }
+        trimmed_deinit(trimmed);
+    }
+    return result;
+}
+
+static int check_changed(struct store *store, struct read *read, struct length_checks *checks,
+                         bool *is_over_out)
+{
+    struct key_round *round = &store->keys->round;
+    size_t at = round->checked_bytes;
+    while (at < round->names.length && checks->count < STEP_NAMES) {
+        struct bytes name = bytes_of_text((const char *)round->names.data + at);
+        add_check(checks, name);
+        at += name.length + 1;
+    }
+    int result = run_checks(store, read, checks);
+    if (result == 0) {
+        round->checked_bytes = at;
+        *is_over_out = at == round->names.length;
+    }
+    return result;
+}
+
+// --- Listing -------------------------------------------------------------------------------------
+
+// The page serves later reads too, so the bounds of this read would be too old.
+static int copy_served(struct store *store, struct version_vector *served_out)
+{
+    struct sealed_tails tails = {0};
+    pthread_mutex_lock(&store->published.lock);
+    int err = sealed_tails_find_locked(store, &tails);
+    if (err == 0) {
+        err = version_vector_copy(served_out, tails.firsts.count > 0 ? &tails.served
+                                                                     : &store->published.vector);
+    }
+    pthread_mutex_unlock(&store->published.lock);
+    sealed_tails_deinit(&tails);
+    return err;
+}
+
+static int take_rows(struct key_tally *tally, const struct read *page, struct length_checks *checks)
+{
+    struct bytes versions = buffer_bytes(&page->versions);
+    struct bytes all_flags = buffer_bytes(&page->flags);
+    int err = 0;
+    for (struct bytes rows = buffer_bytes(&page->names); err == 0 && rows.length > 0;) {
+        struct namespace_row row;
+        err = namespace_row_next(&rows, &row);
+        assert(err == 0);
+        uint64_t version = namespace_version_next(&versions);
+        uint8_t flags = namespace_flags_next(&all_flags);
+        if (version == 0) {
+            continue;
+        }
+        bool needs_length = tally->subset && filter_matches(tally->subset, row.name);
+        if ((row.events == version && !(flags & NAMESPACE_AT_MOST)) ||
+            ((flags & NAMESPACE_HAS_ENTRY) && !needs_length)) {
+            err = key_tally_set(tally, row.name, version);
+        } else {
+            add_check(checks, row.name);
+        }
+    }
+    return err;
+}
+
+static int list_page(struct store *store, struct read *read, struct length_checks *checks,
+                     bool *is_over_out)
+{
+    struct key_round *round = &store->keys->round;
+    struct read page;
+    init_part(&page, read, READ_NAMESPACES);
+    page.page_max = STEP_NAMES;
+    page.lists_keys = page.tells_versions = true;
+    page.gone_serial = read->hides_by;
+    bool has_failed = copy_served(store, &page.upper) ||
+                      buffer_append(&page.after_name, buffer_bytes(&round->names));
+    int result = has_failed ? ERR_MEMORY : read_step_namespaces(store, &page);
+    read->reason = page.reason;
+    if (result == 0 && (result = take_rows(store->keys, &page, checks)) == 0 &&
+        (result = run_checks(store, read, checks)) == 0) {
+        struct buffer before = round->names;
+        round->names = page.after_name;
+        page.after_name = before;
+        *is_over_out = page.done;
+    }
+    read_deinit(&page);
+    return result;
+}
+
+// --- Rounds --------------------------------------------------------------------------------------
+
+static uint64_t live_names(const struct store *store)
+{
+    return index_namespaces_count(store->index) - index_emptied_count(store->index);
+}
+
+static bool has_subset(const struct key_tally *tally, const struct filter *filter)
+{
+    return filter_is_every_name(filter) ||
+           (tally->subset && bytes_equal(filter_key(tally->subset), filter_key(filter)));
+}
+
+// read->ordinal is the first round that may answer it. A running round may have another subset.
+static bool has_answer(const struct key_tally *tally, const struct read *read)
+{
+    return tally->rounds_ended >= read->ordinal &&
+           (filter_is_every_name(read->filter) ||
+            (tally->rounds_ended >= tally->subset_round && has_subset(tally, read->filter)));
+}
+
+static void begin_round(struct store *store, const struct read *read)
+{
+    struct key_tally *tally = store->keys;
+    pthread_rwlock_rdlock(&store->gone->lock);
+    uint64_t seals = store->gone->seals.count + atomic_load(&store->published.seals_version);
+    pthread_rwlock_unlock(&store->gone->lock);
+    if (seals != tally->seals) {
+        tally->seals = seals;
+        key_tally_forget(tally);
+    }
+    if (!has_subset(tally, read->filter)) {
+        filter_unref(tally->subset);
+        tally->subset = filter_ref(read->filter);
+        tally->subset_round = tally->rounds_begun + 1;
+        key_tally_forget(tally);
+    }
+    key_tally_begin_round(tally);
+    if (tally->round.is_listing) {
+        pthread_mutex_lock(&store->published.lock);
+        tally->round.ordinal = store->published.ordinal;
+        pthread_mutex_unlock(&store->published.lock);
+    }
+}
+
+static int step_round(struct store *store, struct read *read)
+{
+    struct key_tally *tally = store->keys;
+    const struct key_round *round = &tally->round;
+    if (read->ordinal_end < round->ordinal || read->hides_by < round->serial) {
+        read->ordinal_end = read->ordinal_end > round->ordinal ? read->ordinal_end : round->ordinal;
+        return READ_AGAIN;
+    }
+    struct length_checks *checks = calloc(1, sizeof *checks);
+    if (!checks) {
+        return ERR_MEMORY;
+    }
+    bool is_over = false;
+    int result = round->is_listing ? list_page(store, read, checks, &is_over)
+                                   : check_changed(store, read, checks, &is_over);
+    free(checks);
+    if (result == ERR_LIMIT) {
+        tally->names_too_many = live_names(store);
+    }
+    if (is_over || result == ERR_LIMIT) {
+        key_tally_end_round(tally, is_over);
+    }
+    return result;
+}
+
+static int answer(const struct key_tally *tally, struct read *read)
+{
+    const struct key_totals *totals = &tally->result;
+    bool wants_all = filter_is_every_name(read->filter);
+    const struct namespace_row row = {
+        .name = bytes_of_text("*"),
+        .events = wants_all ? totals->keys : totals->subset_keys,
+        .bytes = wants_all ? 0 : totals->subset_events,
+    };
+    read->done = true;
+    return namespace_row_append(&read->names, &row);
+}
+
+static int step_locked(struct store *store, struct read *read)
+{
+    struct key_tally *tally = store->keys;
+    if (read->ordinal == 0) {
+        read->ordinal = tally->rounds_begun + 1;
+    }
+    if (tally->rounds_ended == tally->rounds_begun && !has_answer(tally, read)) {
+        if (tally->names_too_many != 0 && live_names(store) >= tally->names_too_many / 2) {
+            return ERR_LIMIT;
+        }
+        begin_round(store, read);
+    }
+    int result = has_answer(tally, read) ? 0 : step_round(store, read);
+    if (result != 0 || !has_answer(tally, read)) {
+        return result;
+    }
+    return tally->has_result ? answer(tally, read) : ERR_LIMIT;
+}
+
+int read_step_keys(struct store *store, struct read *read)
+{
+    assert(read->filter && read->tells_versions);
+    pthread_mutex_lock(&store->keys->step_lock);
+    int result = step_locked(store, read);
+    pthread_mutex_unlock(&store->keys->step_lock);
+    return result;
+}
