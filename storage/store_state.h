@@ -256,12 +256,15 @@ int strand_find_next(struct disk_iterator *strands, uint16_t actor, uint64_t cou
 int strand_find_from(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
                      struct chunk_place *place_out) MUST_CHECK;
 
-// Finds the records of many ids. It remembers the last record of a few actors, because an empty
-// range may hold very many ids, and a seek into it passes the tombstones of its chunks.
-// Zero-initialised is ready.
+enum { STRAND_FINDER_RANGES = 8 };
+
+// Finds the records of many ids. It remembers an empty range of each of a few actors, because a
+// seek into a range passes the tombstones of its chunks. Zero-initialised is ready.
 struct strand_finder {
     struct disk_iterator *strands;
-    struct chunk_place places[8];
+    struct chunk_place place; // the last one that a seek has found
+    struct chunk_place ranges[STRAND_FINDER_RANGES];
+    bool has_renewed; // a range was read again since the last close
 };
 
 // Returns the record that includes the id, until the next call. NULL: there is none, or an error.

@@ -137,23 +137,41 @@ int strand_find_from(struct disk_iterator *strands, uint16_t actor, uint64_t cou
     return strand_at(strands, actor, place_out);
 }
 
+static bool place_has(const struct chunk_place *place, struct event_id id)
+{
+    return place->actor == id.actor && place->first <= id.counter &&
+           id.counter <= place->record.last;
+}
+
 const struct chunk_place *strand_finder_find(struct strand_finder *finder, struct disk *log,
                                              struct event_id id)
 {
-    struct chunk_place *place =
-        &finder->places[id.actor % (sizeof finder->places / sizeof *finder->places)];
-    if (place->actor == id.actor && place->first <= id.counter &&
-        id.counter <= place->record.last) {
+    struct chunk_place *range = &finder->ranges[id.actor % STRAND_FINDER_RANGES];
+    struct chunk_place *place = &finder->place;
+    if (place_has(place, id)) {
         return place;
+    }
+    if (range->actor == id.actor && id.counter > range->record.last && !finder->has_renewed) {
+        const struct event_id first = {.counter = range->first, .actor = range->actor};
+        finder->has_renewed = true;
+        if (strand_get(log, first, place) == 0 && place->record.is_empty) {
+            *range = *place; // it may have grown
+        }
+        *place = (struct chunk_place){0};
+    }
+    if (place_has(range, id)) {
+        return range;
     }
     if (!finder->strands &&
         disk_iterator_open(log, LOG_STRANDS, DISK_READ_POINT, &finder->strands) != 0) {
         return NULL;
     }
-    if (strand_find(finder->strands, id.actor, id.counter, place) != 0 ||
-        place->record.last < id.counter) {
+    if (strand_find(finder->strands, id.actor, id.counter, place) != 0 || !place_has(place, id)) {
         *place = (struct chunk_place){0};
         return NULL;
+    }
+    if (place->record.is_empty) {
+        *range = *place;
     }
     return place;
 }
@@ -162,11 +180,8 @@ void strand_finder_close(struct strand_finder *finder)
 {
     disk_iterator_close(finder->strands);
     finder->strands = NULL;
-    for (size_t i = 0; i < sizeof finder->places / sizeof *finder->places; i++) {
-        if (!finder->places[i].record.is_empty) {
-            finder->places[i] = (struct chunk_place){0};
-        }
-    }
+    finder->place = (struct chunk_place){0};
+    finder->has_renewed = false;
 }
 
 int strand_place_of(struct store *store, uint16_t actor, uint64_t counter,

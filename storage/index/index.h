@@ -78,6 +78,9 @@ bool index_wants_flush(const struct index *index);
 // ERR_IO, ERR_CORRUPT: the index is to be abandoned; the next start empties it if need be.
 int index_flush(struct index *index, bool durable) MUST_CHECK;
 
+// Writes a part, however little has accumulated. Not while index_is_redoing. The same errors.
+int index_write_tail(struct index *index) MUST_CHECK;
+
 // The watermark readers see: every chunk up to this arrival ordinal, 0: none. After opening, what
 // is on the disk. Any thread.
 uint64_t index_ordinal(const struct index *index);

@@ -233,6 +233,15 @@ static int show_tail(struct index *index)
     return 0;
 }
 
+int index_write_tail(struct index *index)
+{
+    if (index->failed == 0 && index->added.chunks_count > 0) {
+        assert(index->redo_ordinal == 0);
+        return index_part_write(index);
+    }
+    return index->failed;
+}
+
 int index_flush(struct index *index, bool durable)
 {
     int err = index->failed;

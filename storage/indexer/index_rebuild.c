@@ -4,7 +4,7 @@
 // then. The stale part must be large beside the log, so each swept event pays a constant share.
 //
 // The second index is only an improvement. If anything goes wrong, it is dropped, and a later look
-// begins again. The indexer adds the newest events, which the second index has not written, anew.
+// begins again. The second index writes all that it has, so readers need not wait after the change.
 
 #include "storage/indexer/indexer_state.h"
 #include "storage/store_state.h"
@@ -204,6 +204,10 @@ bool index_rebuild_step(struct store *store)
     store_begin_reading(store);
     int result = add_some(store);
     store_end_reading(store);
+    if (result == HAS_CAUGHT_UP) {
+        int err = index_write_tail(store->indexer->rebuild.index);
+        result = err ? err : result;
+    }
     if (result >= 0 &&
         (result == HAS_CAUGHT_UP || index_wants_flush(store->indexer->rebuild.index))) {
         int err = index_flush(store->indexer->rebuild.index, result == HAS_CAUGHT_UP);
