@@ -15,6 +15,8 @@
 
 enum {
     CAPACITY_MIN = 64,
+    NOTED_NAMES_MIN = 1024,
+    KEYS_PER_NOTED_NAME = 4, // a check costs as much as listing so many keys
     NOTED_EVENTS_MIN = 1 << 22,
     NOTED_EVENTS_PER_KEY = 64,
 };
@@ -196,7 +198,8 @@ static void note_name(struct key_tally *tally, struct bytes name, bool is_append
         return;
     }
     struct buffer *names = &tally->next.names;
-    if (names->length >= tally->bytes_max / 4 ||
+    if (++tally->noted_names > NOTED_NAMES_MIN + tally->totals.keys / KEYS_PER_NOTED_NAME ||
+        names->length >= tally->bytes_max / 4 ||
         ensure_entry(tally, hash, tally->bytes_max, &entry) || buffer_append(names, name) ||
         buffer_append(names, bytes_of("", 1))) {
         stop_following(tally);
@@ -286,6 +289,7 @@ void key_tally_begin_round(struct key_tally *tally)
     tally->next.names = (struct buffer){0};
     tally->parity ^= 1;
     tally->noted_events = 0;
+    tally->noted_names = 0;
     pthread_mutex_unlock(&tally->lock);
     tally->rounds_begun++;
 }

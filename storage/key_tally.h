@@ -47,7 +47,8 @@ struct key_tally {
     unsigned parity;       // of the round that collects the changes
     struct key_round next; // that round
     uint64_t noted_events; // since the last round began
-    uint64_t holes;        // changes when events vanish without a removal
+    uint64_t noted_names;
+    uint64_t holes; // changes when events vanish without a removal
     struct key_entry *entries;
     size_t capacity; // a power of two, or 0
     size_t count;

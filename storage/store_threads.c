@@ -2,6 +2,7 @@
 // The committing thread is stopped first and finishes what was handed to it.
 #include "storage/store_threads.h"
 
+#include <malloc.h>
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
@@ -131,16 +132,39 @@ static void step_sweep(struct store *store)
     }
 }
 
+// Counts of swept events.
+struct swept_marks {
+    uint64_t at_look;
+    uint64_t at_release;
+};
+
+// The allocator keeps the memory of a burst of removals. Giving it back locks the allocator for a
+// moment, so that waits until the sweep has come to rest.
+static void release_memory(struct store *store, struct swept_marks *marks)
+{
+    enum { BURST_EVENTS = 100000 };
+    uint64_t swept = store->sweep->ledger.swept.events;
+    if (swept - marks->at_release >= BURST_EVENTS && swept - marks->at_look < BURST_EVENTS / 100) {
+        marks->at_release = swept;
+#ifdef __GLIBC__
+        (void)malloc_trim(0);
+#endif
+    }
+    marks->at_look = swept;
+}
+
 // Sweeps, mends damaged files, and looks for missing names. Mending relies on chunks that do not
 // change, so it shares the sweep's thread. Commits wait for these writes, so this is not idle work.
 static void *mend_run(void *context)
 {
     struct store_threads *threads = context;
     uint64_t mended_ms = monotonic_ms();
+    struct swept_marks marks = {0};
     while (!atomic_load(&threads->stopping)) {
         if (monotonic_ms() - mended_ms >= MEND_EVERY_MS) {
             (void)store_step_mend(threads->store);
             store_step_census(threads->store);
+            release_memory(threads->store, &marks);
             mended_ms = monotonic_ms();
         }
         step_sweep(threads->store);
