@@ -92,7 +92,7 @@ static bool is_needed(const struct key_entry *entry)
 }
 
 // Builds the table anew, at most five eighths full. ERR_LIMIT, ERR_MEMORY.
-static int rehash(struct key_tally *tally, size_t bytes_max)
+static int rebuild_table(struct key_tally *tally, size_t bytes_max)
 {
     size_t count = 0;
     for (size_t i = 0; i < tally->capacity; i++) {
@@ -128,7 +128,7 @@ static int ensure_entry(struct key_tally *tally, uint64_t hash, size_t bytes_max
     if (*entry_out) {
         return 0;
     }
-    int err = tally->count >= tally->capacity / 8 * 7 ? rehash(tally, bytes_max) : 0;
+    int err = tally->count >= tally->capacity / 8 * 7 ? rebuild_table(tally, bytes_max) : 0;
     if (err) {
         return err;
     }
@@ -272,7 +272,7 @@ static void keep_only_pins(struct key_tally *tally)
         count_entry(&tally->totals, entry, 1);
     }
     if (tally->capacity > CAPACITY_MIN) {
-        (void)!rehash(tally, SIZE_MAX); // without memory the table keeps its size
+        (void)!rebuild_table(tally, SIZE_MAX); // without memory the table keeps its size
     }
 }
 

@@ -214,7 +214,7 @@ static int step_round(struct store *store, struct read *read)
     return result;
 }
 
-static int answer(const struct key_tally *tally, struct read *read)
+static int append_answer(const struct key_tally *tally, struct read *read)
 {
     const struct key_totals *totals = &tally->result;
     bool wants_all = filter_is_every_name(read->filter);
@@ -243,7 +243,7 @@ static int step_locked(struct store *store, struct read *read)
     if (result != 0 || !has_answer(tally, read)) {
         return result;
     }
-    return tally->has_result ? answer(tally, read) : ERR_LIMIT;
+    return tally->has_result ? append_answer(tally, read) : ERR_LIMIT;
 }
 
 int read_step_keys(struct store *store, struct read *read)

@@ -180,7 +180,7 @@ static void open_with_many_names(uint64_t stale_min)
     }
 }
 
-static void survey(void)
+static void run_survey(void)
 {
     (void)check_page("/no/such/name"); // the view has everything
     store_step_census(fixture.store);
@@ -223,7 +223,7 @@ START_TEST(emptied_names_leave_pages_and_the_count_until_they_get_an_event)
     open_with_many_names(UINT64_MAX);
     fixture_remove_held(&fixture, "/kind1/*");
     sweep();
-    survey();
+    run_survey();
     ck_assert_uint_gt(index_emptied_count(fixture.store->index), 300);
     check_live_names();
     for (unsigned i = 0; i < 6; i++) {
@@ -239,7 +239,7 @@ START_TEST(emptied_names_leave_pages_and_the_count_until_they_get_an_event)
     check_live_names();
     fixture_close(&fixture);
     fixture_open(&fixture);
-    survey();
+    run_survey();
     ck_assert_uint_gt(index_emptied_count(fixture.store->index), 0);
     check_live_names();
     fixture_close(&fixture);
@@ -261,7 +261,7 @@ START_TEST(a_name_with_an_event_between_its_removed_ends_stays)
     removal_deinit(&removal);
     (void)check_page("/kind2/*");
     sweep();
-    survey();
+    run_survey();
     ck_assert_uint_gt(index_emptied_count(fixture.store->index), 100);
     check_live_names();
     fixture_close(&fixture);
@@ -280,7 +280,7 @@ START_TEST(emptied_names_cause_one_rebuild_although_most_events_remain)
     sweep();
     uint32_t generation = fixture.store->index->generation;
     for (unsigned i = 0; i < 3; i++) {
-        survey();
+        run_survey();
         ck_assert_uint_eq(fixture.store->index->generation, generation + 1);
     }
     check_live_names();

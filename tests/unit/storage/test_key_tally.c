@@ -31,7 +31,7 @@ static void list_keys(void)
     ck_assert_uint_eq(tally->result.keys, KEYS);
 }
 
-static void append(const char *name)
+static void note_append(const char *name)
 {
     const struct chunk_header header = {.actor = SERIES_ACTOR_MIN, .first = 1, .count = 1};
     struct buffer body = {0};
@@ -64,13 +64,13 @@ START_TEST(a_round_has_only_the_names_that_may_have_come_or_gone)
     static const char CHANGED[] = "/new\0/k/7";
     list_keys();
     for (unsigned i = 0; i < 2; i++) {
-        append("/k/5");
-        append("/new");
+        note_append("/k/5");
+        note_append("/new");
         remove_names("/k/7");
         remove_names("/plain");
     }
     begin_round_with(CHANGED, sizeof CHANGED);
-    append("/k/7"); // the running round may not see it
+    note_append("/k/7"); // the running round may not see it
     ck_assert_int_eq(key_tally_set(tally, bytes_of_text("/new"), 2), 0);
     ck_assert_int_eq(key_tally_set(tally, bytes_of_text("/k/7"), 0), 0);
     key_tally_end_round(tally, true);
