@@ -30,6 +30,7 @@ model_sources = files(
   'model/event.c',
   'model/event_id.c',
   'model/filter.c',
+  'model/gaps.c',
   'model/glob.c',
   'model/kept_notice.c',
   'model/lease.c',

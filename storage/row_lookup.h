@@ -35,6 +35,7 @@ struct number_runs {
     struct buffer rows;
     bool has_bound; // the events below `first` are trimmed, or sort before `bound`
     struct event_number bound;
+    uint32_t count_max; // a lookup reads at most so many runs; 0 means NUMBER_RUNS_MAX
 };
 
 struct row_lookup {
@@ -54,6 +55,9 @@ struct row_lookup {
     // The runs begin at `number`, but above the floor of `trimmed`. If they have a bound, they
     // begin no earlier than one number before it.
     struct number_runs *runs;
+    // With `trimmed`: gets up to `gaps_max` gaps from the number `window->first` on.
+    struct gaps_window *window;
+    uint32_t gaps_max;
 
     // results
     bool is_found; // `row` is set

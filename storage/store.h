@@ -111,6 +111,12 @@ bool store_port_may_be_gone(struct store_port *port, const struct filter *filter
                             const struct version_vector *lower, const struct version_vector *upper,
                             uint64_t *serial);
 
+// Adds the events to `removed` that the removals above `serial` may take, if they match the filter
+// and reach inside `upper`. Returns false if that needs the disk, or more memory.
+bool store_port_list_removed(struct store_port *port, const struct filter *filter,
+                             const struct version_vector *upper, uint64_t serial,
+                             struct position *removed);
+
 // Accounts for all removals and losses so far, also for those that are on their way, as a reader
 // may that begins afresh. Sets the serial up to which it needs no report. ERR_MEMORY.
 int store_port_account_all(struct store_port *port, struct accounted *accounted,

@@ -37,6 +37,20 @@ int position_merge(struct position *to, const struct position *from) MUST_CHECK;
 // Takes out the events of that actor after `last`. Returns whether there were any.
 bool position_cut(struct position *position, struct event_id last);
 
+// A position consists of spans: the entries of its vector, and then its ranges.
+static inline uint32_t position_spans_count(const struct position *position)
+{
+    return position->vector.count + position->ranges_count;
+}
+
+static inline struct done_range position_span(const struct position *position, uint32_t i)
+{
+    const struct version_vector *vector = &position->vector;
+    return i < vector->count
+               ? (struct done_range){vector->entries[i].actor, 1, vector->entries[i].counter}
+               : position->ranges[i - vector->count];
+}
+
 bool position_is_done(const struct position *position, struct event_id id);
 
 // How many of the actor's events from `first` on are alike: done or not, as the first of them is.

@@ -8,6 +8,7 @@
 #include "proto/model/import_record.h"
 #include "proto/model/numbered.h"
 #include "proto/model/subscription_event.h"
+#include "proto/model/trimmed.h"
 
 enum {
     REMOVAL_VERSION = 1,
@@ -186,6 +187,9 @@ bool removal_covers(const struct removal *later, const struct removal *earlier)
     }
     if ((later->trimmed.length > 0) != (earlier->trimmed.length > 0)) {
         return false; // a trim leaves plain events, and only a trim tells the trimmed numbers
+    }
+    if (trimmed_is_stored_gap(later->trimmed) && !trimmed_is_stored_gap(earlier->trimmed)) {
+        return false; // a stored gap does not tell the length
     }
     if (earlier->is_erasure && !later->is_erasure) {
         return false; // a member that was away must still learn that it has to erase

@@ -3,8 +3,8 @@
 //
 // Its data, big-endian: u8 version (1), u8 flags, u16 length of the name, u64 due time, the name,
 // the position (position_encode). A trim continues with its trimmed numbers
-// (trimmed_encode). Other removals may continue with details (removal_details.h), and ignore any
-// other bytes after the position.
+// (trimmed_encode), or with one stored gap (gap_encode). Other removals may continue with details
+// (removal_details.h), and ignore any other bytes after the position.
 #pragma once
 
 #include "proto/model/event.h"

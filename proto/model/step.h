@@ -8,6 +8,7 @@
 enum {
     STEPS_MAX = 16384,          // of one request
     STEP_RESULT_LENGTH = 17,    // encoded
+    STEP_MEMORY_BYTES = 256,    // the leader's plan of a step, and its result
     STEP_APPROXIMATE_MIN = 100, // an approximate trim waits until it can remove so many events
 };
 
@@ -35,7 +36,7 @@ enum step_outcome {
     STEP_DONE = 0,
     STEP_SKIPPED = 1,       // by `needs_events`
     STEP_PLAIN_ONLY = 2,    // the namespace has only plain events
-    STEP_TOO_MANY_GAPS = 3, // DELETE: the namespace has TRIMMED_GAPS_MAX gaps already
+    STEP_TOO_MANY_GAPS = 3, // DELETE: before FORMAT_COMPACT, at TRIMMED_GAPS_MAX gaps
 };
 
 // A produce without steps reports STEP_PLAIN_ONLY as WIRE_REFUSED, with these words in the text.
@@ -50,7 +51,7 @@ struct step_result {
 // The memory that the steps of a request take while it is under way, with their plan and results.
 static inline size_t steps_memory_bytes(struct bytes steps, uint32_t count)
 {
-    return steps.length + (size_t)count * 256;
+    return steps.length + (size_t)count * STEP_MEMORY_BYTES;
 }
 
 // ERR_MEMORY leaves `out` as it was.

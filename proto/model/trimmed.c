@@ -1,14 +1,11 @@
-// The encoding is big-endian: the six numbers of struct trimmed, then for each gap its four
-// numbers and its actor. Counters rise with the numbers, also from one series to the next.
+// The encoding is big-endian: the six or eight numbers of struct trimmed, and then the recent gaps.
+//
+// A lost range of the log may take stored gaps with it, so the totals need not agree with the gaps
+// that a node finds. They are exact again once the floor has passed all stored gaps.
 
 #include "proto/model/trimmed.h"
 
 #include <assert.h>
-
-static struct gap *gaps_of(const struct trimmed *trimmed)
-{
-    return (struct gap *)(void *)trimmed->gaps.data;
-}
 
 void trimmed_deinit(struct trimmed *trimmed)
 {
@@ -16,130 +13,62 @@ void trimmed_deinit(struct trimmed *trimmed)
     *trimmed = (struct trimmed){0};
 }
 
-// Returns the index of the first gap that does not end before `number`.
-static size_t find_gap(const struct trimmed *trimmed, uint64_t number)
+static uint64_t subtract_or_0(uint64_t from, uint64_t count)
 {
-    size_t low = 0;
-    size_t high = trimmed_gaps_count(trimmed);
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (gaps_of(trimmed)[middle].last < number) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    return from > count ? from - count : 0;
 }
 
-bool trimmed_has(const struct trimmed *trimmed, uint64_t number)
+uint64_t trimmed_length(const struct trimmed *trimmed, uint64_t version)
 {
-    size_t at = find_gap(trimmed, number);
-    return number <= trimmed->floor ||
-           (at < trimmed_gaps_count(trimmed) && gaps_of(trimmed)[at].first <= number);
-}
-
-uint64_t trimmed_count_kept(const struct trimmed *trimmed, uint64_t after, uint64_t last)
-{
-    if (last <= after) {
-        return 0;
-    }
-    const struct gap *gaps = gaps_of(trimmed);
-    uint64_t count = last - after;
-    for (size_t i = find_gap(trimmed, after + 1);
-         i < trimmed_gaps_count(trimmed) && gaps[i].first <= last; i++) {
-        uint64_t from = gaps[i].first > after ? gaps[i].first - 1 : after;
-        count -= (gaps[i].last < last ? gaps[i].last : last) - from;
-    }
-    return count;
-}
-
-uint64_t trimmed_skip_kept(const struct trimmed *trimmed, uint64_t after, uint64_t count)
-{
-    const struct gap *gaps = gaps_of(trimmed);
-    uint64_t number = after + count;
-    for (size_t i = find_gap(trimmed, after + 1);
-         i < trimmed_gaps_count(trimmed) && gaps[i].first <= number; i++) {
-        number += gaps[i].last - (gaps[i].first > after ? gaps[i].first - 1 : after);
-    }
-    return number;
+    return subtract_or_0(subtract_or_0(version, trimmed->floor), trimmed->gap_numbers);
 }
 
 // --- Changes -----------------------------------------------------------------------------------
 
-static void drop_gaps(struct trimmed *trimmed, size_t at, size_t count)
+static uint64_t count_recent_numbers(const struct trimmed *trimmed)
 {
-    if (count == 0) {
-        return;
-    }
-    struct gap *gaps = gaps_of(trimmed);
-    memmove(gaps + at, gaps + at + count,
-            (trimmed_gaps_count(trimmed) - at - count) * sizeof *gaps);
-    trimmed->gaps.length -= count * sizeof *gaps;
+    return UINT64_MAX - gaps_count_kept(&trimmed->gaps, 0, UINT64_MAX);
 }
 
-void trimmed_raise_floor(struct trimmed *trimmed, uint64_t number, uint64_t counter)
+void trimmed_raise_floor(struct trimmed *trimmed, uint64_t number, uint64_t counter, uint64_t count)
 {
-    assert(!trimmed_has(trimmed, number));
-    const struct gap *gaps = gaps_of(trimmed);
-    size_t at = find_gap(trimmed, number);
+    assert(number > trimmed->floor);
+    const struct gap *next = gaps_find(&trimmed->gaps, number + 1);
+    if (next) {
+        number = next->last;
+        counter = next->last_counter;
+    }
+    gaps_drop_first(&trimmed->gaps, gaps_index_from(&trimmed->gaps, number + 1));
+    uint64_t passed = subtract_or_0(number - trimmed->floor, count);
+    trimmed->gap_numbers = number >= trimmed->stored_last
+                               ? count_recent_numbers(trimmed)
+                               : subtract_or_0(trimmed->gap_numbers, passed);
     trimmed->floor = number;
     trimmed->is_floor_vague = false;
     trimmed->floor_counter = counter > trimmed->floor_counter ? counter : trimmed->floor_counter;
-    if (at < trimmed_gaps_count(trimmed) && gaps[at].first == number + 1) {
-        trimmed->floor = gaps[at].last;
-        trimmed->floor_counter = gaps[at].last_counter;
-        at++;
-    }
-    drop_gaps(trimmed, 0, at);
 }
 
-static void join_gaps(struct gap *gap, const struct gap *next)
+void trimmed_delete(struct trimmed *trimmed, uint64_t number, uint64_t time_ms, struct gap gap)
 {
-    gap->last = next->last;
-    gap->last_counter = next->last_counter;
-    gap->actor = gap->actor == next->actor ? gap->actor : 0;
-}
-
-static bool add_gap(struct trimmed *trimmed, struct gap gap)
-{
-    struct gap *gaps = gaps_of(trimmed);
-    size_t count = trimmed_gaps_count(trimmed);
-    size_t at = find_gap(trimmed, gap.first);
-    size_t end = at;
-    if (end < count && gaps[end].first == gap.last + 1) {
-        join_gaps(&gap, &gaps[end++]);
-    }
-    if (at > 0 && gaps[at - 1].last + 1 == gap.first) {
-        join_gaps(&gaps[at - 1], &gap);
-        drop_gaps(trimmed, at, end - at);
-        return true;
-    }
-    if (end == at) {
-        if (count == TRIMMED_GAPS_MAX) {
-            return false;
-        }
-        assert(trimmed->gaps.length + sizeof gap <= trimmed->gaps.capacity);
-        memmove(gaps + at + 1, gaps + at, (count - at) * sizeof gap);
-        trimmed->gaps.length += sizeof gap;
-    }
-    gaps[at] = gap;
-    return true;
-}
-
-bool trimmed_delete(struct trimmed *trimmed, uint64_t number, uint64_t time_ms, struct event_id id)
-{
-    assert(!trimmed_has(trimmed, number));
-    if (number == trimmed->floor + 1) {
-        trimmed_raise_floor(trimmed, number, id.counter);
-    } else if (!add_gap(trimmed, (struct gap){number, number, id.counter, id.counter, id.actor})) {
-        return false;
+    assert(number > trimmed->floor && gap.first <= number && number <= gap.last);
+    if (gap.first <= trimmed->floor + 1) {
+        trimmed_raise_floor(trimmed, gap.last, gap.last_counter, 1);
+    } else {
+        gaps_add(&trimmed->gaps, gap);
+        trimmed->gap_numbers++;
     }
     if (number > trimmed->deleted_number) {
         trimmed->deleted_number = number;
         trimmed->deleted_time_ms = time_ms;
     }
-    return true;
+}
+
+void trimmed_note_stored(struct trimmed *trimmed, size_t count)
+{
+    assert(count <= gaps_count(&trimmed->gaps));
+    uint64_t last = count > 0 ? gaps_items(&trimmed->gaps)[count - 1].last : 0;
+    trimmed->stored_last = last > trimmed->stored_last ? last : trimmed->stored_last;
+    gaps_drop_first(&trimmed->gaps, count);
 }
 
 // --- Positions and bytes -----------------------------------------------------------------------
@@ -160,15 +89,20 @@ static int add_to_all(struct position *position, const struct series_spans *span
     return 0;
 }
 
+int trimmed_gap_position(const struct gap *gap, const struct series_spans *spans,
+                         struct position *position)
+{
+    return gap->actor != 0
+               ? position_add(position, gap->actor, gap->first_counter, gap->last_counter)
+               : add_to_all(position, spans, gap->first_counter, gap->last_counter);
+}
+
 int trimmed_position(const struct trimmed *trimmed, const struct series_spans *spans,
                      struct position *position)
 {
     int err = add_to_all(position, spans, 1, trimmed->floor_counter + trimmed->is_floor_vague);
-    for (size_t i = 0; err == 0 && i < trimmed_gaps_count(trimmed); i++) {
-        const struct gap *gap = &gaps_of(trimmed)[i];
-        err = gap->actor != 0
-                  ? position_add(position, gap->actor, gap->first_counter, gap->last_counter)
-                  : add_to_all(position, spans, gap->first_counter, gap->last_counter);
+    for (size_t i = 0; err == 0 && i < gaps_count(&trimmed->gaps); i++) {
+        err = trimmed_gap_position(&gaps_items(&trimmed->gaps)[i], spans, position);
     }
     return err;
 }
@@ -185,8 +119,10 @@ bool trimmed_is_floor_vague(struct bytes data, const struct position *position)
 
 int trimmed_encode(const struct trimmed *trimmed, struct buffer *out)
 {
-    size_t length = TRIMMED_HEAD_LENGTH + trimmed_gaps_count(trimmed) * GAP_LENGTH;
-    int err = buffer_reserve(out, length);
+    size_t count = gaps_count(&trimmed->gaps);
+    size_t head_length = trimmed->stored_last > 0 ? TRIMMED_LONG_HEAD_LENGTH : TRIMMED_HEAD_LENGTH;
+    assert(count <= TRIMMED_GAPS_MAX);
+    int err = buffer_reserve(out, head_length + count * GAP_LENGTH);
     if (err) {
         return err;
     }
@@ -197,29 +133,25 @@ int trimmed_encode(const struct trimmed *trimmed, struct buffer *out)
     store_be64(at + 24, trimmed->floor_counter);
     store_be64(at + 32, trimmed->deleted_number);
     store_be64(at + 40, trimmed->deleted_time_ms);
-    at += TRIMMED_HEAD_LENGTH;
-    for (size_t i = 0; i < trimmed_gaps_count(trimmed); i++, at += GAP_LENGTH) {
-        const struct gap *gap = &gaps_of(trimmed)[i];
-        store_be64(at, gap->first);
-        store_be64(at + 8, gap->last);
-        store_be64(at + 16, gap->first_counter);
-        store_be64(at + 24, gap->last_counter);
-        store_be16(at + 32, gap->actor);
+    if (trimmed->stored_last > 0) {
+        store_be64(at + 48, trimmed->gap_numbers);
+        store_be64(at + 56, trimmed->stored_last);
     }
-    out->length += length;
+    for (size_t i = 0; i < count; i++) {
+        gap_encode(&gaps_items(&trimmed->gaps)[i], at + head_length + i * GAP_LENGTH);
+    }
+    out->length += head_length + count * GAP_LENGTH;
     return 0;
 }
 
-static int decode_gaps(struct bytes data, struct trimmed *trimmed)
+static int decode_gaps(struct bytes data, size_t offset, struct trimmed *trimmed)
 {
     uint64_t previous = trimmed->floor;
-    for (size_t offset = TRIMMED_HEAD_LENGTH; offset < data.length; offset += GAP_LENGTH) {
-        const uint8_t *at = data.data + offset;
-        const struct gap gap = {load_be64(at), load_be64(at + 8), load_be64(at + 16),
-                                load_be64(at + 24), load_be16(at + 32)};
-        if (gap.first <= previous || gap.first == previous + 1 || gap.last < gap.first ||
-            gap.last > trimmed->version || gap.first_counter == 0 ||
-            gap.last_counter < gap.first_counter || gap.last_counter > COUNTER_MAX) {
+    buffer_clear(&trimmed->gaps);
+    for (; offset < data.length; offset += GAP_LENGTH) {
+        struct gap gap;
+        if (gap_decode(data.data + offset, &gap) || gap.first - 1 <= previous ||
+            gap.last > trimmed->version) {
             return ERR_INVALID;
         }
         if (buffer_append(&trimmed->gaps, bytes_of(&gap, sizeof gap))) {
@@ -232,9 +164,10 @@ static int decode_gaps(struct bytes data, struct trimmed *trimmed)
 
 int trimmed_decode(struct bytes data, struct trimmed *trimmed)
 {
-    if (data.length < TRIMMED_HEAD_LENGTH ||
-        (data.length - TRIMMED_HEAD_LENGTH) % GAP_LENGTH != 0 ||
-        (data.length - TRIMMED_HEAD_LENGTH) / GAP_LENGTH > TRIMMED_GAPS_MAX) {
+    bool is_long = trimmed_has_stored_gaps(data);
+    size_t head_length = is_long ? TRIMMED_LONG_HEAD_LENGTH : TRIMMED_HEAD_LENGTH;
+    if (data.length < head_length || (data.length - head_length) % GAP_LENGTH != 0 ||
+        (data.length - head_length) / GAP_LENGTH > TRIMMED_GAPS_MAX) {
         return ERR_INVALID;
     }
     trimmed->version = load_be64(data.data);
@@ -244,9 +177,12 @@ int trimmed_decode(struct bytes data, struct trimmed *trimmed)
     trimmed->deleted_number = load_be64(data.data + 32);
     trimmed->deleted_time_ms = load_be64(data.data + 40);
     trimmed->is_floor_vague = false;
-    buffer_clear(&trimmed->gaps);
-    if (trimmed->floor > trimmed->version || trimmed->floor_counter > COUNTER_MAX) {
+    trimmed->stored_last = is_long ? load_be64(data.data + 56) : 0;
+    if (trimmed->floor > trimmed->version || trimmed->floor_counter > COUNTER_MAX ||
+        trimmed->stored_last > trimmed->version) {
         return ERR_INVALID;
     }
-    return decode_gaps(data, trimmed);
+    int err = decode_gaps(data, head_length, trimmed);
+    trimmed->gap_numbers = is_long ? load_be64(data.data + 48) : count_recent_numbers(trimmed);
+    return err;
 }

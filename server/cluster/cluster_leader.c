@@ -78,6 +78,12 @@ static uint64_t series_start(void *context, uint16_t series)
     return start;
 }
 
+static uint32_t cluster_format(void *context)
+{
+    const struct cluster *cluster = context;
+    return atomic_load(&cluster->node->view.format);
+}
+
 static size_t removals_pending(void *context)
 {
     const struct cluster *cluster = context;
@@ -159,6 +165,7 @@ int cluster_make_leader(struct cluster *cluster)
                 .vector = log_vector,
                 .removals_pending = removals_pending,
                 .series_start = series_start,
+                .format = cluster_format,
             },
         .seed = cluster->node->seed,
         .cache_bytes_max = cache_share < CACHE_BYTES_MAX ? cache_share : CACHE_BYTES_MAX,

@@ -122,11 +122,39 @@ static void check_launch(struct hosting *hosting, const struct position *done, u
     service_read(hosting->groups->service, &check->read, READ_OF_GONE_CHECK);
 }
 
+bool host_visit_removed(struct hosting *hosting, uint64_t serial, removed_range_visit *visit)
+{
+    struct position removed = {0};
+    bool is_over = !store_port_list_removed(hosting->groups->service->port, hosting->filter,
+                                            reader_reach(hosting), serial, &removed);
+    for (uint32_t i = 0; !is_over && i < position_spans_count(&removed); i++) {
+        is_over = visit(hosting, position_span(&removed, i));
+    }
+    position_deinit(&removed);
+    return is_over;
+}
+
+// The events above the group's cursor may be in the block that is being offered.
+static bool has_open_event(struct hosting *hosting, struct done_range range)
+{
+    struct group_action found;
+    uint64_t reach = version_vector_get(reader_reach(hosting), range.actor);
+    uint64_t last = range.last < reach ? range.last : reach;
+    return (range.first <= last &&
+            last > version_vector_get(group_read(hosting->group), range.actor)) ||
+           group_find_open(hosting->group, range, &found);
+}
+
+// Workers usually delete events that are done, and a position costs as much as the open events.
 static void check_open_events(struct hosting *hosting)
 {
     struct store_port *port = hosting->groups->service->port;
     uint64_t serial = hosting->gone_serial;
     struct position done = {0};
+    if (!host_visit_removed(hosting, serial, has_open_event)) {
+        hosting->gone_serial = store_port_gone_serial(port);
+        return;
+    }
     if (group_position(hosting->group, &done)) {
         position_clear(&done); // without memory, all events count as open
     }

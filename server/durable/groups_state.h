@@ -293,6 +293,11 @@ bool writer_may_write(const struct groups *groups);
 // of them goes out.
 void host_watch_gone(struct hosting *hosting);
 
+// Visits the ranges of events that the removals above `serial` may take, until `visit` returns
+// true. Returns whether it did, or whether the ranges are not known.
+typedef bool removed_range_visit(struct hosting *hosting, struct done_range range);
+bool host_visit_removed(struct hosting *hosting, uint64_t serial, removed_range_visit *visit);
+
 // A read that hid by the removals up to `serial` did not find these events. They count as done.
 void host_pass_gone(struct hosting *hosting, struct done_range range, uint64_t serial);
 

@@ -381,6 +381,19 @@ static void check_leases(struct holder *holder)
     free(runs);
 }
 
+static bool check_leases_in(struct hosting *hosting, struct done_range range)
+{
+    struct group_action found;
+    while (range.first <= range.last && group_find_open(hosting->group, range, &found)) {
+        const struct recipient *recipient = host_recipient(hosting, found.consumer);
+        if (recipient && recipient->is_holder) {
+            deliver_check(hosting, &found.run);
+        }
+        range.first = found.run.first + found.run.count;
+    }
+    return false;
+}
+
 void holders_watch_gone(struct hosting *hosting)
 {
     uint64_t serial = store_port_gone_serial(hosting->groups->service->port);
@@ -393,10 +406,8 @@ void holders_watch_gone(struct hosting *hosting)
     if (hosting->leases_serial == serial) {
         return;
     }
-    // Most removals concern other namespaces, and a group may have thousands of leased runs.
-    uint64_t after = hosting->leases_serial;
-    if (store_port_may_be_gone(hosting->groups->service->port, hosting->filter,
-                               &(struct version_vector){0}, reader_reach(hosting), &after)) {
+    // A group may have thousands of leased runs. All are checked only if the removals are unknown.
+    if (host_visit_removed(hosting, hosting->leases_serial, check_leases_in)) {
         for (struct tree_node *node = hosting->holders.first; node; node = node->next) {
             check_leases(holder_of(node));
         }

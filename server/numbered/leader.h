@@ -78,6 +78,7 @@ struct leader_env {
     size_t (*removals_pending)(void *context);             // see store_removals_pending
     // The counters of that series lie above the result, which may be 0.
     uint64_t (*series_start)(void *context, uint16_t series);
+    uint32_t (*format)(void *context); // of the cluster
 };
 
 struct leader_config {

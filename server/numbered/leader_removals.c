@@ -1,5 +1,6 @@
-// Ends a slot with one removal for each namespace that its requests have trimmed, and fetches the
-// trimmed numbers and the runs that a request lacks.
+// Ends a slot with one trim for each namespace that its requests have trimmed, after the removals
+// of the gaps that leave that trim. Also fetches the trimmed numbers and the runs that a request
+// lacks.
 
 #include "proto/model/removal.h"
 #include "server/numbered/leader_state.h"
@@ -30,6 +31,7 @@ bool leader_removals_admit(struct leader *leader, uint32_t count)
 
 struct removal_scratch {
     struct series_spans spans;
+    struct position position;
     struct buffer trimmed;
     struct buffer data;
     struct buffer event;
@@ -61,35 +63,21 @@ static int list_spans(const struct leader *leader, struct series_spans *spans)
     return err;
 }
 
-static int encode_removal(const struct cached_row *row, struct removal_scratch *scratch)
-{
-    struct trimmed *trimmed = &row->trimming->trimmed;
-    trimmed->version = row->last.number;
-    trimmed->time_ms = row->last.time_ms;
-    buffer_clear(&scratch->trimmed);
-    buffer_clear(&scratch->data);
-    int err = trimmed_encode(trimmed, &scratch->trimmed);
-    if (err) {
-        return err;
-    }
-    struct removal removal = {.names = {.text = row->key.name, .is_exact = true},
-                              .trimmed = buffer_bytes(&scratch->trimmed)};
-    err = trimmed_position(trimmed, &scratch->spans, &removal.position);
-    if (err == 0) {
-        err = removal_encode(&removal, &scratch->data);
-    }
-    removal_deinit(&removal);
-    return err;
-}
-
+// Adds a removal with the position and the numbers that `scratch` holds, and clears both.
 static int add_removal(struct leader *leader, struct cached_row *row,
                        struct removal_scratch *scratch)
 {
-    int err = encode_removal(row, scratch);
+    const struct removal removal = {.names = {.text = row->key.name, .is_exact = true},
+                                    .position = scratch->position,
+                                    .trimmed = buffer_bytes(&scratch->trimmed)};
+    buffer_clear(&scratch->data);
+    buffer_clear(&scratch->event);
+    int err = removal_encode(&removal, &scratch->data);
     if (err) {
         return err;
     }
-    buffer_clear(&scratch->event);
+    position_clear(&scratch->position);
+    buffer_clear(&scratch->trimmed);
     err = event_append_plain(&scratch->event, bytes_of_text(REMOVALS_NAMESPACE),
                              buffer_bytes(&scratch->data));
     if (err) {
@@ -97,6 +85,45 @@ static int add_removal(struct leader *leader, struct cached_row *row,
     }
     row_cache_pin(&leader->cache, row, slot_next_id(&leader->slot).counter);
     return slot_add_system(&leader->slot, buffer_bytes(&scratch->event));
+}
+
+static int store_gaps(struct leader *leader, struct cached_row *row,
+                      struct removal_scratch *scratch)
+{
+    struct trimmed *trimmed = &row->trimming->trimmed;
+    size_t count = trimming_count_gaps_to_store(row->trimming);
+    for (size_t i = 0; i < count; i++) {
+        const struct gap *gap = &gaps_items(&trimmed->gaps)[i];
+        uint8_t encoded[GAP_LENGTH];
+        gap_encode(gap, encoded);
+        if (buffer_append(&scratch->trimmed, bytes_of(encoded, sizeof encoded)) ||
+            trimmed_gap_position(gap, &scratch->spans, &scratch->position)) {
+            return ERR_MEMORY;
+        }
+        int err = add_removal(leader, row, scratch);
+        if (err) {
+            return err;
+        }
+    }
+    trimmed_note_stored(trimmed, count);
+    return 0;
+}
+
+static int add_trim(struct leader *leader, struct cached_row *row, struct removal_scratch *scratch)
+{
+    struct trimmed *trimmed = &row->trimming->trimmed;
+    int err =
+        leader->stores_gaps && row->trimming->has_deletes ? store_gaps(leader, row, scratch) : 0;
+    if (err) {
+        return err;
+    }
+    trimmed->version = row->last.number;
+    trimmed->time_ms = row->last.time_ms;
+    if (trimmed_encode(trimmed, &scratch->trimmed) ||
+        trimmed_position(trimmed, &scratch->spans, &scratch->position)) {
+        return ERR_MEMORY;
+    }
+    return add_removal(leader, row, scratch);
 }
 
 int leader_removals_add(struct leader *leader)
@@ -109,16 +136,18 @@ int leader_removals_add(struct leader *leader)
     while (leader->changed) {
         struct cached_row *row = leader->changed;
         leader->changed = row->trimming->next_changed;
-        row->trimming->is_changed = false;
         if (err == 0) {
-            err = add_removal(leader, row, &scratch);
+            err = add_trim(leader, row, &scratch);
         }
+        row->trimming->is_changed = false;
+        row->trimming->has_deletes = false;
         trimming_drop_runs(row->trimming);
         row_cache_weigh(&leader->cache, row);
         row_cache_unref(&leader->cache, row);
     }
     version_vector_deinit(&scratch.spans.starts);
     version_vector_deinit(&scratch.spans.heads);
+    position_deinit(&scratch.position);
     buffer_deinit(&scratch.trimmed);
     buffer_deinit(&scratch.data);
     buffer_deinit(&scratch.event);
@@ -127,18 +156,32 @@ int leader_removals_add(struct leader *leader)
 
 // --- Fetching ----------------------------------------------------------------------------------
 
-static void prepare_lookup(struct runs_fetch *fetch, uint32_t i)
+// Returns the number that lies `back` before the question's, but above the floor.
+static uint64_t window_start(const struct runs_question *question, uint64_t back)
+{
+    uint64_t floor = question->row->trimming->trimmed.floor;
+    back = question->looks_back ? back : 0;
+    return question->number > floor + back ? question->number - back : floor + 1;
+}
+
+// Workers delete out of order, so their windows begin a little earlier. A window that is full still
+// reaches past the question's number, because at most every second number begins a gap.
+static void prepare_lookup(struct runs_fetch *fetch, uint32_t i, uint32_t runs_max)
 {
     const struct runs_question *question = &fetch->questions[i];
     const struct trimming *trimming = question->row->trimming;
-    uint64_t floor = trimming->trimmed.floor;
-    fetch->runs[i] =
-        (struct number_runs){.has_bound = question->has_bound, .bound = question->bound};
+    fetch->runs[i] = (struct number_runs){
+        .has_bound = question->has_bound, .bound = question->bound, .count_max = runs_max};
+    fetch->windows[i] = (struct gaps_window){.first = window_start(question, WINDOW_GAPS_MAX)};
+    bool needs_gaps =
+        question->number > 0 && fetch->windows[i].first <= trimming->trimmed.stored_last;
     fetch->lookups[i] = (struct row_lookup){
         .kind = ROW_VERSION,
         .name = question->row->key.name,
-        .number = question->from > floor ? question->from : floor + 1,
-        .trimmed = trimming->is_loaded ? NULL : &fetch->trimmed[i],
+        .number = window_start(question, runs_max / 4),
+        .trimmed = trimming->is_loaded && !needs_gaps ? NULL : &fetch->trimmed[i],
+        .window = needs_gaps ? &fetch->windows[i] : NULL,
+        .gaps_max = WINDOW_GAPS_MAX,
         .runs = &fetch->runs[i],
     };
     question->row->references++;
@@ -151,7 +194,7 @@ void leader_fetch_begin(struct leader *leader)
     assert(!leader->is_fetching && leader->slot.events == 0 && fetch->count > 0);
     const struct leader_env *env = &leader->config.env;
     for (uint32_t i = 0; i < fetch->count; i++) {
-        prepare_lookup(fetch, i);
+        prepare_lookup(fetch, i, row_cache_runs_max(&leader->cache));
     }
     fetch->newest_ordinal = env->ordinal(env->context);
     read_init(&fetch->read, READ_ROWS);
@@ -188,6 +231,11 @@ static void keep_answer(struct leader *leader, struct runs_fetch *fetch, uint32_
     buffer_deinit(&trimming->runs.rows);
     trimming->runs = fetch->runs[i];
     fetch->runs[i] = (struct number_runs){0};
+    if (fetch->lookups[i].window) {
+        buffer_deinit(&trimming->window.gaps);
+        trimming->window = fetch->windows[i];
+        fetch->windows[i] = (struct gaps_window){0};
+    }
     row_cache_weigh(&leader->cache, row);
 }
 
@@ -216,6 +264,7 @@ void leader_fetch_end(struct leader *leader)
         row_cache_unref(&leader->cache, fetch->questions[i].row);
         trimmed_deinit(&fetch->trimmed[i]);
         buffer_deinit(&fetch->runs[i].rows);
+        buffer_deinit(&fetch->windows[i].gaps);
     }
     leader->is_fetching = false;
     read_deinit(read);

@@ -6,6 +6,7 @@
 // shows that no other leader had taken over, and it confirms the events that the verdict relied on.
 
 #include "proto/base/planted.h"
+#include "proto/model/format.h"
 #include "server/numbered/leader_state.h"
 
 enum {
@@ -34,6 +35,7 @@ static void begin_slot(struct leader *leader)
         .prev_hash = series->hash,
         .timestamp_ms = env->slot_time_ms(env->context),
     };
+    leader->stores_gaps = env->format(env->context) >= FORMAT_COMPACT;
     slot_begin(&leader->slot, &place, env->compress_state(env->context));
 }
 
@@ -130,11 +132,12 @@ static int store_steps(struct leader *leader, struct leader_request *request,
     if (plan->events + plan->changes == 0) {
         return leader_steps_apply(leader, request);
     }
-    if (leader_rows_are_behind(leader) || !leader_removals_admit(leader, plan->removals.events)) {
+    if (leader_rows_are_behind(leader) ||
+        !leader_removals_admit(leader, plan->removals.events + plan->new_gaps)) {
         return MUST_WAIT;
     }
     int err = slot_reserve(&leader->slot, request->events.length + plan->removals.bytes,
-                           plan->events + plan->changes);
+                           plan->events + plan->changes + plan->stored_gaps);
     if (err) {
         return err == SLOT_FULL ? MUST_WAIT : err;
     }
@@ -143,7 +146,7 @@ static int store_steps(struct leader *leader, struct leader_request *request,
         return err;
     }
     leader->slot.owed.bytes += plan->removals.bytes;
-    leader->slot.owed.events += plan->removals.events;
+    leader->slot.owed.events += plan->removals.events + plan->stored_gaps;
     request->stored_events = plan->events + plan->changes;
     leader->stored_events += request->stored_events;
     return 0;
@@ -165,7 +168,7 @@ static int judge_steps(struct leader *leader, struct round_draft *round,
         return MUST_WAIT;
     }
     if (request->events.length + plan.removals.bytes > NUMBERED_BYTES_MAX ||
-        plan.events + plan.changes > PRODUCE_EVENTS_MAX) {
+        plan.events + plan.changes + plan.stored_gaps > PRODUCE_EVENTS_MAX) {
         request_fail(
             leader, request, WIRE_TOO_LARGE,
             "nothing was stored: the events and the trims are too much for one request; split it");

@@ -234,6 +234,9 @@ static void begin_lookups(struct leader *leader)
     struct cached_row *row;
     while (count < LOOKUPS_MAX && (row = row_cache_take_wanted(&leader->cache)) != NULL) {
         batch->rows[count] = row;
+        if (row->trimming) {
+            row->trimming->runs.count_max = row_cache_runs_max(&leader->cache);
+        }
         batch->lookups[count++] = (struct row_lookup){
             .kind = row->key.kind == CACHED_VERSION ? ROW_VERSION : ROW_PRODUCER,
             .name = row->key.name,

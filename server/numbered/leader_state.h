@@ -28,11 +28,11 @@ struct coverage {
     uint64_t events; // stored in this term up to there
 };
 
-// The runs that a request needs, and that the window of a row lacks.
+// The runs or gaps that a request needs, and that the windows of a row lack.
 struct runs_question {
     struct cached_row *row;
-    uint64_t from;   // the window should begin at this number
-    uint64_t number; // and must have this one; 0 if any runs will do
+    uint64_t number; // the windows must have it; 0 if any runs and gaps will do
+    bool looks_back; // they should begin a little earlier
     bool has_bound;  // it must have the first event that does not sort before `bound`
     struct event_number bound;
 };
@@ -50,6 +50,7 @@ struct runs_fetch {
     struct row_lookup lookups[FETCH_QUESTIONS_MAX];
     struct trimmed trimmed[FETCH_QUESTIONS_MAX];
     struct number_runs runs[FETCH_QUESTIONS_MAX];
+    struct gaps_window windows[FETCH_QUESTIONS_MAX];
 };
 
 enum term_state {
@@ -77,6 +78,7 @@ struct leader {
 
     struct slot_builder slot;
     struct cached_row *changed; // the first of the rows that are owed a removal in this slot
+    bool stores_gaps;           // the cluster had FORMAT_COMPACT when this slot began
     uint64_t stored_events;     // in this term
     uint64_t confirmed_events;  // of those
 
@@ -151,14 +153,20 @@ void leader_rows_read(struct leader *leader);
 
 // --- leader_steps.c ----------------------------------------------------------------------------
 
-enum { REMOVAL_SPARE_BYTES = 512 }; // covers a removal, apart from its name and its gaps
+enum {
+    REMOVAL_SPARE_BYTES = 512,    // covers a trim, apart from its name and its gaps
+    STORED_GAP_SPARE_BYTES = 192, // covers the removal of a stored gap, apart from its name
+};
 
 // The effects that a request with steps will have.
 struct steps_plan {
     struct event_id next_id;
     uint32_t events;           // that it appends
     uint32_t changes;          // namespaces that it trims
-    struct slot_room removals; // the additional room that the slot owes them
+    uint32_t new_gaps;         // that its deletes may leave, apart from one for each namespace
+    uint32_t stored_gaps;      // at most so many more gaps get a removal of their own
+    bool stores_gaps;          // as the leader's
+    struct slot_room removals; // the additional room that the slot owes; `events` are trims
     struct runs_fetch *fetch;  // collects the questions
 };
 

@@ -2,24 +2,37 @@
 // and applies the plan only when it has every id and the slot has room. So a request is never half
 // in a slot.
 //
-// Trims are planned in numbers, which needs no lookup. Only the final floor of each namespace, a
-// bound in time, and a deleted number need the window of runs. A step keeps each answer that it
-// gets, so a request makes progress even if its steps need more than one window.
+// Trims are planned in counts of events, which needs no lookup. Only the final floor of each
+// namespace, a bound in time, and a deleted number need the windows of runs and gaps. A step keeps
+// each answer that it gets, so a request makes progress even if its steps need many windows.
 
 #include <stdlib.h>
 
 #include "server/numbered/leader_state.h"
 
-enum {
-    RUNS_BACK = 64, // workers delete out of order, so a window begins a little earlier
-    LOOK_AHEAD_STEPS_MAX = 4 * FETCH_QUESTIONS_MAX,
-};
+enum { LOOK_AHEAD_STEPS_MAX = 32 * FETCH_QUESTIONS_MAX };
 
 // A namespace between two steps.
 struct extent {
     uint64_t version;
     uint64_t time_ms;
-    uint64_t floor;
+    uint64_t taken; // the request has trimmed so many events
+};
+
+// The answers that depend on the trimmed numbers. They hold until another request changes those.
+struct gap_answers {
+    uint64_t changes; // of the namespace's trimming
+    bool is_known;    // `gap` or `kept_before`
+    union {
+        struct gap gap; // DELETE: the event, joined with its neighbours; zeroed if it is gone
+        struct {
+            uint64_t kept_before;     // TRIM_BEFORE: the events up to `before`
+            struct kept_prefix floor; // of the last step, if its `kept` is the extent's `taken`
+            uint64_t floor_counter;   // 0 until it is known
+            bool is_floor_planned;    // it is one of the request's events, whose ids may change
+            bool is_floor_vague;      // as in struct trimmed
+        };
+    };
 };
 
 struct leader_step {
@@ -27,19 +40,19 @@ struct leader_step {
     struct cached_row *row;
     struct leader_step *previous; // the step before it in the same namespace, or NULL
     bool is_last;                 // of its namespace
-    struct bytes events;          // APPEND
-
     bool is_resolved;
-    uint64_t before;    // TRIM_BEFORE, resolved: the highest stored number before the bound
-    struct event_id id; // DELETE, resolved: the event, or none; APPEND: its first event
+    struct bytes events; // APPEND
+    uint64_t before;     // TRIM_BEFORE, resolved: the highest stored number before the bound
+    struct gap_answers answers;
 
     // The plan.
+    struct event_id id; // APPEND: its first event
     struct step_result result;
     struct extent after;
-    uint32_t deletes;       // in its namespace, up to this step
-    uint64_t floor_counter; // of the last step, if the floor rises
-    bool is_floor_vague;    // as in struct trimmed
+    uint32_t deletes; // in its namespace, up to this step; neighbouring numbers count once
 };
+static_assert(sizeof(struct leader_step) + STEP_RESULT_LENGTH <= STEP_MEMORY_BYTES,
+              "it is counted");
 
 // --- Rows --------------------------------------------------------------------------------------
 
@@ -126,17 +139,32 @@ static bool ask_for_runs(struct steps_plan *plan, struct runs_question question)
     return false;
 }
 
-static bool miss_number(struct steps_plan *plan, struct cached_row *row, uint64_t number)
+static bool miss_number(struct steps_plan *plan, const struct leader_step *step, uint64_t number)
 {
-    uint64_t from = number > RUNS_BACK ? number - RUNS_BACK : 1;
-    return ask_for_runs(plan, (struct runs_question){.row = row, .from = from, .number = number});
+    return ask_for_runs(plan, (struct runs_question){.row = step->row,
+                                                     .number = number,
+                                                     .looks_back = step->step.kind == STEP_DELETE});
+}
+
+static bool walk_gaps(struct steps_plan *plan, const struct leader_step *step, uint64_t last,
+                      uint64_t count, struct kept_prefix *prefix_out)
+{
+    struct trimming *trimming = step->row->trimming;
+    return trimming_walk(trimming, last, count, prefix_out) ||
+           miss_number(plan, step, trimming->walked.number + 1);
+}
+
+// Counts the events that the request has left of those up to `version`.
+static uint64_t length_up_to(const struct leader_step *step, uint64_t version)
+{
+    uint64_t length = trimmed_length(&step->row->trimming->trimmed, version);
+    return length > step->after.taken ? length - step->after.taken : 0;
 }
 
 static void plan_append(struct steps_plan *plan, struct leader_step *step, uint64_t now_ms)
 {
     struct extent *extent = &step->after;
-    if (step->step.needs_events &&
-        trimmed_count_kept(&step->row->trimming->trimmed, extent->floor, extent->version) == 0) {
+    if (step->step.needs_events && length_up_to(step, extent->version) == 0) {
         step->result.outcome = STEP_SKIPPED;
         return;
     }
@@ -149,20 +177,21 @@ static void plan_append(struct steps_plan *plan, struct leader_step *step, uint6
     plan->events += (uint32_t)step->step.count;
 }
 
-// Finds the highest number before the step's bound. The request's own events share one time.
-static bool find_before(struct steps_plan *plan, struct leader_step *step, uint64_t *number_out)
+// Counts the events that are left before the step's bound. The request's own events share one time.
+static bool count_before(struct steps_plan *plan, struct leader_step *step, uint64_t *count_out)
 {
     const struct event_number bound = {step->step.number, step->step.time_ms};
     const struct last_number *stored = &step->row->last;
     const struct extent *extent = &step->after;
+    struct gap_answers *answers = &step->answers;
     if (event_number_compare((struct event_number){extent->version, extent->time_ms}, bound) < 0) {
-        *number_out = extent->version;
+        *count_out = length_up_to(step, extent->version);
         return true;
     }
-    if (extent->floor >= stored->number ||
+    if (length_up_to(step, stored->number) == 0 ||
         event_number_compare((struct event_number){stored->number, stored->time_ms}, bound) < 0) {
         bool is_inside = bound.time_ms == extent->time_ms && bound.number > stored->number;
-        *number_out = is_inside ? bound.number - 1 : stored->number;
+        *count_out = length_up_to(step, is_inside ? bound.number - 1 : stored->number);
         return true;
     }
     if (!step->is_resolved && !trimming_find_before(step->row->trimming, bound, &step->before)) {
@@ -170,50 +199,80 @@ static bool find_before(struct steps_plan *plan, struct leader_step *step, uint6
             plan, (struct runs_question){.row = step->row, .has_bound = true, .bound = bound});
     }
     step->is_resolved = true;
-    *number_out = step->before;
+    if (!answers->is_known) {
+        struct kept_prefix prefix;
+        if (!walk_gaps(plan, step, step->before, UINT64_MAX, &prefix)) {
+            return false;
+        }
+        answers->is_known = true;
+        answers->kept_before = prefix.kept;
+    }
+    *count_out = answers->kept_before > extent->taken ? answers->kept_before - extent->taken : 0;
     return true;
 }
 
 static bool plan_trim(struct steps_plan *plan, struct leader_step *step)
 {
-    const struct trimmed *trimmed = &step->row->trimming->trimmed;
     const struct step *trim = &step->step;
-    struct extent *extent = &step->after;
-    uint64_t length = trimmed_count_kept(trimmed, extent->floor, extent->version);
+    uint64_t length = length_up_to(step, step->after.version);
     uint64_t count = length > trim->number ? length - trim->number : 0;
-    if (trim->kind == STEP_TRIM_BEFORE) {
-        uint64_t before;
-        if (!find_before(plan, step, &before)) {
-            return false;
-        }
-        count = trimmed_count_kept(trimmed, extent->floor, before);
+    if (trim->kind == STEP_TRIM_BEFORE && !count_before(plan, step, &count)) {
+        return false;
     }
     if (count == 0 || (trim->is_approximate && count < STEP_APPROXIMATE_MIN && count < length)) {
         return true;
     }
     step->result.number = trim->count > 0 && trim->count < count ? trim->count : count;
-    extent->floor = trimmed_skip_kept(trimmed, extent->floor, step->result.number);
+    step->after.taken += step->result.number;
+    return true;
+}
+
+// Sets the step's gap if its event exists. Returns false if the windows cannot tell.
+static bool find_deleted(struct leader_step *step)
+{
+    const struct trimming *trimming = step->row->trimming;
+    uint64_t number = step->step.number;
+    struct gap own;
+    struct gap neighbours[2];
+    struct row found;
+    if (!trimming_find_gap(trimming, number, &own)) {
+        return false;
+    }
+    if (own.first != 0 || number <= trimming->trimmed.floor) {
+        return true;
+    }
+    if (!trimming_find_number(trimming, number, &found) ||
+        !trimming_find_gap(trimming, number - 1, &neighbours[0]) ||
+        !trimming_find_gap(trimming, number + 1, &neighbours[1])) {
+        return false;
+    }
+    if (found.number != number || found.time_ms != step->step.time_ms) {
+        return true;
+    }
+    own = (struct gap){number, number, found.id.counter, found.id.counter, found.id.actor};
+    for (size_t i = 0; i < 2; i++) {
+        if (neighbours[i].first != 0) {
+            gap_join(&own, &neighbours[i]);
+        }
+    }
+    step->answers.gap = own;
     return true;
 }
 
 static bool plan_delete(struct steps_plan *plan, struct leader_step *step)
 {
-    const struct trimming *trimming = step->row->trimming;
-    uint64_t number = step->step.number;
-    struct row found;
-    if (number > step->after.version || trimmed_has(&trimming->trimmed, number)) {
+    const struct gap *gap = &step->answers.gap;
+    if (step->step.number > step->after.version) {
         return true;
     }
-    if (!step->is_resolved) {
-        if (!trimming_find_number(trimming, number, &found)) {
-            return miss_number(plan, step->row, number);
-        }
-        step->is_resolved = true;
-        if (found.number == number && found.time_ms == step->step.time_ms) {
-            step->id = found.id;
-        }
+    if (!step->answers.is_known && !find_deleted(step)) {
+        return miss_number(plan, step, step->step.number);
     }
-    step->deletes += !event_id_is_none(step->id);
+    step->answers.is_known = true;
+    const struct gap *previous = step->previous ? &step->previous->answers.gap : NULL;
+    bool joins_previous = previous && previous->first != 0 && gap->first <= previous->last + 1 &&
+                          previous->first <= gap->last + 1;
+    step->deletes += gap->first != 0 && !joins_previous;
     return true;
 }
 
@@ -223,8 +282,10 @@ static bool plan_step(struct steps_plan *plan, struct leader_step *step, uint64_
     if (row->trimming && !row->trimming->is_loaded) {
         return ask_for_runs(plan, (struct runs_question){.row = step->row});
     }
-    struct extent stored = {row->last.number, row->last.time_ms,
-                            row->trimming ? row->trimming->trimmed.floor : 0};
+    if (row->trimming && step->answers.changes != row->trimming->changes) {
+        step->answers = (struct gap_answers){.changes = row->trimming->changes};
+    }
+    struct extent stored = {row->last.number, row->last.time_ms};
     step->after = step->previous ? step->previous->after : stored;
     step->deletes = step->previous ? step->previous->deletes : 0;
     step->result = (struct step_result){0};
@@ -241,51 +302,77 @@ static bool plan_step(struct steps_plan *plan, struct leader_step *step, uint64_
 
 static bool raises_floor(const struct leader_step *last)
 {
-    const struct trimming *trimming = last->row->trimming;
-    return last->is_last && trimming && last->after.floor > trimming->trimmed.floor;
+    return last->is_last && last->after.taken > 0;
 }
 
 static bool find_floor_counter(struct steps_plan *plan, struct leader_step *last)
 {
-    uint64_t floor = last->after.floor;
+    struct gap_answers *answers = &last->answers;
+    uint64_t floor = answers->floor.number;
+    struct gap next;
     struct row found;
-    last->is_floor_vague = false;
-    if (floor <= last->row->last.number) {
-        if (!trimming_find_number(last->row->trimming, floor, &found)) {
-            return miss_number(plan, last->row, floor);
+    if (floor > last->row->last.number) {
+        const struct leader_step *step = last;
+        while (step->step.kind != STEP_APPEND || step->result.outcome != STEP_DONE ||
+               step->result.number > floor) {
+            step = step->previous;
         }
-        last->is_floor_vague = found.number > floor;
-        last->floor_counter = found.id.counter - (last->is_floor_vague ? 2 : 0);
+        answers->floor_counter = step->id.counter + (floor - step->result.number);
         return true;
     }
-    const struct leader_step *step = last;
-    while (step->step.kind != STEP_APPEND || step->result.outcome != STEP_DONE ||
-           step->result.number > floor) {
-        step = step->previous;
+    if (!trimming_find_gap(last->row->trimming, floor + 1, &next)) {
+        return miss_number(plan, last, floor);
     }
-    last->floor_counter = step->id.counter + (floor - step->result.number);
+    if (next.first != 0) {
+        answers->floor.number = next.last;
+        answers->floor_counter = next.last_counter;
+        return true;
+    }
+    if (!trimming_find_number(last->row->trimming, floor, &found)) {
+        return miss_number(plan, last, floor);
+    }
+    answers->is_floor_vague = found.number > floor;
+    answers->floor_counter = found.id.counter - (answers->is_floor_vague ? 2 : 0);
     return true;
 }
 
-static size_t gaps_after(const struct leader_step *last)
+static bool find_floor(struct steps_plan *plan, struct leader_step *last)
 {
-    size_t count = trimmed_gaps_count(&last->row->trimming->trimmed) + last->deletes;
-    return count < TRIMMED_GAPS_MAX ? count : TRIMMED_GAPS_MAX;
+    struct gap_answers *answers = &last->answers;
+    uint64_t taken = last->after.taken;
+    uint64_t stored = last->row->last.number;
+    uint64_t length = trimmed_length(&last->row->trimming->trimmed, stored);
+    if (answers->floor.kept != taken || answers->is_floor_planned) {
+        struct kept_prefix floor = {.number = stored + (taken > length ? taken - length : 0)};
+        if (taken < length && !walk_gaps(plan, last, stored, taken, &floor)) {
+            return false;
+        }
+        answers->floor = (struct kept_prefix){floor.number, taken};
+        answers->floor_counter = 0;
+        answers->is_floor_vague = false;
+        answers->is_floor_planned = taken > length;
+    }
+    return answers->floor_counter != 0 || find_floor_counter(plan, last);
 }
 
-// Counts the removal that the last step of a namespace causes, or enlarges.
+// Counts the removals that the last step of a namespace causes, or enlarges.
 static void plan_removal(struct steps_plan *plan, const struct leader_step *last)
 {
     const struct trimming *trimming = last->row->trimming;
-    size_t gaps = gaps_after(last);
+    size_t recent = gaps_count(&trimming->trimmed.gaps);
+    size_t gaps = last->deletes + (trimming->is_changed ? 0 : recent);
     plan->changes++;
-    if (trimming->is_changed) {
-        gaps -= trimmed_gaps_count(&trimming->trimmed);
-    } else {
+    if (!trimming->is_changed) {
         plan->removals.events++;
         plan->removals.bytes += REMOVAL_SPARE_BYTES + last->step.name.length;
     }
     plan->removals.bytes += gaps * (GAP_LENGTH + DONE_RANGE_LENGTH);
+    if (plan->stores_gaps && last->deletes > 0) {
+        size_t stored = last->deletes + (trimming->has_deletes ? 0 : recent);
+        plan->new_gaps += last->deletes - 1;
+        plan->stored_gaps += (uint32_t)stored;
+        plan->removals.bytes += stored * (STORED_GAP_SPARE_BYTES + last->step.name.length);
+    }
 }
 
 // A namespace that has a question is left out. The plan is then void, and the other namespaces are
@@ -300,8 +387,7 @@ static void plan_request(struct steps_plan *plan, struct leader_request *request
             !plan_step(plan, step, now_ms)) {
             continue;
         }
-        if (raises_floor(step) ? find_floor_counter(plan, step)
-                               : step->is_last && step->deletes > 0) {
+        if (raises_floor(step) ? find_floor(plan, step) : step->is_last && step->deletes > 0) {
             plan_removal(plan, step);
         }
     }
@@ -311,7 +397,9 @@ bool leader_steps_plan(struct leader *leader, struct leader_request *request,
                        struct steps_plan *plan)
 {
     assert(!leader->is_fetching);
-    *plan = (struct steps_plan){.next_id = slot_next_id(&leader->slot), .fetch = &leader->fetch};
+    *plan = (struct steps_plan){.next_id = slot_next_id(&leader->slot),
+                                .stores_gaps = leader->stores_gaps,
+                                .fetch = &leader->fetch};
     leader->fetch.serial++;
     leader->fetch.count = 0;
     plan_request(plan, request, leader->slot.place.timestamp_ms);
@@ -341,8 +429,8 @@ static int reserve_gaps(const struct leader_request *request)
         if (!step->is_last || step->deletes == 0) {
             continue;
         }
-        struct buffer *gaps = &step->row->trimming->trimmed.gaps;
-        if (buffer_reserve(gaps, gaps_after(step) * sizeof(struct gap) - gaps->length)) {
+        if (buffer_reserve(&step->row->trimming->trimmed.gaps,
+                           (step->deletes + 1) * sizeof(struct gap))) {
             return ERR_MEMORY;
         }
     }
@@ -360,26 +448,31 @@ static void note_change(struct leader *leader, struct cached_row *row)
     }
 }
 
+// Before FORMAT_COMPACT, one trim must hold all gaps.
+static bool has_room_for(const struct leader *leader, const struct trimmed *trimmed,
+                         uint64_t number)
+{
+    return leader->stores_gaps || gaps_count(&trimmed->gaps) < TRIMMED_GAPS_MAX ||
+           number == trimmed->floor + 1 || gaps_find(&trimmed->gaps, number - 1) ||
+           gaps_find(&trimmed->gaps, number + 1);
+}
+
 static void apply_delete(struct leader *leader, struct leader_step *step)
 {
-    struct trimmed *trimmed = &step->row->trimming->trimmed;
-    if (event_id_is_none(step->id) || trimmed_has(trimmed, step->step.number)) {
+    struct trimming *trimming = step->row->trimming;
+    const struct trimmed *trimmed = &trimming->trimmed;
+    const struct event_number number = {step->step.number, step->step.time_ms};
+    if (step->answers.gap.first == 0 || number.number <= trimmed->floor ||
+        gaps_find(&trimmed->gaps, number.number)) {
         return;
     }
-    if (!trimmed_delete(trimmed, step->step.number, step->step.time_ms, step->id)) {
+    if (!has_room_for(leader, trimmed, number.number)) {
         step->result.outcome = STEP_TOO_MANY_GAPS;
         return;
     }
+    trimming_delete(trimming, number, step->answers.gap);
+    trimming->has_deletes = true;
     step->result.number = 1;
-    note_change(leader, step->row);
-}
-
-static void apply_floor(struct leader *leader, const struct leader_step *step)
-{
-    struct trimmed *trimmed = &step->row->trimming->trimmed;
-    trimmed_raise_floor(trimmed, step->after.floor, step->floor_counter);
-    bool has_joined_gap = trimmed->floor > step->after.floor;
-    trimmed->is_floor_vague = step->is_floor_vague && !has_joined_gap;
     note_change(leader, step->row);
 }
 
@@ -405,7 +498,10 @@ int leader_steps_apply(struct leader *leader, struct leader_request *request)
             apply_append(leader, step);
         }
         if (raises_floor(step)) {
-            apply_floor(leader, step);
+            trimming_raise_floor(step->row->trimming, step->answers.floor,
+                                 step->answers.floor_counter);
+            step->row->trimming->trimmed.is_floor_vague = step->answers.is_floor_vague;
+            note_change(leader, step->row);
         }
         step_result_encode(&step->result, request->results + (size_t)i * STEP_RESULT_LENGTH);
     }

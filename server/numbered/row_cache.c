@@ -11,6 +11,7 @@
 enum {
     BUCKETS_MIN = 256,
     ROW_OVERHEAD_BYTES = 48, // the allocator's header, and four buckets
+    RUNS_MIN = 4,
 };
 
 static size_t row_bytes(const struct cached_row *row)
@@ -61,6 +62,7 @@ static void discard_row(struct row_cache *cache, struct cached_row *row)
     *place = row->next;
     list_remove(&row->link);
     cache->rows_count--;
+    cache->trimmings_count -= row->trimming_bytes > 0;
     trimming_free(row->trimming);
     free(row);
 }
@@ -264,7 +266,7 @@ void row_cache_store_numbers(struct row_cache *cache, struct cached_row *row,
     row->last = (struct last_number){.number = first.number + count - 1, .time_ms = first.time_ms};
     row_cache_pin(cache, row, id.counter + count - 1);
     if (row->trimming && row->trimming->is_loaded) {
-        trimming_note_events(row->trimming, first, id, count);
+        trimming_note_events(row->trimming, first, id, count, row_cache_runs_max(cache));
         row_cache_weigh(cache, row);
     }
 }
@@ -273,9 +275,19 @@ void row_cache_weigh(struct row_cache *cache, struct cached_row *row)
 {
     assert(row->references > 0);
     size_t *sum = row->pinned_at != 0 ? &cache->pinned_bytes : &cache->held_bytes;
+    cache->trimmings_count += row->trimming_bytes == 0;
     *sum -= row->trimming_bytes;
     row->trimming_bytes = trimming_bytes(row->trimming);
     *sum += row->trimming_bytes;
+}
+
+// The windows get a third of the cache, because a buffer may be twice as large as its contents.
+uint32_t row_cache_runs_max(const struct row_cache *cache)
+{
+    size_t share = cache->bytes_max / (3 * sizeof(struct row) * (cache->trimmings_count + 1));
+    return share < RUNS_MIN          ? RUNS_MIN
+           : share < NUMBER_RUNS_MAX ? (uint32_t)share
+                                     : NUMBER_RUNS_MAX;
 }
 
 void row_cache_unpin(struct row_cache *cache, uint64_t counter)

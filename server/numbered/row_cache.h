@@ -53,6 +53,7 @@ struct row_cache {
     struct cached_row **buckets;
     size_t buckets_count; // 0 or a power of two
     size_t rows_count;
+    size_t trimmings_count; // of the rows whose `trimming` has been weighed
     uint64_t seed;
     struct list_node wanted;
     struct list_node pinned; // by pinned_at
@@ -96,6 +97,9 @@ void row_cache_store_numbers(struct row_cache *cache, struct cached_row *row,
 
 // Counts the memory of a referenced row again, after its `trimming` has changed.
 void row_cache_weigh(struct row_cache *cache, struct cached_row *row);
+
+// Returns how many runs the window of one row may have, so that all windows fit into the cache.
+uint32_t row_cache_runs_max(const struct row_cache *cache);
 
 // The index covers the events up to `counter`.
 void row_cache_unpin(struct row_cache *cache, uint64_t counter);

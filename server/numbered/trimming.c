@@ -1,10 +1,20 @@
-// The window only holds facts that never change, so it may be replaced or dropped at any time. A
-// floor moves forwards through it. If a trim keeps few events, the leader's own appends refill the
-// window, and the index is never asked.
+// Both windows may be replaced or dropped at any time. A floor, or the deletes of a queue, move
+// forwards through the runs. If few events lie ahead, the leader's own appends refill that window,
+// and the index is never asked. The window of gaps is needed only up to the last stored gap.
 
 #include "server/numbered/trimming.h"
 
+#include <assert.h>
 #include <stdlib.h>
+
+// Workers delete out of order, so the gaps near the highest deleted number are likely to grow. The
+// others are stored some at a time, because their removals then share a chunk. The simulator's
+// streams are short.
+enum {
+    RECENT_NUMBERS = IS_CHECKED ? 1 : 256,
+    STORED_TOGETHER_MIN = IS_CHECKED ? 1 : 8,
+    RECENT_GAPS_MAX = IS_CHECKED ? 2 : 64,
+};
 
 static struct row *rows_of(const struct number_runs *runs)
 {
@@ -20,6 +30,7 @@ void trimming_free(struct trimming *trimming)
 {
     if (trimming) {
         trimmed_deinit(&trimming->trimmed);
+        buffer_deinit(&trimming->window.gaps);
         buffer_deinit(&trimming->runs.rows);
         free(trimming);
     }
@@ -27,11 +38,130 @@ void trimming_free(struct trimming *trimming)
 
 size_t trimming_bytes(const struct trimming *trimming)
 {
-    return sizeof *trimming + trimming->trimmed.gaps.capacity + trimming->runs.rows.capacity;
+    return sizeof *trimming + trimming->trimmed.gaps.capacity + trimming->window.gaps.capacity +
+           trimming->runs.rows.capacity;
+}
+
+// --- Gaps --------------------------------------------------------------------------------------
+
+// Returns a list that has all gaps from this number to *last_out, or NULL.
+static const struct buffer *gaps_from(const struct trimming *trimming, uint64_t number,
+                                      uint64_t *last_out)
+{
+    const struct gaps_window *window = &trimming->window;
+    if (number > trimming->trimmed.stored_last) {
+        *last_out = UINT64_MAX;
+        return &trimming->trimmed.gaps;
+    }
+    *last_out = window->last;
+    return window->first <= number && number <= window->last ? &window->gaps : NULL;
+}
+
+bool trimming_find_gap(const struct trimming *trimming, uint64_t number, struct gap *gap_out)
+{
+    const struct gap *gap = gaps_find(&trimming->trimmed.gaps, number);
+    if (!gap && number > trimming->trimmed.floor) {
+        uint64_t last;
+        const struct buffer *gaps = gaps_from(trimming, number, &last);
+        if (!gaps) {
+            return false;
+        }
+        gap = gaps_find(gaps, number);
+    }
+    *gap_out = gap ? *gap : (struct gap){0};
+    return true;
+}
+
+bool trimming_walk(struct trimming *trimming, uint64_t last, uint64_t count,
+                   struct kept_prefix *prefix_out)
+{
+    assert(count > 0);
+    struct kept_prefix at = trimming->walked;
+    if (at.number <= trimming->trimmed.floor || at.number > last || at.kept >= count) {
+        at = (struct kept_prefix){trimming->trimmed.floor};
+    }
+    while (at.number < last) {
+        uint64_t end;
+        const struct buffer *gaps = gaps_from(trimming, at.number + 1, &end);
+        if (!gaps) {
+            trimming->walked = at;
+            return false;
+        }
+        end = end < last ? end : last;
+        uint64_t kept = gaps_count_kept(gaps, at.number, end);
+        if (kept >= count - at.kept) {
+            at = (struct kept_prefix){gaps_skip_kept(gaps, at.number, count - at.kept), count};
+            break;
+        }
+        at = (struct kept_prefix){end, at.kept + kept};
+    }
+    *prefix_out = at;
+    return true;
+}
+
+static void note_change(struct trimming *trimming)
+{
+    trimming->changes++;
+    trimming->walked = (struct kept_prefix){0};
+}
+
+void trimming_delete(struct trimming *trimming, struct event_number number, struct gap gap)
+{
+    struct gaps_window *window = &trimming->window;
+    trimmed_delete(&trimming->trimmed, number.number, number.time_ms, gap);
+    note_change(trimming);
+    const struct gap *joined = gaps_find(&trimming->trimmed.gaps, number.number);
+    if (!joined || joined->first > window->last || joined->last < window->first) {
+        return;
+    }
+    if (gaps_count(&window->gaps) >= 2 * (size_t)WINDOW_GAPS_MAX ||
+        buffer_reserve(&window->gaps, sizeof gap)) {
+        buffer_deinit(&window->gaps);
+        *window = (struct gaps_window){0};
+        return;
+    }
+    gaps_add(&window->gaps, *joined);
+}
+
+void trimming_raise_floor(struct trimming *trimming, struct kept_prefix prefix, uint64_t counter)
+{
+    trimmed_raise_floor(&trimming->trimmed, prefix.number, counter, prefix.kept);
+    note_change(trimming);
+}
+
+size_t trimming_count_gaps_to_store(const struct trimming *trimming)
+{
+    const struct trimmed *trimmed = &trimming->trimmed;
+    size_t count = gaps_count(&trimmed->gaps);
+    size_t old = trimmed->deleted_number > RECENT_NUMBERS
+                     ? gaps_index_from(&trimmed->gaps, trimmed->deleted_number - RECENT_NUMBERS)
+                     : 0;
+    old = old >= STORED_TOGETHER_MIN ? old : 0;
+    return count - old > RECENT_GAPS_MAX ? count - RECENT_GAPS_MAX / 2 : old;
+}
+
+// --- Runs --------------------------------------------------------------------------------------
+
+// Drops the first half of a full window if the deletes have passed it. Returns whether it has room.
+static bool make_room_for_run(struct trimming *trimming, uint32_t runs_max)
+{
+    struct number_runs *runs = &trimming->runs;
+    size_t count = rows_count(runs);
+    if (count < runs_max) {
+        return true;
+    }
+    if (count < 4 || rows_of(runs)[count * 3 / 4].number > trimming->trimmed.deleted_number) {
+        return false;
+    }
+    runs->first = rows_of(runs)[count / 2 - 1].number + 1;
+    runs->has_bound = false;
+    runs->rows.length -= count / 2 * sizeof(struct row);
+    memmove(runs->rows.data, rows_of(runs) + count / 2, runs->rows.length);
+    return true;
 }
 
 void trimming_note_events(struct trimming *trimming, struct event_number first, struct event_id id,
-                          uint32_t count)
+                          uint32_t count, uint32_t runs_max)
 {
     struct number_runs *runs = &trimming->runs;
     if (runs->last + 1 != first.number) {
@@ -49,7 +179,7 @@ void trimming_note_events(struct trimming *trimming, struct event_number first, 
         last->count <= UINT32_MAX - count) {
         row.count += last->count;
         *last = row;
-    } else if (rows_count(runs) >= NUMBER_RUNS_MAX ||
+    } else if (!make_room_for_run(trimming, runs_max) ||
                buffer_append(&runs->rows, bytes_of(&row, sizeof row))) {
         return;
     }

@@ -1,28 +1,62 @@
-// The leader's knowledge of a namespace that is being trimmed: the numbers that are gone, and a
-// window of runs that translates numbers into ids. It belongs to the cached row of the version.
+// The leader's knowledge of a namespace that is being trimmed: its newest trim, a window of gaps,
+// and a window of runs that translates numbers into ids. It belongs to the cached row of the
+// version.
 #pragma once
 
+#include "proto/base/planted.h"
 #include "proto/model/trimmed.h"
 #include "storage/row_lookup.h"
 
 struct cached_row;
 
+enum { WINDOW_GAPS_MAX = IS_CHECKED ? 2 : 128 }; // of one lookup
+
+// There are `kept` numbers above the floor, up to `number`, that are not trimmed.
+struct kept_prefix {
+    uint64_t number;
+    uint64_t kept;
+};
+
 // Zero-initialised, it is not loaded.
 struct trimming {
     bool is_loaded;
     struct trimmed trimmed;
+    struct gaps_window window;
+    struct kept_prefix walked; // where trimming_walk has left the window
+    uint64_t changes;          // counts the changes of the trimmed numbers
     struct number_runs runs;
     uint64_t asked_in; // the serial of the last set of questions that named this namespace
     bool is_changed;   // the open slot owes a removal, and holds a reference to the row
+    bool has_deletes;  // in the open slot, whose removals may then store gaps
     struct cached_row *next_changed;
 };
 
 void trimming_free(struct trimming *trimming); // NULL is fine
 size_t trimming_bytes(const struct trimming *trimming);
 
+// --- Gaps --------------------------------------------------------------------------------------
+
+// Returns false if the window cannot tell. Otherwise sets the gap that has this number, or a zeroed
+// gap if there is none or the number is not above the floor.
+bool trimming_find_gap(const struct trimming *trimming, uint64_t number, struct gap *gap_out);
+
+// Finds the shortest prefix that has `count` kept numbers, or else the prefix up to `last`. Returns
+// false if it needs the gaps after `walked.number`; the next call then continues there.
+bool trimming_walk(struct trimming *trimming, uint64_t last, uint64_t count,
+                   struct kept_prefix *prefix_out);
+
+// As trimmed_delete and trimmed_raise_floor.
+void trimming_delete(struct trimming *trimming, struct event_number number, struct gap gap);
+void trimming_raise_floor(struct trimming *trimming, struct kept_prefix prefix, uint64_t counter);
+
+// Returns how many of the recent gaps, the lowest first, should be stored now.
+size_t trimming_count_gaps_to_store(const struct trimming *trimming);
+
+// --- Runs --------------------------------------------------------------------------------------
+
 // Tells the window of new events. It takes them if it ends just before them and has room.
 void trimming_note_events(struct trimming *trimming, struct event_number first, struct event_id id,
-                          uint32_t count);
+                          uint32_t count, uint32_t runs_max);
 
 // Drops the runs below the floor.
 void trimming_drop_runs(struct trimming *trimming);

@@ -73,7 +73,7 @@ bool version_lookup_is_allowed(const struct version_lookup *lookup, const struct
 static void fill_length(const struct trimmed *trimmed, struct reply_version *answer)
 {
     answer->version = trimmed->version;
-    answer->length = trimmed_count_kept(trimmed, trimmed->floor, trimmed->version);
+    answer->length = trimmed_length(trimmed, trimmed->version);
     answer->first = answer->length > 0 ? trimmed->floor + 1 : 0;
     answer->time_ms = trimmed->time_ms;
     answer->deleted_number = trimmed->deleted_number;
@@ -97,6 +97,8 @@ void version_lookup_answer(const struct version_lookup *lookup, struct reply_ver
     if (range) {
         answer.from_number = range[0].is_found ? range[0].row.number : answer.version + 1;
         answer.until_number = range[1].is_found ? range[1].row.number : answer.version + 1;
+        const struct gap *gap = gaps_find(&lookup->trimmed.gaps, answer.until_number - 1);
+        answer.last_number = (gap ? gap->first : answer.until_number) - 1;
     }
     if (last->trimmed) {
         fill_length(last->trimmed, &answer);

@@ -119,6 +119,14 @@ void disk_iterator_seek(struct disk_iterator *iterator, struct bytes key)
     iterator->disk->ops->iterator_seek(iterator, key);
 }
 
+void disk_iterator_seek_below(struct disk_iterator *iterator, struct bytes key, struct bytes limit)
+{
+    if (iterator->disk->ops->iterator_set_limit) {
+        iterator->disk->ops->iterator_set_limit(iterator, limit);
+    }
+    disk_iterator_seek(iterator, key);
+}
+
 void disk_iterator_seek_for_prev(struct disk_iterator *iterator, struct bytes key)
 {
     assert(key.length <= DISK_KEY_BYTES_MAX);

@@ -53,8 +53,9 @@ int disk_get(struct disk *disk, unsigned family, struct bytes key, struct buffer
 // (ERR_IO, ERR_CORRUPT); it must be asked at the end of every iteration.
 // key and value are views that hold until the next move or close.
 enum disk_read_pattern {
-    DISK_READ_POINT, // a few keys near each other
-    DISK_READ_SCAN,  // a long run forward: read ahead
+    DISK_READ_POINT,  // a few keys near each other
+    DISK_READ_SCAN,   // a long run forward: read ahead
+    DISK_READ_RANGES, // like POINT, but only forward, and only with disk_iterator_seek_below
 };
 int disk_iterator_open(struct disk *disk, unsigned family, enum disk_read_pattern pattern,
                        struct disk_iterator **iterator_out) MUST_CHECK;
@@ -62,6 +63,9 @@ void disk_iterator_close(struct disk_iterator *iterator);
 void disk_iterator_seek(struct disk_iterator *iterator, struct bytes key);          // first >= key
 void disk_iterator_seek_for_prev(struct disk_iterator *iterator, struct bytes key); // last <= key
 void disk_iterator_seek_to_last(struct disk_iterator *iterator);
+// Until the next seek, the iterator may end up nowhere instead of at a key from `limit` on. It then
+// does not have to pass the deleted keys that lie there.
+void disk_iterator_seek_below(struct disk_iterator *iterator, struct bytes key, struct bytes limit);
 void disk_iterator_next(struct disk_iterator *iterator);
 void disk_iterator_previous(struct disk_iterator *iterator);
 bool disk_iterator_is_valid(const struct disk_iterator *iterator);
@@ -160,6 +164,7 @@ struct disk_ops {
     void (*iterator_close)(struct disk_iterator *iterator);
     void (*iterator_seek)(struct disk_iterator *iterator, struct bytes key);
     void (*iterator_seek_for_prev)(struct disk_iterator *iterator, struct bytes key);
+    void (*iterator_set_limit)(struct disk_iterator *iterator, struct bytes limit); // may be NULL
     void (*iterator_seek_to_last)(struct disk_iterator *iterator);
     void (*iterator_next)(struct disk_iterator *iterator);
     void (*iterator_previous)(struct disk_iterator *iterator);

@@ -29,6 +29,7 @@ struct rocksdb_disk_iterator {
     struct disk_iterator iterator;
     rocksdb_iterator_t *inner;
     unsigned family;
+    struct read_limit *limit; // only with DISK_READ_RANGES
 };
 
 static struct rocksdb_disk *disk_of(const struct disk *disk)
@@ -226,21 +227,6 @@ static int disk_rocksdb_write_and_unlock(struct disk *base, struct disk_batch *b
 
 // --- Reading
 
-// The key as it is stored: `room` holds it if it needs a prefix.
-static struct bytes stored_key(const struct rocksdb_disk *disk, unsigned family, struct bytes key,
-                               uint8_t room[1 + DISK_KEY_BYTES_MAX])
-{
-    if (disk->has_write_log) {
-        return key;
-    }
-    assert(key.length <= DISK_KEY_BYTES_MAX);
-    room[0] = (uint8_t)family;
-    if (key.length > 0) {
-        memcpy(room + 1, key.data, key.length);
-    }
-    return bytes_of(room, 1 + key.length);
-}
-
 static int disk_rocksdb_get(struct disk *base, unsigned family, struct bytes key,
                             struct buffer *value)
 {
@@ -276,16 +262,17 @@ static int iterator_open(struct disk *base, unsigned family, enum disk_read_patt
         return ERR_IO;
     }
     struct rocksdb_disk_iterator *iterator = malloc(sizeof *iterator);
-    if (!iterator) {
+    struct read_limit *limit = pattern == DISK_READ_RANGES ? read_limit_new(disk, family) : NULL;
+    if (!iterator || (!limit && pattern == DISK_READ_RANGES)) {
+        free(iterator);
+        read_limit_free(limit);
         return ERR_MEMORY;
     }
     disable_perf_counters();
-    *iterator = (struct rocksdb_disk_iterator){
-        .iterator.disk = base,
-        .family = family,
-        .inner = rocksdb_create_iterator_cf(disk->db, disk->read_options[family][pattern],
-                                            column_of(disk, family)),
-    };
+    rocksdb_readoptions_t *options = limit ? limit->options : disk->read_options[family][pattern];
+    rocksdb_iterator_t *inner =
+        rocksdb_create_iterator_cf(disk->db, options, column_of(disk, family));
+    *iterator = (struct rocksdb_disk_iterator){{base}, inner, family, limit};
     *iterator_out = &iterator->iterator;
     return 0;
 }
@@ -294,7 +281,14 @@ static void iterator_close(struct disk_iterator *base)
 {
     struct rocksdb_disk_iterator *iterator = (struct rocksdb_disk_iterator *)base;
     rocksdb_iter_destroy(iterator->inner);
+    read_limit_free(iterator->limit);
     free(iterator);
+}
+
+static void iterator_set_limit(struct disk_iterator *base, struct bytes key)
+{
+    struct rocksdb_disk_iterator *iterator = (struct rocksdb_disk_iterator *)base;
+    read_limit_set(iterator->limit, disk_of(base->disk), iterator->family, key);
 }
 
 static void iterator_seek(struct disk_iterator *base, struct bytes key)
@@ -459,6 +453,7 @@ const struct disk_ops ROCKSDB_OPS = {
     .iterator_close = iterator_close,
     .iterator_seek = iterator_seek,
     .iterator_seek_for_prev = iterator_seek_for_prev,
+    .iterator_set_limit = iterator_set_limit,
     .iterator_seek_to_last = iterator_seek_to_last,
     .iterator_next = iterator_next,
     .iterator_previous = iterator_previous,

@@ -24,7 +24,6 @@
 #define INDEX_LEVEL_BYTES_MAX (32 * MIB)
 #define BLOCK_BYTES_LARGE (16 * KIB) // one or two chunks
 #define BLOCK_BYTES_SMALL (4 * KIB)
-#define READ_AHEAD_BYTES (256 * KIB) // per table that a scan has open
 #define MANIFEST_BYTES_MAX (4 * MIB)
 #define MANIFEST_BYTES_AHEAD (64 * KIB) // taken on the disk at each start: 4 MiB by default
 #define WRITE_BUFFER_BYTES_MIN (64 * KIB)
@@ -162,31 +161,6 @@ static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
         rocksdb_options_set_level0_stop_writes_trigger(options, INT_MAX);
         rocksdb_options_set_soft_pending_compaction_bytes_limit(options, 0);
         rocksdb_options_set_hard_pending_compaction_bytes_limit(options, 0);
-    }
-    return options;
-}
-
-// The upper bound of family f is the prefix of the next one.
-static rocksdb_readoptions_t *read_options_new(const struct rocksdb_disk *disk, unsigned family,
-                                               enum disk_read_pattern pattern)
-{
-    rocksdb_readoptions_t *options = rocksdb_readoptions_create();
-    rocksdb_readoptions_set_verify_checksums(options, true);
-    rocksdb_readoptions_set_background_purge_on_iterator_cleanup(options, true);
-    // There are none. Looking for them, RocksDB 7.8 takes a table below the first level whose first
-    // block or footer is damaged for the end of the family, and reports no error.
-    rocksdb_readoptions_set_ignore_range_deletions(options, true);
-    if (!disk->has_write_log) {
-        rocksdb_readoptions_set_iterate_lower_bound(options, &disk->prefixes[family], 1);
-        rocksdb_readoptions_set_iterate_upper_bound(options, &disk->prefixes[family + 1], 1);
-    }
-    switch (pattern) {
-    case DISK_READ_POINT:
-        break;
-    case DISK_READ_SCAN:
-        rocksdb_readoptions_set_fill_cache(options, false);
-        rocksdb_readoptions_set_readahead_size(options, READ_AHEAD_BYTES);
-        break;
     }
     return options;
 }

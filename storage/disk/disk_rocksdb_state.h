@@ -114,3 +114,25 @@ int tables_compact(struct disk *disk, struct disk_compaction *compaction, unsign
                    struct reason *reason) MUST_CHECK;
 bool tables_has_old_files(struct disk *disk, const struct disk_compaction *compaction,
                           struct reason *file_out);
+
+// --- disk_rocksdb_ranges.c
+
+// The key as it is stored: `room` holds it if it needs a prefix.
+struct bytes stored_key(const struct rocksdb_disk *disk, unsigned family, struct bytes key,
+                        uint8_t room[1 + DISK_KEY_BYTES_MAX]);
+
+// The caller destroys the options.
+rocksdb_readoptions_t *read_options_new(const struct rocksdb_disk *disk, unsigned family,
+                                        enum disk_read_pattern pattern);
+
+// An iterator that was opened with these options looks at the key at each move.
+struct read_limit {
+    rocksdb_readoptions_t *options;
+    uint8_t key[1 + DISK_KEY_BYTES_MAX];
+};
+
+struct read_limit *read_limit_new(const struct rocksdb_disk *disk,
+                                  unsigned family); // NULL: no memory
+void read_limit_free(struct read_limit *limit);     // NULL is fine
+void read_limit_set(struct read_limit *limit, const struct rocksdb_disk *disk, unsigned family,
+                    struct bytes key);

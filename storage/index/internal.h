@@ -146,6 +146,8 @@ void tail_segment_unref(struct tail_segment *segment);
 // Merges what the tail holds of a namespace into *totals.
 void index_tail_totals(const struct index_view *view, uint32_t number,
                        struct posting_totals *totals);
+// Estimates how many chunks have this name, from a sample of its events.
+uint64_t index_tail_estimate(const struct index_view *view, uint32_t number);
 
 // Appends the namespace's hits (struct index_hit) in no order.
 int index_tail_hits(const struct index_view *view, uint32_t number, struct buffer *hits) MUST_CHECK;

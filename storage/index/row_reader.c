@@ -252,7 +252,8 @@ int row_reader_runs(struct row_reader *reader, struct bytes name, struct number_
     struct row row;
     int result = 0;
     run_search_init(&search, reader, name);
-    while (runs->rows.length < NUMBER_RUNS_MAX * sizeof row &&
+    size_t count_max = runs->count_max > 0 ? runs->count_max : NUMBER_RUNS_MAX;
+    while (runs->rows.length < count_max * sizeof row &&
            (result = run_search_from(&search, runs->last + 1, &row)) == 0) {
         if (buffer_append(&runs->rows, bytes_of(&row, sizeof row))) {
             return ERR_MEMORY;

@@ -57,7 +57,7 @@ void row_reader_close(struct row_reader *reader);
 void row_reader_prefetch(const struct row_reader *reader, const struct row_lookup *lookup);
 // Sets the results of the lookup. ERR_MEMORY; ERR_IO, ERR_CORRUPT: the index is damaged.
 int row_reader_find(struct row_reader *reader, struct row_lookup *lookup) MUST_CHECK;
-// Appends the runs after `runs->last` and raises it, up to NUMBER_RUNS_MAX runs. The same errors.
+// Appends the runs after `runs->last` and raises it, up to `runs->count_max`. The same errors.
 int row_reader_runs(struct row_reader *reader, struct bytes name,
                     struct number_runs *runs) MUST_CHECK;
 // Passes the runs that end above `floor` to `matches`, newest first, until it returns true. A run

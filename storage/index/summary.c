@@ -230,8 +230,7 @@ int index_number_estimate(struct disk *disk, const struct index_view *view, uint
         err = totals_sample(&read, of);
     }
     if (!err) {
-        index_tail_totals(view, number, of);
-        *hits_out = of->hits;
+        *hits_out = of->hits + index_tail_estimate(view, number);
     }
     buffer_deinit(&read.value);
     return err;

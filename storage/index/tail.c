@@ -8,6 +8,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+enum { SAMPLED_EVENTS = 256 }; // about so many of a name in each segment, for an estimate
+
 // Takes ownership of nothing; NULL: no memory.
 static struct tail_segment *segment_alloc(size_t events, size_t chunks)
 {
@@ -115,6 +117,23 @@ void index_tail_totals(const struct index_view *view, uint32_t number,
             chunk_before = chunk;
         }
     }
+}
+
+uint64_t index_tail_estimate(const struct index_view *view, uint32_t number)
+{
+    uint64_t hits = 0;
+    for (uint32_t i = 0; i < view->segments_count; i++) {
+        const struct tail_segment *segment = view->segments[i];
+        const struct event_record *events = segment->events;
+        size_t first = segment_find(segment, number);
+        size_t end = segment_find(segment, number + 1);
+        size_t stride = (end - first) / SAMPLED_EVENTS | 1; // odd, because full chunks are even
+        for (size_t at = first; at < end; at += stride) {
+            bool is_new_chunk = at == first || events[at].place >> 6 != events[at - 1].place >> 6;
+            hits += is_new_chunk ? stride : 0;
+        }
+    }
+    return hits;
 }
 
 int index_tail_hits(const struct index_view *view, uint32_t number, struct buffer *hits)

@@ -14,7 +14,10 @@
 
 #include "proto/base/planted.h"
 #include "proto/model/gone_notice.h"
+#include "proto/model/numbered.h"
 #include "proto/model/trimmed.h"
+#include "storage/read/gone_names.h"
+#include "storage/read/gone_report.h"
 #include "storage/removal/gone_records.h"
 #include "storage/store_state.h"
 
@@ -35,6 +38,8 @@ struct search {
     uint64_t newest;                 // up to this one
     uint64_t began;                  // as `began_serial` of a read
     struct gone_report *report;      // NULL if only `is_due` is wanted
+    struct position *listed;         // without a report: gets the positions that are due, or NULL
+    uint64_t counter_from;           // no series has a removed event above `lower` and below it
     bool is_due;                     // a removal reaches inside `upper`
     bool is_complete;                // no record on the disk can add anything
     bool has_holes;                  // the report includes holes whose removals have not arrived
@@ -46,72 +51,6 @@ struct search {
     struct sealed_tails tails;     // empty without a report
     struct accounted checked;      // the removals and losses up to `newest`
 };
-
-// Events that a removal takes, a lost range, or the holes whose removals have not arrived.
-struct loss {
-    uint64_t serial;
-    struct event_id removal; // zero for a lost range or a hole
-    const struct position *position;
-    struct bytes names;
-    uint32_t flags;
-    bool covers_filter; // as far as the position's vector goes
-};
-
-// --- Names ---------------------------------------------------------------------------------------
-
-static bool names_may_overlap(const struct filter *filter, const struct pending_removal *removal)
-{
-    struct bytes names = removal->removal.names.text;
-    if (!filter) {
-        return !namespace_is_system(names);
-    }
-    if (!removal->glob) {
-        return filter_matches(filter, names);
-    }
-    for (size_t i = 0; i < filter_globs_count(filter); i++) {
-        if (glob_may_overlap(filter_glob(filter, i), removal->glob)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool names_cover(const struct filter *filter, const struct pending_removal *removal)
-{
-    struct bytes only;
-    if (!removal->glob) {
-        return filter && filter_only_name(filter, &only);
-    }
-    if (!filter) {
-        return glob_is_everything(removal->glob);
-    }
-    for (size_t i = 0; i < filter_globs_count(filter); i++) {
-        if (!glob_covers(removal->glob, filter_glob(filter, i))) {
-            return false;
-        }
-    }
-    return true;
-}
-
-// Whether the filter matches every event that the removal may take.
-static bool names_are_wanted(const struct filter *filter, const struct pending_removal *removal)
-{
-    bool is_one_name = true;
-    struct bytes name =
-        removal->glob ? glob_prefix(removal->glob, &is_one_name) : removal->removal.names.text;
-    if (!filter) {
-        return !namespace_is_system(name);
-    }
-    if (is_one_name) {
-        return filter_matches(filter, name);
-    }
-    for (size_t i = 0; i < filter_globs_count(filter); i++) {
-        if (glob_covers(filter_glob(filter, i), removal->glob)) {
-            return true;
-        }
-    }
-    return false;
-}
 
 // --- Positions -----------------------------------------------------------------------------------
 
@@ -166,51 +105,17 @@ static enum reach position_reach(const struct search *search, const struct posit
     return highest;
 }
 
-// --- The report ----------------------------------------------------------------------------------
+// --- Adding to a search --------------------------------------------------------------------------
 
-static void report_clear(struct gone_report *report)
+// The position of a loss may have a range from counter 1 on, which position_merge does not accept.
+static int list_spans(struct position *listed, const struct position *position)
 {
-    buffer_clear(&report->names);
-    version_vector_clear(&report->up_to);
-    version_vector_clear(&report->certain);
-    version_vector_clear(&report->sources);
-    version_vector_clear(&report->awaited);
-    report->flags = 0;
-    report->covers_filter = false;
-}
-
-// The report is certain if any of its losses is, and then has the names of such a loss.
-static int report_add_names(struct gone_report *report, const struct loss *loss)
-{
-    bool is_first = report->names.length == 0;
-    bool was_maybe = is_first || (report->flags & GONE_MAYBE);
-    bool is_maybe = loss->flags & GONE_MAYBE;
-    bool are_other = !is_first && !bytes_equal(buffer_bytes(&report->names), loss->names);
-    report->flags |= loss->flags | (are_other ? GONE_SEVERAL | GONE_PARTLY : 0);
-    if (!was_maybe || !is_maybe) {
-        report->flags &= ~(uint32_t)GONE_MAYBE;
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < position_spans_count(position); i++) {
+        const struct done_range span = position_span(position, i);
+        err = position_add(listed, span.actor, span.first, span.last);
     }
-    if (!is_first && (!was_maybe || is_maybe)) {
-        return 0;
-    }
-    buffer_clear(&report->names);
-    return buffer_append(&report->names, loss->names);
-}
-
-static int report_add(struct gone_report *report, const struct loss *loss)
-{
-    const struct removal view = {.position = *loss->position};
-    struct event_id removal = loss->removal;
-    if (report_add_names(report, loss) || removal_raise_bound(&view, &report->up_to)) {
-        return ERR_MEMORY;
-    }
-    if (event_id_is_none(removal)) {
-        return 0;
-    }
-    if (!(loss->flags & GONE_MAYBE) && removal_raise_bound(&view, &report->certain)) {
-        return ERR_MEMORY;
-    }
-    return version_vector_raise(&report->sources, removal.actor, removal.counter);
+    return err;
 }
 
 // Returns 0, SEARCH_OVER or ERR_MEMORY, as do the following functions that add to a search.
@@ -221,6 +126,9 @@ static int search_add(struct search *search, const struct loss *loss)
         return 0;
     }
     search->is_due |= reach == REACH_NOW;
+    if (search->listed) {
+        return reach == REACH_NOW ? list_spans(search->listed, loss->position) : 0;
+    }
     if (!search->report) {
         return search->is_due ? SEARCH_OVER : 0;
     }
@@ -463,6 +371,20 @@ static int search_doubted(struct search *search, const struct gone_state *state)
 
 // --- Searching -----------------------------------------------------------------------------------
 
+static uint64_t first_removed_counter(const struct version_vector *lower,
+                                      const struct version_vector *bound)
+{
+    uint64_t first = UINT64_MAX;
+    for (uint32_t i = 0; i < bound->count; i++) {
+        const struct version_entry *entry = &bound->entries[i];
+        uint64_t passed = version_vector_get(lower, entry->actor);
+        if (entry->actor >= SERIES_ACTOR_MIN && passed < entry->counter && passed < first) {
+            first = passed + 1;
+        }
+    }
+    return first;
+}
+
 static int search_memory_locked(struct search *search, struct gone *gone)
 {
     const struct gone_state *state = &gone->state;
@@ -488,8 +410,41 @@ static int search_memory_locked(struct search *search, struct gone *gone)
         count++;
         result = search_removal(search, pending);
     }
-    search->is_complete = count == search->newest - search->after;
+    uint64_t behind = search->newest - search->after;
+    for (uint64_t serial = search->newest;
+         result == 0 && count < behind && behind <= GONE_LINGERING_MAX && serial > search->after;
+         serial--) {
+        const struct pending_removal *settled = gone->lingering[serial % GONE_LINGERING_MAX];
+        if (settled && settled->serial == serial) {
+            count++;
+            result = search_removal(search, settled);
+        }
+    }
+    search->is_complete = count == behind;
+    search->counter_from = first_removed_counter(search->lower, &state->bound);
     return result;
+}
+
+// A name may have very many stored gaps. If the reader has more of them ahead than there are new
+// serials, it is cheaper to search those.
+static int search_gaps(struct search *search, struct record_reader *reader, struct disk *log,
+                       struct bytes name, bool is_whole_name)
+{
+    struct pending_removal *found;
+    int result = is_whole_name ? record_reader_seek_gaps(reader, log, name, search->counter_from)
+                               : record_reader_seek_all_gaps(reader, log, name);
+    for (uint64_t left = search->newest - search->after; result == 0 && left > 0; left--) {
+        result = record_reader_next(reader, &found);
+        if (result != 0) {
+            return result == RECORDS_END ? 0 : result;
+        }
+        result = search_removal(search, found);
+        pending_removal_free(found);
+    }
+    if (result == 0) {
+        result = record_reader_seek_serial(reader, log, search->after);
+    }
+    return result != 0 ? result : record_reader_visit(reader, search_removal, search);
 }
 
 static int search_name(struct search *search, struct record_reader *reader, struct disk *log,
@@ -500,6 +455,10 @@ static int search_name(struct search *search, struct record_reader *reader, stru
         result = record_reader_visit(reader, search_removal, search);
     }
     if (result != 0 || !names->is_exact) {
+        return result;
+    }
+    result = search_gaps(search, reader, log, names->text, is_whole_name);
+    if (result != 0) {
         return result;
     }
     struct expired_entry entry;
@@ -535,7 +494,7 @@ static int search_disk(struct search *search, struct store *store)
     struct bytes name;
     bool is_narrow = search->filter && filter_only_name(search->filter, &name);
     uint64_t behind_max = is_narrow || search->after == 0 ? BY_SERIAL_FEW : BY_SERIAL_MAX;
-    struct record_reader reader = {0};
+    struct record_reader reader = {.has_limit = true};
     if (search->newest - search->after > behind_max) {
         result = search_by_name(search, &reader, store->log);
     } else if ((result = record_reader_seek_serial(&reader, store->log, search->after)) == 0) {
@@ -695,6 +654,25 @@ bool store_port_may_be_gone(struct store_port *port, const struct filter *filter
     pthread_rwlock_unlock(&gone->lock);
     *serial = search.newest;
     return may_be_gone;
+}
+
+bool store_port_list_removed(struct store_port *port, const struct filter *filter,
+                             const struct version_vector *upper, uint64_t serial,
+                             struct position *removed)
+{
+    struct gone *gone = port->store->gone;
+    const struct version_vector none = {0};
+    const struct accounted nothing = {0};
+    struct search search = {.filter = filter,
+                            .lower = &none,
+                            .upper = upper,
+                            .accounted = &nothing,
+                            .after = serial,
+                            .listed = removed};
+    pthread_rwlock_rdlock(&gone->lock);
+    int err = search_memory_locked(&search, gone);
+    pthread_rwlock_unlock(&gone->lock);
+    return err == 0 && search.is_complete;
 }
 
 int store_port_account_all(struct store_port *port, struct accounted *accounted,

@@ -53,7 +53,7 @@ static int run_checks(struct store *store, struct read *read, struct length_chec
         struct trimmed *trimmed = &checks->trimmed[i];
         if (result == 0) {
             result = key_tally_set(store->keys, checks->lookups[i].name,
-                                   trimmed_count_kept(trimmed, trimmed->floor, trimmed->version));
+                                   trimmed_length(trimmed, trimmed->version));
         }
         trimmed_deinit(trimmed);
     }

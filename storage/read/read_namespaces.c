@@ -48,7 +48,9 @@ static int check_row(void *context, const struct pending_removal *found)
 {
     struct checked_row *checked = context;
     const struct removal *removal = &found->removal;
-    if (removal->is_behind_seals || !may_touch(&removal->position, &checked->row) ||
+    bool touches = may_touch(&removal->position, &checked->row) ||
+                   trimmed_has_stored_gaps(removal->trimmed); // searches by name skip those
+    if (removal->is_behind_seals || !touches ||
         !removal_matches_name(removal, found->glob, checked->row.name)) {
         return 0;
     }

@@ -46,12 +46,7 @@ static int answer_lookup(struct remaining *remaining, struct row_reader *reader,
 {
     int err = row_reader_find(reader, lookup);
     if (err == 0 && lookup->trimmed) {
-        struct other_removals others = {0};
-        err = lookup_read_trimmed(remaining->store, lookup, &others, reason);
-        if (err == 0) {
-            err = lookup_pass_removed(reader, remaining, lookup, &others);
-        }
-        version_vector_deinit(&others.prefix);
+        err = lookup_read_trimmed(reader, remaining, lookup, reason);
     }
     return err == 0 && lookup->runs ? lookup_read_runs(reader, lookup) : err;
 }

@@ -1,109 +1,75 @@
-// The trimmed numbers of a namespace come from the newest of the leader's removals, pending or
-// settled. The index has no part in them, so they need no stubs and survive its rebuilding.
+// Combines the trimmed numbers of a namespace (trim_reader.h) with the rows of the index.
 
 #include "storage/read/read_trimmed.h"
 
 #include <assert.h>
 
 #include "storage/read/remaining.h"
-#include "storage/removal/gone_records.h"
+#include "storage/read/trim_reader.h"
 
-struct removal_search {
-    struct row_lookup *lookup;
-    struct other_removals *others; // NULL if they do not matter
-    struct event_id newest;        // the removal that `trimmed` is from
-    struct version_vector seals;   // a copy of gone.seals
-};
+// --- Gaps --------------------------------------------------------------------------------------
 
-// The next series uses the numbers after a seal again. So a trim from after the seal, or its copy
-// that a member has stored again, only removes events by their ids.
-static bool tells_numbers(const struct removal_search *search, const struct pending_removal *found)
+static int read_window(struct trim_reader *trims, uint32_t gaps_max, struct gaps_window *window)
 {
-    uint64_t after_seal = version_vector_get(&search->seals, found->id.actor);
-    return found->removal.trimmed.length > 0 && found->id.actor >= SERIES_ACTOR_MIN &&
-           (after_seal == 0 || found->id.counter < after_seal);
+    uint64_t floor = trims->trimmed->floor;
+    struct gap gap;
+    assert(gaps_max > 0);
+    buffer_clear(&window->gaps);
+    if (buffer_reserve(&window->gaps, gaps_max * sizeof gap)) {
+        return ERR_MEMORY;
+    }
+    int result = trim_reader_seek(trims, window->first > floor ? window->first : floor + 1);
+    while (result == 0 && gaps_count(&window->gaps) < gaps_max &&
+           (result = trim_reader_next(trims, &gap)) == 0) {
+        gaps_add(&window->gaps, gap);
+        window->last = gap.last;
+    }
+    window->last = result == RECORDS_END ? UINT64_MAX : window->last;
+    return result < 0 ? result : 0;
 }
 
-static int note_removal(void *context, const struct pending_removal *found)
+// Counts the numbers above `after`, up to `last`, that lie in no gap.
+static int count_kept(struct trim_reader *trims, uint64_t after, uint64_t last, uint64_t *count_out)
 {
-    struct removal_search *search = context;
-    const struct removal *removal = &found->removal;
-    if (!tells_numbers(search, found)) {
-        struct other_removals *others = search->others;
-        if (!others || !removal_matches_name(removal, found->glob, search->lookup->name)) {
-            return 0;
-        }
-        others->leave_holes |= removal->due_ms != 0 || removal->position.ranges_count > 0;
-        return removal->due_ms == 0
-                   ? version_vector_merge(&others->prefix, &removal->position.vector)
-                   : 0;
+    struct gap gap;
+    uint64_t count = 0;
+    int result = after < last ? trim_reader_seek(trims, after + 1) : RECORDS_END;
+    while (result == 0 && after < last && (result = trim_reader_next(trims, &gap)) == 0 &&
+           gap.first <= last) {
+        count += gap.first > after ? gap.first - 1 - after : 0;
+        after = gap.last > after ? gap.last : after;
     }
-    if (found->id.counter <= search->newest.counter) {
-        return 0;
-    }
-    search->newest = found->id;
-    int err = trimmed_decode(removal->trimmed, search->lookup->trimmed);
-    search->lookup->trimmed->is_floor_vague =
-        trimmed_is_floor_vague(removal->trimmed, &removal->position);
-    return err == ERR_INVALID ? ERR_CORRUPT : err;
+    *count_out = count + (after < last ? last - after : 0);
+    return result < 0 ? result : 0;
 }
 
-// A removal is written as settled before it stops being pending, and the newest settled trim is
-// dropped in the batch that settles its successor. So this order never misses the newest trim.
-static int visit_removals(struct store *store, struct filter_entry names,
-                          struct removal_search *search)
+// Other removals have taken all events up to `number`. Their count is not stored, so this reads the
+// gaps on the side of that number that has fewer numbers.
+static int raise_floor(struct trim_reader *trims, uint64_t number)
 {
-    int err = gone_each_pending(store->gone, names.text, note_removal, search);
-    return err ? err : gone_each_settled(store->log, &names, names.is_exact, note_removal, search);
-}
-
-static int find_expired(struct store *store, struct removal_search *search)
-{
-    struct record_reader reader = {0};
-    bool is_found;
-    int err = record_reader_find_expired(&reader, store->log, search->lookup->name, 1, &is_found);
-    record_reader_deinit(&reader);
-    search->others->leave_holes |= is_found;
-    return err;
-}
-
-static int find_removals(struct store *store, struct removal_search *search)
-{
-    const struct filter_entry name = {.text = search->lookup->name, .is_exact = true};
-    if (gone_serial(store->gone) == 0) {
-        return 0;
+    struct trimmed *trimmed = trims->trimmed;
+    uint64_t length = trimmed_length(trimmed, trimmed->version);
+    bool counts_rest = trimmed->version - number < number - trimmed->floor;
+    uint64_t count;
+    struct gap next;
+    int result = counts_rest ? count_kept(trims, number, trimmed->version, &count)
+                             : count_kept(trims, trimmed->floor, number, &count);
+    if (result == 0) {
+        result = trim_reader_seek(trims, number + 1);
     }
-    pthread_rwlock_rdlock(&store->gone->lock);
-    int err = version_vector_copy(&search->seals, &store->gone->seals);
-    pthread_rwlock_unlock(&store->gone->lock);
-    if (err) {
-        return err;
+    if (result == 0) {
+        result = trim_reader_next(trims, &next);
     }
-    err = visit_removals(store, name, search);
-    if (err || !search->others) {
-        return err;
+    if (result < 0) {
+        return result;
     }
-    err = visit_removals(store, (struct filter_entry){0}, search);
-    return err ? err : find_expired(store, search);
-}
-
-int lookup_read_trimmed(struct store *store, struct row_lookup *lookup,
-                        struct other_removals *others, struct reason *reason)
-{
-    struct removal_search search = {lookup, lookup->counts_removals ? others : NULL};
-    struct trimmed *trimmed = lookup->trimmed;
-    trimmed_deinit(trimmed);
-    int err = lookup->is_found ? find_removals(store, &search) : 0;
-    version_vector_deinit(&search.seals);
-    if (err) {
-        return reason_set(reason, err, "cannot read the removals of the namespace: %s",
-                          err_text(err));
+    if (result == 0 && next.first <= number + 1) {
+        number = next.last < trimmed->version ? next.last : trimmed->version;
     }
-    lookup->trim_id = search.newest;
-    if (lookup->row.number > trimmed->version) {
-        trimmed->version = lookup->row.number;
-        trimmed->time_ms = lookup->row.time_ms;
-    }
+    trimmed_raise_floor(trimmed, number, 0,
+                        !counts_rest     ? count
+                        : length > count ? length - count
+                                         : 0);
     return 0;
 }
 
@@ -158,31 +124,64 @@ static bool has_remaining_event(void *context, const struct row *run)
     return remaining_has_any(context, run->id, run->count);
 }
 
-int lookup_pass_removed(struct row_reader *reader, struct remaining *remaining,
-                        struct row_lookup *lookup, const struct other_removals *others)
+// Finds the number up to which the other removals have taken all events.
+static int find_last_gone(struct row_reader *reader, struct remaining *remaining,
+                          const struct row_lookup *lookup, const struct other_removals *others,
+                          uint64_t *number_out)
+{
+    uint64_t first = lookup->trimmed->floor + 1;
+    bool has_events = true;
+    int err =
+        others->prefix.count > 0 ? find_first_kept(reader, lookup, &others->prefix, &first) : 0;
+    if (err == 0 && others->leave_holes) {
+        err = row_reader_find_run(reader, lookup->name, first - 1, has_remaining_event, remaining,
+                                  &has_events);
+    }
+    *number_out = has_events ? first - 1 : lookup->row.number;
+    return err;
+}
+
+static int fail_in_log(struct reason *reason, int err)
+{
+    return reason_set(reason, err, "cannot read the removals of the namespace: %s", err_text(err));
+}
+
+static int read_trimmed(struct row_reader *reader, struct remaining *remaining,
+                        struct row_lookup *lookup, struct trim_reader *trims, struct reason *reason)
 {
     struct trimmed *trimmed = lookup->trimmed;
-    uint64_t first = trimmed->floor + 1;
-    bool has_events = true;
-    if (others->prefix.count > 0) {
-        int err = find_first_kept(reader, lookup, &others->prefix, &first);
-        if (err) {
-            return err;
-        }
+    int err = lookup->is_found ? trim_reader_open(trims) : 0;
+    if (err == 0 && lookup->window) {
+        err = read_window(trims, lookup->gaps_max, lookup->window);
     }
-    if (others->leave_holes) {
-        int err = row_reader_find_run(reader, lookup->name, first - 1, has_remaining_event,
-                                      remaining, &has_events);
-        if (err) {
-            return err;
-        }
+    if (err) {
+        return fail_in_log(reason, err);
     }
-    uint64_t last_gone = has_events ? first - 1 : lookup->row.number;
-    uint64_t count = trimmed_count_kept(trimmed, trimmed->floor, last_gone);
-    if (count > 0) {
-        trimmed_raise_floor(trimmed, trimmed_skip_kept(trimmed, trimmed->floor, count), 0);
+    lookup->trim_id = trims->newest;
+    if (lookup->row.number > trimmed->version) {
+        trimmed->version = lookup->row.number;
+        trimmed->time_ms = lookup->row.time_ms;
     }
-    return 0;
+    uint64_t last_gone = 0;
+    err = trims->others ? find_last_gone(reader, remaining, lookup, trims->others, &last_gone) : 0;
+    if (err || last_gone <= trimmed->floor) {
+        return err;
+    }
+    err = raise_floor(trims, last_gone);
+    return err ? fail_in_log(reason, err) : 0;
+}
+
+int lookup_read_trimmed(struct row_reader *reader, struct remaining *remaining,
+                        struct row_lookup *lookup, struct reason *reason)
+{
+    struct other_removals others = {0};
+    struct trim_reader trims = {remaining->store, lookup->name, lookup->trimmed,
+                                lookup->counts_removals ? &others : NULL};
+    trimmed_deinit(lookup->trimmed);
+    int err = read_trimmed(reader, remaining, lookup, &trims, reason);
+    trim_reader_close(&trims);
+    version_vector_deinit(&others.prefix);
+    return err;
 }
 
 int lookup_read_runs(struct row_reader *reader, struct row_lookup *lookup)

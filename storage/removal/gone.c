@@ -7,11 +7,13 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
+#include "proto/model/numbered.h"
 #include "storage/waiting.h"
 
 enum {
     BUCKETS_FIRST = 16,
-    FEW_REMOVALS = 16, // up to so many are asked one by one whether they reach a chunk
+    LINGERING_BYTES_MAX = 4096, // of a trim's numbers
+    FEW_REMOVALS = 16,          // up to so many are asked one by one whether they reach a chunk
 };
 
 int pending_removal_new(uint64_t serial, struct event_id id, struct bytes data,
@@ -55,6 +57,13 @@ void pending_removal_free(struct pending_removal *pending)
     glob_free(pending->glob);
     version_vector_deinit(&pending->swept);
     free(pending);
+}
+
+bool pending_removal_gap(const struct pending_removal *pending, struct gap *gap_out)
+{
+    struct bytes data = pending->removal.trimmed;
+    return pending->id.actor >= SERIES_ACTOR_MIN && trimmed_is_stored_gap(data) &&
+           gap_decode(data.data, gap_out) == 0;
 }
 
 static struct pending_removal *pending_of(struct list_node *link)
@@ -140,6 +149,11 @@ void gone_free(struct gone *gone)
         return;
     }
     pending_removals_free(&gone->pending);
+    for (size_t i = 0; i < GONE_LINGERING_MAX; i++) {
+        if (gone->lingering[i]) {
+            pending_removal_free(gone->lingering[i]);
+        }
+    }
     gone_state_deinit(&gone->state);
     version_vector_deinit(&gone->reach);
     version_vector_deinit(&gone->older_ids);
@@ -166,6 +180,10 @@ static void link_removal(struct gone *gone, struct pending_removal *pending)
 {
     struct pending_removal **chain = chain_of(gone, pending);
     pending->next = *chain;
+    pending->place = chain;
+    if (pending->next) {
+        pending->next->place = &pending->next;
+    }
     *chain = pending;
     gone->is_reach_unknown |= removal_raise_bound(&pending->removal, &gone->reach) != 0;
 }
@@ -279,6 +297,7 @@ void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *
     {
         link_removal(gone, pending_of(link));
         atomic_fetch_add(&gone->pending_count, 1);
+        atomic_fetch_add(&gone->pending_trims, pending_of(link)->removal.trimmed.length > 0);
     }
     list_append_all(&gone->pending, removals);
     if (atomic_load(&gone->pending_count) > 2 * gone->buckets_count) {
@@ -290,17 +309,32 @@ void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *
     pthread_rwlock_unlock(&gone->lock);
 }
 
+static void linger_or_free(struct gone *gone, struct pending_removal *settled)
+{
+    struct pending_removal **place = &gone->lingering[settled->serial % GONE_LINGERING_MAX];
+    size_t length = settled->removal.trimmed.length;
+    struct pending_removal *freed = settled;
+    if (length > 0 && length <= LINGERING_BYTES_MAX &&
+        (!*place || (*place)->serial < settled->serial)) {
+        list_remove(&settled->link);
+        freed = *place;
+        *place = settled;
+    }
+    if (freed) {
+        pending_removal_free(freed);
+    }
+}
+
 void gone_drop(struct gone *gone, struct pending_removal *const *settled, size_t count)
 {
     pthread_rwlock_wrlock(&gone->lock);
     for (size_t i = 0; i < count; i++) {
-        struct pending_removal **chain = chain_of(gone, settled[i]);
-        while (*chain != settled[i]) {
-            assert(*chain);
-            chain = &(*chain)->next;
+        *settled[i]->place = settled[i]->next;
+        if (settled[i]->next) {
+            settled[i]->next->place = settled[i]->place;
         }
-        *chain = settled[i]->next;
-        pending_removal_free(settled[i]);
+        atomic_fetch_sub(&gone->pending_trims, settled[i]->removal.trimmed.length > 0);
+        linger_or_free(gone, settled[i]);
     }
     size_t left = atomic_fetch_sub(&gone->pending_count, count) - count;
     if (left <= FEW_REMOVALS || left < gone->buckets_count / 4) {
@@ -364,17 +398,48 @@ bool gone_may_hide(struct gone *gone, const struct chunk_header *header)
     return may_hide;
 }
 
-static bool is_taken_by_name(struct gone *gone, uint64_t serial, struct event_id id,
-                             const struct event *event, uint64_t timestamp_ms)
+// Returns those of the positions in `left` that a removal of this chain takes.
+static uint64_t mask_by_chain(const struct pending_removal *pending, uint64_t serial,
+                              const struct chunk_header *header, const struct event *events,
+                              uint64_t left)
 {
-    for (const struct pending_removal *pending = *bucket_of(gone, event->name); pending;
-         pending = pending->next) {
-        if (pending->serial <= serial && position_is_done(&pending->removal.position, id) &&
-            removal_matches(&pending->removal, NULL, event, timestamp_ms)) {
-            return true;
+    uint64_t mask = 0;
+    for (; pending && left != 0; pending = pending->next) {
+        int from = __builtin_ctzll(left);
+        const struct event_id first = {.counter = header->first + (unsigned)from,
+                                       .actor = header->actor};
+        unsigned count = (unsigned)(64 - __builtin_clzll(left) - from);
+        uint64_t inside = pending->serial <= serial
+                              ? removal_positions(&pending->removal, first, count) << from
+                              : 0;
+        for (inside &= left; inside != 0; inside &= inside - 1) {
+            int i = __builtin_ctzll(inside);
+            if (removal_matches(&pending->removal, NULL, &events[i], header->timestamp_ms)) {
+                mask |= (uint64_t)1 << i;
+            }
         }
+        left &= ~mask;
     }
-    return false;
+    return mask;
+}
+
+// A name may have very many pending removals, so its events share one walk through a long chain.
+static uint64_t mask_by_names(struct gone *gone, uint64_t serial, const struct chunk_header *header,
+                              const struct event *events, uint64_t left)
+{
+    uint64_t mask = 0;
+    while (left != 0) {
+        struct bytes name = events[__builtin_ctzll(left)].name;
+        const struct pending_removal *chain = *bucket_of(gone, name);
+        uint64_t same = left & -left;
+        bool is_long = chain && chain->next && chain->next->next;
+        for (uint64_t rest = is_long ? left : 0; rest != 0; rest &= rest - 1) {
+            same |= bytes_equal(events[__builtin_ctzll(rest)].name, name) ? rest & -rest : 0;
+        }
+        mask |= mask_by_chain(chain, serial, header, events, same);
+        left &= ~same;
+    }
+    return mask;
 }
 
 static uint64_t mask_locked(struct gone *gone, uint64_t serial, const struct chunk_header *header,
@@ -391,14 +456,7 @@ static uint64_t mask_locked(struct gone *gone, uint64_t serial, const struct chu
             }
         }
     }
-    for (uint64_t left = chunk_positions(header) & ~mask; left != 0; left &= left - 1) {
-        int i = __builtin_ctzll(left);
-        struct event_id id = {.counter = header->first + (unsigned)i, .actor = header->actor};
-        if (is_taken_by_name(gone, serial, id, &events[i], header->timestamp_ms)) {
-            mask |= (uint64_t)1 << i;
-        }
-    }
-    return mask;
+    return mask | mask_by_names(gone, serial, header, events, chunk_positions(header) & ~mask);
 }
 
 int gone_mask(struct gone *gone, uint64_t serial, const struct chunk_header *header,

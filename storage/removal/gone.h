@@ -12,10 +12,12 @@
 #include "proto/model/accounted.h"
 #include "proto/model/chunk.h"
 #include "proto/model/removal.h"
+#include "proto/model/trimmed.h"
 
 struct pending_removal {
-    struct list_node link;        // in gone.pending
-    struct pending_removal *next; // in its bucket, or among the patterns
+    struct list_node link;          // in gone.pending
+    struct pending_removal *next;   // in its bucket, or among the patterns
+    struct pending_removal **place; // the pointer to it in that chain
     uint64_t serial;
     struct event_id id; // of the removal's event
     struct removal removal;
@@ -29,6 +31,9 @@ int pending_removal_new(uint64_t serial, struct event_id id, struct bytes data,
                         struct pending_removal **pending_out) MUST_CHECK;
 void pending_removal_free(struct pending_removal *pending);
 void pending_removals_free(struct list_node *list);
+
+// Whether it is a gap that a series has stored (proto/model/trimmed.h). If so, sets the gap.
+bool pending_removal_gap(const struct pending_removal *pending, struct gap *gap_out);
 
 // The summary of all removals, pending or settled. The commit writes it to `meta`.
 struct gone_state {
@@ -55,7 +60,7 @@ struct gone_state {
 // Returns the digest of one lost range. That of several ranges is the sum of theirs.
 uint32_t lost_range_digest(struct done_range range);
 
-enum { GONE_RECENT_MAX = 4096 };
+enum { GONE_RECENT_MAX = 4096, GONE_LINGERING_MAX = 512 };
 
 int gone_state_copy(struct gone_state *to, const struct gone_state *from) MUST_CHECK;
 void gone_state_deinit(struct gone_state *state);
@@ -76,6 +81,7 @@ struct gone {
     struct gone_state state;
     struct list_node pending; // by serial
     atomic_size_t pending_count;
+    atomic_size_t pending_trims; // among those
     struct version_vector reach; // includes the events of all pending removals
     bool is_reach_unknown;       // there was no memory to raise it
     struct pending_removal *patterns;
@@ -87,6 +93,9 @@ struct gone {
     struct event_id *recent;
     uint64_t recent_after;
     struct version_vector older_ids; // includes the removals up to `recent_after`
+    // Small trims that are settled, each at its serial's remainder, or NULL. A reader that is a
+    // little behind the sweep finds them here, and need not search the disk.
+    struct pending_removal *lingering[GONE_LINGERING_MAX];
     // The highest serial of a removal with sources that the sweep has begun to settle.
     atomic_uint_fast64_t replacing_serial;
     struct version_vector seals; // of retired actors, plus one

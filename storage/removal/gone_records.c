@@ -13,6 +13,8 @@
 #define META_BY_SERIAL "settled/"
 #define META_LOST "lost/"
 #define META_EXPIRED "expired/"
+#define META_GAPS META_SETTLED "g"
+#define META_NUMBERS "numbers/"
 
 enum {
     PREFIX_LENGTH = 8,
@@ -89,8 +91,31 @@ static struct bytes lists_prefix(struct key *key, struct bytes pattern)
     return bytes_of(key->bytes, key->length);
 }
 
+// Begins a key in META_GAPS or META_NUMBERS, up to the serial.
+static struct bytes gap_prefix(struct key *key, const char *prefix, struct bytes name,
+                               uint64_t last)
+{
+    key->length = 0;
+    key_add(key, bytes_of_text(prefix));
+    key_add(key, name);
+    key_add(key, bytes_of("", 1));
+    return key_end(key, last);
+}
+
+static struct bytes numbers_key(struct key *key, const struct pending_removal *settled,
+                                const struct gap *gap)
+{
+    (void)gap_prefix(key, META_NUMBERS, settled->removal.names.text, gap->last);
+    return key_end(key, settled->serial);
+}
+
 static struct bytes settled_key(struct key *key, const struct pending_removal *settled)
 {
+    struct gap gap;
+    if (pending_removal_gap(settled, &gap)) {
+        (void)gap_prefix(key, META_GAPS, settled->removal.names.text, gap.last_counter);
+        return key_end(key, settled->serial);
+    }
     const struct filter_entry *names = &settled->removal.names;
     (void)(removal_has_list(&settled->removal) ? lists_prefix(key, names->text)
                                                : settled_prefix(key, names, true));
@@ -191,6 +216,19 @@ static void put_list(struct disk_batch *batch, const struct pending_removal *set
     }
 }
 
+static void put_numbers(struct disk_batch *batch, const struct pending_removal *settled)
+{
+    struct gap gap;
+    struct key key;
+    uint8_t value[EVENT_ID_KEY_LENGTH + GAP_LENGTH];
+    if (pending_removal_gap(settled, &gap)) {
+        event_id_encode_key(settled->id, value);
+        gap_encode(&gap, value + EVENT_ID_KEY_LENGTH);
+        disk_batch_put(batch, LOG_META, numbers_key(&key, settled, &gap),
+                       bytes_of(value, sizeof value));
+    }
+}
+
 int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pending)
 {
     struct key key;
@@ -200,6 +238,7 @@ int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pen
     }
     if (err == 0) {
         put_list(batch, pending);
+        put_numbers(batch, pending);
         gone_delete_pending(batch, pending);
     }
     return err;
@@ -216,6 +255,10 @@ void gone_delete_settled(struct disk_batch *batch, const struct pending_removal 
     struct key key;
     disk_batch_delete(batch, LOG_META, settled_key(&key, settled));
     disk_batch_delete(batch, LOG_META, serial_key(&key, META_BY_SERIAL, settled->serial));
+    struct gap gap;
+    if (pending_removal_gap(settled, &gap)) {
+        disk_batch_delete(batch, LOG_META, numbers_key(&key, settled, &gap));
+    }
     struct bytes entries = list_entries(&settled->removal);
     struct detail detail;
     while (details_next(&entries, &detail)) {
@@ -240,20 +283,33 @@ void record_reader_deinit(struct record_reader *reader)
     *reader = (struct record_reader){0};
 }
 
+static void seek_in_prefix(struct disk_iterator *iterator, struct bytes prefix, struct bytes from)
+{
+    struct key limit;
+    limit.length = 0;
+    key_add(&limit, prefix);
+    while (limit.bytes[limit.length - 1] == UINT8_MAX) {
+        limit.length--; // every prefix begins with text
+    }
+    limit.bytes[limit.length - 1]++;
+    disk_iterator_seek_below(iterator, from, bytes_of(limit.bytes, limit.length));
+}
+
 // Stands the reader at `from`. No seek is needed if it has passed an earlier prefix, and found no
 // key between the two.
 static int reader_seek(struct record_reader *reader, struct disk *log, struct bytes prefix,
                        struct bytes from)
 {
-    int err = reader->iterator
-                  ? 0
-                  : disk_iterator_open(log, LOG_META, DISK_READ_POINT, &reader->iterator);
+    enum disk_read_pattern pattern = reader->has_limit ? DISK_READ_RANGES : DISK_READ_POINT;
+    int err = reader->iterator ? 0 : disk_iterator_open(log, LOG_META, pattern, &reader->iterator);
     if (err) {
         return err;
     }
-    if (!reader->has_passed || bytes_compare(from, buffer_bytes(&reader->prefix)) <= 0 ||
-        (disk_iterator_is_valid(reader->iterator) &&
-         bytes_compare(disk_iterator_key(reader->iterator), from) < 0)) {
+    if (reader->has_limit) {
+        seek_in_prefix(reader->iterator, prefix, from);
+    } else if (!reader->has_passed || bytes_compare(from, buffer_bytes(&reader->prefix)) <= 0 ||
+               (disk_iterator_is_valid(reader->iterator) &&
+                bytes_compare(disk_iterator_key(reader->iterator), from) < 0)) {
         disk_iterator_seek(reader->iterator, from);
     }
     reader->has_passed = false;
@@ -303,6 +359,52 @@ int record_reader_seek_lists(struct record_reader *reader, struct disk *log, str
     struct key key;
     struct bytes prefix = lists_prefix(&key, pattern);
     return reader_seek_anew(reader, log, prefix, prefix);
+}
+
+static int seek_gap(struct record_reader *reader, struct disk *log, const char *prefix,
+                    struct bytes name, uint64_t last)
+{
+    struct key key;
+    struct bytes from = gap_prefix(&key, prefix, name, last);
+    return reader_seek_anew(reader, log, bytes_of(from.data, from.length - sizeof last), from);
+}
+
+int record_reader_seek_gaps(struct record_reader *reader, struct disk *log, struct bytes name,
+                            uint64_t counter)
+{
+    return seek_gap(reader, log, META_GAPS, name, counter);
+}
+
+int record_reader_seek_all_gaps(struct record_reader *reader, struct disk *log, struct bytes prefix)
+{
+    struct key key = {0};
+    key_add(&key, bytes_of_text(META_GAPS));
+    key_add(&key, prefix);
+    return reader_seek_anew(reader, log, bytes_of(key.bytes, key.length),
+                            bytes_of(key.bytes, key.length));
+}
+
+int record_reader_seek_numbers(struct record_reader *reader, struct disk *log, struct bytes name,
+                               uint64_t number)
+{
+    return seek_gap(reader, log, META_NUMBERS, name, number);
+}
+
+int record_reader_next_numbers(struct record_reader *reader, struct event_id *removal_out,
+                               struct gap *gap_out)
+{
+    int result = reader_settle(reader);
+    if (result != 0) {
+        return result;
+    }
+    struct bytes value = disk_iterator_value(reader->iterator);
+    if (value.length != EVENT_ID_KEY_LENGTH + GAP_LENGTH ||
+        gap_decode(value.data + EVENT_ID_KEY_LENGTH, gap_out)) {
+        return ERR_CORRUPT;
+    }
+    *removal_out = event_id_decode_key(value.data);
+    disk_iterator_next(reader->iterator);
+    return 0;
 }
 
 int record_reader_seek_serial(struct record_reader *reader, struct disk *log, uint64_t after)

@@ -5,9 +5,13 @@
 //   "settled/", serial                         -> the same once more, in order of serials
 //   "lost/", actor, first, last                -> the serial of a range that was given up
 //   "expired/", name, a zero byte, id, serial  -> the removal's id, and the entry's first counter
-// The kind is 'n' for an exact name and 'p' for a pattern. A settled removal that lists namespaces
-// has the byte 1 in place of the zero byte, so that searches can skip the many records of that
-// kind. Each entry of its list has a record in "expired/" instead, with the entry's last id.
+//   "numbers/", name, a zero byte, number, serial -> the removal's id, and its gap
+// A stored gap (proto/model/trimmed.h) has the kind 'g', and its last counter before the serial. It
+// also has a record in "numbers/", under its last number.
+// Otherwise the kind is 'n' for an exact name and 'p' for a pattern. A settled removal that lists
+// namespaces has the byte 1 in place of the zero byte, so that searches can skip the many records
+// of that kind. Each entry of its list has a record in "expired/" instead, with the entry's last
+// id.
 #pragma once
 
 #include "storage/disk/disk.h"
@@ -29,6 +33,7 @@ void gone_delete_settled(struct disk_batch *batch, const struct pending_removal 
 struct record_reader {
     struct disk_iterator *iterator;
     struct buffer prefix;
+    bool has_limit; // set before the first use: it always seeks, and passes no other deleted keys
     bool is_whole_name;
     bool skips_lists;
     bool is_entry_taken; // the iterator still stands at the last expired_entry
@@ -38,14 +43,29 @@ struct record_reader {
 void record_reader_deinit(struct record_reader *reader);
 
 // Selects the removals of one kind whose name begins with `names->text`, or equals it if
-// `is_whole_name`. Those of one name come in order of their serials. Removals that list namespaces
-// are left out. ERR_*.
+// `is_whole_name`. Those of one name come in order of their serials. Removals that list namespaces,
+// and stored gaps, are left out. ERR_*.
 int record_reader_seek_name(struct record_reader *reader, struct disk *log,
                             const struct filter_entry *names, bool is_whole_name) MUST_CHECK;
 
 // Selects the removals of this pattern that list namespaces, in order of their serials. ERR_*.
 int record_reader_seek_lists(struct record_reader *reader, struct disk *log,
                              struct bytes pattern) MUST_CHECK;
+
+// Selects the stored gaps of this name that do not end before the counter, in order. ERR_*.
+int record_reader_seek_gaps(struct record_reader *reader, struct disk *log, struct bytes name,
+                            uint64_t counter) MUST_CHECK;
+
+// Selects the stored gaps of all names with this prefix. ERR_*.
+int record_reader_seek_all_gaps(struct record_reader *reader, struct disk *log,
+                                struct bytes prefix) MUST_CHECK;
+
+// Selects the stored gaps of this name that do not end before the number, in order. They are read
+// with record_reader_next_numbers, which returns 0, RECORDS_END or an error.
+int record_reader_seek_numbers(struct record_reader *reader, struct disk *log, struct bytes name,
+                               uint64_t number) MUST_CHECK;
+int record_reader_next_numbers(struct record_reader *reader, struct event_id *removal_out,
+                               struct gap *gap_out) MUST_CHECK;
 
 // Selects the removals with a serial above `after`, in order. ERR_*.
 int record_reader_seek_serial(struct record_reader *reader, struct disk *log,

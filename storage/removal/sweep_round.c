@@ -17,6 +17,10 @@ enum {
     MEMBERS_PER_STEP = SWEEP_STEP_CHUNKS,
     CHUNKS_PER_NAME = 8, // a scan passes about so many chunks while the index looks up one name
     TRIMS_GATHER_MS = 250,
+    GATHER_MS_PER_NAME = 25, // of the last round
+    MANY_TRIMS_GATHER_MS_MAX = 8000,
+    MANY_TRIMS_MAX = 8192,
+    NEAR_COUNTERS = IS_CHECKED ? 2 : 1024, // a search skips no fewer, because that takes a step
 };
 
 static void round_end(struct sweep_round *round)
@@ -29,29 +33,22 @@ void sweep_round_deinit(struct sweep_round *round)
 {
     round_end(round);
     sweep_search_deinit(&round->search);
+    position_deinit(&round->wanted);
     version_vector_deinit(&round->held);
     version_vector_deinit(&round->damaged);
 }
 
 // --- Positions -----------------------------------------------------------------------------------
 
-// A position consists of spans: the entries of its vector, and its ranges.
 static uint32_t spans_count(const struct pending_removal *pending)
 {
-    return pending->removal.position.vector.count + pending->removal.position.ranges_count;
+    return position_spans_count(&pending->removal.position);
 }
 
 // Returns the part of a span that is not swept yet. It is empty if first > last.
 static struct done_range span_left(const struct pending_removal *pending, uint32_t i)
 {
-    const struct position *position = &pending->removal.position;
-    struct done_range span = {.first = 1};
-    if (i < position->vector.count) {
-        span.actor = position->vector.entries[i].actor;
-        span.last = position->vector.entries[i].counter;
-    } else {
-        span = position->ranges[i - position->vector.count];
-    }
+    struct done_range span = position_span(&pending->removal.position, i);
     uint64_t swept = version_vector_get(&pending->swept, span.actor);
     span.first = swept >= span.first ? swept + 1 : span.first;
     return span;
@@ -121,8 +118,13 @@ static int member_compare(const void *a, const void *b)
     if (order != 0) {
         return order;
     }
-    return first->id.actor != second->id.actor ? first->id.actor - second->id.actor
-                                               : event_id_compare(first->id, second->id);
+    // The stored gaps come first, because the trims rely on them, and in the order of their series.
+    bool is_gap = trimmed_is_stored_gap(first->removal.trimmed);
+    if (is_gap != trimmed_is_stored_gap(second->removal.trimmed)) {
+        return is_gap ? -1 : 1;
+    }
+    return !is_gap && first->id.actor != second->id.actor ? first->id.actor - second->id.actor
+                                                          : event_id_compare(first->id, second->id);
 }
 
 static bool is_retry_due(const struct sweep *sweep)
@@ -179,6 +181,9 @@ static int round_begin(struct store *store)
     round->prepared = 0;
     round->finished = 0;
     round->group_end = 0;
+    round->gaps_from = 0;
+    round->names_count = 0;
+    position_clear(&round->wanted);
     round->began_ms = sweep->now_ms;
     err = collect_members(store, retries);
     if (err) {
@@ -255,6 +260,39 @@ static int prepare_name(void *context, const struct pending_removal *settled)
     return err;
 }
 
+static int want_range(struct sweep_round *round, struct done_range range)
+{
+    uint64_t last =
+        range.last < COUNTER_MAX - NEAR_COUNTERS ? range.last + NEAR_COUNTERS : COUNTER_MAX;
+    return range.first <= range.last
+               ? position_add(&round->wanted, SWEEP_ANY_ACTOR, range.first, last)
+               : 0;
+}
+
+// The new events of trims with gaps may lie far apart, such as at both ends of a queue.
+static int want_members(struct store *store, struct pending_removal *const *members, size_t count)
+{
+    struct sweep_round *round = &store->sweep->round;
+    struct position counters = {0};
+    bool has_gaps = false;
+    for (size_t at = 0; at < count; at++) {
+        has_gaps |= members[at]->removal.trimmed.length > TRIMMED_HEAD_LENGTH ||
+                    trimmed_is_stored_gap(members[at]->removal.trimmed);
+    }
+    int err = has_gaps ? sweep_trims_find_new(store, members, count, &counters) : 0;
+    for (uint32_t i = 0; err == 0 && i < position_spans_count(&counters); i++) {
+        err = want_range(round, position_span(&counters, i));
+    }
+    position_deinit(&counters);
+    for (size_t at = 0; at < count; at++) {
+        bool is_wanted = has_gaps && members[at]->removal.trimmed.length > 0;
+        for (uint32_t i = 0; err == 0 && !is_wanted && i < spans_count(members[at]); i++) {
+            err = want_range(round, span_held(members[at], i, &round->held));
+        }
+    }
+    return err;
+}
+
 // A removal need not look at the events that settled removals of its name have taken.
 static int prepare_members(struct store *store)
 {
@@ -270,6 +308,10 @@ static int prepare_members(struct store *store)
         }
         err = visit_settled(&reader, store->log, &members[0]->removal.names, prepare_name,
                             &preparation);
+        if (err == 0) {
+            err = want_members(store, members, preparation.count);
+        }
+        round->names_count += err == 0;
         round->prepared += err == 0 ? preparation.count : 0;
     }
     record_reader_deinit(&reader);
@@ -407,24 +449,23 @@ static int raise_swept(struct store *store, struct pending_removal *pending)
     return err;
 }
 
-struct settling {
-    struct disk_batch *batch;
-    struct record_reader reader;
-    const struct pending_removal *pending;
-    struct sweep_targets targets;
-};
-
-// A node that has the earlier removal's hole gets the later one through the same strand.
+// A node that has the earlier removal's hole gets the later one through the same strand. That also
+// holds for the gaps that a later trim of a series leaves out, because they are stored before it.
 static bool is_superseded(const struct pending_removal *earlier,
                           const struct pending_removal *later)
 {
-    return earlier->id.actor == later->id.actor && earlier->id.counter < later->id.counter &&
+    if (earlier->id.actor != later->id.actor || earlier->id.counter >= later->id.counter ||
+        trimmed_is_stored_gap(earlier->removal.trimmed)) {
+        return false;
+    }
+    return (later->id.actor >= SERIES_ACTOR_MIN && earlier->removal.trimmed.length > 0 &&
+            trimmed_has_stored_gaps(later->removal.trimmed)) ||
            removal_covers(&later->removal, &earlier->removal);
 }
 
 static int drop_superseded(void *context, const struct pending_removal *settled)
 {
-    struct settling *settling = context;
+    struct sweep_settling *settling = context;
     if (!is_superseded(settled, settling->pending)) {
         return 0;
     }
@@ -446,7 +487,7 @@ static void note_replacing(struct gone *gone, const struct pending_removal *pend
 
 // A removal that lists namespaces takes only new events, so it supersedes no other. Any other
 // removal of a pattern may supersede such lists.
-static int drop_all_superseded(struct store *store, struct settling *settling)
+static int drop_all_superseded(struct store *store, struct sweep_settling *settling)
 {
     const struct removal *removal = &settling->pending->removal;
     struct record_reader *reader = &settling->reader;
@@ -463,7 +504,7 @@ static int drop_all_superseded(struct store *store, struct settling *settling)
 
 // Reads do not see the batch, so the next member would not find this one's record. Returns 0,
 // SWEEP_AGAIN if the batch is full, or ERR_*.
-static int settle_member(struct store *store, struct settling *settling, size_t at)
+static int settle_member(struct store *store, struct sweep_settling *settling, size_t at)
 {
     const struct sweep_round *round = &store->sweep->round;
     const struct pending_removal *pending = round->members[at];
@@ -472,7 +513,12 @@ static int settle_member(struct store *store, struct settling *settling, size_t 
     note_replacing(store->gone, pending);
     note_replacing(store->gone, next);
     if (!next || names_compare(pending, next) != 0 || !is_superseded(pending, next)) {
-        int result = drop_all_superseded(store, settling);
+        struct gap gap;
+        int result = sweep_trims_drop_gaps(store, settling);
+        if (result != 0 || pending_removal_gap(pending, &gap)) {
+            return result != 0 ? result : sweep_trims_settle_gap(store, settling, &gap);
+        }
+        result = drop_all_superseded(store, settling);
         return result != 0 ? result : gone_put_settled(settling->batch, pending);
     }
     if (settling->targets.count == SWEEP_STEP_CHUNKS) {
@@ -484,11 +530,12 @@ static int settle_member(struct store *store, struct settling *settling, size_t 
 }
 
 // Builds the batch for some members, and sets *end_out to the first member that is left.
-static int settle_members(struct store *store, size_t *end_out)
+static int settle_members(struct store *store, size_t *end_out, uint64_t *gaps_from_out)
 {
     struct sweep_round *round = &store->sweep->round;
     struct sweep_edit *edit = &store->sweep->edit;
-    struct settling settling = {.batch = edit->batch};
+    struct sweep_settling settling = {
+        .batch = edit->batch, .gaps.has_limit = true, .gaps_from = round->gaps_from};
     size_t at = round->finished;
     int result = 0;
     edit->is_empty = false;
@@ -500,7 +547,11 @@ static int settle_members(struct store *store, size_t *end_out)
             result = settle_member(store, &settling, at);
         }
         at += result == 0;
+        settling.gaps_from = result == 0 ? 0 : settling.gaps_from;
     }
+    record_reader_deinit(&settling.gaps);
+    position_deinit(&settling.trims);
+    *gaps_from_out = settling.gaps_from;
     record_reader_deinit(&settling.reader);
     *end_out = at;
     return result < 0 ? result : sweep_edit_chunks(store, &settling.targets);
@@ -528,9 +579,10 @@ static int group_settle(struct store *store)
     struct pending_removal *settled[MEMBERS_PER_STEP];
     size_t count = 0;
     size_t end = 0;
+    uint64_t gaps_from = 0;
     int result = sweep_edit_begin(store);
     if (result == 0) {
-        result = settle_members(store, &end);
+        result = settle_members(store, &end, &gaps_from);
     }
     if (result == 0) {
         result = sweep_edit_write(store);
@@ -539,6 +591,7 @@ static int group_settle(struct store *store)
     if (result != 0) {
         return result;
     }
+    round->gaps_from = gaps_from;
     for (; round->finished < end; round->finished++) {
         struct pending_removal *pending = round->members[round->finished];
         if (is_swept(pending, &round->held)) {
@@ -554,12 +607,22 @@ static int group_settle(struct store *store)
 // --- The step ------------------------------------------------------------------------------------
 
 // Trims may come with every commit, and a round costs about as much for many of them as for one.
+// If they have many names, their events share chunks, and each round thins those chunks again. The
+// sweep then waits longer, but not for many trims of one name, because readers walk through those.
 static bool should_gather_trims(struct store *store)
 {
     const struct sweep_round *round = &store->sweep->round;
-    return round->had_trims && !round->is_retry_wanted &&
-           store->sweep->now_ms - round->began_ms < TRIMS_GATHER_MS &&
-           atomic_load(&store->gone->pending_count) < SWEEP_TRIMS_GATHERED;
+    uint64_t waited_ms = store->sweep->now_ms - round->began_ms;
+    size_t count = atomic_load(&store->gone->pending_count);
+    if (!round->had_trims || round->is_retry_wanted) {
+        return false;
+    }
+    if (waited_ms < TRIMS_GATHER_MS && count < SWEEP_TRIMS_GATHERED) {
+        return true;
+    }
+    return count == atomic_load(&store->gone->pending_trims) && count < MANY_TRIMS_MAX &&
+           count < 4 * round->names_count && waited_ms < MANY_TRIMS_GATHER_MS_MAX &&
+           waited_ms < round->names_count * GATHER_MS_PER_NAME;
 }
 
 int sweep_step_round(struct store *store)

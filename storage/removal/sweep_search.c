@@ -18,6 +18,22 @@ void sweep_search_deinit(struct sweep_search *search)
     *search = (struct sweep_search){0};
 }
 
+// Finds the first range of the round's wanted counters from `counter` on.
+static bool find_wanted(const struct store *store, uint64_t counter, struct done_range *range_out)
+{
+    const struct position *wanted = &store->sweep->round.wanted;
+    uint32_t at =
+        version_vector_get(&wanted->vector, SWEEP_ANY_ACTOR) >= counter && wanted->vector.count > 0
+            ? 0
+            : wanted->vector.count + position_range_from(wanted, SWEEP_ANY_ACTOR, counter);
+    if (at == position_spans_count(wanted)) {
+        return false;
+    }
+    *range_out = position_span(wanted, at);
+    range_out->first = range_out->first > counter ? range_out->first : counter;
+    return true;
+}
+
 // --- The index -----------------------------------------------------------------------------------
 
 // Returns 0, INDEX_SCAN (also if the index has passed over a damaged chunk), or ERR_MEMORY.
@@ -101,6 +117,13 @@ static int take_hits(struct store *store, const struct sweep_search *search,
                      struct sweep_targets *targets)
 {
     uint64_t highest = highest_counter(&search->upper);
+    struct done_range wanted;
+    if (!find_wanted(store, last->counter, &wanted)) {
+        return INDEX_END;
+    }
+    if (wanted.first > last->counter + CHUNK_EVENTS_MAX) {
+        *last = (struct event_id){.counter = wanted.first - CHUNK_EVENTS_MAX};
+    }
     int result = index_cursor_seek(cursor, last->counter);
     for (unsigned i = 0; result == 0 && i < HITS_PER_STEP && targets->count < SWEEP_STEP_CHUNKS;
          i++) {
@@ -119,6 +142,9 @@ static int take_hits(struct store *store, const struct sweep_search *search,
             return err;
         }
         *last = id;
+        if (hit.first > wanted.last) {
+            break;
+        }
     }
     if (result < 0 && result != ERR_MEMORY) {
         store_lose_index(store, result);
@@ -234,11 +260,14 @@ static int step_scan(struct store *store, struct sweep_search *search,
         const struct version_entry *upper = &search->upper.entries[i];
         struct event_id last = {.counter = version_vector_get(&search->lower, upper->actor),
                                 .actor = upper->actor};
-        if (last.counter >= upper->counter) {
+        struct done_range wanted;
+        if (!find_wanted(store, last.counter + 1, &wanted) || wanted.first > upper->counter) {
             continue;
         }
+        last.counter = wanted.first - 1;
+        wanted.last = wanted.last < upper->counter ? wanted.last : upper->counter;
         struct sweep_targets targets = {0};
-        int result = find_in_strand(&store->sweep->edit, &last, upper->counter, &targets);
+        int result = find_in_strand(&store->sweep->edit, &last, wanted.last, &targets);
         if (result == 0) {
             result = sweep_and_write(store, &targets, damaged);
         }

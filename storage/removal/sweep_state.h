@@ -2,9 +2,11 @@
 // to the thread that runs store_step_sweep.
 #pragma once
 
+#include "proto/base/planted.h"
 #include "proto/model/thin_chunk.h"
 #include "storage/index/rows.h"
 #include "storage/removal/due_list.h"
+#include "storage/removal/gone_records.h"
 #include "storage/removal/sweep.h"
 #include "storage/store_state.h"
 
@@ -58,6 +60,23 @@ static inline void sweep_targets_add(struct sweep_targets *targets, struct event
     targets->items[targets->count++] = (struct sweep_target){.id = id, .drops_event = drops_event};
 }
 
+// A position with only this actor is a set of counters.
+enum { SWEEP_ANY_ACTOR = 1 };
+
+// The batch that settles some members of a round.
+struct sweep_settling {
+    struct disk_batch *batch;
+    struct record_reader reader;
+    const struct pending_removal *pending; // the member that is being settled
+    struct sweep_targets targets;
+    struct record_reader gaps;
+    struct bytes trims_name;
+    struct position trims; // of the settled trims of that name
+    uint64_t gaps_from;    // the member has dropped the stored gaps that end below this counter
+    const struct pending_removal *gap_put; // the last stored gap in the batch, or NULL
+    struct done_range gaps_put;            // the last counters of all those with its name
+};
+
 // One batch of changes, from sweep_edit_begin to sweep_edit_end.
 struct sweep_edit {
     struct disk_batch *batch;
@@ -98,6 +117,8 @@ struct sweep_round {
     size_t finished;
     size_t group_end; // equals `finished` between groups
     bool is_searching;
+    uint64_t gaps_from; // as in struct sweep_settling, for the first member that is not finished
+    struct position wanted; // includes the counters of all events that the round must take
     struct sweep_search search;
     struct version_vector held;    // at the beginning
     struct version_vector damaged; // as in the edit, for the whole group
@@ -105,7 +126,8 @@ struct sweep_round {
     uint64_t blocked_first;        // the lowest serial of a removal that met damage, or 0
     uint64_t blocked_last;
     bool is_retry_wanted;
-    bool had_trims; // among the members of this round, or of the last one
+    bool had_trims;     // among the members of this round, or of the last one
+    size_t names_count; // of the members that are prepared
     uint64_t began_ms;
     uint64_t retried_ms;      // when the last round began that included those removals
     unsigned retried_repairs; // sweep.repairs at that time
@@ -149,6 +171,14 @@ struct sweep_checkpoints {
     uint64_t next_at;           // the next pass begins when sweep.system_chunks reaches it
 };
 
+// No event of a namespace below this number needs a stub for its number, or ends such a stub.
+struct sweep_version {
+    uint64_t hash; // of the name and the series
+    uint64_t number;
+};
+
+enum { SWEEP_VERSIONS_COUNT = IS_CHECKED ? 2 : 32768 };
+
 struct sweep {
     struct sweep_edit edit;
     struct sweep_round round;
@@ -183,6 +213,9 @@ struct sweep {
     uint64_t erased_serial;
     int erasure_error;
     struct reason erasure_reason;
+
+    struct sweep_version
+        versions[SWEEP_VERSIONS_COUNT]; // the sweep's; each at its hash's remainder
 };
 
 // --- sweep.c ---
@@ -244,6 +277,20 @@ int sweep_search_step(struct store *store, struct sweep_search *search,
 // Edits the next chunks after *last that are listed up to `due_ms`, and moves *last. Returns 0,
 // SWEEP_IDLE at the end, or ERR_*.
 int sweep_edit_due(struct store *store, uint64_t due_ms, struct due_entry *last) MUST_CHECK;
+
+// --- sweep_trims.c ---
+
+// Sets `counters` to those of the events that the trims among these members of one name take, and
+// that no settled trim has taken. ERR_*.
+int sweep_trims_find_new(struct store *store, struct pending_removal *const *members, size_t count,
+                         struct position *counters) MUST_CHECK;
+
+// Drops the stored gaps that the member covers. 0, SWEEP_AGAIN if it needs another batch, ERR_*.
+int sweep_trims_drop_gaps(struct store *store, struct sweep_settling *settling) MUST_CHECK;
+
+// Settles the member, which stores this gap. ERR_*.
+int sweep_trims_settle_gap(struct store *store, struct sweep_settling *settling,
+                           const struct gap *gap) MUST_CHECK;
 
 // --- sweep_round.c ---
 

@@ -5,6 +5,7 @@
 // number has no limit. `meta` has a record for it, by which the sweep of a later number finds it:
 //   "stub/", the namespace -> the number, and the key of the stub's chunk
 
+#include "proto/base/hash.h"
 #include "proto/base/planted.h"
 #include "storage/indexer/indexer.h"
 #include "storage/removal/sweep_state.h"
@@ -58,7 +59,8 @@ static int rows_failed(struct store *store, int error)
 }
 
 // Lists the stub of an earlier last number for a visit, and records this one if it is the last.
-static int replace_record(struct judge *judge, struct bytes name, uint64_t number, bool is_last)
+static int replace_record(struct judge *judge, struct bytes name, uint64_t number, bool is_last,
+                          bool *has_none_out)
 {
     uint8_t room[PREFIX_LENGTH + NAMESPACE_BYTES_MAX] = META_STUB;
     uint8_t value[RECORD_LENGTH];
@@ -80,13 +82,20 @@ static int replace_record(struct judge *judge, struct bytes name, uint64_t numbe
         disk_batch_put(edit->batch, LOG_META, key, bytes_of(value, sizeof value));
         edit->is_empty = false;
     }
+    *has_none_out = result == DISK_NOT_FOUND && !is_last;
     return result < 0 ? result : 0;
 }
 
+// The index and `meta` are asked once for all the events that a trim takes from many chunks.
 static int judge_number(struct judge *judge, const struct event *event, bool *keeps)
 {
     struct event_number number;
     if (!event_number_of(event, &number)) {
+        return 0;
+    }
+    uint64_t hash = hash64_keyed(event->name, judge->store->config.seed + judge->header->actor);
+    struct sweep_version *known = &judge->store->sweep->versions[hash % SWEEP_VERSIONS_COUNT];
+    if (known->hash == hash && number.number < known->number) {
         return 0;
     }
     bool is_new_name = !bytes_equal(judge->name, event->name);
@@ -99,7 +108,14 @@ static int judge_number(struct judge *judge, const struct event *event, bool *ke
     }
     bool is_last = number.number >= judge->version && !IS_PLANTED(PLANTED_NUMBERS_RESTART);
     *keeps |= is_last;
-    return is_new_name || is_last ? replace_record(judge, event->name, number.number, is_last) : 0;
+    bool has_no_record = false;
+    int err = is_new_name || is_last
+                  ? replace_record(judge, event->name, number.number, is_last, &has_no_record)
+                  : 0;
+    if (has_no_record) {
+        *known = (struct sweep_version){hash, judge->version};
+    }
+    return err;
 }
 
 static bool keep_for(struct judge *judge, uint64_t since_ms, uint64_t kept_ms)

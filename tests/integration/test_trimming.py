@@ -1,8 +1,12 @@
 #!/usr/bin/env python3
 """Numbered requests with steps: trims, deletes, and appends to several namespaces in one slot."""
 
+import bisect
+import json
 import os
+import pathlib
 import random
+import re
 import shutil
 import struct
 
@@ -75,7 +79,9 @@ class Model:
             return DONE, first, result[2]
         if kind == DELETE:
             before = len(self.kept)
-            self.kept = [entry for entry in self.kept if entry != (time, number)]
+            at = bisect.bisect_left(self.kept, (time, number))
+            if self.kept[at : at + 1] == [(time, number)]:
+                del self.kept[at]
             return DONE, before - len(self.kept), 0
         excess = max(0, len(self.kept) - number)
         if kind == TRIM_BEFORE:
@@ -114,11 +120,12 @@ def some_request(rng, models):
     return [step(DELETE, name, number=id[1], time=id[0]) for name, id in zip(names, ids)]
 
 
-def run_at_random(rng, node, models, rounds):
+def run_at_random(rng, node, models, rounds, draw=None):
     """Sends pipelines of requests, and compares every result with the models."""
     with wire.Connection(node) as connection:
         for _ in range(rounds):
-            requests = [some_request(rng, models) for _ in range(rng.choice([1, 6]))]
+            count = rng.choice([1, 6])
+            requests = [draw() if draw else some_request(rng, models) for _ in range(count)]
             ids = [send(connection, request) for request in requests]
             replies = {reply[1]: reply for reply in (connection.receive(30) for _ in ids)}
             for id, request in zip(ids, requests):
@@ -202,16 +209,100 @@ def deleting_around_a_stuck_event_leaves_one_removal(folder):
     wait_until(lambda: len(removals(server)) == 1, "the sweep drops superseded removals", 30)
 
 
+def delete(node, name, time, numbers):
+    """Returns how many of the events were deleted."""
+    results = run(node, *[step(DELETE, name, number=number, time=time) for number in numbers])
+    expect_equal({result[0] for result in results}, {DONE}, "outcomes")
+    return sum(result[1] for result in results)
+
+
+def newest_removal_length(node):
+    return len(json.dumps(removals(node)[-1]))
+
+
 @test
-def a_delete_is_refused_if_it_needs_too_many_gaps(folder):
+def the_limit_of_gaps_ends_with_the_upgrade(folder):
     server = Server(folder)
-    ((_, _, time),) = run(server, step(APPEND, "/a", 2 * GAPS_MAX + 3))
+    server.stop()
+    identity = pathlib.Path(server.data, "identity")
+    text = re.sub(r"cluster-format: \d+", "cluster-format: 2", identity.read_text(encoding="utf-8"))
+    identity.write_text(text, encoding="utf-8")
+    server.start()
+    last = 2 * GAPS_MAX + 7
+    ((_, _, time),) = run(server, step(APPEND, "/a", last))
     order = [*range(2, 2 * GAPS_MAX + 3, 2), 3, 2 * GAPS_MAX + 2]
     results = run(server, *[step(DELETE, "/a", number=number, time=time) for number in order])
     expected = [(DONE, 1, 0)] * GAPS_MAX + [(TOO_MANY_GAPS, 0, 0)] + [(DONE, 1, 0)] * 2
     expect_equal(results, expected, "results")
+    with Resp(server.port) as client:
+        refusal = client.call("XDEL", "/a", f"{time}-{last - 1}")
+        expect("weir cluster upgrade" in refusal, "no remedy", refusal)
     server.restart()
-    expect_equal(run(server, step(TRIM_LENGTH, "/a"))[0][1], GAPS_MAX + 1, "trimmed")
+    server.weir("cluster", "upgrade", "--yes")
+    expect_equal(delete(server, "/a", time, [last - 1, last - 3]), 2, "deleted after the upgrade")
+    server.restart()
+    expect_equal(delete(server, "/a", time, [100, 101, 102]), 1, "deleted among the old gaps")
+    expect(newest_removal_length(server) < 8000, "the trim still repeats the old gaps")
+    kept = [n for n in range(1, last + 1, 2) if n not in (3, 101)]
+    expect_equal(numbers(server, "/a"), kept, "events")
+    expect_equal(length(server, "/a"), len(kept), "length")
+    expect_equal(run(server, step(TRIM_LENGTH, "/a", number=9))[0][1], len(kept) - 9, "trimmed")
+    expect_equal(numbers(server, "/a"), kept[-9:], "events")
+
+
+@test
+def a_trim_does_not_grow_with_the_gaps_and_no_removal_outlives_its_gap(folder):
+    server = Server(folder)
+    count = 2 * GAPS_MAX + 2001
+    ((_, _, time),) = run(server, step(APPEND, "/a", count))
+    expect_equal(delete(server, "/a", time, range(2, count, 2)), count // 2, "deleted")
+    expect(newest_removal_length(server) < 8000, "the trim repeats all gaps")
+    expect_equal(length(server, "/a"), count // 2 + 1, "length")
+    expect_equal(delete(server, "/a", time, range(3, count // 2, 2)), count // 4 - 1, "deleted")
+    server.restart()
+    expect_equal(delete(server, "/a", time, range(count, 1, -1)), count // 4 + 1, "deleted")
+    expect_equal(numbers(server, "/a"), [1], "events")
+    expect_equal(length(server, "/a"), 1, "length")
+    wait_until(lambda: len(removals(server)) == 1, "the sweep drops the stored gaps", 30)
+
+
+def some_request_among_gaps(rng, model):
+    """Leaves many gaps, joins them anywhere, and trims across few or many of them."""
+    kind = rng.random()
+    if kind < 0.15 or len(model.kept) < 500:
+        return [step(APPEND, "/a", rng.choice([1, 7, 200])) for _ in range(8)]
+    if kind < 0.85:
+        start = rng.choice([0, len(model.kept) - 400, rng.randrange(len(model.kept))])
+        ids = model.kept[start :: rng.choice([1, 2, 3, 50])][: rng.choice([1, 20, 200])]
+        ids += [some_id(rng, model) for _ in range(rng.choice([0, 3]))]
+        rng.choice([sorted, list.reverse, rng.shuffle])(ids)
+        return [step(DELETE, "/a", number=number, time=time) for time, number in ids]
+    trims = []
+    for count in rng.choices([1, 2, 30, 300], k=rng.choice([1, 3])):
+        time, number = model.kept[count]
+        by_length = step(TRIM_LENGTH, "/a", number=len(model.kept) - count)
+        trims.append(rng.choice([by_length, step(TRIM_BEFORE, "/a", number=number, time=time)]))
+    return trims
+
+
+@test
+def steps_among_stored_gaps_agree_with_a_model(folder):
+    rng = random.Random(test_seed(3))
+    models = {"/a": Model()}
+    server = Server(folder)
+    for life in range(3):
+        run_at_random(rng, server, models, 12, lambda: some_request_among_gaps(rng, models["/a"]))
+        expect_models(server, models)
+        server.kill()
+        if life == 1:
+            shutil.rmtree(os.path.join(server.data, "index"))
+        server.start()
+    kept = models["/a"].kept
+    expect(len(removals(server)) > 50, "too few gaps were stored")
+    events = server.events("-n", "/a")
+    for at in (len(kept) // 10, len(kept) * 9 // 10):
+        server.weir("rm", "--namespace", "/a", "--before", events[at]["id"], "--yes")
+        expect_equal(length(server, "/a"), len(kept) - at, "length after rm")
 
 
 @test

@@ -249,7 +249,7 @@ static void delete_entries(struct model_streams *model, struct model_key *key)
     struct dialogue *dialogue = model->dialogue;
     unsigned count = 0;
     dialogue_begin(dialogue, "XDEL %s", key->name);
-    for (unsigned left = 1 + dialogue_below(dialogue, 3); left > 0; left--) {
+    for (unsigned left = 1 + dialogue_below(dialogue, 5); left > 0; left--) {
         struct event_number id = streams_choose_id(model, key);
         bool is_wrong = id.number == 0 || dialogue_chance(dialogue, 15);
         text_add(&dialogue->request, " " ENTRY_ID_FORMAT, id.time_ms + is_wrong, id.number);

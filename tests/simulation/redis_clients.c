@@ -183,7 +183,7 @@ static struct step choose_trim(struct redis_client *client, uint8_t name, enum s
 {
     struct event_number id = kind == STEP_TRIM_LENGTH
                                  ? (struct event_number){.number = 2 + below(client, 30)}
-                                 : choose_id(client, name, kind == STEP_DELETE ? 6 : 30);
+                                 : choose_id(client, name, kind == STEP_DELETE ? 10 : 30);
     return (struct step){kind, bytes_of_text(HISTORY_NAMES[name]), .number = id.number,
                          .time_ms = id.time_ms};
 }
@@ -248,10 +248,10 @@ static void send_adds(struct redis_client *client, uint8_t name)
 
 static void send_trim(struct redis_client *client, uint8_t name)
 {
-    static const enum step_kind KINDS[] = {STEP_DELETE, STEP_DELETE, STEP_TRIM_LENGTH,
-                                           STEP_TRIM_BEFORE};
+    static const enum step_kind KINDS[] = {STEP_DELETE, STEP_DELETE,      STEP_DELETE,
+                                           STEP_DELETE, STEP_TRIM_LENGTH, STEP_TRIM_BEFORE};
     char words[64];
-    struct step trim = choose_trim(client, name, KINDS[below(client, 4)]);
+    struct step trim = choose_trim(client, name, KINDS[below(client, 6)]);
     attach_trim(client, begin(client, COMMAND_TRIM, name), &trim, words);
     send_line(client, "%s %s%s", trim.kind == STEP_DELETE ? "XDEL" : "XTRIM", HISTORY_NAMES[name],
               words);

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "proto/model/format.h"
 #include "proto/model/glob.h"
 #include "proto/model/member_event.h"
 #include "proto/model/subscription_event.h"
@@ -199,6 +200,9 @@ static bool trims_to_removed_event(const struct removal_book *book,
 {
     const struct history *history = &book->world->history;
     struct trimmed trimmed = {0};
+    if (trimmed_is_stored_gap(trim->removal.trimmed)) {
+        return false;
+    }
     memory_must(trimmed_decode(trim->removal.trimmed, &trimmed));
     uint64_t floor = trimmed.floor;
     trimmed_deinit(&trimmed);
@@ -274,6 +278,18 @@ static void find_sources(struct known_removal *known)
     }
 }
 
+static void note_stored_gaps(const struct machine *writer, struct bytes trimmed)
+{
+    if (trimmed_is_stored_gap(trimmed)) {
+        world_note(writer->world, RARE_GAP_STORED);
+    }
+    if ((trimmed_is_stored_gap(trimmed) || trimmed_has_stored_gaps(trimmed)) &&
+        identity_format(&writer->identity) < FORMAT_COMPACT) {
+        world_violation(writer->world, "removed", "m%u stores a gap before the upgrade",
+                        writer->index);
+    }
+}
+
 static void take_removal(struct removal_book *book, const struct machine *writer,
                          struct known_removal known, struct bytes data)
 {
@@ -292,6 +308,7 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     if (known.removal.due_ms != 0 && known.has_sources) {
         world_note(book->world, RARE_LISTS_SUMMARISED);
     }
+    note_stored_gaps(writer, known.removal.trimmed);
     known.removal.details = bytes_of(NULL, 0);
     known.removal.names.text = bytes_of(NULL, 0);
     known.removal.trimmed.data = NULL; // only its length is used
@@ -430,6 +447,33 @@ static bool is_replaced_by_rescue(const struct removal_book *book, uint16_t acto
     return false;
 }
 
+// Whatever the leader leaves out of a trim, the later removals of its series must still take it.
+static void check_swept_trim(const struct machine *machine, const struct history_event *event)
+{
+    const struct removal_book *book = &machine->world->removals;
+    const struct known_removal *swept = &book->removals[event->removal];
+    if (swept->removal.trimmed.length == 0) {
+        return;
+    }
+    struct removal later = {.names = swept->removal.names, .trimmed = bytes_of_text("a trim")};
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        const struct known_removal *known = &book->removals[i];
+        if (known->names == swept->names && known->removal.trimmed.length > 0 &&
+            known->id.actor == swept->id.actor && known->id.counter > swept->id.counter) {
+            memory_must(position_merge(&later.position, &known->removal.position));
+        }
+    }
+    if (!removal_covers(&later, &swept->removal)) {
+        world_violation(machine->world, "removed",
+                        "m%u has swept trim %" PRIu64 ".%u, which no later removals cover",
+                        machine->index, swept->id.counter, swept->id.actor);
+    }
+    removal_deinit(&later);
+    if (trimmed_is_stored_gap(swept->removal.trimmed)) {
+        world_note(machine->world, RARE_STORED_GAP_SWEPT);
+    }
+}
+
 void removal_book_check_holes(const struct machine *machine, const struct history_strand *strand,
                               uint16_t actor, uint32_t chunk, uint64_t gone)
 {
@@ -438,6 +482,9 @@ void removal_book_check_holes(const struct machine *machine, const struct histor
         const struct history_event *event = &strand->events[known->event_first + i];
         if (!(gone >> i & 1) || event->removed_ns > 0) {
             continue;
+        }
+        if (event->kind == KIND_REMOVAL && strand->is_series) {
+            check_swept_trim(machine, event);
         }
         if (history_may_be_superseded(&machine->world->history, strand, known->event_first + i) ||
             is_replaced_by_rescue(&machine->world->removals, actor, event)) {

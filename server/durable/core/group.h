@@ -172,6 +172,10 @@ struct group_action;
 uint32_t group_list_in_flight(struct group *group, consumer_id id, struct group_action *out,
                               uint32_t max);
 
+// Finds the first run that is not done and has one of these events. Its consumer is 0 unless it is
+// in flight.
+bool group_find_open(struct group *group, struct done_range range, struct group_action *found_out);
+
 enum group_lease {
     GROUP_LEASE_HELD,    // in flight at this consumer
     GROUP_LEASE_OTHER,   // in flight at another consumer

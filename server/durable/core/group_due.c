@@ -112,6 +112,17 @@ static bool has_passed_far(const struct group *group)
     return group->passed >= (group->is_flushing ? PASSED_LET_GO_MAX : PASSED_MAX);
 }
 
+// Each checkpoint repeats a range for every pending entry of a Redis group, and such entries may
+// pile up for long. So the group finishes several entries for each of them before it writes again.
+static bool has_finished_many(const struct group *group)
+{
+    uint64_t pending = group->passive_count > 0 && group->numbered.first
+                           ? group->open_events - group->first_waiting
+                           : 0;
+    return group->uncovered >= group->checkpoint_every &&
+           group->uncovered / FINISHED_PER_PENDING >= pending;
+}
+
 // When one is due; never, while one is being written or nothing was done.
 static struct instant checkpoint_due(const struct group *group)
 {
@@ -124,7 +135,7 @@ static struct instant checkpoint_due(const struct group *group)
     if (group->is_flushing || is_far) {
         return not_before;
     }
-    if (group->uncovered >= group->checkpoint_every) {
+    if (has_finished_many(group)) {
         due = instant_earlier(due, group->many_not_before);
     }
     return due.ns > not_before.ns ? due : not_before;

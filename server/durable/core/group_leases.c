@@ -52,6 +52,22 @@ uint32_t group_list_in_flight(struct group *group, consumer_id id, struct group_
     return count;
 }
 
+bool group_find_open(struct group *group, struct done_range range, struct group_action *found_out)
+{
+    struct segment *segment = segment_find(group, range.actor, range.first, range.last);
+    while (segment && segment->state == SEGMENT_DONE) {
+        segment = segment_in(segment_next(segment), range.actor, range.last);
+    }
+    if (!segment) {
+        return false;
+    }
+    *found_out = (struct group_action){
+        .consumer = segment->state == SEGMENT_IN_FLIGHT ? segment->consumer->id : 0,
+        .run = segment_run(segment),
+    };
+    return true;
+}
+
 static enum group_lease lease_of(const struct segment *segment, consumer_id id)
 {
     switch (segment->state) {

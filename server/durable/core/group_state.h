@@ -18,6 +18,7 @@
 enum {
     PARKINGS_AT_ONCE = 16,
     CHECKPOINTS_APART_MS = 20, // those that are written because so many are done
+    FINISHED_PER_PENDING = 8,  // between two of those, in a group with named holders
     PASSED_MAX = 1000000,      // events that the reader may come on without a checkpoint
     PASSED_LET_GO_MAX = 65536, // the same when the group goes, or has nobody any more
     PARK_RETRY_MS = 1000,      // after one could not be written

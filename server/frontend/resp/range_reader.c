@@ -97,7 +97,7 @@ static void set_state(struct range_reader *reader, const struct reply_version *s
     reader->state = *state;
     reader->page = (struct request_page){
         .first = state->from_number > state->first ? state->from_number : state->first,
-        .last = state->length > 0 ? state->until_number - 1 : 0,
+        .last = state->length > 0 ? state->last_number : 0,
         .events_max = (uint32_t)events_wanted(reader),
         .is_forward = !reader->query.is_reverse,
     };

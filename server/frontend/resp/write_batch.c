@@ -48,8 +48,8 @@ int write_batch_submit(const struct write_batch *batch, struct resp_call *call, 
 bool write_step_error(struct resp_reply *reply, enum step_outcome outcome)
 {
     static const char TOO_MANY_GAPS[] =
-        "ERR some entries were not deleted, because the stream has too many gaps: delete the "
-        "entries between the gaps, or trim the stream";
+        "ERR some entries were not deleted, because the stream has too many gaps: run "
+        "`weir cluster upgrade`, which lifts this limit";
     switch (outcome) {
     case STEP_PLAIN_ONLY:
         resp_write_error(reply, bytes_of_text(TEXT_PLAIN_ONLY));

@@ -4,6 +4,7 @@
 #include "tests/unit/server/numbered/leader_fixture.h"
 
 #include "proto/model/chunk.h"
+#include "proto/model/format.h"
 #include "proto/model/removal.h"
 #include "tests/unit/check_main.h"
 
@@ -266,6 +267,11 @@ static const struct version_vector *env_vector(void *context)
     return &((struct leader_fixture *)context)->vector;
 }
 
+static uint32_t env_format(void *context)
+{
+    return FORMAT_NEWEST;
+}
+
 static uint64_t env_series_start(void *context, uint16_t series)
 {
     return 0;
@@ -314,7 +320,7 @@ struct leader_fixture *fixture_new(struct leader_config limits)
     struct leader_config config = {
         .env = {fixture, env_series, env_propose, env_read, env_ordinal, env_clock, env_refusal,
                 env_wall_ms, env_compress_state, env_wake, env_foreign_ordinal, env_vector,
-                env_removals_pending, env_series_start},
+                env_removals_pending, env_series_start, env_format},
         .cache_bytes_max = limits.cache_bytes_max ? limits.cache_bytes_max : 16 * MIB,
         .lag_events_max = limits.lag_events_max ? limits.lag_events_max : 1000000,
         .request_bytes_max = limits.request_bytes_max ? limits.request_bytes_max : 16 * MIB,

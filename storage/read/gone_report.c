@@ -1,0 +1,49 @@
+#include "storage/read/gone_report.h"
+
+#include "proto/model/gone_notice.h"
+#include "proto/model/removal.h"
+
+void report_clear(struct gone_report *report)
+{
+    buffer_clear(&report->names);
+    version_vector_clear(&report->up_to);
+    version_vector_clear(&report->certain);
+    version_vector_clear(&report->sources);
+    version_vector_clear(&report->awaited);
+    report->flags = 0;
+    report->covers_filter = false;
+}
+
+// The report is certain if any of its losses is, and then has the names of such a loss.
+static int report_add_names(struct gone_report *report, const struct loss *loss)
+{
+    bool is_first = report->names.length == 0;
+    bool was_maybe = is_first || (report->flags & GONE_MAYBE);
+    bool is_maybe = loss->flags & GONE_MAYBE;
+    bool are_other = !is_first && !bytes_equal(buffer_bytes(&report->names), loss->names);
+    report->flags |= loss->flags | (are_other ? GONE_SEVERAL | GONE_PARTLY : 0);
+    if (!was_maybe || !is_maybe) {
+        report->flags &= ~(uint32_t)GONE_MAYBE;
+    }
+    if (!is_first && (!was_maybe || is_maybe)) {
+        return 0;
+    }
+    buffer_clear(&report->names);
+    return buffer_append(&report->names, loss->names);
+}
+
+int report_add(struct gone_report *report, const struct loss *loss)
+{
+    const struct removal view = {.position = *loss->position};
+    struct event_id removal = loss->removal;
+    if (report_add_names(report, loss) || removal_raise_bound(&view, &report->up_to)) {
+        return ERR_MEMORY;
+    }
+    if (event_id_is_none(removal)) {
+        return 0;
+    }
+    if (!(loss->flags & GONE_MAYBE) && removal_raise_bound(&view, &report->certain)) {
+        return ERR_MEMORY;
+    }
+    return version_vector_raise(&report->sources, removal.actor, removal.counter);
+}
