@@ -309,10 +309,23 @@ void service_turn(struct service *service, struct instant now)
     hand_over(service);
 }
 
+// The slot of many numbered requests is a single append. The commit thread can sync it while the
+// loop sends the answers of the previous slot.
+static bool has_many_ready(const struct service *service)
+{
+    enum { MANY_SESSIONS = 4 };
+    const struct list_node *link = service->ready.next;
+    int count = 0;
+    for (; link != &service->ready && count < MANY_SESSIONS; link = link->next) {
+        count++;
+    }
+    return count == MANY_SESSIONS;
+}
+
 struct claim service_turn_or_claim(struct service *service, struct instant now, bool may_read)
 {
     run_turn(service, now);
-    if (store_port_claim_commit(service->port)) {
+    if (!has_many_ready(service) && store_port_claim_commit(service->port)) {
         hand_over_read(service);
         return (struct claim){.service = service};
     }
