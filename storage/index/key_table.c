@@ -24,7 +24,7 @@
 
 enum {
     HASH_BITS = 48,
-    ROOT_BITS = 9,
+    ROOT_BITS = 6,
     LEVEL_BITS = 3,
     LEVEL_MAX = (HASH_BITS - ROOT_BITS) / LEVEL_BITS,
     ENTRY_LENGTH = 10,

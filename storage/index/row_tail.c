@@ -1,9 +1,9 @@
 // Names, runs and keys are appended to one arena that never moves, and refer to each other by their
 // positions in it. One hash table finds names and keys. A release store makes an entry visible.
 //
-// The runs of a name form a list from the newest to the oldest. Each run also has a jump further
-// back, so that a search takes a logarithmic number of steps (Myers, "An applicative random-access
-// stack").
+// The runs of a name form a list from the newest to the oldest. Every 16th run is a mark, and
+// the others can jump to the last mark before them. Marks jump further back, so that a search takes
+// a logarithmic number of steps (Myers, "An applicative random-access stack").
 
 #include "storage/index/row_tail.h"
 
@@ -20,6 +20,7 @@ enum {
     KEY_TAG = 1 << POSITION_BITS, // set in the tags of keys, and clear in those of names
     TAIL_BYTES_MIN = 4 * NAMESPACE_BYTES_MAX,
     TAIL_BYTES_MAX = WORD_BYTES << POSITION_BITS,
+    RUNS_PER_MARK = 16,
     BYTES_PER_SLOT = 32, // an entry with a slot takes at least 56 bytes, so the table never fills
 };
 
@@ -235,12 +236,22 @@ static uint32_t depth_at(const struct row_tail *tail, uint32_t position)
 }
 
 // Two jumps of the same length are joined into one.
-static uint32_t jump_after(const struct row_tail *tail, uint32_t previous)
+static uint32_t jump_after_mark(const struct row_tail *tail, uint32_t previous)
 {
     const struct tail_run *near = entry_or_null(tail, previous);
     const struct tail_run *far = near ? entry_or_null(tail, near->jump) : NULL;
     bool joins = far && near->depth - far->depth == far->depth - depth_at(tail, far->jump);
     return joins ? far->jump : previous;
+}
+
+static uint32_t jump_after(const struct row_tail *tail, uint32_t previous)
+{
+    const struct tail_run *before = entry_or_null(tail, previous);
+    if (!before || before->depth % RUNS_PER_MARK == 0) {
+        return previous;
+    }
+    bool is_mark = (before->depth + 1) % RUNS_PER_MARK == 0;
+    return is_mark ? jump_after_mark(tail, before->jump) : before->jump;
 }
 
 int row_tail_add_run(struct row_tail *tail, struct bytes text, const struct row *run)
