@@ -101,6 +101,7 @@ storage_sources = files(
   'read/reader.c',
   'read/readers.c',
   'read/remaining.c',
+  'read/removed_names.c',
   'read/source.c',
   'read/trim_reader.c',
   'removal/due_list.c',

@@ -533,6 +533,12 @@ enum { REQUEST_KEPT_MS = 10 * 60 * 1000 }; // a request's key or sequence is rem
 // keeps the stubs of their requests, whatever their timestamps. Call it before setting a time.
 void store_set_first_recent(struct store *store, uint64_t ordinal);
 
+// Visits the names of the removals above `after`, up to the port's serial. Returns false if that
+// leaves one out: a pattern, a loss, or a removal that is settled. `visit` must not use the store.
+typedef void removed_name_visit(void *context, struct bytes name);
+bool store_port_visit_removed_names(struct store_port *port, uint64_t after,
+                                    removed_name_visit *visit, void *context);
+
 // Notes that the actor is retired, so that no read waits for a removal after its seal. ERR_MEMORY.
 int store_note_seal(struct store *store, uint16_t actor, uint64_t seal) MUST_CHECK;
 

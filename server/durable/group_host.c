@@ -106,6 +106,7 @@ static int make_group(struct hosting *hosting)
         hosting->generation = subscription_fold_generation(fold);
         hosting->group = group;
         hosting->gone_serial = store_port_gone_serial(hosting->groups->service->port);
+        host_watch_removals(hosting);
     }
     return err;
 }
@@ -149,6 +150,7 @@ static void stop_group(struct hosting *hosting)
     reader_close(hosting);
     deliver_close(hosting);
     writer_close(hosting);
+    host_unwatch_removals(hosting);
     if (hosting->group) {
         struct group_counts counts = group_counts(hosting->group);
         hosting->durable->metrics.acked += counts.acked;

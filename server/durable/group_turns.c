@@ -5,6 +5,7 @@
 
 static void run_turn(struct hosting *hosting)
 {
+    host_skip_removals(hosting);
     if (!host_turn(hosting)) {
         return;
     }
@@ -24,23 +25,6 @@ static void mark_readers(struct groups *groups)
     }
 }
 
-// A removal may end leases in a group that has nothing else to do.
-static void mark_holders(struct groups *groups)
-{
-    uint64_t serial = store_port_gone_serial(groups->service->port);
-    if (groups->gone_serial == serial || groups->holders_count == 0) {
-        return;
-    }
-    groups->gone_serial = serial;
-    LIST_FOR_EACH(&groups->hostings, link)
-    {
-        struct hosting *hosting = container_of(link, struct hosting, link);
-        if (hosting->holders.first) {
-            host_mark(hosting);
-        }
-    }
-}
-
 void groups_turn(struct groups *groups, bool has_all_news, struct event_id branch)
 {
     struct list_node due; // each group gets one turn, and marks itself if it needs another
@@ -51,7 +35,7 @@ void groups_turn(struct groups *groups, bool has_all_news, struct event_id branc
     groups->has_all_news = has_all_news;
     groups->branch = branch;
     mark_readers(groups);
-    mark_holders(groups);
+    groups_take_removals(groups);
     list_init(&due);
     for (int i = 0; i < HOSTS_PER_TURN_MAX && (link = list_first(&groups->ready)) != NULL; i++) {
         list_remove(link);

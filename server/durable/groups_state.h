@@ -177,6 +177,9 @@ struct hosting {
     uint64_t leases_checked;        // the highest leases_serial whose reads are back
     uint32_t checks_count;          // reads of deliver_check that are not back
 
+    struct tree_node by_name;  // `low` is 0 while it is not in the tree
+    uint64_t concerned_serial; // the removals above it, up to groups.gone_serial, do not concern it
+
     struct checkpoint *checkpoint; // that is being written; NULL: none
 };
 
@@ -191,7 +194,10 @@ struct groups {
     struct list_node changes;    // being written
     struct list_node lag_counts; // group_lag.c
     uint32_t resting_count;      // of the hostings
-    uint64_t gone_serial;   // of the last removal for which the groups with holders were marked
+    struct tree by_name;         // the hostings that have a group (group_removals.c)
+    uint32_t by_name_count;
+    uint64_t watches;       // insertions into that tree so far
+    uint64_t gone_serial;   // of the last removal whose groups were looked for
     uint32_t holders_count; // of all hostings
     bool has_all_news;      // see groups_turn
     struct event_id branch; // likewise
@@ -312,6 +318,18 @@ void durable_reset_gone(struct durable *durable);
 
 // Keeps a read's report for `subscriptions show`. Without memory the older notice stays.
 void durable_keep_report(struct durable *durable, const struct gone_report *report);
+
+// --- group_removals.c --------------------------------------------------------------------------
+
+// Call them when the hosting has got a new group and filter, and when it loses that group.
+void host_watch_removals(struct hosting *hosting);
+void host_unwatch_removals(struct hosting *hosting);
+
+// Marks the groups with holders that new removals may concern.
+void groups_take_removals(struct groups *groups);
+
+// Raises the group's serials past the removals of other namespaces.
+void host_skip_removals(struct hosting *hosting);
 
 // --- group_lag.c -------------------------------------------------------------------------------
 

@@ -239,6 +239,34 @@ START_TEST(a_removal_ends_leases)
 }
 END_TEST
 
+static void remove_name(const char *name)
+{
+    struct worker administrator;
+    worker_open(&administrator, coordinator);
+    session_set_administrator(administrator.session);
+    submit(&administrator, &(struct request){REQUEST_REMOVE, .remove.name = bytes_of_text(name)});
+    cluster_pass_ms(&fixture, 1000);
+    EXPECT(answer(&administrator), "");
+    worker_close(&administrator);
+}
+
+START_TEST(only_removals_of_its_namespace_give_a_group_a_turn)
+{
+    begin_with_events(false, 3);
+    produce_to(&fixture, "/other", bytes_of(NULL, 0), 1);
+    EXPECT(take(&first, "a", 3), "1 2 3 ");
+    cluster_pass_ms(&fixture, 100);
+    const struct hosting *hosting =
+        durable_find(attachments_at(coordinator)->groups, bytes_of_text(GROUP_NAME))->hosting;
+    remove_name("/other");
+    ck_assert_uint_eq(store_port_gone_serial(fixture.nodes[coordinator].service->port), 1);
+    ck_assert_uint_eq(hosting->leases_serial, 0);
+    ck_assert_uint_eq(coordinated().counts.in_flight, 3);
+    remove_name(EVENTS_SPACE);
+    ck_assert_uint_eq(coordinated().counts.in_flight, 0);
+}
+END_TEST
+
 START_TEST(the_next_coordinator_accepts_leases)
 {
     begin_with_events(true, 4);
@@ -375,6 +403,7 @@ int main(void)
         a_take_at_a_stalled_coordinator_times_out_and_the_next_one_serves,
         a_take_does_not_wait_for_events_after_a_seal,
         an_answer_that_crosses_the_cancellation_goes_back,
+        only_removals_of_its_namespace_give_a_group_a_turn,
         the_next_coordinator_accepts_leases,
         an_extension_waits_for_the_next_reader_although_its_last_event_is_finished,
         a_waiting_take_survives_its_coordinator,

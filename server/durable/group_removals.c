@@ -1,0 +1,90 @@
+// Finds the groups that new removals concern, so that a trim of one Redis key costs nothing for the
+// groups of other keys. Groups are kept in the order of the hash of their only namespace. A group
+// with patterns or several names has the hash 0, and every removal concerns it.
+//
+// The other groups get no turn. When they have one later, they skip those removals, which the sweep
+// may have settled by then.
+
+#include "proto/base/hash.h"
+#include "server/durable/groups_state.h"
+
+static uint64_t hash_of(const struct groups *groups, struct bytes name)
+{
+    return hash64_keyed(name, groups->service->node->seed) | 1;
+}
+
+void host_watch_removals(struct hosting *hosting)
+{
+    struct groups *groups = hosting->groups;
+    struct bytes name;
+    assert(hosting->by_name.low == 0);
+    hosting->by_name.high = filter_only_name(hosting->filter, &name) ? hash_of(groups, name) : 0;
+    hosting->by_name.low = ++groups->watches;
+    hosting->concerned_serial = store_port_gone_serial(groups->service->port);
+    tree_insert(&groups->by_name, &hosting->by_name);
+    groups->by_name_count++;
+}
+
+void host_unwatch_removals(struct hosting *hosting)
+{
+    if (hosting->by_name.low != 0) {
+        tree_remove(&hosting->groups->by_name, &hosting->by_name);
+        hosting->by_name = (struct tree_node){0};
+        hosting->groups->by_name_count--;
+    }
+}
+
+static void skip_from(const struct hosting *hosting, uint64_t *serial)
+{
+    if (hosting->concerned_serial <= *serial && *serial < hosting->groups->gone_serial) {
+        *serial = hosting->groups->gone_serial;
+    }
+}
+
+void host_skip_removals(struct hosting *hosting)
+{
+    skip_from(hosting, &hosting->gone_serial);
+    skip_from(hosting, &hosting->leases_serial);
+}
+
+// A removal may end leases in a group that has nothing else to do.
+static void note_concerned(struct tree_node *node)
+{
+    struct hosting *hosting = container_of(node, struct hosting, by_name);
+    host_skip_removals(hosting);
+    hosting->concerned_serial = store_port_gone_serial(hosting->groups->service->port);
+    if (hosting->holders.first) {
+        host_mark(hosting);
+    }
+}
+
+static void note_hash(struct groups *groups, uint64_t hash)
+{
+    for (struct tree_node *node = tree_at_or_below(&groups->by_name, hash, UINT64_MAX);
+         node && node->high == hash; node = node->previous) {
+        note_concerned(node);
+    }
+}
+
+static void note_name(void *context, struct bytes name)
+{
+    note_hash(context, hash_of(context, name));
+}
+
+void groups_take_removals(struct groups *groups)
+{
+    struct store_port *port = groups->service->port;
+    uint64_t serial = store_port_gone_serial(port);
+    if (serial == groups->gone_serial) {
+        return;
+    }
+    if (serial - groups->gone_serial <= groups->by_name_count &&
+        store_port_visit_removed_names(port, groups->gone_serial, note_name, groups)) {
+        note_hash(groups, 0);
+    } else {
+        for (struct tree_node *node = groups->by_name.first; node; node = node->next) {
+            note_concerned(node);
+        }
+    }
+    groups->gone_serial = serial;
+}
