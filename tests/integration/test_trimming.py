@@ -13,7 +13,7 @@ import struct
 import wire
 from cluster import Cluster
 from resp_client import Resp
-from weir_test import Server, expect, expect_equal, main, test, test_seed, wait_until
+from weir_test import Server, expect, expect_equal, main, slow_test, test, test_seed, wait_until
 
 APPEND, TRIM_LENGTH, TRIM_BEFORE, DELETE = range(4)
 NEEDS_EVENTS, APPROXIMATE = 1, 2
@@ -220,7 +220,7 @@ def newest_removal_length(node):
     return len(json.dumps(removals(node)[-1]))
 
 
-@test
+@slow_test
 def the_limit_of_gaps_ends_with_the_upgrade(folder):
     server = Server(folder)
     server.stop()
@@ -285,7 +285,7 @@ def some_request_among_gaps(rng, model):
     return trims
 
 
-@test
+@slow_test
 def steps_among_stored_gaps_agree_with_a_model(folder):
     rng = random.Random(test_seed(3))
     models = {"/a": Model()}
