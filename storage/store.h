@@ -520,7 +520,7 @@ void store_request_erasure(struct store *store, uint64_t serial);
 enum { STORE_ERASING = 5 };
 int store_erasure_result(struct store *store, uint64_t serial, struct reason *reason) MUST_CHECK;
 
-// Returns the number of removals that the sweep has not settled yet. Any thread.
+// Returns the number of trims that the sweep has not settled yet. Any thread.
 size_t store_removals_pending(struct store *store);
 
 // Sets the time, in ms since 1970, by which the sweep judges the age of stubs. 0 means that the
@@ -572,6 +572,25 @@ uint64_t store_port_tails_version(const struct store_port *port);
 
 // Lowers the vector so that it includes no hidden event.
 void store_port_cut_tails(const struct store_port *port, struct version_vector *vector);
+
+// Tells the cluster's format. From FORMAT_COMPACT on, store_system_events may omit removals.
+void store_set_format(struct store *store, uint32_t format);
+
+struct sweep_progress {
+    uint64_t written_bytes; // all chunks that the log has ever stored, uncompressed and with keys
+    uint64_t stored_bytes;  // the part of them that is not swept
+    uint64_t swept_serial;  // the sweep has done all that it can for the removals up to this one
+    uint64_t garbage_bytes; // swept, but still in the files
+    uint64_t compactions;   // of all garbage, since the start
+    uint64_t reserve_bytes; // as in the configuration
+    bool is_failing;        // damage or an error holds up the sweep or its compaction
+};
+void store_sweep_progress(struct store *store, struct sweep_progress *progress_out);
+
+uint64_t store_table_bytes(struct store *store); // of the log, without the write-ahead log
+
+// Lets the sweep compact as soon as it has this much garbage. 0 leaves the choice to the sweep.
+void store_hurry_compaction(struct store *store, uint64_t garbage_bytes);
 
 // --- State -------------------------------------------------------------------------------------
 

@@ -32,7 +32,8 @@ enum { LOG_FORMAT = 1 };
 #define META_ORDINAL "ordinal"   // the newest ordinal at the time when a range was last given up
 #define META_RECORD "record/"
 enum { RECORD_PREFIX_LENGTH = 7, RECORD_KEY_BYTES_MAX = 200 };
-#define META_SYSTEM "system/" // and the key of a chunk with CHUNK_HAS_SYSTEM
+#define META_SYSTEM "system/"         // and the key of a chunk with CHUNK_HAS_SYSTEM
+#define META_REMOVAL_CHUNKS "remove/" // the same for some that hold only removals
 enum { SYSTEM_PREFIX_LENGTH = 7 };
 
 struct totals {
@@ -235,7 +236,8 @@ enum { STRAND_NONE = 1 };
 // Puts the chunk, its strand record and its arrival into the batch, and lists a system chunk.
 void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *header,
                       struct bytes chunk, uint64_t timestamp_ms_max, uint64_t ordinal);
-// Takes the chunk off the list of system chunks, if it is there.
+// Takes the chunk off the list of system chunks, if it is there. Unless the caller is the sweep,
+// removal_chunks_forget must follow.
 void strand_unlist_system_chunk(struct disk_batch *batch, const struct chunk_place *place);
 // Deletes the chunk, its strand record and its arrival.
 void strand_delete_chunk(struct disk_batch *batch, const struct chunk_place *place);
@@ -299,6 +301,20 @@ bool chunk_is_sound(uint16_t actor, uint64_t first, struct bytes bytes,
 int store_corrupt(struct store *store, uint16_t actor, uint64_t first, struct reason *reason);
 // Lists a damaged chunk without which others cannot be repaired.
 void store_repair_first(struct store *store, uint16_t actor, uint64_t first);
+
+// --- removal_chunks.c: system chunks that a start does not read ----------------------------------
+
+// For the sweep: moves a chunk with so many events to that list, or takes it off if they are 0.
+// Returns the change of the count. removal_chunks_add_count must add the sum of a batch's changes.
+int64_t removal_chunks_set(struct disk *log, struct disk_batch *batch, struct event_id first,
+                           uint8_t events);
+void removal_chunks_add_count(struct disk *log, struct disk_batch *batch, int64_t change);
+// For anybody else: takes a chunk off the list, and lets the next start count again.
+void removal_chunks_forget(struct disk_batch *batch, struct event_id first);
+
+// Set the events of one chunk (0 if it is not listed), or at a start those of all. ERR_*.
+int removal_chunks_find(struct disk *log, struct event_id first, uint64_t *events_out) MUST_CHECK;
+int removal_chunks_count(struct store *store, uint64_t *events_out) MUST_CHECK;
 
 // --- commit/commit_queue.c -----------------------------------------------------------------------
 

@@ -119,16 +119,16 @@ static uint64_t monotonic_ms(void)
 // of the time.
 static void step_sweep(struct store *store)
 {
-    enum { SLOW_STEP_MS = 50 };
-    uint64_t begun_ms = monotonic_ms();
-    if (!store_step_sweep(store, begun_ms)) {
+    enum { SLOW_WRITE_MS = 50 };
+    if (!store_step_sweep(store, monotonic_ms())) {
         indexer_note_swept(store, store->sweep->ledger.swept.events);
         store_wait_sweep(store, SWEEP_EVERY_MS);
         return;
     }
-    uint64_t step_ms = monotonic_ms() - begun_ms;
-    if (step_ms >= SLOW_STEP_MS && store->sweep->changed_ms == begun_ms) {
-        store_wait_sweep(store, step_ms);
+    uint64_t write_ms = store->sweep->write_ms;
+    store->sweep->write_ms = 0;
+    if (write_ms >= SLOW_WRITE_MS) {
+        store_wait_sweep(store, write_ms);
     }
 }
 

@@ -325,6 +325,7 @@ struct peer_heartbeat {
     struct bytes access_held;
     bool has_alarms;     // false: the last ones still stand
     struct bytes alarms; // all alarms of the sender, as "code: text" lines
+    uint64_t pace;       // with alarms: the bytes a second to which to slow producers, or 0
 };
 enum { PEER_ALARMS_BYTES_MAX = 128 * 1024 }; // more than a node's sets of alarms can hold
 

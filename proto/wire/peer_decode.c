@@ -485,7 +485,11 @@ static uint32_t unpack_heartbeat(struct unpack *unpack, uint32_t there,
     if (heartbeat->alarms.length > PEER_ALARMS_BYTES_MAX) {
         unpack_fail(unpack, ERR_LIMIT, "alarms", "is too long");
     }
-    return 3;
+    if (there == 3) {
+        return 3;
+    }
+    heartbeat->pace = unpack_uint(unpack, UINT64_MAX, "pace");
+    return 4;
 }
 
 int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_message *out,

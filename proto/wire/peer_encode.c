@@ -209,7 +209,7 @@ static void pack_proof(struct pack *pack, const struct peer_proof *proof)
 static uint32_t heartbeat_elements(const struct peer_heartbeat *heartbeat)
 {
     if (heartbeat->has_alarms) {
-        return 3;
+        return heartbeat->pace != 0 ? 4 : 3;
     }
     return !uuid_is_zero(&heartbeat->access_on) ? 2 : heartbeat->wall_ms != 0;
 }
@@ -227,6 +227,9 @@ static void pack_heartbeat(struct pack *pack, const struct peer_heartbeat *heart
     }
     if (elements > 2) {
         pack_text_within(pack, heartbeat->alarms, PEER_ALARMS_BYTES_MAX);
+    }
+    if (elements > 3) {
+        pack_uint(pack, heartbeat->pace);
     }
 }
 

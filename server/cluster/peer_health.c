@@ -1,11 +1,14 @@
 // Members tell each other their alarms in heartbeats: once on a new link, and after each change.
 // The alarms of a member are kept with its link, so they end with the link and never go stale.
+// While a node needs producers to be slowed, it repeats that heartbeat with its pace.
 
 #include "proto/model/cluster_row.h"
 #include "server/cluster/cluster_state.h"
+#include "server/retention/retention.h"
 #include "server/session/alarms.h"
 
 enum { CLOCK_SKEW_MS = 60000 }; // far more than a heartbeat can be delayed on a live link
+enum { PACE_REPEAT_MS = 200 };
 
 static void collect_alarms(struct cluster *cluster)
 {
@@ -31,14 +34,24 @@ static bool may_be_copy(const struct peer *peer)
 void peer_tell_alarms(struct peer *peer)
 {
     const struct cluster *cluster = peer->cluster;
-    if (peer->state != PEER_LINKED || peer->alarms_version_told == cluster->health.version ||
+    uint64_t pace = atomic_load(&cluster->node->view.format) >= FORMAT_COMPACT
+                        ? retention_own_pace(cluster->retention)
+                        : 0;
+    bool is_pace_due = (pace != 0 || peer->pace_told != 0) &&
+                       instant_reached(peer->pace_due, cluster->service->now);
+    if (peer->state != PEER_LINKED ||
+        (peer->alarms_version_told == cluster->health.version && !is_pace_due) ||
         !(peer_is_member_link(peer) || may_be_copy(peer))) {
         return;
     }
     const struct peer_message message = {
         .kind = PEER_HEARTBEAT,
-        .heartbeat = {.has_alarms = true, .alarms = buffer_bytes(&cluster->health.alarms)},
+        .heartbeat = {.has_alarms = true,
+                      .alarms = buffer_bytes(&cluster->health.alarms),
+                      .pace = pace},
     };
+    peer->pace_told = pace;
+    peer->pace_due = instant_add(cluster->service->now, duration_ms(PACE_REPEAT_MS));
     peer->alarms_version_told = cluster->health.version;
     peer_send(peer, &message);
 }
@@ -60,6 +73,10 @@ int peer_take_health(struct peer *peer, const struct peer_heartbeat *heartbeat)
     }
     if (!heartbeat->has_alarms) {
         return 0;
+    }
+    if (peer_is_member_link(peer)) {
+        retention_take_pace(peer->cluster->retention, peer->hello->message.hello.actor,
+                            heartbeat->pace);
     }
     buffer_clear(&peer->alarms);
     if (buffer_append(&peer->alarms, heartbeat->alarms) != 0) {

@@ -133,9 +133,11 @@ struct peer {
 
     // peer_health.c
     uint64_t alarms_version_told; // see cluster.health; 0: none were told
-    bool has_told_alarms;         // the other side has, over this link
-    struct buffer alarms;         // of the other side
-    uint64_t wall_ms;             // its clock at `wall_at`; 0: it has not told it
+    uint64_t pace_told;
+    struct instant pace_due; // it is told again then, unless it was and is 0
+    bool has_told_alarms;    // the other side has, over this link
+    struct buffer alarms;    // of the other side
+    uint64_t wall_ms;        // its clock at `wall_at`; 0: it has not told it
     struct instant wall_at;
 
     uint32_t note_flags; // of the last note that was queued, without NOTE_WHOLE
@@ -188,7 +190,7 @@ int peer_take_heartbeat(struct peer *peer, const struct peer_message *message) M
 
 // --- peer_health.c -----------------------------------------------------------------------------
 
-// Sends this node's alarms if the other side is a member and lacks the newest; each turn.
+// Sends this node's alarms and pace if the other side is a member and lacks the newest; each turn.
 void peer_tell_alarms(struct peer *peer);
 
 // Keeps the other side's clock and alarms. An error ends the link.

@@ -187,6 +187,8 @@ int enforcement_step(struct enforcement *enforcement, struct event_writer *write
     int result = step_stages(enforcement, writer);
     if (result == 0) {
         enforcement->stage = STAGE_SIZE;
+        enforcement->is_behind |= enforcement->scan.was_cut_short;
+        enforcement->scan.was_cut_short &= enforcement->is_dry_run;
     } else if (result == ERR_MEMORY) {
         enforcement_reset(enforcement); // a step may be counted in part
     }
@@ -212,5 +214,5 @@ void enforcement_note_removal(struct enforcement *enforcement, const struct remo
         return;
     }
     size_limit_note_removal(&enforcement->size, &removal->position, known);
-    newest_events_note_removal(&enforcement->last.table, removal, glob);
+    last_limit_note_removal(enforcement, removal, glob);
 }

@@ -44,7 +44,11 @@ struct last_limit {
     struct version_vector followed;
     enum { LAST_BEGINNING, LAST_FOLLOWING, LAST_REMOVING } stage;
     struct version_vector reloaded;
-    uint32_t budget; // removals and reads that this pass may still make
+    struct instant pass_end; // the pass leaves the rest of the wave to the next one then
+    struct newest_wave wave;
+    uint64_t wave_bytes;       // keeper.round_bytes when it began; 0 if it omits namespaces
+    struct instant rest_until; // the next wave begins then
+    struct instant heard_at;   // of the last removal of a wave
 };
 
 struct enforcement {
@@ -54,6 +58,8 @@ struct enforcement {
     struct glob *glob;
     bool is_dry_run;
     uint64_t round;              // the keeper's, in which the last pass ended
+    bool is_behind;              // the running pass leaves work for later ones
+    uint64_t judged_bytes;       // see pacer_note_judged
     struct instant next_warning; // no failed pass is logged before then
     enum { STAGE_SIZE, STAGE_AGE, STAGE_PER_NAMESPACE } stage;
     struct tally_scan scan;
@@ -104,4 +110,11 @@ void last_limit_init(struct enforcement *enforcement);
 int last_limit_step(struct enforcement *enforcement, struct event_writer *writer) MUST_CHECK;
 // Counts the events that all limits of a dry run take together.
 int last_limit_count(struct enforcement *enforcement) MUST_CHECK;
+void last_limit_note_removal(struct enforcement *enforcement, const struct removal *removal,
+                             const struct glob *glob);
 void last_limit_deinit(struct last_limit *last);
+
+// Begins a wave if it is time for one (last_wave.c). ERR_MEMORY.
+int last_wave_plan(struct enforcement *enforcement) MUST_CHECK;
+// Ends the work on the wave's first namespace.
+void last_wave_advance(struct enforcement *enforcement);

@@ -13,6 +13,7 @@ enum {
     ROUND_MS = 500,
     WARNING_MS = 60000,
     CATCH_UP_STALL_MS = 5000, // a round waits no longer for events that have stopped coming
+    CATCH_UP_LONG_MS = 2000,  // after that, slower producers would not help
     PAUSE_MS_MIN = 100,       // a round that is later shows that the process was paused
     POSTPONE_MS_MAX = 3000,   // enough to make the links again
     POSTPONEMENTS_MAX = 2,    // of one round, so a node that is always late still does its work
@@ -59,7 +60,25 @@ static void end_pass(struct retention *retention, struct enforcement *enforcemen
                     (int)glob.length, (const char *)glob.data,
                     err == ERR_CORRUPT ? enforcement->scan.reason.text : err_text(err));
     }
+    if (err || !enforcement->is_behind) {
+        enforcement->judged_bytes = retention->keeper.round_bytes;
+    }
+    enforcement->is_behind = false;
     enforcement->round = retention->keeper.round;
+}
+
+// Policies that had no pass in this round are not enforced, because a change may be unread.
+static uint64_t find_judged_bytes(const struct retention *retention)
+{
+    uint64_t bytes = retention->keeper.round_bytes;
+    LIST_FOR_EACH(&retention->enforcements, link)
+    {
+        const struct enforcement *enforcement = container_of(link, struct enforcement, link);
+        if (enforcement->round == retention->keeper.round && enforcement->judged_bytes < bytes) {
+            bytes = enforcement->judged_bytes;
+        }
+    }
+    return bytes;
 }
 
 static enum duty_outcome step_policies(struct retention *retention, struct event_writer *writer)
@@ -157,6 +176,7 @@ static void abandon_round(struct retention *retention)
 {
     event_writer_clear(&retention->keeper.writer);
     DUTIES[retention->keeper.writing_duty].write_failed(retention);
+    pacer_note_judged(retention, retention->keeper.round_bytes);
     end_round(retention);
 }
 
@@ -195,6 +215,7 @@ static void step_duties(struct retention *retention)
         }
         return;
     }
+    pacer_note_judged(retention, find_judged_bytes(retention));
     end_round(retention);
 }
 
@@ -239,9 +260,12 @@ static void begin_round(struct retention *retention)
     struct reason ignored;
     bool is_full = store_refusal(node->store, NULL) == ERR_FULL;
     end_round(retention);
+    keeper->began = retention->service->now;
+    keeper->round_bytes = pacer_written_bytes(retention);
     if (retention_check_removal(retention, &ignored) || !find_awaited(retention) ||
         (is_full && IS_PLANTED(PLANTED_FULL_NODE_WAITS)) ||
         (!is_full && atomic_load(&node->view.may_lack_tokens))) {
+        pacer_note_judged(retention, keeper->round_bytes);
         return;
     }
     keeper->stage = is_full ? KEEPER_WORKING : KEEPER_CATCHING_UP;
@@ -276,6 +300,10 @@ static void catch_up(struct retention *retention)
     if (lag < keeper->lag) {
         keeper->lag = lag;
         keeper->due = instant_add(now, duration_ms(CATCH_UP_STALL_MS));
+    }
+    keeper->round_bytes = pacer_written_bytes(retention);
+    if (instant_reached(instant_add(keeper->began, duration_ms(CATCH_UP_LONG_MS)), now)) {
+        pacer_note_judged(retention, keeper->round_bytes);
     }
     if (lag == 0 || instant_reached(keeper->due, now)) {
         keeper->stage = KEEPER_WORKING;

@@ -1,17 +1,11 @@
 // The limit `last`. The table keeps one event more of each namespace than the limit, and a removal
-// takes that event and all before it. Namespaces wait their turn, and a pass writes only so many
-// removals as the sweep has room for. So under load each removal takes more events.
+// takes that event and all before it.
 
 #include "server/retention/enforcement.h"
 #include "server/retention/retention_state.h"
 
 enum {
     TABLES_BYTES_MAX = 32 * MIB, // of all policies together, and of each dry run
-    PASS_REMOVALS_MAX = 4096,
-    // Of the removals of all nodes. A round of the sweep may have to read every chunk, so it keeps
-    // up only if it can take a large share of the namespaces at once.
-    WAITING_REMOVALS_MAX = 32768,
-    PASS_REMOVALS_MIN = 64,
     REMOVALS_PER_LIMIT = 100,
 };
 
@@ -30,6 +24,7 @@ void last_limit_init(struct enforcement *enforcement)
 
 void last_limit_deinit(struct last_limit *last)
 {
+    newest_wave_deinit(&last->wave);
     newest_events_deinit(&last->table);
     version_vector_deinit(&last->followed);
     version_vector_deinit(&last->reloaded);
@@ -62,20 +57,6 @@ static int add_scanned(struct enforcement *enforcement)
         }
     }
     return result == SCAN_END ? 0 : result;
-}
-
-static uint32_t find_budget(const struct enforcement *enforcement)
-{
-    struct store_status status;
-    if (list_is_empty(&enforcement->last.table.due)) {
-        return 0;
-    }
-    store_status(enforcement->retention->service->node->store, &status);
-    if (status.removals_waiting >= WAITING_REMOVALS_MAX - PASS_REMOVALS_MIN) {
-        return PASS_REMOVALS_MIN;
-    }
-    uint32_t room = WAITING_REMOVALS_MAX - (uint32_t)status.removals_waiting;
-    return room < PASS_REMOVALS_MAX ? room : PASS_REMOVALS_MAX;
 }
 
 static struct filter_entry names_of(const struct newest_entry *entry)
@@ -137,7 +118,7 @@ static int add_removal(const struct last_limit *last, struct newest_entry *entry
     return err;
 }
 
-// The entry stays first among the due ones while its events are read again.
+// The entry stays first in the wave while its events are read again.
 static int begin_reload(struct enforcement *enforcement, struct newest_entry *entry)
 {
     struct last_limit *last = &enforcement->last;
@@ -150,21 +131,22 @@ static int begin_reload(struct enforcement *enforcement, struct newest_entry *en
 static int remove_due(struct enforcement *enforcement, struct event_writer *writer)
 {
     struct last_limit *last = &enforcement->last;
-    for (;; last->budget--) {
+    struct instant now = enforcement->retention->service->now;
+    for (;;) {
         int result = enforcement->scan.state == SCAN_IDLE ? 0 : add_scanned(enforcement);
-        if (result != 0 || last->budget == 0 || list_is_empty(&last->table.due)) {
+        if (result != 0 || last->wave.count == 0 || instant_reached(last->pass_end, now)) {
             return result;
         }
         if (event_writer_is_full(writer)) {
             return ENFORCEMENT_AGAIN;
         }
-        struct newest_entry *entry = container_of(last->table.due.next, struct newest_entry, link);
+        struct newest_entry *entry = last->wave.entries[0];
         if (entry->is_partial) {
             result = begin_reload(enforcement, entry);
         } else {
             result =
                 newest_entry_is_over(&last->table, entry) ? add_removal(last, entry, writer) : 0;
-            newest_entry_set_idle(&last->table, entry);
+            last_wave_advance(enforcement);
         }
         if (result != 0) {
             return result;
@@ -187,11 +169,14 @@ int last_limit_step(struct enforcement *enforcement, struct event_writer *writer
             return result;
         }
         last->stage = LAST_REMOVING;
-        last->budget = find_budget(enforcement);
+        if (last_wave_plan(enforcement)) {
+            return ERR_MEMORY;
+        }
     }
     int result = remove_due(enforcement, writer);
     if (result == 0) {
         last->stage = LAST_BEGINNING;
+        enforcement->is_behind |= last->table.due_count > 0;
     }
     return result;
 }

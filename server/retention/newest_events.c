@@ -116,6 +116,7 @@ static struct newest_entry *find_or_add(struct newest_events *table, struct byte
 
 void newest_entry_set_idle(struct newest_events *table, struct newest_entry *entry)
 {
+    table->due_count -= entry->is_due;
     entry->is_due = false;
     list_remove(&entry->link);
     list_append(&table->idle, &entry->link);
@@ -125,6 +126,7 @@ static void set_due(struct newest_events *table, struct newest_entry *entry)
 {
     if (!entry->is_due) {
         entry->is_due = true;
+        table->due_count++;
         list_remove(&entry->link);
         list_append(&table->due, &entry->link);
     }
@@ -295,4 +297,61 @@ bool newest_events_shrink(struct newest_events *table, size_t bytes_max)
         entry_free(entry);
     }
     return table->memory_bytes <= bytes_max;
+}
+
+// --- Waves ---------------------------------------------------------------------------------------
+
+static bool is_before(const struct newest_entry *a, const struct newest_entry *b)
+{
+    return bytes_compare(name_of(a), name_of(b)) < 0;
+}
+
+static void sift_down(struct newest_wave *wave, uint32_t at)
+{
+    struct newest_entry **entries = wave->entries;
+    struct newest_entry *entry = entries[at];
+    for (uint32_t child = 2 * at + 1; child < wave->count; child = 2 * at + 1) {
+        child += child + 1 < wave->count && is_before(entries[child + 1], entries[child]);
+        if (!is_before(entries[child], entry)) {
+            break;
+        }
+        entries[at] = entries[child];
+        at = child;
+    }
+    entries[at] = entry;
+}
+
+// A heap spreads the cost of sorting over many turns of the loop.
+int newest_wave_begin(struct newest_wave *wave, const struct newest_events *table, uint32_t count)
+{
+    assert(wave->count == 0 && count > 0 && count <= table->due_count);
+    wave->entries = malloc(count * sizeof(struct newest_entry *));
+    if (!wave->entries) {
+        return ERR_MEMORY;
+    }
+    for (struct list_node *link = table->due.next; wave->count < count; link = link->next) {
+        wave->entries[wave->count++] = container_of(link, struct newest_entry, link);
+    }
+    for (uint32_t at = count / 2; at > 0; at--) {
+        sift_down(wave, at - 1);
+    }
+    return 0;
+}
+
+void newest_wave_advance(struct newest_wave *wave, struct newest_events *table)
+{
+    assert(wave->count > 0);
+    newest_entry_set_idle(table, wave->entries[0]);
+    wave->entries[0] = wave->entries[--wave->count];
+    if (wave->count > 0) {
+        sift_down(wave, 0);
+    } else {
+        newest_wave_deinit(wave);
+    }
+}
+
+void newest_wave_deinit(struct newest_wave *wave)
+{
+    free(wave->entries);
+    *wave = (struct newest_wave){0};
 }

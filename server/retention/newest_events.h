@@ -40,9 +40,16 @@ struct newest_events {
     size_t count;
     size_t memory_bytes;
     struct list_node due; // entries that need a removal or a read, the longest waiting first
+    uint32_t due_count;
     struct list_node idle;
     uint64_t forgotten_counter;   // the highest of any forgotten event, or 0
     struct removal_count dropped; // all events that have left full arrays
+};
+
+// Some due entries, as a heap by name. Zero-initialised, it is empty.
+struct newest_wave {
+    struct newest_entry **entries; // the first has the lowest name
+    uint32_t count;
 };
 
 void newest_events_init(struct newest_events *table, uint32_t depth, uint32_t due_excess,
@@ -71,3 +78,12 @@ bool newest_entry_is_over(const struct newest_events *table, const struct newest
 
 // Returns the id of the oldest event in the array, which must not be empty.
 struct event_id newest_entry_oldest(const struct newest_entry *entry);
+
+// Fills an empty wave with the entries that have been due longest. ERR_MEMORY.
+int newest_wave_begin(struct newest_wave *wave, const struct newest_events *table,
+                      uint32_t count) MUST_CHECK;
+
+// Takes the first entry out of the wave, and makes it idle.
+void newest_wave_advance(struct newest_wave *wave, struct newest_events *table);
+
+void newest_wave_deinit(struct newest_wave *wave);

@@ -88,6 +88,7 @@ void retention_turn(struct retention *retention, bool is_repairing)
     }
     policy_requests_turn(retention);
     keeper_turn(retention);
+    pacer_turn(retention);
 }
 
 void retention_shut_down(struct retention *retention)

@@ -45,6 +45,12 @@ void retention_take_clock(struct retention *retention, uint64_t link, uint64_t w
 // members is more than a minute away from it. Then it is the nearest time of that majority.
 uint64_t retention_majority_time(const struct retention *retention);
 
+// The bytes a second to which this node needs all producers to be slowed, or 0.
+uint64_t retention_own_pace(const struct retention *retention);
+
+// Takes the same from a member's HEARTBEAT. It holds for a few seconds.
+void retention_take_pace(struct retention *retention, uint16_t actor, uint64_t pace);
+
 void retention_raise_alarms(const struct retention *retention, struct alarm_set *set);
 
 // Takes over a letter with REMOVE or RETENTION, and answers it, now or later.

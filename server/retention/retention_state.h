@@ -15,6 +15,7 @@ struct expiry_pass;
 enum {
     MEMBERS_WAIT_MS = 2000, // an answer waits this long for the linked members to hold the change
     POLICIES_MAX = 64,
+    PACER_MARKS_MAX = 32,
     LINK_CLOCKS_MAX = 2 * LINKS_MAX,
     CLOCK_JITTER_MS = 1000, // a late heartbeat can set the keeper's time back by about this much
 };
@@ -65,6 +66,8 @@ struct keeper {
     bool is_scheduled;      // `due` is valid; false while no duty is wanted
     unsigned postponements; // of the next round
     uint64_t round;
+    struct instant began;
+    uint64_t round_bytes;          // see pacer_written_bytes; when the round began to work
     struct version_vector awaited; // the events that the round waits for
     uint64_t lag;
     size_t duty;
@@ -79,6 +82,25 @@ struct expiry {
     struct expiry_pass *pass; // NULL between passes
     struct instant next;      // no pass begins earlier
     int error;                // of the last pass
+};
+
+// Slows the producers while retention is behind (pacer.c). Bytes are as in pacer_written_bytes.
+struct pacer {
+    bool is_active;  // there is a policy or a time to live
+    bool is_pressed; // this node slows the producers, so the keeper must not rest
+    struct instant next_look;
+    uint64_t cleared_bytes;   // the events that were excess at that point are swept
+    uint64_t compacted_bytes; // the same, and compacted
+    uint64_t compactions;     // as in sweep_progress, at the last look
+    struct pacer_mark {
+        uint64_t bytes;  // the excess at this point is taken
+        uint64_t serial; // by the removals up to this one
+    } marks[PACER_MARKS_MAX];
+    uint32_t marks_count;
+    uint64_t own_pace;    // bytes a second, or 0
+    uint64_t member_pace; // the lowest that a member has asked for, or 0
+    uint16_t member;
+    struct instant member_until;
 };
 
 enum duty_outcome {
@@ -136,6 +158,7 @@ struct retention {
     struct list_node enforcements;    // one for each policy in force
     struct list_node policy_requests; // under way
     struct keeper keeper;
+    struct pacer pacer;
     struct expiry expiry;
     struct keeper_clock clock;
 };
@@ -199,6 +222,14 @@ void keeper_wake(struct retention *retention, bool is_urgent);
 // Drops the removals of a policy that is changed or deleted, unless they are in the store already.
 void keeper_note_ended(struct retention *retention, const struct enforcement *enforcement);
 bool keeper_needs_clock(const struct retention *retention);
+
+// --- pacer.c -------------------------------------------------------------------------------------
+
+// Returns about how many bytes the log has ever stored. The pacer measures progress by this count.
+uint64_t pacer_written_bytes(const struct retention *retention);
+// Notes that the log holds all removals that were due at that count, or that the keeper is stuck.
+void pacer_note_judged(struct retention *retention, uint64_t written_bytes);
+void pacer_turn(struct retention *retention);
 
 // --- expiry.c ------------------------------------------------------------------------------------
 

@@ -184,9 +184,15 @@ int size_limit_step(struct enforcement *enforcement)
     }
     if (size->stage == SIZE_FOLLOWING) {
         int result = count_new_events(enforcement);
-        if (result != 0 || !instant_reached(size->rest_until, now) ||
-            !histogram_prepare_cut(size->histogram)) {
+        if (result != 0) {
             return result;
+        }
+        if (!instant_reached(size->rest_until, now) && !enforcement->retention->pacer.is_pressed) {
+            enforcement->is_behind = true;
+            return 0;
+        }
+        if (!histogram_prepare_cut(size->histogram)) {
+            return 0;
         }
         size->stage = SIZE_RECOUNTING;
         size->recount_from = 1;

@@ -25,6 +25,13 @@ static void check_writes(const struct service *service, struct alarm_set *set)
         assert(refusal == ERR_FULL);
         alarm_raise(set, ALARM_DISK_FULL, 0, "%s", why.text);
     }
+    if (produce_pace_is_felt(&service->node->pace, service->now)) {
+        alarm_raise(set, ALARM_PRODUCERS_SLOWED, 0,
+                    "events arrive faster than member %u can free the space of removed ones, so "
+                    "producers are slowed: produce less, or give that member a faster disk or a "
+                    "larger disk_reserve_mb",
+                    atomic_load(&service->node->pace.actor));
+    }
     if (store_is_disk_slow(service->node->store)) {
         alarm_raise(set, ALARM_DISK_SLOW, 0,
                     "the disk takes over half a second for each sync, or has stalled, and every "

@@ -34,6 +34,8 @@ void metrics_read(struct service *service, struct node_metrics *metrics_out)
         .disk_reserve_bytes = store.reserve_bytes,
         .swept_events = store.swept_events,
         .swept_bytes = store.swept_bytes,
+        .retention_backlog_bytes = atomic_load(&node->pace.backlog_bytes),
+        .pace_bytes = atomic_load(&node->pace.bytes_per_second),
     };
     for (uint32_t i = 0; i < node->services_max; i++) {
         add_loop(metrics_out, &node->counters[i].metrics);

@@ -36,6 +36,8 @@ struct node_metrics {
     uint64_t disk_reserve_bytes;
     uint64_t swept_events;
     uint64_t swept_bytes;
+    uint64_t retention_backlog_bytes;
+    uint64_t pace_bytes;        // a second; 0 while producers are not slowed
     struct reply_status status; // its views are valid until the next status of this loop
 };
 

@@ -8,6 +8,7 @@
 
 #include "server/session/access.h"
 #include "server/session/service.h"
+#include "storage/store.h"
 
 int node_new(const struct node_config *config, struct node **node_out)
 {
@@ -17,13 +18,13 @@ int node_new(const struct node_config *config, struct node **node_out)
     if (!node) {
         return ERR_MEMORY;
     }
+    node->store = config->store;
     node->services = calloc(config->services_max, sizeof(struct service *));
     if (!node->services || node_become(node, config->identity)) {
         free(node->services);
         free(node);
         return ERR_MEMORY;
     }
-    node->store = config->store;
     node->data_bytes_max = config->data_bytes_max;
     node->compress = config->compress;
     node->append_bytes_max = config->append_bytes_max > 0 ? config->append_bytes_max : UINT64_MAX;
@@ -69,6 +70,7 @@ int node_become(struct node *node, const struct identity *identity)
     fresh->previous = atomic_load(&node->identity);
     atomic_store_explicit(&node->identity, fresh, memory_order_release);
     atomic_store(&node->view.format, identity_format(identity));
+    store_set_format(node->store, identity_format(identity));
     return 0;
 }
 

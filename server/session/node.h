@@ -10,6 +10,7 @@
 #include "proto/model/alarm.h"
 #include "server/session/cluster_view.h"
 #include "server/session/metrics.h"
+#include "server/session/produce_pace.h"
 #include "server/session/token_log.h"
 #include "storage/identity.h"
 
@@ -41,6 +42,7 @@ struct node {
     // Of produces of all sessions that are not answered. Those that may wait for a cursor or for
     // other nodes, [true], have a budget of their own, so that they hold up no others.
     atomic_uint_fast64_t append_bytes[2];
+    struct produce_pace pace;
     uint32_t after_timeout_ms;
     uint64_t seed;
     struct instant started;
@@ -69,6 +71,13 @@ static inline const struct identity *node_identity(const struct node *node)
 static inline uint16_t node_actor(const struct node *node)
 {
     return node_identity(node)->actor;
+}
+
+// Whether the node as a whole has as much of produces in memory as it may: those of all sessions.
+static inline bool node_is_loaded(const struct node *node, bool is_waiting, size_t more)
+{
+    uint64_t bytes = atomic_load_explicit(&node->append_bytes[is_waiting], memory_order_relaxed);
+    return bytes > 0 && bytes + more > node->append_bytes_max;
 }
 
 // The node is somebody else from now on. The first loop's thread. ERR_MEMORY.

@@ -296,13 +296,6 @@ void produce_enqueue(struct queued_produce *queued, const struct request_after *
 
 // --- Memory ------------------------------------------------------------------------------------
 
-// Whether the node as a whole has as much of produces in memory as it may: those of all sessions.
-static bool node_is_loaded(const struct node *node, bool is_waiting, size_t more)
-{
-    uint64_t bytes = atomic_load_explicit(&node->append_bytes[is_waiting], memory_order_relaxed);
-    return bytes > 0 && bytes + more > node->append_bytes_max;
-}
-
 // A session takes no more of the budget than it leaves free, so a deep pipeline cannot keep other
 // connections out. It is asked again when its own produces are answered.
 static bool has_its_share(const struct session *session)
@@ -322,8 +315,10 @@ static void congestion_expired(struct timer *timer)
     {
         struct session *session = container_of(link, struct session, congested_link);
         if (!asks_again ||
-            (!is_congested && !node_is_loaded(service->node, session->congested_may_wait,
-                                              session->congested_bytes))) {
+            (!is_congested &&
+             !node_is_loaded(service->node, session->congested_may_wait,
+                             session->congested_bytes) &&
+             produce_pace_is_due(&service->node->pace, &session->pace_ticket, service->now))) {
             list_remove(link);
             session_relieve(session);
         }
@@ -333,14 +328,10 @@ static void congestion_expired(struct timer *timer)
     }
 }
 
-// Whether the indexer is too far behind, or memory for produces is used up: asked again by a timer.
-static bool waits_for_node(struct session *session, bool is_waiting, size_t length)
+// Lists the session for the timer. Returns false if there is no memory for the timer.
+static bool add_congested(struct session *session, bool is_waiting, size_t length)
 {
     struct service *service = session->service;
-    if (!store_is_congested(service->node->store) &&
-        !node_is_loaded(service->node, is_waiting, length)) {
-        return false;
-    }
     if (!timer_is_set(&service->congestion)) {
         service->congestion.expired = congestion_expired;
         struct instant at = instant_add(service->now, duration_ms(CONGESTION_POLL_MS));
@@ -354,6 +345,14 @@ static bool waits_for_node(struct session *session, bool is_waiting, size_t leng
         list_append(&service->congested, &session->congested_link);
     }
     return true;
+}
+
+// Whether the indexer is too far behind, or memory for produces is used up: asked again by a timer.
+static bool waits_for_node(struct session *session, bool is_waiting, size_t length)
+{
+    const struct node *node = session->service->node;
+    return (store_is_congested(node->store) || node_is_loaded(node, is_waiting, length)) &&
+           add_congested(session, is_waiting, length);
 }
 
 bool produce_may_wait(const struct session *session, const struct request *request)
@@ -380,7 +379,11 @@ bool produce_must_wait(struct session *session, const struct request *request)
     bool is_waiting =
         produce_may_wait(session, request) ||
         (node_is_loaded(service->node, true, length) && produce_lacks_parent(service, events));
-    return waits_for_node(session, is_waiting, length);
+    return waits_for_node(session, is_waiting, length) ||
+           (events.length > 0 && !service->is_shutting_down &&
+            produce_pace_delays(&service->node->pace, &session->pace_ticket, events.length,
+                                service->now) &&
+            add_congested(session, false, 0));
 }
 
 int produce_room_check(struct session *session, const struct request *request, size_t length)

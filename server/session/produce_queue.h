@@ -25,7 +25,7 @@ struct queued_produce {
 };
 
 // Whether a PRODUCE or NUMBERED cannot be taken now: too much of this session is not stored yet, or
-// the indexer is too far behind (then the session is listed to be told).
+// the indexer or retention is too far behind (then the session is listed to be told).
 bool produce_must_wait(struct session *session, const struct request *request);
 
 // Whether the produce counts as one that may wait, even if all its parents are here.

@@ -8,6 +8,7 @@
 #include "proto/base/list.h"
 #include "proto/model/subscription_row.h"
 #include "server/session/numbered_request.h"
+#include "server/session/produce_pace.h"
 #include "server/session/service.h"
 
 struct letter;
@@ -56,6 +57,7 @@ struct session {
     struct list_node congested_link;
     bool congested_may_wait; // which of node->append_bytes has no room for its produce
     size_t congested_bytes;  // the length of that produce
+    struct pace_ticket pace_ticket;
     uint32_t features;
     enum protocol protocol;
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];

@@ -184,9 +184,12 @@ int commit_put_gone(struct store *store)
         version_vector_clear(&explained->needed);
         version_vector_clear(&explained->unexplained);
     }
-    return store->commit->has_changed_gone
-               ? gone_put_state(store->commit->batch, &store->commit->gone)
-               : 0;
+    struct commit *commit = store->commit;
+    if (!commit->has_changed_gone) {
+        return 0;
+    }
+    int err = gone_put_mark(commit->batch, store->gone->state.serial, &commit->gone);
+    return err ? err : gone_put_state(commit->batch, &commit->gone);
 }
 
 void commit_undo_gone(struct store *store)

@@ -211,6 +211,8 @@ static int put_thin_copy(struct store *store, const struct append *append,
     chunk_header_load(chunk.data, &header);
     if (chunk_is_empty(&header)) {
         strand_unlist_system_chunk(store->commit->batch, place);
+        removal_chunks_forget(store->commit->batch,
+                              (struct event_id){.counter = place->first, .actor = place->actor});
     }
     put_thin_chunk(store, buffer_bytes(&chunk), &place->record);
     err = ttl_list_add(store->ttl, store->commit->batch, &header, buffer_bytes(&chunk));
@@ -348,6 +350,8 @@ static int rebuild_put(struct rebuild *rebuild, const struct append *append)
         had_events |= !place.record.is_empty;
         strand_delete_chunk(store->commit->batch, &place);
         strand_unlist_system_chunk(store->commit->batch, &place);
+        removal_chunks_forget(store->commit->batch,
+                              (struct event_id){.counter = place.first, .actor = place.actor});
         disk_iterator_next(rebuild->strands);
         result = strand_at(rebuild->strands, range->actor, &place);
     }

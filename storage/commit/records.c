@@ -128,6 +128,7 @@ int store_system_events(struct store *store, const char *name, store_event_found
 }
 
 struct system_count {
+    struct disk *log;
     struct disk_iterator *strands;
     uint64_t events;
 };
@@ -141,7 +142,12 @@ static int count_system_chunk(void *context, struct bytes key, struct bytes valu
         return 0;
     }
     struct event_id first = event_id_decode_key(key.data);
-    int result = strand_find_from(count->strands, first.actor, first.counter, &place);
+    uint64_t counted;
+    int result = removal_chunks_find(count->log, first, &counted);
+    if (result != 0 || counted > 0) {
+        return result;
+    }
+    result = strand_find_from(count->strands, first.actor, first.counter, &place);
     if (result == 0 && place.first == first.counter && !place.record.is_empty &&
         !place.record.is_hollow) {
         count->events +=
@@ -153,8 +159,11 @@ static int count_system_chunk(void *context, struct bytes key, struct bytes valu
 // The count is only for the status, so damage does not fail the start.
 int store_count_system_events(struct store *store)
 {
-    struct system_count count = {0};
-    int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &count.strands);
+    struct system_count count = {.log = store->log};
+    int result = removal_chunks_count(store, &count.events);
+    if (result == 0) {
+        result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &count.strands);
+    }
     if (result == 0) {
         result = store_visit_meta(store, bytes_of(META_SYSTEM, SYSTEM_PREFIX_LENGTH),
                                   count_system_chunk, &count);

@@ -382,6 +382,7 @@ static int strand_cut(struct store *store, struct disk_iterator *strands, const 
         disk_batch_delete(batch, LOG_CHUNKS, bytes_of(key, sizeof key));
         disk_batch_delete(batch, LOG_STRANDS, bytes_of(strand_key, sizeof strand_key));
         strand_unlist_system_chunk(batch, &place);
+        removal_chunks_forget(batch, event_id_decode_key(key));
         if (place.record.ordinal > 0) {
             disk_batch_delete(batch, LOG_ARRIVALS, bytes_of(ordinal, sizeof ordinal));
         }

@@ -6,7 +6,8 @@
 // below it, so that the consumer's next read looks at it again.
 //
 // New removals are usually still in memory. Settled ones are found by serial if the read is not far
-// behind, and otherwise by the names of its filter.
+// behind, and otherwise by the names of its filter. That search falls back to the serials if it
+// meets more old records than there are new serials.
 
 #include "storage/read/gone_notice.h"
 
@@ -26,6 +27,7 @@ enum {
     BY_SERIAL_FEW = 16,   // the same for a read of one name, or one that has seen no serial
     MERGED_MAX = 64,      // after so many losses, a notice of several names covers all the rest
     SEARCH_OVER = 1,
+    SEARCH_BY_SERIAL = 2,
 };
 
 struct search {
@@ -37,6 +39,8 @@ struct search {
     uint64_t after;                  // serials above this one are searched
     uint64_t newest;                 // up to this one
     uint64_t began;                  // as `began_serial` of a read
+    uint64_t passed;                 // no removal up to this serial concerns the reader
+    uint64_t passed_count;           // of such records that the search by name has met
     struct gone_report *report;      // NULL if only `is_due` is wanted
     struct position *listed;         // without a report: gets the positions that are due, or NULL
     uint64_t counter_from;           // no series has a removed event above `lower` and below it
@@ -447,12 +451,23 @@ static int search_gaps(struct search *search, struct record_reader *reader, stru
     return result != 0 ? result : record_reader_visit(reader, search_removal, search);
 }
 
+static bool is_wasteful(struct search *search, uint64_t serial)
+{
+    return serial <= search->passed && ++search->passed_count + search->passed > search->newest;
+}
+
+static int search_named(void *context, const struct pending_removal *found)
+{
+    return is_wasteful(context, found->serial) ? SEARCH_BY_SERIAL : search_removal(context, found);
+}
+
 static int search_name(struct search *search, struct record_reader *reader, struct disk *log,
                        const struct filter_entry *names, bool is_whole_name)
 {
     int result = record_reader_seek_name(reader, log, names, is_whole_name);
+    reader->skips_system = !search->filter || !filter_wants_system(search->filter);
     if (result == 0) {
-        result = record_reader_visit(reader, search_removal, search);
+        result = record_reader_visit(reader, search_named, search);
     }
     if (result != 0 || !names->is_exact) {
         return result;
@@ -464,7 +479,8 @@ static int search_name(struct search *search, struct record_reader *reader, stru
     struct expired_entry entry;
     int step = record_reader_seek_expired(reader, log, names->text, is_whole_name);
     while (step == 0 && result == 0 && (step = record_reader_next_expired(reader, &entry)) == 0) {
-        result = search_expired(search, &entry);
+        result =
+            is_wasteful(search, entry.serial) ? SEARCH_BY_SERIAL : search_expired(search, &entry);
     }
     return step < 0 ? step : result;
 }
@@ -495,9 +511,12 @@ static int search_disk(struct search *search, struct store *store)
     bool is_narrow = search->filter && filter_only_name(search->filter, &name);
     uint64_t behind_max = is_narrow || search->after == 0 ? BY_SERIAL_FEW : BY_SERIAL_MAX;
     struct record_reader reader = {.has_limit = true};
-    if (search->newest - search->after > behind_max) {
-        result = search_by_name(search, &reader, store->log);
-    } else if ((result = record_reader_seek_serial(&reader, store->log, search->after)) == 0) {
+    search->passed =
+        gone_passed_serial(store->gone, search->after, search->lower, search->accounted);
+    bool is_far = search->newest - search->after > behind_max;
+    result = is_far ? search_by_name(search, &reader, store->log) : SEARCH_BY_SERIAL;
+    if (result == SEARCH_BY_SERIAL &&
+        (result = record_reader_seek_serial(&reader, store->log, search->passed)) == 0) {
         result = record_reader_visit(&reader, search_removal, search);
     }
     record_reader_deinit(&reader);
@@ -673,59 +692,6 @@ bool store_port_list_removed(struct store_port *port, const struct filter *filte
     int err = search_memory_locked(&search, gone);
     pthread_rwlock_unlock(&gone->lock);
     return err == 0 && search.is_complete;
-}
-
-int store_port_account_all(struct store_port *port, struct accounted *accounted,
-                           uint64_t *serial_out)
-{
-    struct gone *gone = port->store->gone;
-    pthread_rwlock_rdlock(&gone->lock);
-    *serial_out = gone->state.serial;
-    accounted->losses = gone->state.losses;
-    bool has_failed = version_vector_merge(&accounted->removals, &gone->state.ids) ||
-                      version_vector_merge(&accounted->removals, &gone->state.needed);
-    pthread_rwlock_unlock(&gone->lock);
-    return has_failed ? ERR_MEMORY : 0;
-}
-
-uint64_t store_port_accounted_serial(struct store_port *port, const struct accounted *accounted)
-{
-    struct gone *gone = port->store->gone;
-    pthread_rwlock_rdlock(&gone->lock);
-    uint64_t serial = gone_accounted_serial(gone, accounted);
-    if (serial >= gone->state.unexplained_serial &&
-        !version_vector_includes(&accounted->removals, &gone->state.needed)) {
-        serial = gone->state.unexplained_serial - 1;
-    }
-    pthread_rwlock_unlock(&gone->lock);
-    return serial;
-}
-
-uint32_t store_port_losses(struct store_port *port)
-{
-    struct gone *gone = port->store->gone;
-    pthread_rwlock_rdlock(&gone->lock);
-    uint32_t losses = gone->state.losses;
-    pthread_rwlock_unlock(&gone->lock);
-    return losses;
-}
-
-bool store_port_is_past_gone(struct store_port *port, const struct version_vector *cursor)
-{
-    struct gone *gone = port->store->gone;
-    pthread_rwlock_rdlock(&gone->lock);
-    bool is_past = version_vector_includes(cursor, &gone->state.bound);
-    pthread_rwlock_unlock(&gone->lock);
-    return is_past;
-}
-
-bool store_port_reaches_branch(struct store_port *port, const struct version_vector *removals)
-{
-    struct gone *gone = port->store->gone;
-    pthread_rwlock_rdlock(&gone->lock);
-    bool reaches = own_branches_reach(&gone->branches, removals);
-    pthread_rwlock_unlock(&gone->lock);
-    return reaches;
 }
 
 bool store_port_misses_only_sealed(struct store_port *port, const struct version_vector *removals)

@@ -1,5 +1,5 @@
 // Counts the users' events of each strand, for `weir cluster verify`. It reads only the strands'
-// records and the list of system chunks. The system's events are left out, because each node drops
+// records and the lists of system chunks. The system's events are left out, because each node drops
 // superseded ones at its own time.
 #include "storage/read/steps.h"
 #include "storage/removal/gone.h"
@@ -7,27 +7,42 @@
 
 enum { RECORDS_PER_STEP_MAX = 16384 };
 
-struct counting {
-    struct disk_iterator *strands;
-    struct disk_iterator *system; // stands on the first key at or after the last one looked for
+struct chunk_list {
+    const char *prefix;
+    struct disk_iterator *iterator; // stands on the first key at or after the last one looked for
     bool is_placed;
 };
 
-// 1 if the chunk is listed as a system chunk, else 0; ERR_*.
-static int is_system_chunk(struct counting *counting, const struct chunk_place *place)
+struct counting {
+    struct disk_iterator *strands;
+    struct chunk_list system;
+    struct chunk_list removals;
+};
+
+// 1 if the chunk is listed, else 0; ERR_*.
+static int is_listed(struct chunk_list *list, const struct chunk_place *place)
 {
-    uint8_t bytes[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH] = META_SYSTEM;
+    uint8_t bytes[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH];
     struct bytes key = bytes_of(bytes, sizeof bytes);
-    struct disk_iterator *system = counting->system;
+    struct disk_iterator *iterator = list->iterator;
+    memcpy(bytes, list->prefix, SYSTEM_PREFIX_LENGTH);
     event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor},
                         bytes + SYSTEM_PREFIX_LENGTH);
-    if (!counting->is_placed ||
-        (disk_iterator_is_valid(system) && bytes_compare(disk_iterator_key(system), key) < 0)) {
-        disk_iterator_seek(system, key);
-        counting->is_placed = true;
+    if (!list->is_placed ||
+        (disk_iterator_is_valid(iterator) && bytes_compare(disk_iterator_key(iterator), key) < 0)) {
+        disk_iterator_seek(iterator, key);
+        list->is_placed = true;
     }
-    return disk_iterator_is_valid(system) ? bytes_equal(disk_iterator_key(system), key)
-                                          : disk_iterator_status(system);
+    return disk_iterator_is_valid(iterator) ? bytes_equal(disk_iterator_key(iterator), key)
+                                            : disk_iterator_status(iterator);
+}
+
+// The same results. While a read runs, chunks move only from the first list to the second, so the
+// iterator of the second must be opened later.
+static int is_system_chunk(struct counting *counting, const struct chunk_place *place)
+{
+    int result = is_listed(&counting->system, place);
+    return result != 0 ? result : is_listed(&counting->removals, place);
 }
 
 // Counts some records of the actor at the read's position, and advances that.
@@ -90,7 +105,8 @@ static uint64_t find_uncounted(struct read *read)
 
 int read_step_counts(struct store *store, struct read *read)
 {
-    struct counting counting = {0};
+    struct counting counting = {.system.prefix = META_SYSTEM,
+                                .removals.prefix = META_REMOVAL_CHUNKS};
     if (!is_all_swept(store, read)) {
         return STORE_NOT_FOUND;
     }
@@ -103,11 +119,16 @@ int read_step_counts(struct store *store, struct read *read)
     if (result != 0) {
         return result;
     }
-    result = disk_iterator_open(store->log, LOG_META, DISK_READ_POINT, &counting.system);
+    result = disk_iterator_open(store->log, LOG_META, DISK_READ_POINT, &counting.system.iterator);
+    if (result == 0) {
+        result =
+            disk_iterator_open(store->log, LOG_META, DISK_READ_POINT, &counting.removals.iterator);
+    }
     if (result == 0) {
         result = count_records(&counting, read, upper);
-        disk_iterator_close(counting.system);
     }
+    disk_iterator_close(counting.removals.iterator);
+    disk_iterator_close(counting.system.iterator);
     disk_iterator_close(counting.strands);
     return result;
 }

@@ -158,6 +158,10 @@ void gone_free(struct gone *gone)
     version_vector_deinit(&gone->reach);
     version_vector_deinit(&gone->older_ids);
     version_vector_deinit(&gone->seals);
+    for (size_t i = 0; i < GONE_MARKS_MAX; i++) {
+        version_vector_deinit(&gone->marks[i].ids);
+        version_vector_deinit(&gone->marks[i].bound);
+    }
     free(gone->recent);
     free(gone->buckets);
     pthread_rwlock_destroy(&gone->lock);
@@ -293,6 +297,7 @@ void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *
 {
     pthread_rwlock_wrlock(&gone->lock);
     recent_add(gone, removals, state);
+    gone_set_mark(gone, state);
     LIST_FOR_EACH(removals, link)
     {
         link_removal(gone, pending_of(link));

@@ -60,7 +60,14 @@ struct gone_state {
 // Returns the digest of one lost range. That of several ranges is the sum of theirs.
 uint32_t lost_range_digest(struct done_range range);
 
-enum { GONE_RECENT_MAX = 4096, GONE_LINGERING_MAX = 512 };
+enum { GONE_RECENT_MAX = 4096, GONE_LINGERING_MAX = 512, GONE_MARKS_MAX = 64 };
+
+// A part of the state, as it was at an earlier serial (gone_marks.c).
+struct gone_mark {
+    uint64_t serial; // 0 if it is unused
+    struct version_vector ids;
+    struct version_vector bound;
+};
 
 int gone_state_copy(struct gone_state *to, const struct gone_state *from) MUST_CHECK;
 void gone_state_deinit(struct gone_state *state);
@@ -99,6 +106,7 @@ struct gone {
     // The highest serial of a removal with sources that the sweep has begun to settle.
     atomic_uint_fast64_t replacing_serial;
     struct version_vector seals; // of retired actors, plus one
+    struct gone_mark marks[GONE_MARKS_MAX];
     struct own_branches branches;
 };
 
@@ -118,6 +126,14 @@ bool gone_are_doubts_accounted(const struct gone_state *state, const struct acco
 
 // Returns a serial up to which the reader has accounted for everything. The caller holds the lock.
 uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *accounted);
+
+// Replaces a mark if the new state is due for one. The caller holds the lock for writing.
+void gone_set_mark(struct gone *gone, const struct gone_state *state);
+
+// Returns a serial, at least `serial`, up to which each removal lies inside the cursor or is
+// accounted for.
+uint64_t gone_passed_serial(struct gone *gone, uint64_t serial, const struct version_vector *cursor,
+                            const struct accounted *accounted);
 
 // A result other than 0 ends the walk, which returns it. The removal lives during the call.
 typedef int removal_found(void *context, const struct pending_removal *removal);

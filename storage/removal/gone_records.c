@@ -10,6 +10,7 @@
 #define META_GONE "gone"
 #define META_PENDING "pending/"
 #define META_SETTLED "removal/"
+#define META_SYSTEM_PATTERNS META_SETTLED "p/$weir" // and a slash, which sorts just before "0"
 #define META_BY_SERIAL "settled/"
 #define META_LOST "lost/"
 #define META_EXPIRED "expired/"
@@ -314,6 +315,7 @@ static int reader_seek(struct record_reader *reader, struct disk *log, struct by
     }
     reader->has_passed = false;
     reader->skips_lists = false;
+    reader->skips_system = false;
     reader->is_entry_taken = false;
     buffer_clear(&reader->prefix);
     return buffer_append(&reader->prefix, prefix);
@@ -423,6 +425,12 @@ static int reader_find_removal(struct record_reader *reader)
         if (found.length < PREFIX_LENGTH + SERIAL_LENGTH || found.length > KEY_BYTES_MAX ||
             disk_iterator_value(reader->iterator).length < EVENT_ID_KEY_LENGTH) {
             return ERR_CORRUPT;
+        }
+        struct bytes system = bytes_of_text(META_SYSTEM_PATTERNS "/");
+        if (reader->skips_system && found.length > system.length &&
+            memcmp(found.data, system.data, system.length) == 0) {
+            disk_iterator_seek(reader->iterator, bytes_of_text(META_SYSTEM_PATTERNS "0"));
+            continue;
         }
         size_t mark_at = found.length - SERIAL_LENGTH - 1;
         if (!reader->skips_lists || found.data[mark_at] != LIST_MARK) {
@@ -713,6 +721,7 @@ int gone_load(struct store *store)
     if (result == 0) {
         store->published.gone_serial = state.serial;
         gone_add(store->gone, &removals, &state);
+        result = gone_load_marks(store);
     }
     pending_removals_free(&removals);
     gone_state_deinit(&state);

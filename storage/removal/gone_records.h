@@ -21,6 +21,9 @@ struct store;
 
 // Put records into a batch. ERR_MEMORY.
 int gone_put_state(struct disk_batch *batch, const struct gone_state *state) MUST_CHECK;
+// Puts nothing unless the state is due for a mark.
+int gone_put_mark(struct disk_batch *batch, uint64_t serial_before,
+                  const struct gone_state *state) MUST_CHECK;
 int gone_put_pending(struct disk_batch *batch, const struct pending_removal *pending) MUST_CHECK;
 // Replaces the record of a pending removal with that of a settled one.
 int gone_put_settled(struct disk_batch *batch, const struct pending_removal *pending) MUST_CHECK;
@@ -36,6 +39,7 @@ struct record_reader {
     bool has_limit; // set before the first use: it always seeks, and passes no other deleted keys
     bool is_whole_name;
     bool skips_lists;
+    bool skips_system;   // patterns of the system's names; may be set after a seek
     bool is_entry_taken; // the iterator still stands at the last expired_entry
     bool has_passed;     // the iterator stands at the first key after those with the prefix
 };
@@ -171,3 +175,4 @@ int gone_delete_after(struct store *store, struct event_id last) MUST_CHECK;
 
 // Reads the state and the pending removals, at a start. ERR_*.
 int gone_load(struct store *store) MUST_CHECK;
+int gone_load_marks(struct store *store) MUST_CHECK; // gone_load calls it

@@ -64,7 +64,13 @@ static void take_request(struct sweep *sweep)
 
 static bool run_task(struct store *store, int (*task)(struct store *store))
 {
+    struct sweep *sweep = store->sweep;
     int result = task(store);
+    if (task == sweep_step_round) {
+        sweep->has_round_failed = result < 0;
+    }
+    atomic_store(&sweep->is_failing, sweep->has_round_failed || sweep->round.blocked_first != 0 ||
+                                         sweep->job.is_resting);
     if (result < 0) {
         struct reason reason;
         reason_set(&reason, result, "cannot sweep the log: %s", err_text(result));

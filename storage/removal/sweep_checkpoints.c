@@ -9,6 +9,8 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
+#include "proto/model/format.h"
+#include "proto/model/removal.h"
 #include "proto/model/subscription_event.h"
 #include "storage/removal/sweep_state.h"
 
@@ -16,6 +18,8 @@ enum {
     IDS_MAX = 4 * SUBSCRIPTIONS_MAX, // the events of further hashes all stay
     SLOTS_FIRST = 64,
     CHUNKS_PER_PASS = 64, // new system chunks that a pass waits for, at least
+    MOVED_PER_CHUNK = 16, // a moved chunk leaves a tombstone, which later passes must skip
+    MOVED_CHUNKS_MAX = 16384,
     KEY_LENGTH = SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH,
 };
 
@@ -159,6 +163,28 @@ static int judge_event(struct sweep *sweep, const struct event *event, struct ev
 
 // --- Passes --------------------------------------------------------------------------------------
 
+// Takes a chunk that holds only removals off the list that a start and the next passes read.
+static bool move_removals(struct sweep *sweep, const struct chunk_header *header,
+                          const struct event *events)
+{
+    struct sweep_edit *edit = &sweep->edit;
+    if (!sweep->checkpoints.moves_removals || chunk_system_events(header) == 0) {
+        return false;
+    }
+    for (unsigned i = 0; i < header->count; i++) {
+        if (!(header->gone >> i & 1) &&
+            !bytes_equal(events[i].name, bytes_of_text(REMOVALS_NAMESPACE))) {
+            return false;
+        }
+    }
+    const struct event_id first = {.counter = header->first, .actor = header->actor};
+    edit->removal_events +=
+        removal_chunks_set(edit->log, edit->batch, first, (uint8_t)chunk_system_events(header));
+    edit->is_empty = false;
+    sweep->checkpoints.chunks_moved++;
+    return true;
+}
+
 // A damaged chunk is left for a later pass.
 static int judge_chunk(struct store *store, struct event_id first, struct sweep_targets *targets)
 {
@@ -180,6 +206,9 @@ static int judge_chunk(struct store *store, struct event_id first, struct sweep_
     }
     for (unsigned i = 0; i < header.count; i++) {
         event_next_trusted(&body, &events[i]);
+    }
+    if (move_removals(store->sweep, &header, events)) {
+        return 0;
     }
     for (unsigned i = header.count; i-- > 0 && err == 0;) {
         struct event_id id = {.counter = header.first + i, .actor = header.actor};
@@ -211,10 +240,11 @@ static int find_superseded(struct store *store, struct event_id *before,
             break;
         }
         if (memcmp(key.data, start, KEY_LENGTH) != 0) {
-            size_t count = targets->count;
+            struct sweep_checkpoints *pass = &store->sweep->checkpoints;
+            uint64_t count = targets->count + pass->chunks_moved;
             *before = event_id_decode_key(key.data + SYSTEM_PREFIX_LENGTH);
             err = judge_chunk(store, *before, targets);
-            store->sweep->checkpoints.chunks_kept += targets->count == count;
+            pass->chunks_kept += targets->count + pass->chunks_moved == count;
         }
         disk_iterator_previous(iterator);
     }
@@ -255,11 +285,13 @@ int sweep_step_checkpoints(struct store *store)
     struct sweep_checkpoints *pass = &store->sweep->checkpoints;
     if (event_id_is_none(pass->before)) {
         uint64_t stored = atomic_load(&store->sweep->system_chunks);
+        bool may_move = atomic_load(&store->sweep->format) >= FORMAT_COMPACT;
         bool is_repeated = !pass->knows_members && knows_members(store->sweep);
-        if (stored < pass->next_at && !is_repeated) {
+        if (stored < pass->next_at && !is_repeated && may_move == pass->moves_removals) {
             return SWEEP_IDLE;
         }
         pass->knows_members |= is_repeated;
+        pass->moves_removals = may_move;
         pass->before = (struct event_id){.counter = COUNTER_MAX, .actor = UINT16_MAX};
         pass->chunks_kept = 0;
         pass->next_at = stored;
@@ -271,7 +303,9 @@ int sweep_step_checkpoints(struct store *store)
     }
     pass->before = before;
     if (event_id_is_none(before)) {
-        pass->next_at += CHUNKS_PER_PASS + pass->chunks_kept;
+        uint64_t moved =
+            pass->chunks_moved < MOVED_CHUNKS_MAX ? pass->chunks_moved : MOVED_CHUNKS_MAX;
+        pass->next_at += CHUNKS_PER_PASS + pass->chunks_kept + moved / MOVED_PER_CHUNK;
         newest_ids_deinit(&pass->seen);
     }
     return 0;

@@ -49,6 +49,10 @@ static bool is_worthwhile(struct store *store)
         (free < reserve && is_at_rest) || (free < reserve + garbage && garbage >= reserve / 8)) {
         return true;
     }
+    uint64_t hurry_bytes = atomic_load(&sweep->hurry_bytes);
+    if (hurry_bytes != 0 && garbage >= (sweep->round.members ? 2 : 1) * hurry_bytes) {
+        return true;
+    }
     if (garbage < GARBAGE_BYTES_MIN && !is_at_rest) {
         return false;
     }
@@ -117,6 +121,7 @@ static int compact_region(struct store *store, const struct sweep_region *region
     struct sweep *sweep = store->sweep;
     struct buffer end = {0};
     struct reason reason;
+    uint64_t before = disk_table_bytes(store->log);
     int err = disk_compact(store->log, &sweep->job.compaction, region->family,
                            sweep_region_key(region, region->first),
                            sweep_region_key(region, region->last), &end, &reason);
@@ -126,6 +131,11 @@ static int compact_region(struct store *store, const struct sweep_region *region
         err = 0;
     } else {
         struct sweep_ledger ledger = sweep->ledger;
+        uint64_t after = disk_table_bytes(store->log);
+        if (after < before && ledger.garbage_bytes > 0) { // only the job's end makes it 0
+            uint64_t freed = before - after;
+            ledger.garbage_bytes = freed < ledger.garbage_bytes ? ledger.garbage_bytes - freed : 1;
+        }
         sweep_ledger_unmark(&ledger, *region, buffer_bytes(&end));
         err = write_ledger(store, &ledger);
     }
@@ -175,6 +185,7 @@ static int job_end(struct store *store)
         ledger.needs_erasure &= job->purpose != SWEEP_FOR_ERASURE;
     }
     int err = write_ledger(store, &ledger);
+    atomic_fetch_add(&sweep->compactions, err == 0 && ledger.garbage_bytes == 0);
     job->is_resting = job->has_failed || err != 0;
     job->is_leaving = !job->is_resting && job->purpose == SWEEP_FOR_ERASURE;
     job->serial = job->is_leaving ? job->serial : 0;

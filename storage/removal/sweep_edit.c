@@ -19,7 +19,6 @@
 enum {
     LOCK_WAIT_MS_MIN = 20,
     LOCK_WAIT_MS_MAX = 1280, // new readers wait that long, too
-    KEYS_BYTES = 64, // about the size of a chunk's keys, strand record and arrival in tables
 };
 
 struct loaded_chunk {
@@ -51,6 +50,8 @@ int sweep_edit_begin(struct store *store)
     if (!edit->batch) {
         edit->batch = disk_batch_new(store->log);
     }
+    edit->log = store->log;
+    edit->removal_events = 0;
     edit->is_empty = true;
     edit->has_changed_chunks = false;
     edit->ledger = sweep->ledger;
@@ -179,8 +180,11 @@ static void count_old(struct sweep_edit *edit, const struct loaded_chunk *chunk)
     ledger->swept.events += chunk_events(&chunk->header);
     ledger->swept.system_events += chunk_system_events(&chunk->header);
     ledger->swept.bytes += chunk->header.plain_length;
-    ledger->garbage_bytes += chunk->bytes.length + KEYS_BYTES;
+    ledger->garbage_bytes += chunk->bytes.length + SWEEP_KEYS_BYTES;
     sweep_ledger_mark(ledger, &chunk->place);
+    if (chunk->header.flags & CHUNK_HAS_SYSTEM) {
+        edit->removal_events += removal_chunks_set(edit->log, edit->batch, id_of(&chunk->place), 0);
+    }
     edit->is_empty = false;
     edit->has_changed_chunks = true;
 }
@@ -496,7 +500,12 @@ static int write_chunks(struct store *store)
         return SWEEP_AGAIN;
     }
     store->sweep_writes++;
-    return disk_write_and_unlock(store->log, sweep->edit.batch, &store->chunks_lock);
+    struct timespec begun = store_deadline(CLOCK_MONOTONIC, 0);
+    int err = disk_write_and_unlock(store->log, sweep->edit.batch, &store->chunks_lock);
+    struct timespec ended = store_deadline(CLOCK_MONOTONIC, 0);
+    sweep->write_ms = (uint64_t)((ended.tv_sec - begun.tv_sec) * 1000 +
+                                 (ended.tv_nsec - begun.tv_nsec) / 1000000);
+    return err;
 }
 
 int sweep_edit_write(struct store *store)
@@ -509,6 +518,9 @@ int sweep_edit_write(struct store *store)
         return 0;
     }
     sweep_ledger_put(edit->batch, &edit->ledger);
+    if (edit->removal_events != 0) {
+        removal_chunks_add_count(store->log, edit->batch, edit->removal_events);
+    }
     int result =
         edit->has_changed_chunks ? write_chunks(store) : disk_write(store->log, edit->batch);
     if (result == ERR_IO) {

@@ -14,13 +14,17 @@
 #include "storage/removal/ttl_list.h"
 
 enum {
-    MEMBERS_PER_STEP = SWEEP_STEP_CHUNKS,
-    CHUNKS_PER_NAME = 8, // a scan passes about so many chunks while the index looks up one name
+    MEMBERS_PER_STEP = SWEEP_TARGETS_MAX,
+    STEP_BYTES = 1 * MIB, // of the records that a step settles
+    CHUNKS_PER_NAME = 8,  // a scan passes about so many chunks while the index looks up one name
     TRIMS_GATHER_MS = 250,
     GATHER_MS_PER_NAME = 25, // of the last round
     MANY_TRIMS_GATHER_MS_MAX = 8000,
     MANY_TRIMS_MAX = 8192,
     NEAR_COUNTERS = IS_CHECKED ? 2 : 1024, // a search skips no fewer, because that takes a step
+    WAVE_REMOVALS_MIN = 512,
+    WAVE_PAUSE_MS = 400,
+    WAVE_GATHER_MS_MAX = 4000,
 };
 
 static void round_end(struct sweep_round *round)
@@ -293,6 +297,18 @@ static int want_members(struct store *store, struct pending_removal *const *memb
     return err;
 }
 
+// An erasure of single ids supersedes nothing but its own repetition, and has few chunks to sweep.
+// A name may have very many of them, so it does not look at the others.
+static bool is_erasure_of_ids(const struct removal *removal)
+{
+    const struct position *position = &removal->position;
+    if (!removal->is_erasure || removal->is_behind_seals || position->vector.count > 0) {
+        return false;
+    }
+    return !removal->names.is_exact ||
+           (position->ranges_count == 1 && position->ranges[0].first == position->ranges[0].last);
+}
+
 // A removal need not look at the events that settled removals of its name have taken.
 static int prepare_members(struct store *store)
 {
@@ -302,12 +318,15 @@ static int prepare_members(struct store *store)
     for (unsigned i = 0; err == 0 && i < MEMBERS_PER_STEP && round->prepared < round->count; i++) {
         struct pending_removal *const *members = round->members + round->prepared;
         struct preparation preparation = {store->gone, members, 1};
+        bool has_only_ids = is_erasure_of_ids(&members[0]->removal);
         while (round->prepared + preparation.count < round->count &&
                names_compare(members[0], members[preparation.count]) == 0) {
-            preparation.count++;
+            has_only_ids &= is_erasure_of_ids(&members[preparation.count++]->removal);
         }
-        err = visit_settled(&reader, store->log, &members[0]->removal.names, prepare_name,
-                            &preparation);
+        if (!has_only_ids) {
+            err = visit_settled(&reader, store->log, &members[0]->removal.names, prepare_name,
+                                &preparation);
+        }
         if (err == 0) {
             err = want_members(store, members, preparation.count);
         }
@@ -469,7 +488,7 @@ static int drop_superseded(void *context, const struct pending_removal *settled)
     if (!is_superseded(settled, settling->pending)) {
         return 0;
     }
-    if (settling->targets.count == SWEEP_STEP_CHUNKS) {
+    if (sweep_targets_are_full(&settling->targets)) {
         return SWEEP_AGAIN;
     }
     gone_delete_settled(settling->batch, settled);
@@ -491,7 +510,7 @@ static int drop_all_superseded(struct store *store, struct sweep_settling *settl
 {
     const struct removal *removal = &settling->pending->removal;
     struct record_reader *reader = &settling->reader;
-    if (removal_has_list(removal)) {
+    if (removal_has_list(removal) || is_erasure_of_ids(removal)) {
         return 0;
     }
     int result = visit_settled(reader, store->log, &removal->names, drop_superseded, settling);
@@ -521,7 +540,7 @@ static int settle_member(struct store *store, struct sweep_settling *settling, s
         result = drop_all_superseded(store, settling);
         return result != 0 ? result : gone_put_settled(settling->batch, pending);
     }
-    if (settling->targets.count == SWEEP_STEP_CHUNKS) {
+    if (sweep_targets_are_full(&settling->targets)) {
         return SWEEP_AGAIN;
     }
     gone_delete_pending(settling->batch, pending);
@@ -539,7 +558,8 @@ static int settle_members(struct store *store, size_t *end_out, uint64_t *gaps_f
     size_t at = round->finished;
     int result = 0;
     edit->is_empty = false;
-    while (result == 0 && at < round->group_end && at - round->finished < MEMBERS_PER_STEP) {
+    while (result == 0 && at < round->group_end && at - round->finished < MEMBERS_PER_STEP &&
+           disk_batch_bytes(edit->batch) < STEP_BYTES) {
         struct pending_removal *pending = round->members[at];
         edit->ledger.needs_erasure |= pending->removal.is_erasure;
         result = raise_swept(store, pending);
@@ -625,10 +645,35 @@ static bool should_gather_trims(struct store *store)
            waited_ms < round->names_count * GATHER_MS_PER_NAME;
 }
 
+// A policy with `--last` writes its removals in a wave of many commits. A round for the first of
+// them would thin the chunks that the whole wave empties.
+static bool should_gather_wave(struct store *store)
+{
+    struct sweep_round *round = &store->sweep->round;
+    const struct gone *gone = store->gone;
+    uint64_t now_ms = store->sweep->now_ms;
+    uint64_t serial = gone_serial(store->gone);
+    if (serial - round->wave_serial >= WAVE_REMOVALS_MIN &&
+        atomic_load(&gone->pending_count) >=
+            atomic_load(&gone->pending_trims) + WAVE_REMOVALS_MIN) {
+        round->wave_began_ms = round->is_gathering ? round->wave_began_ms : now_ms;
+        round->wave_grown_ms = now_ms;
+        round->wave_serial = serial;
+        round->is_gathering = true;
+    }
+    round->is_gathering &= !round->is_retry_wanted &&
+                           now_ms - round->wave_grown_ms < WAVE_PAUSE_MS &&
+                           now_ms - round->wave_began_ms < WAVE_GATHER_MS_MAX;
+    if (!round->is_gathering) {
+        round->wave_serial = serial;
+    }
+    return round->is_gathering;
+}
+
 int sweep_step_round(struct store *store)
 {
     struct sweep_round *round = &store->sweep->round;
-    if (!round->members && should_gather_trims(store)) {
+    if (!round->members && (should_gather_trims(store) || should_gather_wave(store))) {
         return SWEEP_IDLE;
     }
     if (!round->members) {
@@ -640,6 +685,7 @@ int sweep_step_round(struct store *store)
     if (round->finished == round->count) {
         uint64_t before = round->swept_serial;
         round->swept_serial = round->blocked_first != 0 ? round->blocked_first - 1 : round->serial;
+        atomic_store(&store->sweep->passed_serial, round->serial);
         round_end(round);
         return round->count > 0 || round->swept_serial > before ? 0 : SWEEP_IDLE;
     }

@@ -27,7 +27,47 @@ void sweep_status(struct store *store, struct store_status *status)
 
 size_t store_removals_pending(struct store *store)
 {
-    return atomic_load(&store->gone->pending_count);
+    return atomic_load(&store->gone->pending_trims);
+}
+
+void store_sweep_progress(struct store *store, struct sweep_progress *progress_out)
+{
+    enum { CHUNK_OVERHEAD_BYTES = CHUNK_HEADER_LENGTH + SWEEP_KEYS_BYTES };
+    struct sweep *sweep = store->sweep;
+    bool is_idle = atomic_load(&store->gone->pending_count) == 0;
+    *progress_out = (struct sweep_progress){
+        .swept_serial = is_idle ? UINT64_MAX : atomic_load(&sweep->passed_serial),
+        .compactions = atomic_load(&sweep->compactions),
+        .reserve_bytes = store->config.reserve_bytes,
+        .is_failing = atomic_load(&sweep->is_failing),
+    };
+    pthread_mutex_lock(&store->published.lock);
+    progress_out->written_bytes =
+        store->published.totals.bytes + store->published.totals.chunks * CHUNK_OVERHEAD_BYTES;
+    pthread_mutex_unlock(&store->published.lock);
+    pthread_mutex_lock(&sweep->lock);
+    progress_out->stored_bytes = subtract_or_0(
+        progress_out->written_bytes,
+        sweep->ledger.swept.bytes + sweep->ledger.swept.chunks * CHUNK_OVERHEAD_BYTES);
+    progress_out->garbage_bytes = sweep->ledger.garbage_bytes;
+    pthread_mutex_unlock(&sweep->lock);
+}
+
+void store_set_format(struct store *store, uint32_t format)
+{
+    atomic_store(&store->sweep->format, format);
+}
+
+uint64_t store_table_bytes(struct store *store)
+{
+    return disk_table_bytes(store->log);
+}
+
+void store_hurry_compaction(struct store *store, uint64_t garbage_bytes)
+{
+    if (atomic_exchange(&store->sweep->hurry_bytes, garbage_bytes) == 0 && garbage_bytes != 0) {
+        sweep_wake(store);
+    }
 }
 
 // --- The commit ----------------------------------------------------------------------------------

@@ -12,8 +12,10 @@
 
 enum {
     SWEEP_STEP_CHUNKS = 128,
+    SWEEP_TARGETS_MAX = 1024, // several may lie in one chunk
     SWEEP_REGIONS_MAX = 64,
     SWEEP_KEY_LENGTH = 10,      // of the longest key of a chunk, a strand record or an arrival
+    SWEEP_KEYS_BYTES = 64,      // about the size of those three records in tables
     SWEEP_RETRY_MS = 60 * 1000, // after damage or a failed compaction
     SWEEP_ERASURE_DELAY_MS = 10 * 60 * 1000, // so that many removals share one compaction
 };
@@ -50,13 +52,23 @@ struct sweep_target {
 
 struct sweep_targets {
     size_t count;
-    struct sweep_target items[SWEEP_STEP_CHUNKS];
+    size_t chunks; // about how many they lie in
+    struct sweep_target items[SWEEP_TARGETS_MAX];
 };
+
+static inline bool sweep_targets_are_full(const struct sweep_targets *targets)
+{
+    return targets->count == SWEEP_TARGETS_MAX || targets->chunks >= SWEEP_STEP_CHUNKS;
+}
 
 static inline void sweep_targets_add(struct sweep_targets *targets, struct event_id id,
                                      bool drops_event)
 {
-    assert(targets->count < SWEEP_STEP_CHUNKS);
+    assert(targets->count < SWEEP_TARGETS_MAX);
+    const struct event_id *before =
+        targets->count > 0 ? &targets->items[targets->count - 1].id : NULL;
+    targets->chunks += !before || before->actor != id.actor ||
+                       before->counter / CHUNK_EVENTS_MAX != id.counter / CHUNK_EVENTS_MAX;
     targets->items[targets->count++] = (struct sweep_target){.id = id, .drops_event = drops_event};
 }
 
@@ -79,6 +91,8 @@ struct sweep_settling {
 
 // One batch of changes, from sweep_edit_begin to sweep_edit_end.
 struct sweep_edit {
+    struct disk *log;
+    int64_t removal_events; // the change for removal_chunks_add_count
     struct disk_batch *batch;
     bool is_empty; // the batch; sweep_edit_write then writes nothing
     bool has_changed_chunks;
@@ -129,6 +143,10 @@ struct sweep_round {
     bool had_trims;     // among the members of this round, or of the last one
     size_t names_count; // of the members that are prepared
     uint64_t began_ms;
+    uint64_t wave_serial;   // the newest removal when the wave last grew
+    uint64_t wave_grown_ms; // the time of that
+    uint64_t wave_began_ms;
+    bool is_gathering;        // a wave
     uint64_t retried_ms;      // when the last round began that included those removals
     unsigned retried_repairs; // sweep.repairs at that time
     uint64_t swept_serial;    // no removal up to it takes an event that the log still has
@@ -169,6 +187,8 @@ struct sweep_checkpoints {
     bool knows_members;         // a pass has begun with `held_by_all`
     uint64_t chunks_kept;       // chunks without a superseded checkpoint
     uint64_t next_at;           // the next pass begins when sweep.system_chunks reaches it
+    bool moves_removals;        // this pass or the last one; see removal_chunks.c
+    uint64_t chunks_moved;      // since the start
 };
 
 // No event of a namespace below this number needs a stub for its number, or ends such a stub.
@@ -191,8 +211,10 @@ struct sweep {
     uint64_t now_ms;
     uint64_t changed_ms; // when a chunk was last changed
     uint64_t erase_ms;   // when the ledger's erasure is due
+    uint64_t write_ms;   // how long the last write of chunks held up the commit, in real time
     unsigned lock_wait_ms;
     unsigned turn;
+    bool has_round_failed; // in its last step
 
     atomic_uint_fast64_t keeper_ms;
     atomic_uint_fast64_t first_recent; // an ordinal; 0: only timestamps count
@@ -201,6 +223,11 @@ struct sweep {
     atomic_uint repairs;                // commits that repaired chunks or gave them up
     atomic_uint_fast64_t system_chunks; // stored since the start
     atomic_bool has_new_revisits;
+    atomic_uint_fast64_t passed_serial; // round.serial of the last round that has ended
+    atomic_uint_fast64_t hurry_bytes;   // see store_hurry_compaction
+    atomic_uint_fast64_t compactions;
+    atomic_bool is_failing;
+    atomic_uint format;          // of the cluster
     atomic_size_t removals_idle; // pending, but only because chunks have not arrived
 
     // The sweep's thread changes the ledger under the lock, and may read it without.

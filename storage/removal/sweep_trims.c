@@ -152,7 +152,7 @@ static int drop_gaps_in(struct disk *log, struct sweep_settling *settling,
                                                                 member->removal.names.text, from);
     while (result == 0 &&
            (result = next_gap_up_to(&settling->gaps, counters.last, &stored, &gap)) == 0) {
-        if (settling->targets.count == SWEEP_STEP_CHUNKS) {
+        if (sweep_targets_are_full(&settling->targets)) {
             settling->gaps_from = gap.last_counter;
             pending_removal_free(stored);
             return SWEEP_AGAIN;

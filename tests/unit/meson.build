@@ -183,6 +183,7 @@ unit_tests += {
       'log_read_latest',
       'log_read_removed',
       'log_recovery',
+      'many_removals',
       'mend',
       'rows',
       'stamp',
@@ -216,7 +217,7 @@ unit_tests += {
   },
   'server/retention': {
     'dependencies': [frontend, node, storage, replication, wire, model, base],
-    'names': ['expiry', 'histogram', 'keeper', 'newest_events', 'policies', 'superseded', 'timestamps'],
+    'names': ['expiry', 'histogram', 'keeper', 'newest_events', 'pacer', 'policies', 'superseded', 'timestamps'],
     'sources': files('server/cluster_fixture.c', 'server/retention/keeper_fixture.c'),
   },
   'server/cluster/failing': {

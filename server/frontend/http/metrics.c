@@ -194,6 +194,10 @@ static void put_storage(struct json_writer *to, const struct node_metrics *metri
               "Removals that wait for the sweep.");
     put_gauge(to, "weir_compaction_pending_bytes", status->compaction_bytes,
               "Swept bytes that are still in the files.");
+    put_gauge(to, "weir_retention_backlog_bytes", metrics->retention_backlog_bytes,
+              "Bytes that retention has not yet checked, swept or compacted.");
+    put_gauge(to, "weir_produce_limit_bytes_per_second", metrics->pace_bytes,
+              "Rate to which producers are slowed, or 0.");
     put_gauge(to, "weir_memory_bytes", status->memory_bytes, "Memory of caches and buffers.");
 }
 

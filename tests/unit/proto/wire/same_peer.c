@@ -160,6 +160,7 @@ static void assert_same_heartbeat(const struct peer_heartbeat *a, const struct p
     ck_assert(uuid_equal(&a->access_on, &b->access_on));
     assert_same_text(a->access_held, b->access_held);
     ck_assert(a->has_alarms == b->has_alarms);
+    ck_assert_uint_eq(a->pace, b->pace);
     assert_same_text(a->alarms, b->alarms);
 }
 

@@ -257,6 +257,7 @@ static void sample_heartbeat(struct sample *sample, struct peer_heartbeat *heart
     heartbeat->access_held = text(sample, NAME_BYTES_MAX);
     heartbeat->has_alarms = true;
     heartbeat->alarms = text(sample, NAME_BYTES_MAX);
+    heartbeat->pace = 1 + number(sample, 40);
 }
 
 void sample_peer(struct sample *sample, enum peer_message_kind kind,

@@ -347,6 +347,24 @@ START_TEST(each_changed_namespace_gets_one_removal)
 }
 END_TEST
 
+// The sweep would thin each chunk once for each part of the namespaces that it gets.
+START_TEST(all_due_namespaces_are_cut_in_one_wave_and_a_rest_follows)
+{
+    enum { NAMES = 20000 };
+    keeper_cluster_open(1);
+    produce_to(0, "/k/", NAMES, 2);
+    set_policy(0, "/k/*", (struct policy){.last = 1});
+    ck_assert_uint_eq(removals_of(0), NAMES);
+    produce_to(0, "/k/", 10, 1);
+    cluster_pass_ms(&cluster, 1000);
+    ck_assert_uint_eq(removals_of(0), NAMES);
+    cluster_pass_ms(&cluster, 1000);
+    ck_assert_uint_eq(removals_of(0), NAMES + 10);
+    ck_assert_uint_eq(count_of(0, "**"), NAMES);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(an_erased_event_is_not_among_the_last)
 {
     keeper_cluster_open(1);
@@ -401,6 +419,7 @@ int main(void)
     suite_add_loop(suite, a_single_node_waits_an_hour_after_a_jump_or_a_week_of_rest, 0, 2);
     suite_add(suite, a_jump_raises_no_alarm_without_a_limit_of_age);
     suite_add(suite, each_changed_namespace_gets_one_removal);
+    suite_add(suite, all_due_namespaces_are_cut_in_one_wave_and_a_rest_follows);
     suite_add(suite, an_erased_event_is_not_among_the_last);
     suite_add(suite, namespaces_that_the_table_has_forgotten_are_read_again);
     return check_main(suite);

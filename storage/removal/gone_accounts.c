@@ -1,0 +1,57 @@
+// Compares cursors, and the removals that they account for, with the summary of all removals.
+
+#include "storage/removal/gone.h"
+#include "storage/store_state.h"
+
+int store_port_account_all(struct store_port *port, struct accounted *accounted,
+                           uint64_t *serial_out)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    *serial_out = gone->state.serial;
+    accounted->losses = gone->state.losses;
+    bool has_failed = version_vector_merge(&accounted->removals, &gone->state.ids) ||
+                      version_vector_merge(&accounted->removals, &gone->state.needed);
+    pthread_rwlock_unlock(&gone->lock);
+    return has_failed ? ERR_MEMORY : 0;
+}
+
+uint64_t store_port_accounted_serial(struct store_port *port, const struct accounted *accounted)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    uint64_t serial = gone_accounted_serial(gone, accounted);
+    if (serial >= gone->state.unexplained_serial &&
+        !version_vector_includes(&accounted->removals, &gone->state.needed)) {
+        serial = gone->state.unexplained_serial - 1;
+    }
+    pthread_rwlock_unlock(&gone->lock);
+    return serial;
+}
+
+uint32_t store_port_losses(struct store_port *port)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    uint32_t losses = gone->state.losses;
+    pthread_rwlock_unlock(&gone->lock);
+    return losses;
+}
+
+bool store_port_is_past_gone(struct store_port *port, const struct version_vector *cursor)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    bool is_past = version_vector_includes(cursor, &gone->state.bound);
+    pthread_rwlock_unlock(&gone->lock);
+    return is_past;
+}
+
+bool store_port_reaches_branch(struct store_port *port, const struct version_vector *removals)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    bool reaches = own_branches_reach(&gone->branches, removals);
+    pthread_rwlock_unlock(&gone->lock);
+    return reaches;
+}

@@ -1,0 +1,229 @@
+// The reads of a start, a notice and a new removal do not grow with the removals before them.
+
+#include <stdio.h>
+
+#include "proto/model/format.h"
+#include "proto/model/subscription_event.h"
+#include "storage/store_state.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/storage/log_fixture.h"
+
+enum { FEW = 200, MANY = 2000 };
+
+static struct log_fixture fixture;
+static uint64_t newest_removal;
+static const struct disk_ops *memory_ops;
+static struct disk_ops counting_ops;
+static uint64_t reads_count;
+
+static int count_get(struct disk *disk, unsigned family, struct bytes key, struct buffer *value)
+{
+    reads_count++;
+    return memory_ops->get(disk, family, key, value);
+}
+
+static struct bytes count_key(const struct disk_iterator *iterator)
+{
+    reads_count++;
+    return memory_ops->iterator_key(iterator);
+}
+
+static void open_counting(void)
+{
+    ck_assert_int_eq(disk_memory_open(fixture.log_medium, LOG_FAMILIES, &fixture.log), 0);
+    memory_ops = fixture.log->ops;
+    counting_ops = *memory_ops;
+    counting_ops.get = count_get;
+    counting_ops.iterator_key = count_key;
+    fixture.log->ops = &counting_ops;
+    fixture_open(&fixture);
+}
+
+static void sweep_all(void)
+{
+    while (store_step_sweep(fixture.store, 1)) {
+    }
+}
+
+static void test_begin(uint32_t format)
+{
+    newest_removal = 0;
+    reads_count = 0;
+    fixture_init(&fixture, 5);
+    open_counting();
+    store_set_format(fixture.store, format);
+}
+
+static void test_end(void)
+{
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+
+// Bypasses the fixture's model, which is too slow for so many removals.
+static uint64_t append_event(const char *name, struct bytes data)
+{
+    struct buffer bytes = {0};
+    ck_assert_int_eq(event_append_plain(&bytes, bytes_of_text(name), data), 0);
+    const struct append_run run = {.length = (uint32_t)bytes.length, .count = 1};
+    struct append append = {
+        .kind = namespace_is_system(bytes_of_text(name)) ? APPEND_SYSTEM : APPEND_PRODUCE,
+        .bytes = buffer_bytes(&bytes),
+        .runs = &run,
+        .runs_count = 1,
+        .events = 1,
+    };
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    buffer_deinit(&bytes);
+    return append.first;
+}
+
+static void erase_range(const char *names, uint64_t first, uint64_t last)
+{
+    struct buffer data = {0};
+    struct removal removal = {.names = {bytes_of_text(names), !strchr(names, '*')},
+                              .is_erasure = true};
+    ck_assert_int_eq(position_add(&removal.position, 1, first, last), 0);
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    newest_removal = append_event(REMOVALS_NAMESPACE, buffer_bytes(&data));
+    removal_deinit(&removal);
+    buffer_deinit(&data);
+    sweep_all();
+}
+
+// Each erases one new id, under this name or pattern, or a new name if it is NULL. Returns the last
+// such id.
+static uint64_t erase_ids(const char *names, unsigned count)
+{
+    uint64_t id = 0;
+    for (unsigned i = 0; i < count; i++) {
+        char name[40];
+        snprintf(name, sizeof name, "/users/%u", (unsigned)newest_removal);
+        (void)append_event("/kept", bytes_of_text("x"));
+        id = append_event(names && !strchr(names, '*') ? names : name, bytes_of_text("x"));
+        erase_range(names ? names : name, id, id);
+    }
+    return id;
+}
+
+static uint64_t user_events(void)
+{
+    struct store_status status;
+    store_status(fixture.store, &status);
+    return status.user_events;
+}
+
+static uint64_t count_restart(uint32_t format)
+{
+    uint64_t events = user_events();
+    fixture_index(&fixture);
+    fixture_close(&fixture);
+    uint64_t before = reads_count;
+    open_counting();
+    uint64_t reads = reads_count - before;
+    store_port_refresh(fixture.port);
+    store_set_format(fixture.store, format);
+    ck_assert_uint_eq(user_events(), events);
+    return reads;
+}
+
+// Returns the reads of a first step from this cursor, and checks whether it has a notice.
+static uint64_t read_from(const char *pattern, uint64_t lower, uint64_t accounted, bool is_told)
+{
+    struct read read;
+    uint64_t before = reads_count;
+    read_init(&read, READ_CANONICAL);
+    read.filter = fixture_filter(pattern);
+    read.tells_gone = true;
+    ck_assert_int_eq(version_vector_set(&read.lower, 1, lower), 0);
+    ck_assert_int_eq(version_vector_set(&read.upper, 1, is_told ? newest_removal : lower + 1), 0);
+    ck_assert_int_eq(version_vector_set(&read.accounted.removals, 1, accounted), 0);
+    fixture_read(&fixture, &read);
+    ck_assert_int_eq(read.result, 0);
+    ck_assert_int_eq(read.gone.names.length > 0, is_told);
+    block_unref(read.block);
+    read.block = NULL;
+    read_deinit(&read);
+    return reads_count - before;
+}
+
+START_TEST(a_start_does_not_read_the_chunks_of_removals)
+{
+    test_begin(FORMAT_NUMBERED);
+    (void)erase_ids(NULL, FEW);
+    ck_assert_uint_ge(count_restart(FORMAT_COMPACT), FEW); // the old format keeps its list whole
+    sweep_all();
+    uint64_t few = count_restart(FORMAT_COMPACT);
+    (void)erase_ids(NULL, MANY);
+    (void)count_restart(FORMAT_COMPACT);
+    sweep_all();
+    ck_assert_uint_le(count_restart(FORMAT_COMPACT), few + few / 4);
+    ck_assert_uint_lt(few, FEW);
+    test_end();
+}
+END_TEST
+
+START_TEST(the_count_of_events_stays_right_when_moved_removals_are_dropped)
+{
+    test_begin(FORMAT_COMPACT);
+    (void)erase_ids("/users/all", FEW);
+    (void)count_restart(FORMAT_COMPACT);
+    sweep_all();
+    erase_range("/users/all", 1, newest_removal);
+    (void)count_restart(FORMAT_COMPACT);
+    ck_assert_uint_eq(user_events(), FEW);
+    test_end();
+}
+END_TEST
+
+START_TEST(a_notice_reads_only_the_removals_near_the_cursor)
+{
+    const char *pattern = _i == 0 ? "/users/*" : "/users/all";
+    const char *names = _i == 0 ? NULL : "/users/all";
+    test_begin(FORMAT_COMPACT);
+    (void)erase_ids(names, MANY);
+    uint64_t cursor = newest_removal;
+    uint64_t last = erase_ids(names, 20);
+    for (int i = 0; i < 2; i++) {
+        ck_assert_uint_lt(read_from(pattern, cursor, 0, true), MANY / 2);
+        ck_assert_uint_lt(read_from(pattern, 0, cursor, true), MANY / 2);
+        (void)read_from(pattern, last - 1, 0, true);
+        (void)read_from(pattern, last, 0, false);
+        (void)count_restart(FORMAT_COMPACT);
+    }
+    (void)read_from(pattern, 0, 0, true);
+    test_end();
+}
+END_TEST
+
+START_TEST(a_notice_passes_over_the_erasures_of_parked_copies)
+{
+    test_begin(FORMAT_COMPACT);
+    (void)erase_ids(PARKED_NAMESPACE "*", FEW);
+    ck_assert_uint_lt(read_from("/users/all", 0, 0, false), FEW / 2);
+    (void)read_from(PARKED_NAMESPACE "*", 0, 0, true);
+    test_end();
+}
+END_TEST
+
+START_TEST(an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name)
+{
+    test_begin(FORMAT_COMPACT);
+    (void)erase_ids("/users/all", FEW);
+    uint64_t few = reads_count;
+    (void)erase_ids("/users/all", MANY - FEW);
+    ck_assert_uint_le(reads_count, 13 * few);
+    test_end();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("many_removals");
+    suite_add(suite, a_start_does_not_read_the_chunks_of_removals);
+    suite_add(suite, the_count_of_events_stays_right_when_moved_removals_are_dropped);
+    suite_add_loop(suite, a_notice_reads_only_the_removals_near_the_cursor, 0, 2);
+    suite_add(suite, a_notice_passes_over_the_erasures_of_parked_copies);
+    suite_add(suite, an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name);
+    return check_main(suite);
+}
