@@ -32,6 +32,7 @@ struct socket {
     bool is_readable;
     bool is_touched;
     bool is_saturated;
+    bool has_sent;  // in the last flush
     bool is_ending; // nothing more is taken in; ends when everything is sent
     bool is_dead;
 };
@@ -353,6 +354,7 @@ static bool send_some(struct socket *socket)
             return true;
         }
         frontend->ops->sent(frontend, sent);
+        socket->has_sent = true;
     }
     return false;
 }
@@ -360,6 +362,7 @@ static bool send_some(struct socket *socket)
 static void flush(struct socket *socket)
 {
     socket->is_touched = false;
+    socket->has_sent = false;
     if (!socket->frontend || socket->is_dead || !socket->endpoint.connection) {
         return;
     }
@@ -374,7 +377,7 @@ void sockets_flush(struct machine *machine)
         struct socket *socket = container_of(link, struct socket, link);
         if (socket->is_touched) {
             flush(socket);
-            if (socket->is_saturated && !socket->is_dead) {
+            if (socket->has_sent && socket->is_saturated && !socket->is_dead) {
                 feed(socket);
             }
         }
