@@ -578,6 +578,9 @@ static bool indexer_step(struct store *store)
 bool store_step_index(struct store *store)
 {
     bool has_rebuilt = index_rebuild_step(store);
+    if (has_rebuilt && !store->indexer->rebuild.index && store_has_index(store)) {
+        (void)indexer_flush(store); // the second index shows events that the first had not flushed
+    }
     bool has_worked = indexer_step(store);
     bool has_surveyed = index_survey_step(store);
     if (!has_surveyed) {

@@ -290,6 +290,27 @@ START_TEST(emptied_names_cause_one_rebuild_although_most_events_remain)
 }
 END_TEST
 
+START_TEST(the_second_index_is_not_behind_by_events_that_the_first_had_not_flushed)
+{
+    struct store_status status;
+    open_with_events();
+    fixture_remove_held(&fixture, "/kind[12]/*");
+    sweep();
+    (void)check_page("/no/such/name");
+    fixture_produce(&fixture, 3);
+    (void)store_step_index(fixture.store);
+    uint32_t generation = fixture.store->index->generation;
+    store_step_census(fixture.store);
+    while (store_step_index(fixture.store)) {
+    }
+    ck_assert_uint_eq(fixture.store->index->generation, generation + 1);
+    store_status(fixture.store, &status);
+    ck_assert_uint_eq(status.index_behind, 0);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("index_rebuild");
@@ -300,5 +321,6 @@ int main(void)
     suite_add(suite, emptied_names_leave_pages_and_the_count_until_they_get_an_event);
     suite_add(suite, a_name_with_an_event_between_its_removed_ends_stays);
     suite_add(suite, emptied_names_cause_one_rebuild_although_most_events_remain);
+    suite_add(suite, the_second_index_is_not_behind_by_events_that_the_first_had_not_flushed);
     return check_main(suite);
 }
