@@ -42,7 +42,7 @@ enum {
 
 static const struct bytes STATE_KEY = {.data = (const uint8_t *)"keys", .length = 4};
 
-struct entry {
+struct trie_entry {
     uint64_t hash; // the upper HASH_BITS bits
     uint32_t page;
 };
@@ -193,13 +193,14 @@ static struct bytes node_key(uint64_t node, uint8_t out[NODE_KEY_LENGTH])
     return bytes_of(out, NODE_KEY_LENGTH);
 }
 
-static struct entry entry_at(struct bytes entries, size_t i)
+static struct trie_entry entry_at(struct bytes entries, size_t i)
 {
     const uint8_t *at = entries.data + i * ENTRY_LENGTH;
-    return (struct entry){.hash = load_be64(at) >> (64 - HASH_BITS), .page = load_be32(at + 6)};
+    return (struct trie_entry){.hash = load_be64(at) >> (64 - HASH_BITS),
+                               .page = load_be32(at + 6)};
 }
 
-static void entry_store(uint8_t *out, struct entry entry)
+static void entry_store(uint8_t *out, struct trie_entry entry)
 {
     store_be64(out, entry.hash << (64 - HASH_BITS));
     store_be32(out + 6, entry.page);
@@ -234,7 +235,7 @@ static int entries_merge(struct bytes old, struct bytes added, struct buffer *me
     uint8_t *out = merged->data;
     size_t taken = 0;
     for (size_t i = 0; i < entries_count(added); i++, out += ENTRY_LENGTH) {
-        struct entry entry = entry_at(added, i);
+        struct trie_entry entry = entry_at(added, i);
         for (; taken < entries_count(old) && entry_at(old, taken).hash <= entry.hash; taken++) {
             memcpy(out, old.data + taken * ENTRY_LENGTH, ENTRY_LENGTH);
             out += ENTRY_LENGTH;
@@ -437,7 +438,8 @@ static int put_pages(struct index *index, const struct row_tail *tail, struct bu
         uint8_t *at = page;
         while (has_key && at < page + PAGE_BYTES_CLOSE) {
             uint8_t entry[ENTRY_LENGTH];
-            entry_store(entry, (struct entry){key.hash >> (64 - HASH_BITS), table->pages_count});
+            entry_store(entry,
+                        (struct trie_entry){key.hash >> (64 - HASH_BITS), table->pages_count});
             if (buffer_append(entries, bytes_of(entry, sizeof entry))) {
                 return ERR_MEMORY;
             }
@@ -484,7 +486,7 @@ int key_table_put(struct index *index, const struct row_tail *tail)
 
 // --- Lookups -----------------------------------------------------------------------------------
 
-struct search {
+struct key_search {
     struct index *index;
     struct key_row *key;
     const struct row_reader *reader;
@@ -494,7 +496,7 @@ struct search {
     uint32_t found_page;
 };
 
-static int search_page(struct search *search, uint32_t page)
+static int search_page(struct key_search *search, uint32_t page)
 {
     uint8_t room[PAGE_KEY_LENGTH];
     struct bytes rows;
@@ -520,7 +522,7 @@ static int search_page(struct search *search, uint32_t page)
 
 // A key that is used again whenever it was forgotten has many entries. The newest come last, and
 // the first row that is found saves reading the pages of all older ones.
-static int search_node(struct search *search, uint64_t hash, unsigned level)
+static int search_node(struct key_search *search, uint64_t hash, unsigned level)
 {
     uint8_t room[NODE_KEY_LENGTH];
     struct bytes entries;
@@ -539,7 +541,7 @@ static int search_node(struct search *search, uint64_t hash, unsigned level)
     return result;
 }
 
-static int search_trie(struct search *search)
+static int search_trie(struct key_search *search)
 {
     uint64_t hash = search->key->hash >> (64 - HASH_BITS);
     if (filter_excludes(&search->index->rows.keys, hash)) {
@@ -552,7 +554,7 @@ static int search_trie(struct search *search)
     return result == DISK_NOT_FOUND ? 0 : result;
 }
 
-static int search_single_rows(struct search *search)
+static int search_single_rows(struct key_search *search)
 {
     struct row_key key;
     row_key_of_single_key(&key, search->key->name, bytes_of(search->key->key, KEY_HASH_LENGTH));
@@ -569,7 +571,7 @@ static int search_single_rows(struct search *search)
 int key_table_find(const struct row_reader *reader, struct key_row *key)
 {
     struct index *index = reader->index;
-    struct search search = {.index = index, .key = key, .reader = reader};
+    struct key_search search = {.index = index, .key = key, .reader = reader};
     int err = search_trie(&search);
     if (!err && !search.is_found && index->rows.keys.has_single_rows) {
         err = search_single_rows(&search);

@@ -140,7 +140,7 @@ static uint32_t words_for(size_t bytes)
     return (uint32_t)((bytes + WORD_BYTES - 1) / WORD_BYTES);
 }
 
-static uint32_t allocate(struct row_tail *tail, size_t bytes)
+static uint32_t allocate_bytes(struct row_tail *tail, size_t bytes)
 {
     uint32_t position = tail->words_count;
     tail->words_count += words_for(bytes);
@@ -214,7 +214,7 @@ static uint32_t find_or_add_name(struct row_tail *tail, struct bytes text)
     if (tail->recent_name != 0) {
         return tail->recent_name;
     }
-    uint32_t position = allocate(tail, sizeof(struct tail_name) + text.length);
+    uint32_t position = allocate_bytes(tail, sizeof(struct tail_name) + text.length);
     struct tail_name *name = entry_at(tail, position);
     name->previous = tail->newest_name;
     atomic_init(&name->newest_run, 0);
@@ -265,7 +265,7 @@ int row_tail_add_run(struct row_tail *tail, struct bytes text, const struct row 
     if (before && (before->number >= run_first_number(run) || before->counter >= run->id.counter)) {
         return ROW_TAIL_REFUSED;
     }
-    uint32_t position = allocate(tail, sizeof(struct tail_run));
+    uint32_t position = allocate_bytes(tail, sizeof(struct tail_run));
     *(struct tail_run *)entry_at(tail, position) = (struct tail_run){
         .counter = run->id.counter,
         .number = run->number,
@@ -379,7 +379,7 @@ int row_tail_add_key(struct row_tail *tail, const struct key_row *added)
         return ROW_TAIL_REFUSED;
     }
     uint32_t name = find_or_add_name(tail, added->name);
-    uint32_t position = allocate(tail, sizeof(struct tail_key));
+    uint32_t position = allocate_bytes(tail, sizeof(struct tail_key));
     struct tail_key *key = entry_at(tail, position);
     *key = (struct tail_key){.hash = added->hash,
                              .counter = added->row.id.counter,

@@ -89,7 +89,7 @@ static int read_block(struct run_search *search, const struct row_key *key)
                             &search->block);
 }
 
-static bool holds(const struct row *run, uint64_t number)
+static bool holds_number(const struct row *run, uint64_t number)
 {
     return run->count > 0 && run_first_number(run) <= number && number <= run->number;
 }
@@ -114,8 +114,9 @@ static bool must_go_on(const struct run_search *search, uint64_t number, const s
     if (!has_hidden_runs(search)) {
         return false;
     }
-    return best->count == 0 || (!holds(best, number) && search->block.runs[0].number <
-                                                            best->number + RUN_BLOCK_NUMBERS_MAX);
+    return best->count == 0 ||
+           (!holds_number(best, number) &&
+            search->block.runs[0].number < best->number + RUN_BLOCK_NUMBERS_MAX);
 }
 
 // Improves *best by the disk.
@@ -123,7 +124,7 @@ static int search_disk_from(struct run_search *search, uint64_t number, struct r
 {
     struct row cached = {0};
     improve_from(search, number, &cached);
-    if (holds(&cached, number)) {
+    if (holds_number(&cached, number)) {
         *best = cached;
         return 0;
     }
@@ -147,7 +148,7 @@ static int search_disk_from(struct run_search *search, uint64_t number, struct r
 int run_search_from(struct run_search *search, uint64_t number, struct row *run_out)
 {
     struct run_pair pair = find_in_tail(search, number);
-    if (!holds(&pair.from, number) && !is_of_last_series(search, &pair.below)) {
+    if (!holds_number(&pair.from, number) && !is_of_last_series(search, &pair.below)) {
         int err = search_disk_from(search, number, &pair.from);
         if (err) {
             return err;
