@@ -101,7 +101,7 @@ static int add_to_tail(struct row_tail *tail, const struct key_row *added)
 }
 
 // Adds a key, or without one a run.
-static int gather(struct index *index, const struct key_row *added)
+static int gather_key(struct index *index, const struct key_row *added)
 {
     struct index_rows *rows = &index->rows;
     if (rows->tail && add_to_tail(rows->tail, added) == 0) {
@@ -144,7 +144,7 @@ static int add_request(struct index *index, struct bytes name, const struct even
         struct key_row key = {.name = name, .key = origin->producer.data, .row = row};
         key.hash = key_row_hash(&index->rows.keys, name, key.key);
         index->rows.keys.loads_due++;
-        return gather(index, &key);
+        return gather_key(index, &key);
     }
     int err = note_newest(index);
     if (err) {
@@ -169,7 +169,7 @@ static int run_end(struct index *index, const struct chunk_header *header, struc
         return 0;
     }
     note_chunk(&index->rows, header);
-    int err = gather(index, &(struct key_row){.name = run->name, .row = run->last});
+    int err = gather_key(index, &(struct key_row){.name = run->name, .row = run->last});
     run->last.count = 0;
     return err;
 }
