@@ -202,6 +202,7 @@ node_sources = files(
   'session/status.c',
   'session/stripping.c',
   'session/subscription.c',
+  'session/subscription_account.c',
   'session/subscription_arguments.c',
   'session/subscription_check.c',
   'session/subscription_gone.c',

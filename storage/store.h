@@ -427,6 +427,9 @@ struct read {
     struct accounted accounted; // with tells_gone: these need no report either (advanced by reads)
     struct position finished;   // with tells_gone: nor do these events, which the reader has had
     enum read_holes holes;
+    // With tells_gone: so often the read still fills `awaited` in place of a report that it cannot
+    // add to `accounted` yet.
+    uint8_t notice_waits;
 
     // results
     int result;           // 0, STORE_NOT_FOUND (EVENT, NEIGHBOR); ERR_*; ERR_CORRUPT names the

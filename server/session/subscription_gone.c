@@ -14,30 +14,6 @@ static bool takes_marks(const struct subscription *subscription)
     return (subscription->session->features & FEATURE_GONE) != 0;
 }
 
-int subscription_account_start(struct subscription *subscription, bool is_fresh)
-{
-    struct store_port *port = subscription->session->service->port;
-    subscription->began_serial = store_port_gone_serial(port);
-    if (subscription->began_serial == 0) {
-        return 0;
-    }
-    if (is_fresh) {
-        return store_port_account_all(port, &subscription->accounted, &subscription->gone_serial);
-    }
-    subscription->gone_serial = store_port_accounted_serial(port, &subscription->accounted);
-    return 0;
-}
-
-int subscription_watch_gone(struct subscription *subscription)
-{
-    struct read *read = &subscription->read;
-    read->holes = read->tells_gone ? read->holes : HOLES_AWAITED;
-    read->tells_gone = true;
-    read->gone_serial = subscription->gone_serial;
-    read->began_serial = subscription->began_serial;
-    return accounted_copy(&read->accounted, &subscription->accounted);
-}
-
 // The error should come in place of SUBSCRIBED, because an HTTP answer has no other way to a
 // status.
 bool subscription_check_gone_first(struct subscription *subscription)

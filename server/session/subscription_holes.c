@@ -1,7 +1,8 @@
 // A node that catches up may get holes before the removals that explain them. It cannot know whom
 // they concern, so a subscription that would pass them waits for those removals. If they stop
 // coming, a client that takes marks is told that events may be gone. Other clients get an error
-// after which they may try again, because nobody knows of a loss.
+// after which they may try again, because nobody knows of a loss. A notice waits in the same way
+// until the client's cursor can account for it.
 
 #include "server/session/session.h"
 #include "server/session/subscription.h"
@@ -65,6 +66,7 @@ void subscription_holes_resolved(struct waiter *waiter, int result)
                !instant_reached(subscription->holes_until, service->now)) {
         begin_waiting(subscription);
     } else if (subscription->session->features & FEATURE_GONE) {
+        subscription->read.notice_waits = 0;
         read_on(subscription, HOLES_REPORTED);
     } else {
         subscription_fail(subscription, WIRE_BUSY,

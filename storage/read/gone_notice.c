@@ -54,6 +54,7 @@ struct search {
     struct version_vector seals;   // as in struct gone; empty without a report
     struct sealed_tails tails;     // empty without a report
     struct accounted checked;      // the removals and losses up to `newest`
+    struct version_vector missing; // `checked` lacks some removals until the log holds these
 };
 
 // --- Positions -----------------------------------------------------------------------------------
@@ -537,19 +538,20 @@ static int note_checked_locked(struct search *search, const struct gone *gone)
     bool are_holes_accounted =
         version_vector_includes(&search->accounted->removals, &state->needed);
     bool is_only_sealed = misses_only_sealed(gone, &search->tails, &state->needed);
+    bool lacks_some = false;
     for (uint32_t i = 0; i < state->ids.count; i++) {
         const struct version_entry *entry = &state->ids.entries[i];
         bool has_all =
             is_only_sealed && entry->counter >= version_vector_get(&state->needed, entry->actor);
         if (!are_holes_accounted && !has_all &&
             version_vector_get(&state->unexplained, entry->actor) > 0) {
-            continue;
-        }
-        if (version_vector_set(&search->checked.removals, entry->actor, entry->counter)) {
+            lacks_some = true;
+        } else if (version_vector_set(&search->checked.removals, entry->actor, entry->counter)) {
             return ERR_MEMORY;
         }
     }
-    return 0;
+    return lacks_some && !is_only_sealed ? version_vector_copy(&search->missing, &state->needed)
+                                         : 0;
 }
 
 // Memory comes first, because the sweep writes a settled record before it frees the pending one.
@@ -600,7 +602,21 @@ static int pass_checked(struct read *read, const struct search *search, struct g
     return version_vector_merge(&read->accounted.removals, &search->checked.removals);
 }
 
-// Looks at the serials above `after`, and sets *is_due_out if the report or `awaited` is filled.
+// The next node would repeat a notice that the reader cannot account for. So the read waits for the
+// missing removals instead. ERR_MEMORY.
+static int await_accounting(struct read *read, struct search *search)
+{
+    if (!search->is_due || search->missing.count == 0 || read->notice_waits == 0 ||
+        version_vector_includes(&search->checked.removals, &read->gone.sources)) {
+        return 0;
+    }
+    read->notice_waits--;
+    search->is_due = false;
+    report_clear(&read->gone);
+    return version_vector_copy(&read->gone.awaited, &search->missing);
+}
+
+// Looks at the serials above `after`, and sets *is_due_out if the report is filled.
 static int check_serials(struct store *store, struct read *read, uint64_t after, bool *is_due_out)
 {
     struct gone_report *report = &read->gone;
@@ -619,6 +635,9 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
     if (result == SEARCH_OVER) {
         result = report_all_the_rest(report, store->gone);
     }
+    if (result == 0) {
+        result = await_accounting(read, &search);
+    }
     report->covers_filter = version_vector_includes(&search.covered, &report->up_to);
     *is_due_out = search.is_due;
     bool is_checked = result == 0 && report->awaited.count == 0;
@@ -631,6 +650,7 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
     }
     version_vector_deinit(&search.covered);
     version_vector_deinit(&search.seals);
+    version_vector_deinit(&search.missing);
     sealed_tails_deinit(&search.tails);
     accounted_deinit(&search.checked);
     return result;

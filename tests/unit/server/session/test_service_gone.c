@@ -214,7 +214,7 @@ START_TEST(last_is_complete_although_a_removal_comes_between_its_steps)
 END_TEST
 
 // The node gets holes up to event 40, whose removal is event 7 of that actor.
-static const struct stream *wait_at_holes(uint16_t actor)
+static const struct stream *wait_at_holes(uint16_t actor, const char *pattern)
 {
     struct gone_state *state = &fixture.log.store->gone->state;
     state->serial = state->unexplained_serial = 1;
@@ -222,7 +222,7 @@ static const struct stream *wait_at_holes(uint16_t actor)
     ck_assert_int_eq(version_vector_set(&state->bound, 1, 40), 0);
     ck_assert_int_eq(version_vector_set(&state->needed, actor, 7), 0);
     remove_kind0();
-    const struct stream *stream = subscribe_at_empty_cursor(1, PATTERNS[UNTOUCHED]);
+    const struct stream *stream = subscribe_at_empty_cursor(1, pattern);
     client_run(&client);
     node_pass_ms(&fixture, 1000);
     client_run(&client);
@@ -233,7 +233,7 @@ static const struct stream *wait_at_holes(uint16_t actor)
 START_TEST(the_wait_for_a_removal_ends_when_a_seal_cuts_it_off)
 {
     begin(FEATURE_GONE);
-    const struct stream *stream = wait_at_holes(9);
+    const struct stream *stream = wait_at_holes(9, PATTERNS[UNTOUCHED]);
     ck_assert_int_eq(store_note_seal(fixture.log.store, 9, 6), 0);
     node_pass_ms(&fixture, 1000);
     client_run(&client);
@@ -246,7 +246,7 @@ END_TEST
 START_TEST(the_wait_for_a_removal_ends_after_five_seconds_without_progress)
 {
     begin(0);
-    const struct stream *stream = wait_at_holes(9);
+    const struct stream *stream = wait_at_holes(9, PATTERNS[UNTOUCHED]);
     node_pass_ms(&fixture, 3500);
     client_run(&client);
     ck_assert_uint_eq(stream->error, 0);
@@ -254,6 +254,35 @@ START_TEST(the_wait_for_a_removal_ends_after_five_seconds_without_progress)
     client_run(&client);
     ck_assert_uint_eq(stream->error, WIRE_BUSY);
     end();
+}
+END_TEST
+
+static void replicate_removal(unsigned peer)
+{
+    fixture_replicate(&fixture.log, peer, 7);
+    client_run(&client);
+}
+
+// A hole may be a removal, so a cursor cannot account for the removals of that actor meanwhile.
+START_TEST(a_notice_waits_until_the_reader_can_account_for_it)
+{
+    for (int is_explained = 0; is_explained < 2; is_explained++) {
+        begin(FEATURE_GONE | FEATURE_ACCOUNTED);
+        const struct stream *stream = wait_at_holes(2, PATTERNS[0]);
+        struct gone_state *state = &fixture.log.store->gone->state;
+        ck_assert_int_eq(version_vector_set(&state->needed, 3, 7), 0); // more holes have come
+        replicate_removal(0);
+        ck_assert_uint_eq(stream->gone_count, 0);
+        if (is_explained) {
+            replicate_removal(1);
+        } else {
+            node_pass_ms(&fixture, 5500);
+            client_run(&client);
+        }
+        ck_assert_uint_eq(stream->gone_count, 1);
+        ck_assert_uint_gt(stream->count, 0);
+        end();
+    }
 }
 END_TEST
 
@@ -273,7 +302,7 @@ START_TEST(an_unconfirmed_event_does_not_count_as_the_awaited_removal)
     for (int is_confirmed = 0; is_confirmed < 2; is_confirmed++) {
         begin(FEATURE_GONE);
         spare_own_events(true);
-        const struct stream *stream = wait_at_holes(1);
+        const struct stream *stream = wait_at_holes(1, PATTERNS[UNTOUCHED]);
         spare_own_events(!is_confirmed);
         node_pass_ms(&fixture, is_confirmed ? 500 : 5000);
         client_run(&client);
@@ -328,6 +357,7 @@ int main(void)
     suite_add(suite, last_is_complete_although_a_removal_comes_between_its_steps);
     suite_add(suite, the_wait_for_a_removal_ends_when_a_seal_cuts_it_off);
     suite_add(suite, the_wait_for_a_removal_ends_after_five_seconds_without_progress);
+    suite_add(suite, a_notice_waits_until_the_reader_can_account_for_it);
     suite_add(suite, an_unconfirmed_event_does_not_count_as_the_awaited_removal);
     suite_add(suite, stable_order_tells_the_end_of_a_round_before_it_leaves_out_events);
     return check_main(suite);

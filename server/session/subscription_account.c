@@ -1,0 +1,39 @@
+// Tells the store which removals a subscription has accounted for, so that reads report the others.
+
+#include "server/session/session.h"
+#include "server/session/subscription.h"
+
+enum { NOTICE_WAITS_MAX = 8 }; // removals may come faster than the node catches up
+
+static bool accounts_for_marks(const struct subscription *subscription)
+{
+    const uint32_t needed = FEATURE_GONE | FEATURE_ACCOUNTED;
+    return (subscription->session->features & needed) == needed && subscription->number_min == 0;
+}
+
+int subscription_account_start(struct subscription *subscription, bool is_fresh)
+{
+    struct store_port *port = subscription->session->service->port;
+    subscription->began_serial = store_port_gone_serial(port);
+    if (subscription->began_serial == 0) {
+        return 0;
+    }
+    if (is_fresh) {
+        return store_port_account_all(port, &subscription->accounted, &subscription->gone_serial);
+    }
+    subscription->gone_serial = store_port_accounted_serial(port, &subscription->accounted);
+    return 0;
+}
+
+int subscription_watch_gone(struct subscription *subscription)
+{
+    struct read *read = &subscription->read;
+    if (!read->tells_gone) {
+        read->holes = HOLES_AWAITED;
+        read->notice_waits = accounts_for_marks(subscription) ? NOTICE_WAITS_MAX : 0;
+    }
+    read->tells_gone = true;
+    read->gone_serial = subscription->gone_serial;
+    read->began_serial = subscription->began_serial;
+    return accounted_copy(&read->accounted, &subscription->accounted);
+}
