@@ -139,6 +139,14 @@ static void publish_seals(struct cluster *cluster)
     }
 }
 
+void cluster_update_cursor_gate(struct cluster *cluster)
+{
+    struct replica_record record;
+    if (cursor_gate_look(cluster, &record) && cluster_defer_record(cluster, record) == 0) {
+        cluster->has_cursor_record = record.value.length > 0;
+    }
+}
+
 // Members change rarely: counted again when their number does, or some time has passed.
 static uint32_t members_now(struct cluster *cluster)
 {
@@ -150,7 +158,7 @@ static uint32_t members_now(struct cluster *cluster)
         atomic_store(&cluster->node->view.members, active_members(cluster));
         cluster_publish_alarms(cluster);
         cluster_share_alarms(cluster);
-        cursor_gate_look(cluster);
+        cluster_update_cursor_gate(cluster);
         publish_seals(cluster);
     }
     return atomic_load(&cluster->node->view.members);

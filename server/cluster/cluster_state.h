@@ -234,6 +234,9 @@ struct cluster {
 // Tells the replica, and does what it decides. ERR_MEMORY: nothing was decided.
 int cluster_tell(struct cluster *cluster, struct replica_event *event) MUST_CHECK;
 
+// Looks at the gate of cursor_gate.c, and writes its record ahead of later decisions.
+void cluster_update_cursor_gate(struct cluster *cluster);
+
 // As cluster_tell where there is nothing to fall back to: without memory the cluster fails.
 void cluster_tell_surely(struct cluster *cluster, struct replica_event *event);
 
@@ -510,4 +513,5 @@ void cluster_publish_majority(struct cluster *cluster);
 // --- cursor_gate.c -------------------------------------------------------------------------------
 
 void cursor_gate_take_record(struct cluster *cluster, struct bytes key); // at the start
-void cursor_gate_look(struct cluster *cluster);
+// Opens or closes the gate. Returns true if its record must change.
+bool cursor_gate_look(struct cluster *cluster, struct replica_record *record_out);

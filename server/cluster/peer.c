@@ -384,6 +384,7 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     peer->clock_due = instant_add(peer->cluster->service->now, duration_ms(PEER_FIRST_CLOCK_MS));
     peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor);
     peer->is_up = true;
+    cluster_update_cursor_gate(peer->cluster);
     if (cluster_tell(peer->cluster, &event)) {
         peer->is_up = false;
         peer_end(peer, 0, "out of memory");

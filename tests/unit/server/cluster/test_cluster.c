@@ -124,6 +124,31 @@ START_TEST(three_fresh_nodes_become_one_cluster)
 }
 END_TEST
 
+// After a crash the founder may not hear from the newcomer, and would give out bare cursors.
+START_TEST(a_founder_records_what_a_newcomer_reads_before_it_admits_it)
+{
+    static struct cluster_fixture fixture;
+    struct cluster_node *founder = &fixture.nodes[0];
+    cluster_fixture_init(&fixture, 2, test_seed());
+    fixture.nodes_count = 1;
+    cluster_node_open(&fixture, 0, 0, SECRET);
+    await_members(&fixture);
+    founder->is_store_frozen = true;
+    fixture.nodes_count = 2;
+    cluster_node_open(&fixture, 1, 0, SECRET);
+    for (unsigned waited = 0; cluster_held(&fixture, 0, 1) == 0; waited++) {
+        ck_assert_uint_lt(waited, 1000);
+        cluster_pass_ms(&fixture, 10);
+        (void)store_step_commit(founder->store, fixture.wall_ms);
+    }
+    struct buffer value = {0};
+    const struct bytes key = bytes_of_text("record/members read accounted");
+    ck_assert_int_eq(disk_get(founder->log, LOG_META, key, &value), 0);
+    buffer_deinit(&value);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 // Each has founded a cluster of its own. The second is the one to give way, and has a produce on
 // its way to the log when it would.
 START_TEST(a_founder_with_a_produce_on_its_way_does_not_give_way)
@@ -430,6 +455,7 @@ int main(void)
     suite_add(suite, one_node_founds_its_cluster_at_once);
     suite_add(suite, three_fresh_nodes_become_one_cluster);
     suite_add(suite, a_founder_with_a_produce_on_its_way_does_not_give_way);
+    suite_add(suite, a_founder_records_what_a_newcomer_reads_before_it_admits_it);
     suite_add(suite, an_idle_founder_gives_way);
     suite_add(suite, a_part_that_was_alone_goes_on_and_comes_back);
     suite_add(suite, a_node_that_starts_again_catches_up);
