@@ -338,7 +338,8 @@ static bool can_admit(struct replica *replica, const struct link *link,
 }
 
 // The newcomer is a member. The counter tells it whether this node was alone before it came; see
-// joining_may_pull_from.
+// joining_may_pull_from. The former actor of a rescued node does not count: that node is a later
+// newcomer, and may itself wait for this one to relay a strand.
 static void answer_joined(struct replica *replica, struct link *link, uint64_t token,
                           const struct member *newcomer)
 {
@@ -347,7 +348,8 @@ static void answer_joined(struct replica *replica, struct link *link, uint64_t t
         const struct member *other = &replica->members.members[i];
         bool is_other = !uuid_equal(&other->node, &newcomer->node) &&
                         !uuid_equal(&other->node, &replica->config.node);
-        if (is_other && member_is_active_node(other) &&
+        bool is_former = membership_of_node(&replica->members, &other->node) != other;
+        if (is_other && !is_former && member_is_active_node(other) &&
             event_id_compare(other->admitted, newcomer->admitted) < 0) {
             is_alone = false;
         }

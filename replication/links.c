@@ -345,6 +345,9 @@ void links_membership_changed(struct replica *replica)
         if (link->is_ended || !member || member->is_retired || uuid_is_zero(&replica->cluster)) {
             continue;
         }
+        if (link->actor != member->actor) {
+            link->knows_us = (struct event_id){0}; // `knew_us_at` is a counter of the former actor
+        }
         link->actor = member->actor;
         if (link->is_newcomer) {
             link->is_newcomer = false;

@@ -497,6 +497,36 @@ START_TEST(newcomer_takes_no_strand_from_its_owner)
 }
 END_TEST
 
+// Both newcomers need the strand of the only full member, and there is no other one to relay it.
+START_TEST(newcomer_and_rescued_node_do_not_wait_for_each_other)
+{
+    struct network *network = network_new(3, test_seed(), false);
+    struct network_node *founder = &network->nodes[0];
+    founder->bootstrap = true;
+    network_start(network, 0);
+    network_run(network, 100);
+    network_start(network, 1);
+    run_until_all_produce(network);
+    network->is_dark[1][2] = true;
+    network_start(network, 2);
+    network_run(network, 5000);
+    ck_assert(network->nodes[2].actor != 0 && !may_produce(network, 2));
+    network_stop(network, 0);
+    founder->run.number = 0; // the members remember another first run
+    founder->runs_count = 0;
+    network_start(network, 0);
+    network_run(network, 5000);
+    struct replica_event rescue = {.kind = REPLICA_COMMAND,
+                                   .command = {.token = 1, .kind = COMMAND_RESCUE}};
+    network_step(network, 0, &rescue);
+    network_run(network, 5000);
+    ck_assert_uint_eq(founder->actor, 4);
+    network->is_dark[1][2] = false;
+    run_until_all_produce(network);
+    network_free(network);
+}
+END_TEST
+
 // What a node has on its disk that is being admitted: its identity, and that it is joining.
 static void put_joining(struct network_node *node, uint16_t actor, const struct uuid *cluster)
 {
@@ -732,6 +762,7 @@ int main(void)
     suite_add(suite, joining_survives_a_crash_at_any_time);
     suite_add(suite, newcomer_counts_nothing_before_it_knows_all_members);
     suite_add(suite, newcomer_takes_no_strand_from_its_owner);
+    suite_add(suite, newcomer_and_rescued_node_do_not_wait_for_each_other);
     suite_add(suite, actor_given_away_by_a_lost_member_is_replaced);
     suite_add(suite, strand_of_a_lost_actor_is_not_taken_for_the_own);
     suite_add(suite, newcomer_that_is_a_copy_gets_another_actor);
