@@ -44,9 +44,12 @@ struct segment *lane_head(const struct group *group, const struct lane *lane)
 {
     struct tree_node *returned = lane->returned.first;
     struct list_node *waiting = list_first(&lane->waiting);
-    struct segment *head = returned  ? container_of(returned, struct segment, place)
-                           : waiting ? container_of(waiting, struct segment, list)
-                                     : NULL;
+    struct segment *head = returned ? container_of(returned, struct segment, place) : NULL;
+    struct segment *fresh = waiting ? container_of(waiting, struct segment, list) : NULL;
+    // A consumer may have claimed an event out of turn, and so it may return before earlier ones.
+    if (!head || (group->has_key && fresh && fresh->sequence < head->sequence)) {
+        head = fresh;
+    }
     struct list_node *delayed = group->has_key ? list_first(&lane->delayed) : NULL;
     bool is_held_back =
         delayed && head && head->sequence > container_of(delayed, struct segment, list)->sequence;

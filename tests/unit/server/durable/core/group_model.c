@@ -444,7 +444,7 @@ static struct model_event *head(struct model *model, uint64_t key, bool is_suspe
     EACH_EVENT(model, event)
     {
         bool is_of = has_key(model) ? event->key == key : event->is_suspect == is_suspect;
-        struct model_event **first = event->was_handed ? &returned : &waiting;
+        struct model_event **first = event->was_handed && !has_key(model) ? &returned : &waiting;
         if (is_of && is_takeable(event) && (!*first || event->brought < (*first)->brought)) {
             *first = event;
         }

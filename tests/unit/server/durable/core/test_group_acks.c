@@ -378,6 +378,22 @@ START_TEST(what_is_given_back_comes_after_what_is_delayed_of_its_key)
 }
 END_TEST
 
+START_TEST(an_event_that_was_claimed_out_of_turn_returns_to_its_place_in_its_key)
+{
+    const struct done_range later = {1, 5, 5};
+    uint64_t counted;
+    fixture.definition.key = GROUP_KEY_NAMESPACE;
+    group_begin(&fixture, "");
+    offer_key(&fixture, 1, 1, 1, 7);
+    offer_key(&fixture, 1, 5, 1, 7);
+    join(&fixture, 1, 1);
+    ck_assert_int_eq(group_extend(fixture.group, 1, &later, fixture.now, &counted), GROUP_ACKED);
+    ck_assert(group_give_back(fixture.group, 1, &later, 0, duration_ms(0), fixture.now));
+    const char *actions = group_does(&fixture);
+    ck_assert_msg(strncmp(actions, "1<1.1", 5) == 0, "%s", actions);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -400,6 +416,7 @@ int main(void)
         what_is_given_back_of_an_earlier_attempt_stays_in_flight,
         what_is_given_back_with_a_delay_comes_after_it,
         what_is_given_back_comes_after_what_is_delayed_of_its_key,
+        an_event_that_was_claimed_out_of_turn_returns_to_its_place_in_its_key,
     };
     Suite *suite = suite_create("group acks");
     for (size_t i = 0; i < sizeof tests / sizeof *tests; i++) {
