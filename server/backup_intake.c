@@ -7,7 +7,9 @@
 #include "proto/base/list.h"
 #include "proto/model/chunk.h"
 #include "proto/model/numbered.h"
+#include "proto/model/removal.h"
 #include "proto/model/series_event.h"
+#include "proto/model/trimmed.h"
 #include "storage/store.h"
 
 #define BATCH_BYTES (1 * MIB) // about, unless one produce is larger
@@ -143,22 +145,43 @@ int backup_intake_read_list(struct backup_intake *intake, struct reason *reason)
     return err;
 }
 
-// `weir backup` of 0.2.0 writes format 1 for every cluster. A leader's TERM proves format 2.
-static int notice_terms(struct backup_intake *intake, const struct chunk_header *header,
-                        struct bytes chunk, struct reason *reason)
+static bool has_stored_gaps(const struct event *event)
 {
-    if (header->actor < SERIES_ACTOR_MIN || intake->list.format >= FORMAT_NUMBERED) {
+    struct removal removal;
+    if (!bytes_equal(event->name, bytes_of_text(REMOVALS_NAMESPACE)) ||
+        removal_decode(event->data, &removal) != 0) {
+        return false;
+    }
+    bool has_gaps =
+        trimmed_is_stored_gap(removal.trimmed) || trimmed_has_stored_gaps(removal.trimmed);
+    removal_deinit(&removal);
+    return has_gaps;
+}
+
+// An older `weir backup` writes its own highest format for every newer cluster. A leader's TERM
+// proves format 2, and a trim with stored gaps proves format 3.
+static int notice_format(struct backup_intake *intake, const struct chunk_header *header,
+                         struct bytes chunk, struct reason *reason)
+{
+    uint32_t *format = &intake->list.format;
+    if (header->actor < SERIES_ACTOR_MIN || !(header->flags & CHUNK_HAS_SYSTEM) ||
+        *format >= FORMAT_COMPACT) {
         return 0;
     }
     struct bytes events;
-    struct event event;
     int err = chunk_body(header, chunk, &intake->scratch, &events);
     if (err) {
         return reason_set(reason, err, "a chunk of the backup cannot be read: %s", err_text(err));
     }
-    event_next_trusted(&events, &event);
-    if (bytes_equal(event.name, bytes_of_text(TERMS_NAMESPACE))) {
-        intake->list.format = FORMAT_NUMBERED;
+    while (events.length > 0) {
+        struct event event;
+        event_next_trusted(&events, &event);
+        if (has_stored_gaps(&event)) {
+            *format = FORMAT_COMPACT;
+        } else if (*format < FORMAT_NUMBERED &&
+                   bytes_equal(event.name, bytes_of_text(TERMS_NAMESPACE))) {
+            *format = FORMAT_NUMBERED;
+        }
     }
     return 0;
 }
@@ -196,7 +219,7 @@ static int read_chunk(struct backup_intake *intake, const struct chunk_header *h
     if (batch->append.has_ttl && intake->list.format < FORMAT_NUMBERED) {
         intake->list.format = FORMAT_NUMBERED; // an imported export has no other sign of it
     }
-    return err ? err : notice_terms(intake, header, whole, reason);
+    return err ? err : notice_format(intake, header, whole, reason);
 }
 
 // Returns the length of the next header, as far as it is there; 0 at the end.

@@ -110,6 +110,10 @@ static void unpack_status_tail(struct unpack *unpack, struct reply_status *statu
         status->user_events = unpack_u64(unpack, "users' events");
         status->user_namespaces = unpack_u64(unpack, "users' namespaces");
         more -= 2;
+        if (more >= 1) {
+            status->format = unpack_u32(unpack, "format");
+            more--;
+        }
     }
     unpack_skip(unpack, more, "the log's state");
 }

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "proto/model/format.h"
 #include "proto/wire/envelope.h"
 #include "proto/wire/message.h"
 #include "proto/wire/numbered_fields.h"
@@ -72,6 +73,8 @@ static void pack_status(struct pack *pack, const struct reply *reply, struct buf
     bool has_log = status->has_user_counts ||
                    (status->log_bytes | status->removals_pending | status->compaction_bytes) != 0;
     bool has_format = has_log || status->format != 0;
+    // `weir backup` of 0.3.0 refuses a format above 2, although it copies those chunks correctly.
+    bool has_later_format = status->has_user_counts && status->format > FORMAT_NUMBERED;
     pack_front(pack, reply, 16 + has_format + has_log, out);
     pack_text(pack, status->version);
     pack_uint(pack, status->uptime_ms);
@@ -90,10 +93,10 @@ static void pack_status(struct pack *pack, const struct reply *reply, struct buf
     pack_uint(pack, status->index_behind);
     pack_text(pack, status->alarms);
     if (has_format) {
-        pack_uint(pack, status->format);
+        pack_uint(pack, has_later_format ? FORMAT_NUMBERED : status->format);
     }
     if (has_log) {
-        pack_array(pack, status->has_user_counts ? 5 : 3);
+        pack_array(pack, status->has_user_counts ? 5 + has_later_format : 3);
         pack_uint(pack, status->log_bytes);
         pack_uint(pack, status->removals_pending);
         pack_uint(pack, status->compaction_bytes);
@@ -101,6 +104,9 @@ static void pack_status(struct pack *pack, const struct reply *reply, struct buf
     if (status->has_user_counts) {
         pack_uint(pack, status->user_events);
         pack_uint(pack, status->user_namespaces);
+    }
+    if (has_later_format) {
+        pack_uint(pack, status->format);
     }
 }
 

@@ -33,7 +33,7 @@ KNOWN = [
 ]
 ADDED = re.compile(r"Attributes: ")  # of `weir consume`, since the first version
 VARYING = re.compile(
-    r"_ms$|_us$|_bytes$|_seconds$|^(version|connections|subscriptions|index_behind|"
+    r"_ms$|_us$|_bytes$|_seconds$|^(version|format|connections|subscriptions|index_behind|"
     r"frontier|promised|held|claimed|checked|checksum|total|detail|remark)$"
 )
 

@@ -5,6 +5,7 @@ import os
 
 from cluster import Member, wait_for_one_cluster
 from released import Programs, each_format_1_version, each_format_2_version
+from resp_client import Resp
 from weir_test import SERVER, Process, expect, expect_equal, main, run_weir, slow_test, wait_until
 
 CANNOT_READ = r"the cluster has format 3, which weir 0\.[12]\.0 cannot read: upgrade that node"
@@ -167,8 +168,25 @@ def numbered_events_in_a_backup_by_version_0_2_are_restored_with_format_2(folder
     run_weir(*restore, backup + "2", env=old_server, program=programs.weir, status=1)
     run_weir(*restore, restored.data, env={"PATH": os.path.dirname(SERVER)})
     wait_until(restored.start_with().may_produce, "a cluster is founded")
-    expect_equal(format_of(restored), 3, "format")
+    expect_equal(format_of(restored), 2, "format")
     restored.produce("/orders", "y", options=("--expect", "1"))
+
+
+@slow_test
+def stored_gaps_in_a_backup_by_version_0_3_are_restored_with_format_3(folder):
+    node, restored = member(folder, "node"), member(folder, "restored")
+    wait_until(node.start_with().may_produce, "a cluster is founded")
+    with Resp(node.port) as client:
+        ids = [client.call("XADD", "q", "*", "a", "x") for _ in range(401)]
+        for entry in ids[1::2]:
+            expect_equal(client.call("XDEL", "q", entry), 1, "deleted")
+    backup = os.path.join(folder, "backup")
+    node.weir("backup", backup, program=Programs("3ccab51").weir)
+    run_weir("restore", backup, "--data-dir", restored.data, env={"PATH": os.path.dirname(SERVER)})
+    wait_until(restored.start_with().may_produce, "a cluster is founded")
+    expect_equal(format_of(restored), 3, "format")
+    with Resp(restored.port) as client:
+        expect_equal(client.call("XLEN", "q"), 201, "length")
 
 
 if __name__ == "__main__":
