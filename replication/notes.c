@@ -286,7 +286,6 @@ void notes_received(struct replica *replica, struct link *link, const struct pee
     if (link->is_newcomer) {
         return;
     }
-    unconfirmed_review(replica);
     if (note->flags & NOTE_WHOLE) {
         sources_noted(replica, link);
     }

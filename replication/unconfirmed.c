@@ -5,9 +5,6 @@
 //
 // A member that lags behind can confirm a branch. So the node remembers for the rest of its run
 // where the events begin, and spares them again if another member shows a different history.
-//
-// A member with a full disk confirms nothing, but its `rm` names the events of this node's notes.
-// So it counts like a lagging member that has taken them, unless it refuses them.
 
 #include "proto/model/spare_record.h"
 #include "replication/replica_state.h"
@@ -88,7 +85,6 @@ void unconfirmed_link_down(struct replica *replica, const struct link *link)
 void unconfirmed_link_refused(struct replica *replica, const struct link *link)
 {
     replica->forking.unconfirmed.is_refused |= may_have_pulled(replica, link);
-    unconfirmed_review(replica);
 }
 
 void unconfirmed_begin(struct replica *replica)
@@ -99,7 +95,7 @@ void unconfirmed_begin(struct replica *replica)
     }
     uint64_t held = version_vector_get(&replica->held, replica->actor);
     *state = (struct unconfirmed){.above = {.counter = held, .actor = replica->actor}};
-    unconfirmed_review(replica);
+    set_spared(replica, true);
 }
 
 // Whether a member holds this node's strand above the counter, and may have another history.
@@ -115,18 +111,6 @@ static bool has_uncompared_link(const struct replica *replica, uint64_t counter)
     return false;
 }
 
-static bool has_full_link(const struct replica *replica)
-{
-    for (uint32_t i = 0; i < replica->links_count; i++) {
-        const struct link *link = &replica->links[i];
-        if (link_speaks_for(link, replica->actor) && link->is_noted &&
-            (link->note_flags & NOTE_CANNOT_STORE)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void unconfirmed_review(struct replica *replica)
 {
     const struct unconfirmed *state = &replica->forking.unconfirmed;
@@ -134,11 +118,9 @@ void unconfirmed_review(struct replica *replica)
         return;
     }
     // Most new links hold some of the events, so only a longer strand brings the doubt back.
-    uint64_t doubted = state->is_spared || !state->is_confirmed
-                           ? state->above.counter
-                           : version_vector_get(&replica->held, replica->actor);
-    bool is_accepted = state->is_confirmed || (!state->is_refused && has_full_link(replica));
-    set_spared(replica, !is_accepted || has_uncompared_link(replica, doubted) ||
+    uint64_t doubted = state->is_spared ? state->above.counter
+                                        : version_vector_get(&replica->held, replica->actor);
+    set_spared(replica, !state->is_confirmed || has_uncompared_link(replica, doubted) ||
                             strand_limit_of(replica, replica->actor, LIMIT_FORKED));
 }
 

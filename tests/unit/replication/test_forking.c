@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "proto/model/cut_record.h"
-#include "proto/model/spare_record.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
 
@@ -425,42 +424,6 @@ static struct network *with_unconfirmed_events(void)
     return network;
 }
 
-static bool third_spares(struct network *network)
-{
-    const struct network_node *node = &network->nodes[2];
-    for (uint32_t i = 0; i < node->records_count; i++) {
-        const struct network_record *record = &node->records[i];
-        if (bytes_equal(bytes_of(record->key, record->key_length),
-                        bytes_of_text(SPARE_RECORD_KEY))) {
-            return record->value_length > 0;
-        }
-    }
-    return false;
-}
-
-START_TEST(events_are_not_spared_from_a_full_member_unless_it_has_another_history)
-{
-    for (int is_forked = 0; is_forked < 2; is_forked++) {
-        struct network *network = with_unconfirmed_events();
-        const struct network_strand *strand = &network->strands[3];
-        network->is_dark_actor[3] = true;
-        if (is_forked) {
-            network->nodes[0].held[3] = strand->length - 1;
-            network->nodes[2].branch[3] = 1;
-            network->nodes[2].common[3] = strand->counters[strand->length - 4];
-        }
-        network_start(network, 0);
-        network_run(network, 3000);
-        ck_assert(third_spares(network));
-        struct replica_event full = {.kind = REPLICA_LOG_STATE, .log = {.is_full = true}};
-        network_step(network, 0, &full);
-        network_run(network, 3000);
-        ck_assert_int_eq(third_spares(network), is_forked);
-        network_free(network);
-    }
-}
-END_TEST
-
 START_TEST(head_inside_swept_unconfirmed_events_is_a_fork_unless_they_were_sent)
 {
     for (int was_linked = 0; was_linked < 2; was_linked++) {
@@ -636,7 +599,6 @@ int main(void)
     suite_add(suite, rescue_goes_on_after_a_crash);
     suite_add(suite, restored_directory_is_rescued);
     suite_add(suite, reverted_copy_that_went_on_alone_is_rescued_with_its_branch);
-    suite_add(suite, events_are_not_spared_from_a_full_member_unless_it_has_another_history);
     suite_add(suite, head_inside_swept_unconfirmed_events_is_a_fork_unless_they_were_sent);
     suite_add(suite, rescue_issues_unconfirmed_events_again_unless_a_member_has_them);
     suite_add(suite, sound_strand_is_not_rescued);
