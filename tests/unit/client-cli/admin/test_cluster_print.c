@@ -124,16 +124,16 @@ START_TEST(the_format_the_leader_and_the_voters_are_shown)
     struct sample sample;
     struct output output = {0};
     sample_init(&sample);
-    sample.status.format = 2;
+    sample.status.format = 3;
     sample.status.voters = voters;
     sample.status.voters_count = 3;
     ck_assert_int_eq(cluster_print_status(&output, &sample.table), 0);
-    expect_text(&output, "Format:    2\nLeader:    none; voters: 1, 2, 5\n");
+    expect_text(&output, "Format:    3\nLeader:    none; voters: 1, 2, 5\n");
     sample.status.leader = 5;
     ck_assert_int_eq(cluster_print_status(&output, &sample.table), 0);
     expect_text(&output, "Leader:    actor 5; voters: 1, 2, 5\n");
     ck_assert_int_eq(cluster_print_status_json(&output, &sample.table), 0);
-    expect_text(&output, "\"format\":2,\"leader\":5,\"voters\":[1,2,5]");
+    expect_text(&output, "\"format\":3,\"leader\":5,\"voters\":[1,2,5]");
     output_deinit(&output);
 }
 END_TEST
