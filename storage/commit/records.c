@@ -240,8 +240,12 @@ uint64_t store_counters_origin(struct store *store)
     return first;
 }
 
+// An unused founder that joins an older cluster takes its format, and the key then proves nothing.
 static bool has_all_access_copies(struct store *store)
 {
+    if (!store->config.bars_old_versions) {
+        return false;
+    }
     struct buffer value = {0};
     int result = disk_get(store->log, LOG_META, bytes_of_text(META_ACCESS_COPIED), &value);
     buffer_deinit(&value);

@@ -732,9 +732,13 @@ static void check_access_survives_damage(bool is_of_older_version)
     fixture_produce(&fixture, 3);
     event_id_encode_key(id, key);
     if (is_of_older_version) {
+        fixture.config.bars_old_versions = true; // as a founder that later joins an older cluster
+        ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
         ck_assert_int_eq(
             disk_medium_remove(fixture.log_medium, LOG_META, bytes_of(copy_key, sizeof copy_key)),
             0);
+        fixture.config.bars_old_versions = false;
+        ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
         fixture.config.bars_old_versions = true; // so this is the last start that looks for it
         ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
     }
