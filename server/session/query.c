@@ -355,8 +355,9 @@ static void query_succeeded(struct query *query)
     } else if (query->kind == REQUEST_STRAND && !(query->session->features & FEATURE_GONE) &&
                has_thin_chunk(block)) {
         query_refuse(query, WIRE_GONE,
-                     "events were removed from this log, and this client cannot read chunks with "
-                     "holes: use weir backup of version " WEIR_VERSION " or later");
+                     "events were removed from this log, or old checkpoints of subscriptions, and "
+                     "this client cannot read chunks with holes: use weir backup of this node's "
+                     "version");
     } else if (query->kind != REQUEST_NAMESPACES) {
         query->read.block = NULL;
         answer_events(query, block);

@@ -130,6 +130,7 @@ def a_released_backup_command_fails_at_a_hole(folder):
     result = node.weir("backup", backup, program=program, status=None)
     expect(result.status != 0, "the backup succeeded", result)
     expect("cannot read chunks with holes" in result.stderr, "the cause is not named", result)
+    expect("checkpoints" in result.stderr, "the other cause of holes is not named", result)
 
 
 if __name__ == "__main__":
