@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "server/cluster/cluster_state.h"
+#include "server/durable/attachments_state.h"
 #include "server/durable/holders.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -30,6 +31,13 @@ struct sighting {
     unsigned coordinator; // COORDINATOR_UNKNOWN: no node has the holder, or several have it
     uint32_t life;
     consumer_id id;
+    bool has_answered; // false: the answer may be from another holder, which is gone already
+};
+
+// The node to which a node sends the requests of a subscription.
+struct route {
+    uint16_t actor; // 0: the node is down
+    link_id link;   // 0: the node is the coordinator itself
 };
 
 struct lease_worker {
@@ -42,6 +50,7 @@ struct lease_worker {
     enum request_kind open; // 0: no request is open
     enum settle_kind settling;
     struct instant asked_at;
+    struct route asked_route;
     uint64_t takes; // names the holder
     uint32_t events_max;
     bool should_repeat;
@@ -108,6 +117,27 @@ static void on_closed(struct plain_client *client)
 
 // --- Events that come --------------------------------------------------------------------------
 
+static struct route current_route(const struct lease_worker *worker)
+{
+    const struct machine *machine = worker->client.world->machines[worker->client.machine];
+    if (!machine->is_up) {
+        return (struct route){0};
+    }
+    const struct peer_forwards *peer = attachments_coordinator(
+        machine->service->cluster->attachments, bytes_of_text(worker->ledger->name));
+    return peer ? (struct route){peer->actor, peer->id}
+                : (struct route){machine->identity.actor, 0};
+}
+
+// A node whose link to the coordinator is renewed coordinates meanwhile. It may answer a TAKE, and
+// drop its holder before the answer arrives.
+static bool was_routed_to(const struct lease_worker *worker, const struct machine *coordinator)
+{
+    struct route route = current_route(worker);
+    return route.actor == coordinator->identity.actor && route.actor == worker->asked_route.actor &&
+           route.link == worker->asked_route.link;
+}
+
 static struct sighting find_holder(const struct lease_worker *worker,
                                    const struct reply_taken *taken)
 {
@@ -123,7 +153,8 @@ static struct sighting find_holder(const struct lease_worker *worker,
         struct hosting *hosting = durable ? durable->hosting : NULL;
         const struct holder *holder = hosting ? holder_find(hosting, taken->holder) : NULL;
         if (holder && event_id_compare(hosting->generation, taken->generation) == 0) {
-            found = (struct sighting){i, machine->life, holder->recipient.id};
+            found = (struct sighting){i, machine->life, holder->recipient.id,
+                                      was_routed_to(worker, machine)};
             count++;
         }
     }
@@ -134,8 +165,8 @@ static struct sighting find_holder(const struct lease_worker *worker,
 
 static bool is_same_holder(struct sighting a, struct sighting b)
 {
-    return a.coordinator != COORDINATOR_UNKNOWN && a.coordinator == b.coordinator &&
-           a.life == b.life && a.id == b.id;
+    return a.has_answered && b.has_answered && a.coordinator == b.coordinator && a.life == b.life &&
+           a.id == b.id;
 }
 
 static bool has_leased(const struct lease_worker *worker, const struct ledger_delivery *delivery)
@@ -307,6 +338,7 @@ static void send_request(struct lease_worker *worker, const struct request *requ
 {
     worker->open = request->kind;
     worker->asked_at = worker->client.world->schedule.now;
+    worker->asked_route = current_route(worker);
     plain_client_send(&worker->client, request);
 }
 
