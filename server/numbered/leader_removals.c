@@ -191,7 +191,8 @@ static void prepare_lookup(struct runs_fetch *fetch, uint32_t i, uint32_t runs_m
 void leader_fetch_begin(struct leader *leader)
 {
     struct runs_fetch *fetch = &leader->fetch;
-    assert(!leader->is_fetching && leader->slot.events == 0 && fetch->count > 0);
+    assert(!leader->is_fetching && leader->slot.events == 0 && !leader->changed &&
+           fetch->count > 0);
     const struct leader_env *env = &leader->config.env;
     for (uint32_t i = 0; i < fetch->count; i++) {
         prepare_lookup(fetch, i, row_cache_runs_max(&leader->cache));

@@ -152,7 +152,8 @@ static int store_steps(struct leader *leader, struct leader_request *request,
     return 0;
 }
 
-// As judge_request. The index is asked for runs only between slots, when it can have them all.
+// As judge_request. Runs and gaps are read only between slots, when the log has them all. A slot
+// with deletes has no event until it ends.
 static int judge_steps(struct leader *leader, struct round_draft *round,
                        struct leader_request *request)
 {
@@ -161,7 +162,7 @@ static int judge_steps(struct leader *leader, struct round_draft *round,
         return MUST_WAIT;
     }
     if (!leader_steps_plan(leader, request, &plan)) {
-        if (leader->slot.events == 0 && leader_log_has_head(leader)) {
+        if (leader->slot.events == 0 && !leader->changed && leader_log_has_head(leader)) {
             leader_steps_look_ahead(leader);
             leader_fetch_begin(leader);
         }

@@ -205,7 +205,9 @@ static bool count_before(struct steps_plan *plan, struct leader_step *step, uint
             return false;
         }
         answers->is_known = true;
-        answers->kept_before = prefix.kept;
+        // After a lost range, the gaps may leave more events than the totals do.
+        uint64_t length = trimmed_length(&step->row->trimming->trimmed, stored->number);
+        answers->kept_before = prefix.kept < length ? prefix.kept : length;
     }
     *count_out = answers->kept_before > extent->taken ? answers->kept_before - extent->taken : 0;
     return true;

@@ -266,6 +266,28 @@ def a_trim_does_not_grow_with_the_gaps_and_no_removal_outlives_its_gap(folder):
     wait_until(lambda: len(removals(server)) == 1, "the sweep drops the stored gaps", 30)
 
 
+@test
+def pipelined_deletes_among_stored_gaps_count_each_event_once(folder):
+    """The leader must not read a window of gaps while its open slot has deletes."""
+    rng = random.Random(test_seed(5))
+    server = Server(folder)
+    with Resp(server.port) as client:
+        for name in ("/a", "/b", "/c", "/d", "/e", "/f", "/g", "/h"):
+            ids = client.pipeline([("XADD", name, "*", "a", "x")] * 1000)
+            order = rng.sample(ids, 500) + rng.sample(ids, 250)
+            rng.shuffle(order)
+            kept = [entry for entry in ids if entry not in order]
+            deletes = []
+            while order:
+                count = rng.choice([1, 2, 5, 40])
+                deletes.append(("XDEL", name, *order[:count]))
+                del order[:count]
+            expect_equal(sum(client.pipeline(deletes)), 1000 - len(kept), "deleted")
+            expect_equal(client.call("XLEN", name), len(kept), "length")
+            expect_equal(client.call("XTRIM", name, "MINID", kept[-10]), len(kept) - 10, "trimmed")
+            expect_equal(numbers(server, name)[0], ids.index(kept[-10]) + 1, "the first event")
+
+
 def some_request_among_gaps(rng, model):
     """Leaves many gaps, joins them anywhere, and trims across few or many of them."""
     kind = rng.random()
