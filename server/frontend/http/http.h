@@ -15,7 +15,8 @@
 
 enum {
     HTTP_OUT_BYTES = 16 * 1024,
-    HTTP_HEARTBEAT_MS = 15000, // nginx gives up after 60 s of silence
+    HTTP_OWN_CHANGE_WAIT_MS = 10000, // until a busy node shows a change that it has stored
+    HTTP_HEARTBEAT_MS = 15000,       // nginx gives up after 60 s of silence
 };
 
 struct http;

@@ -136,7 +136,9 @@ static void ask_to_show(struct http *http, enum replay_stage stage, struct bytes
         http, stage,
         &(struct request){
             .kind = REQUEST_SUBSCRIPTIONS,
-            .subscriptions = {.after.cursor = after, .which = SUBSCRIPTIONS_SHOW, .name = name}});
+            .subscriptions = {.after = {.cursor = after, .timeout_ms = HTTP_OWN_CHANGE_WAIT_MS},
+                              .which = SUBSCRIPTIONS_SHOW,
+                              .name = name}});
 }
 
 static void ask_to_settle(struct http *http, enum replay_stage stage, enum settle_kind which)

@@ -264,13 +264,18 @@ static void show_change(struct http *http, const struct reply *reply)
     const struct request show = {
         .kind = REQUEST_SUBSCRIPTIONS,
         .id = http->request_id,
-        .subscriptions = {.after.cursor = reply->cursor,
+        .subscriptions = {.after = {.cursor = reply->cursor, .timeout_ms = HTTP_OWN_CHANGE_WAIT_MS},
                           .which = SUBSCRIPTIONS_SHOW,
                           .name = http_name_bytes(&managing->name)},
     };
     managing->has_existed = reply->kind == REPLY_ERROR;
     managing->waiting = SUBSCRIPTIONS_SHOW;
     (void)http_submit_next(http, &show);
+}
+
+static bool is_change_stored(const struct managing *managing)
+{
+    return managing->waiting != managing->asked && !managing->has_existed;
 }
 
 void http_subscriptions_take(struct http *http, struct session_item *item)
@@ -281,6 +286,11 @@ void http_subscriptions_take(struct http *http, struct session_item *item)
                                                       reply->error.code == WIRE_EXISTS);
     if (has_failed && http->has_begun) {
         http_cut(http);
+    } else if (has_failed && is_change_stored(managing) &&
+               http_problem_of(reply->error.code).status == 503) {
+        http_answer_error(http, WIRE_UNKNOWN_OUTCOME,
+                          bytes_of_text("the change is stored, but this node cannot show the "
+                                        "subscription now: use GET later"));
     } else if (has_failed) {
         http_answer_error(http, reply->error.code, reply->error.text);
     } else if (managing->waiting == SUBSCRIPTIONS_LIST) {

@@ -2,6 +2,7 @@
 // from the service before a turn would send them away.
 
 #include "proto/model/format.h"
+#include "server/session/letter.h"
 #include "server/session/node.h"
 #include "server/session/numbered.h"
 #include "server/session/numbered_request.h"
@@ -179,6 +180,36 @@ START_TEST(refuses_wrong_requests)
 }
 END_TEST
 
+// Plays the first loop: answers the next letter.
+static void answer_letter(enum wire_error error)
+{
+    native_run(&client);
+    mailbox_latch(fixture.node);
+    struct letter *letter = mailbox_take(fixture.node, true);
+    ck_assert_ptr_nonnull(letter);
+    letter->kind = LETTER_ANSWERED;
+    letter->error = error;
+    reason_set(&letter->reason, 0, TEXT_AFTER_LATE);
+    letter_reply(fixture.node, letter);
+}
+
+START_TEST(a_stored_reset_is_not_reported_as_refused)
+{
+    open_node(FORMAT_NUMBERED);
+    fixture.service->cluster = (struct cluster *)&fixture; // marks the first loop; never used
+    ck_assert_int_eq(mailbox_new(fixture.node), 0);
+    fixture.service->cluster = NULL;
+    send_request("POST /subscriptions/mail/reset?from=beginning", "");
+    answer_letter(0);
+    answer_letter(WIRE_TIMEOUT); // the SHOW that makes the answer's body
+    expect_answer("520", "the change is stored");
+    native_client_close(&client);
+    mailbox_close(fixture.node);
+    mailbox_free(fixture.node);
+    node_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(names_the_upgrade_in_the_first_format)
 {
     open_node(FORMAT_FIRST);
@@ -234,6 +265,7 @@ int main(void)
     suite_add(suite, answers_each_verdict);
     suite_add(suite, tells_not_stored_from_unknown);
     suite_add(suite, refuses_wrong_requests);
+    suite_add(suite, a_stored_reset_is_not_reported_as_refused);
     suite_add(suite, names_the_upgrade_in_the_first_format);
     suite_add(suite, reads_only_after_the_barrier);
     suite_add(suite, calls_no_cursor_foreign_before_it_has_joined);
