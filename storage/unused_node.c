@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "storage/commit/lifetime.h"
 #include "storage/disk/disk_rocksdb.h"
 #include "storage/disk/write_log.h"
 #include "storage/identity.h"
@@ -22,8 +23,9 @@
 
 static bool is_key_of_every_log(struct bytes key)
 {
-    static const char *const KEYS[] = {META_FORMAT, META_LEASE, META_CLEAN,     META_TOTALS,
-                                       META_SCRUB,  META_BORN,  PROMISES_RECORD};
+    static const char *const KEYS[] = {META_FORMAT,     META_LEASE,        META_CLEAN,
+                                       META_TOTALS,     META_SCRUB,        META_BORN,
+                                       PROMISES_RECORD, META_ACCESS_COPIED};
     for (size_t i = 0; i < sizeof KEYS / sizeof KEYS[0]; i++) {
         if (bytes_equal(key, bytes_of_text(KEYS[i]))) {
             return true;

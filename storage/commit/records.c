@@ -8,8 +8,6 @@
 #include "storage/removal/hidden.h"
 #include "storage/store_state.h"
 
-#define META_ACCESS_COPIED "access copied" // every event of access has its copy, and will have
-
 int store_visit_meta(struct store *store, struct bytes prefix, store_record_found *found,
                      void *context)
 {
