@@ -63,7 +63,7 @@ bool format_gate_accepts(const struct peer *peer, struct reason *why_not)
     }
     reason_set(why_not, 0,
                "the cluster has format %u, which %.*s cannot read: upgrade that node to "
-               "weir " WEIR_VERSION " or later",
+               "the version of the members",
                own_format(cluster), (int)hello->server_version.length,
                (const char *)hello->server_version.data);
     return false;

@@ -202,7 +202,7 @@ class FalsePeer(Connection):
         status = node.cluster_status()
         uuid = bytes.fromhex(status["cluster"]["uuid"].replace("-", ""))
         self.say(
-            *(P_HELLO, 1, 1, 67, "a test", "weir", uuid, os.urandom(16), actor, 0, False, 1, [7]),
+            *(P_HELLO, 1, 1, 323, "a test", "weir", uuid, os.urandom(16), actor, 0, False, 1, [7]),
             *("", os.urandom(32)),
         )
         expect_equal(self.receive()[0], P_HELLO, "what comes first")
