@@ -5,7 +5,7 @@
 
 #define META_ACCESS_COPIED "access copied" // every event of access has its copy, and will have
 
-// Makes store->commit-> Call commit_deinit also after a failure. ERR_MEMORY.
+// Makes store->commit. Call commit_deinit also after a failure. ERR_MEMORY.
 int commit_init(struct store *store) MUST_CHECK;
 void commit_deinit(struct store *store);
 // Ends store_wait_commit.
