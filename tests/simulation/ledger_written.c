@@ -386,7 +386,6 @@ bool ledger_first_undone(struct ledger *ledger, const struct ledger_record *gene
         if (!strand) {
             continue;
         }
-        uint64_t held = strand->is_lossy ? machines_hold(ledger->world, (uint16_t)actor) : 0;
         uint32_t *clean = &ledger->clean[actor];
         bool is_clean = true;
         for (uint32_t i = *clean; i < strand->events_count; i++) {
@@ -395,8 +394,8 @@ bool ledger_first_undone(struct ledger *ledger, const struct ledger_record *gene
             is_clean &= done == DONE;
             *clean += is_clean;
             *id_out = ledger_id(ledger, place);
-            bool is_lost = strand->is_lossy && id_out->counter > held;
-            if (done == UNDONE && !is_lost && (!position || position_is_done(position, *id_out))) {
+            if (done == UNDONE && (!position || position_is_done(position, *id_out)) &&
+                !machines_have_lost(ledger->world, place.actor, i)) {
                 return true;
             }
         }
@@ -410,12 +409,10 @@ bool ledger_is_all_in(const struct ledger *ledger, const struct position *positi
     const struct history *history = &ledger->world->history;
     for (uint32_t actor = 1; actor < history->strands_count; actor++) {
         const struct history_strand *strand = history->strands[actor];
-        uint64_t held =
-            strand && strand->is_lossy ? machines_hold(ledger->world, (uint16_t)actor) : UINT64_MAX;
         for (uint32_t i = 0; strand && i < strand->events_count; i++) {
             *id_out = (struct event_id){strand->events[i].counter, (uint16_t)actor};
-            if (id_out->counter <= held && is_owed(ledger, &strand->events[i]) &&
-                !position_is_done(position, *id_out)) {
+            if (is_owed(ledger, &strand->events[i]) && !position_is_done(position, *id_out) &&
+                !machines_have_lost(ledger->world, (uint16_t)actor, i)) {
                 return false;
             }
         }

@@ -744,6 +744,16 @@ uint64_t machines_hold(const struct world *world, uint16_t actor)
     return strand && strand->is_sealed && strand->seal < highest ? strand->seal : highest;
 }
 
+bool machines_have_lost(const struct world *world, uint16_t actor, uint32_t index)
+{
+    const struct history_strand *strand = world->history.strands[actor];
+    assert(strand && index < strand->events_count);
+    uint64_t counter = strand->events[index].counter;
+    bool is_torn_off = strand->is_retired && counter > strand->seal &&
+                       history_chunk_of(strand, index)->torn_by != 0;
+    return (strand->is_lossy || is_torn_off) && counter > machines_hold(world, actor);
+}
+
 void machine_free(struct machine *machine)
 {
     machine_crash(machine, true);

@@ -127,6 +127,9 @@ void snapshot_free(struct snapshot *snapshot); // NULL is fine
 
 // How far any machine's copy of a strand goes, not of a branch.
 uint64_t machines_hold(const struct world *world, uint16_t actor);
+// Whether a lost disk, or a torn log before a seal, took the last copy of the strand's event with
+// this index. Other checks judge whether that event was acknowledged.
+bool machines_have_lost(const struct world *world, uint16_t actor, uint32_t index);
 
 bool machine_is_frozen(const struct machine *machine);
 void machine_want_turn(struct machine *machine);

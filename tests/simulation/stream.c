@@ -133,15 +133,10 @@ const struct history_event *stream_due(struct stream *stream, uint16_t actor)
     while (*due < strand->events_count && may_be_left_out(stream, actor, &strand->events[*due])) {
         (*due)++;
     }
-    const struct history_event *next = *due < strand->events_count ? &strand->events[*due] : NULL;
-    if (!next) {
+    if (*due >= strand->events_count || machines_have_lost(stream->world, actor, *due)) {
         return NULL;
     }
-    bool is_torn_off = strand->is_retired && next->counter > strand->seal &&
-                       history_chunk_of(strand, *due)->torn_by != 0;
-    bool is_lost =
-        (strand->is_lossy || is_torn_off) && next->counter > machines_hold(stream->world, actor);
-    return is_lost ? NULL : next;
+    return &strand->events[*due];
 }
 
 static void check_stable(struct stream *stream, struct event_id id)
