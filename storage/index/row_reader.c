@@ -5,6 +5,7 @@
 #include "storage/index/internal.h"
 
 #include <assert.h>
+#include <stdlib.h>
 
 #include "storage/index/row_tail.h"
 #include "storage/index/run_search.h"
@@ -289,4 +290,24 @@ int row_reader_version(struct row_reader *reader, struct bytes name, uint64_t *v
     }
     *version_out = result == 0 ? lookup.row.number : 0;
     return 0;
+}
+
+// The key of a row has the length of its name first.
+static int compare_as_rows(const void *left, const void *right)
+{
+    struct bytes a = ((const struct name_version *)left)->name;
+    struct bytes b = ((const struct name_version *)right)->name;
+    return a.length == b.length ? bytes_compare(a, b) : a.length < b.length ? -1 : 1;
+}
+
+int row_reader_versions(struct row_reader *reader, struct name_version *names, size_t count)
+{
+    qsort(names, count, sizeof *names, compare_as_rows);
+    reader->is_ascending = true;
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        err = row_reader_version(reader, names[i].name, &names[i].version);
+    }
+    reader->is_ascending = false;
+    return err;
 }

@@ -41,6 +41,7 @@ struct row_reader {
     struct row_tail *tail;          // may be NULL
     struct disk_iterator *iterator; // opened by the first lookup that needs it
     struct buffer value;
+    bool is_ascending; // the names come in the order of their rows
     // The caller may set these after opening. The rows of keys and producers are then ignored
     // unless `has_rows` returns true for their event.
     bool (*has_rows)(void *context, struct event_id id);
@@ -68,3 +69,12 @@ int row_reader_find_run(struct row_reader *reader, struct bytes name, uint64_t f
 // The last number of the namespace, or 0. The same errors.
 int row_reader_version(struct row_reader *reader, struct bytes name,
                        uint64_t *version_out) MUST_CHECK;
+
+// The same for many names, with few seeks if they are neighbours. It reorders the array.
+struct name_version {
+    struct bytes name;
+    size_t place; // for the caller
+    uint64_t version;
+};
+int row_reader_versions(struct row_reader *reader, struct name_version *names,
+                        size_t count) MUST_CHECK;

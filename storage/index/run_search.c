@@ -9,6 +9,8 @@
 #include "storage/index/internal.h"
 #include "storage/index/row_tail.h"
 
+enum { STEPS_BEFORE_SEEK = 4 }; // a seek costs as much as ten or twenty steps
+
 uint64_t row_reader_counter_max(const struct row_reader *reader, uint16_t actor)
 {
     uint64_t last = version_vector_get(&reader->watermark.vector, actor);
@@ -169,6 +171,20 @@ static void improve_until(const struct run_search *search, uint64_t number, stru
     }
 }
 
+// Returns whether a few steps have brought the iterator to where a seek of `target` would.
+static bool step_to_key(struct disk_iterator *iterator, struct bytes target)
+{
+    unsigned steps = 0;
+    while (disk_iterator_is_valid(iterator) &&
+           bytes_compare(disk_iterator_key(iterator), target) < 0) {
+        if (steps++ == STEPS_BEFORE_SEEK) {
+            return false;
+        }
+        disk_iterator_next(iterator);
+    }
+    return steps > 0;
+}
+
 static int search_disk_until(struct run_search *search, uint64_t number, struct row *best)
 {
     // The block of a run that ends at the number may end at a higher one.
@@ -181,6 +197,7 @@ static int search_disk_until(struct run_search *search, uint64_t number, struct 
         *best = run;
         return 0;
     }
+    bool may_step = search->reader->is_ascending && search->reader->iterator;
     result = row_reader_prepare(search->reader);
     if (result != 0) {
         return result;
@@ -188,8 +205,10 @@ static int search_disk_until(struct run_search *search, uint64_t number, struct 
     struct row_key key;
     bool looks_higher = has_hidden_runs(search) && number < UINT64_MAX - RUN_BLOCK_NUMBERS_MAX;
     row_key_of_block(&key, search->name, looks_higher ? number + RUN_BLOCK_NUMBERS_MAX : number, 0);
-    disk_iterator_seek(search->reader->iterator,
-                       bytes_of(key.bytes, key.length - BLOCK_ACTOR_LENGTH));
+    struct bytes target = bytes_of(key.bytes, key.length - BLOCK_ACTOR_LENGTH);
+    if (!may_step || !step_to_key(search->reader->iterator, target)) {
+        disk_iterator_seek(search->reader->iterator, target);
+    }
     while ((result = read_block(search, &key)) == 0) {
         improve_until(search, number, best);
         if (best->number >= search->block.runs[0].number) {

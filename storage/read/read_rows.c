@@ -91,24 +91,30 @@ static int answer_lookups(struct remaining *remaining, struct row_reader *reader
 
 static int answer_versions(struct row_reader *reader, struct read *read)
 {
+    const uint8_t zero[sizeof(uint64_t)] = {0};
+    struct buffer list = {0};
+    int err = 0;
     buffer_clear(&read->versions);
-    for (struct bytes rest = buffer_bytes(&read->names); rest.length > 0;) {
+    for (struct bytes rest = buffer_bytes(&read->names); err == 0 && rest.length > 0;) {
         struct namespace_row row;
-        uint64_t version;
-        uint8_t encoded[sizeof version];
-        int err = namespace_row_next(&rest, &row);
+        err = namespace_row_next(&rest, &row);
         assert(err == 0);
-        err = row_reader_version(reader, row.name, &version);
-        if (err) {
-            return err;
-        }
-        store_be64(encoded, version);
-        err = buffer_append(&read->versions, bytes_of(encoded, sizeof encoded));
-        if (err) {
-            return err;
+        const struct name_version name = {.name = row.name, .place = read->versions.length};
+        if (buffer_append(&list, bytes_of(&name, sizeof name)) ||
+            buffer_append(&read->versions, bytes_of(zero, sizeof zero))) {
+            err = ERR_MEMORY;
         }
     }
-    return 0;
+    struct name_version *names = (void *)list.data;
+    size_t count = list.length / sizeof *names;
+    if (err == 0 && count > 0) {
+        err = row_reader_versions(reader, names, count);
+    }
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        store_be64(read->versions.data + names[i].place, names[i].version);
+    }
+    buffer_deinit(&list);
+    return err;
 }
 
 // A namespace whose plain events are all gone is like a new namespace.

@@ -522,8 +522,12 @@ int record_reader_find_expired(struct record_reader *reader, struct disk *log, s
     struct expired_entry entry;
     const struct detail from = {.range.last = counter, .name = name};
     struct bytes from_key = expired_key(&key, &from, 0);
-    int result = reader_seek_anew(reader, log, bytes_of(key.bytes, PREFIX_LENGTH + name.length + 1),
-                                  from_key);
+    struct bytes prefix = bytes_of(key.bytes, PREFIX_LENGTH + name.length + 1);
+    // After an earlier name, the reader may stand at the right key already.
+    reader->has_passed &=
+        reader->is_whole_name && bytes_compare(prefix, buffer_bytes(&reader->prefix)) > 0;
+    reader->is_whole_name = true;
+    int result = reader_seek(reader, log, prefix, from_key);
     if (result == 0) {
         result = record_reader_next_expired(reader, &entry);
     }

@@ -190,6 +190,69 @@ START_TEST(an_append_needs_no_value_and_no_read_of_its_own)
 }
 END_TEST
 
+enum { LISTED_NAMES = 50 * CHUNK_EVENTS };
+
+// Gives each name one event, whose number is one more than the number in the name.
+static void add_listed_names(struct index *index)
+{
+    struct buffer body = {0};
+    for (uint64_t chunk = 0; chunk < LISTED_NAMES / CHUNK_EVENTS; chunk++) {
+        const struct chunk_header header = {
+            .actor = SERIES_ACTOR_MIN, .first = chunk * CHUNK_EVENTS + 1, .count = CHUNK_EVENTS};
+        buffer_clear(&body);
+        for (uint64_t i = header.first - 1; i < chunk_last(&header); i++) {
+            char text[NAME_BYTES];
+            snprintf(text, sizeof text, "/s/%u", (unsigned)i);
+            const struct event event = {.name = bytes_of_text(text)};
+            const struct event_number number = {i + 1, chunk + 1};
+            ck_assert_int_eq(event_append_numbered(&body, &event, &number, NULL), 0);
+        }
+        ck_assert_int_eq(index_add(index, chunk + 1, &header, buffer_bytes(&body)), 0);
+        ck_assert_int_eq(index_flush(index, false), 0);
+        ck_assert_int_eq(index_show_rows(index), 0);
+    }
+    buffer_deinit(&body);
+}
+
+static const struct disk_ops *real_ops;
+static unsigned seeks;
+
+static void count_seek(struct disk_iterator *iterator, struct bytes key)
+{
+    seeks++;
+    real_ops->iterator_seek(iterator, key);
+}
+
+START_TEST(the_versions_of_neighbours_need_few_seeks)
+{
+    enum { ASKED = LISTED_NAMES + 5 };
+    static char texts[ASKED][NAME_BYTES];
+    static struct name_version names[ASKED];
+    struct index_fixture fixture;
+    struct row_reader reader;
+    begin(&fixture, 64 * KIB);
+    add_listed_names(fixture.index);
+    for (unsigned i = 0; i < ASKED; i++) {
+        unsigned place = ASKED - 1 - i;
+        snprintf(texts[i], NAME_BYTES, "/s/%u", place);
+        names[i] = (struct name_version){.name = bytes_of_text(texts[i]), .place = place};
+    }
+    real_ops = fixture.disk->ops;
+    struct disk_ops counting = *real_ops;
+    counting.iterator_seek = count_seek;
+    fixture.disk->ops = &counting;
+    ck_assert_int_eq(row_reader_open(&reader, fixture.index), 0);
+    ck_assert_int_eq(row_reader_versions(&reader, names, ASKED), 0);
+    row_reader_close(&reader);
+    fixture.disk->ops = real_ops;
+    ck_assert(seeks > 0 && seeks < 10);
+    for (unsigned i = 0; i < ASKED; i++) {
+        ck_assert_uint_eq(names[i].version, names[i].place < LISTED_NAMES ? names[i].place + 1 : 0);
+    }
+    index_fixture_deinit(&fixture);
+}
+END_TEST
+
 static void put_single_row(struct index *index, struct bytes key, const struct row *row)
 {
     uint8_t value[ROW_VALUE_BYTES_MAX];
@@ -253,6 +316,7 @@ int main(void)
     suite_add(suite, keys_and_numbers_are_found_after_crashes);
     suite_add(suite, an_open_reader_keeps_its_rows_while_they_move);
     suite_add(suite, an_append_needs_no_value_and_no_read_of_its_own);
+    suite_add(suite, the_versions_of_neighbours_need_few_seeks);
     suite_add(suite, an_older_index_is_continued);
     return check_main(suite);
 }
