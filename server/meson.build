@@ -114,6 +114,7 @@ node_sources = files(
   'durable/coordinators.c',
   'durable/forwards.c',
   'durable/group_backlog.c',
+  'durable/group_deleted.c',
   'durable/group_deliver.c',
   'durable/group_gone.c',
   'durable/group_host.c',

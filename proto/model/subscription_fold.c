@@ -246,6 +246,11 @@ struct event_id subscription_fold_generation(const struct subscription_fold *fol
     return made ? made->id : (struct event_id){0};
 }
 
+struct event_id subscription_fold_only_deletion(const struct subscription_fold *fold)
+{
+    return made_by(fold) || fold->checkpoints.count > 0 ? (struct event_id){0} : fold->barrier;
+}
+
 static void decode_kept(const struct kept *kept, struct subscription_event *event_out)
 {
     int err = subscription_event_decode(bytes_of(kept->data, kept->length), event_out);

@@ -20,6 +20,9 @@ int subscription_fold_add(struct subscription_fold *fold,
 // (event_id_is_none), also when the last word is DELETED.
 struct event_id subscription_fold_generation(const struct subscription_fold *fold);
 
+// Returns the id of the DELETED event if the fold keeps nothing else, and otherwise the none id.
+struct event_id subscription_fold_only_deletion(const struct subscription_fold *fold);
+
 // Of the generation; views into the fold until the next add. Only while there is one. (The fold
 // keeps its bytes alone: there are many folds.)
 void subscription_fold_definition(const struct subscription_fold *fold,

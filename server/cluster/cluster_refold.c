@@ -4,6 +4,8 @@
 // Such an event may have replaced an earlier one. So the policies and subscriptions are folded
 // again from the log, without the changes after the seals. New events keep coming meanwhile, which
 // is fine because the order of events does not matter to a fold.
+//
+// The same read gives the groups the deletions that they have forgotten, when they ask for them.
 
 #include "proto/model/slice.h"
 #include "server/cluster/cluster_state.h"
@@ -72,7 +74,10 @@ static int fold_block(struct cluster *cluster, const struct block *block)
             struct event event;
             event_next_trusted(&slice.events, &event);
             const struct event_id id = {.counter = slice.first + i, .actor = slice.actor};
-            err = cluster_fold_event(cluster, event.name, id, event.data);
+            if (!cluster->refold.reads_deletions ||
+                groups_is_deletion(cluster->groups, event.name, event.data)) {
+                err = cluster_fold_event(cluster, event.name, id, event.data);
+            }
         }
         if (err) {
             return err;
@@ -83,7 +88,11 @@ static int fold_block(struct cluster *cluster, const struct block *block)
 
 static void try_later(struct cluster *cluster)
 {
-    cluster->refold.is_wanted = true;
+    if (cluster->refold.reads_deletions) {
+        groups_want_deletions(cluster->groups, true);
+    } else {
+        cluster->refold.is_wanted = true;
+    }
     cluster->refold.next_at = instant_add(cluster->service->now, duration_ms(RETRY_MS));
 }
 
@@ -106,6 +115,8 @@ void cluster_refold_read(struct cluster *cluster)
     refold->is_reading = false;
     if (err) {
         try_later(cluster);
+    } else if (is_current && refold->reads_deletions) {
+        refold->next_at = instant_add(cluster->service->now, duration_ms(RETRY_MS));
     } else if (is_current) {
         retention_end_refold(cluster->retention);
         groups_end_refold(cluster->groups);
@@ -115,7 +126,8 @@ void cluster_refold_read(struct cluster *cluster)
 struct instant cluster_refold_deadline(const struct cluster *cluster)
 {
     const struct refold *refold = &cluster->refold;
-    bool can_begin = refold->is_wanted && !refold->is_reading && !cluster->is_over;
+    bool is_wanted = refold->is_wanted || groups_wants_deletions(cluster->groups);
+    bool can_begin = is_wanted && !refold->is_reading && !cluster->is_over;
     return can_begin ? refold->next_at : INSTANT_NEVER;
 }
 
@@ -134,14 +146,16 @@ void cluster_refold_turn(struct cluster *cluster)
     read_init(read, READ_CANONICAL);
     read->bytes_max = REFOLD_READ_BYTES;
     read->slices_only = true;
+    refold->reads_deletions = !refold->is_wanted;
     if (filter_new(entries, sizeof entries / sizeof *entries, &read->filter, &reason) ||
         version_vector_copy(&read->upper, store_port_vector(cluster->service->port)) ||
-        groups_begin_refold(cluster->groups)) {
+        (refold->is_wanted && groups_begin_refold(cluster->groups))) {
         read_deinit(read);
         try_later(cluster);
         return;
     }
     refold->is_wanted = false;
+    groups_want_deletions(cluster->groups, false);
     refold->is_reading = true;
     service_read(cluster->service, read, READ_OF_REFOLD);
 }

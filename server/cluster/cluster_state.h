@@ -51,6 +51,7 @@ struct refold {
     struct instant next_at;
     bool is_wanted;
     bool is_reading;
+    bool reads_deletions; // and nothing else
 };
 
 struct reissued_event {

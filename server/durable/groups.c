@@ -91,6 +91,7 @@ static int durable_add(struct groups *groups, struct bytes name, struct durable 
         return err;
     }
     durable->groups = groups;
+    list_init(&durable->metrics.link);
     durable->name_length = (uint32_t)name.length;
     memcpy(durable->name, name.data, name.length);
     uint32_t place = place_of(groups, name);
@@ -146,6 +147,7 @@ static int take(struct groups *groups, struct durable *durable,
     if (err) {
         return err;
     }
+    durable_note_event(durable, event);
     if (subscription_fold_void(durable->fold, &last) > voids) {
         // one alone: the event, or what held until it came
         struct event_id holds = subscription_fold_generation(durable->fold);
@@ -187,15 +189,26 @@ int groups_take_event(struct groups *groups, struct bytes space, struct event_id
         return 0;
     }
     event.id = id;
-    struct durable *durable = err == 0 ? durable_find(groups, name) : NULL;
-    if (err == 0 && !durable) {
-        if (groups->durables_count >= SUBSCRIPTIONS_MAX) {
-            complain(groups, name, id, "there are too many subscriptions");
-            return 0;
-        }
-        err = durable_add(groups, name, &durable);
+    if (err) {
+        return err;
     }
+    groups_forget_deleted(groups);
+    struct durable *durable = durable_find(groups, name);
+    if (event.kind != SUBSCRIPTION_DELETED && !groups_has_room(groups, durable)) {
+        complain(groups, name, id, "there are too many subscriptions");
+        return 0;
+    }
+    err = durable ? 0 : durable_add(groups, name, &durable);
     return err ? err : take(groups, durable, &event);
+}
+
+bool groups_is_deletion(struct groups *groups, struct bytes space, struct bytes data)
+{
+    const size_t prefix = sizeof SUBSCRIPTIONS_NAMESPACE - 1;
+    struct subscription_event event;
+    return namespace_is_subscription(space) &&
+           durable_find(groups, bytes_of(space.data + prefix, space.length - prefix)) &&
+           subscription_event_decode(data, &event) == 0 && event.kind == SUBSCRIPTION_DELETED;
 }
 
 int groups_begin_refold(struct groups *groups)
@@ -222,6 +235,7 @@ void groups_end_refold(struct groups *groups)
         subscription_fold_free(durable->fold);
         durable->fold = durable->next_fold;
         durable->next_fold = NULL;
+        durable_note_deletion(durable);
         if (event_id_compare(subscription_fold_generation(durable->fold), before) == 0) {
             continue;
         }
@@ -397,7 +411,8 @@ void groups_change_appended(struct append *append)
         event_next_trusted(&rest, &event);
         err = groups_take_event(change->groups, event.name, id, event.data);
     }
-    if (err == 0 && !durable_find(change->groups, change_name(change))) {
+    if (err == 0 && change->kind != SUBSCRIPTION_DELETED &&
+        !groups_has_room(change->groups, durable_find(change->groups, change_name(change)))) {
         err = ERR_LIMIT; // there are too many by now
     }
     LIST_FOR_EACH(&change->groups->changes, link)
@@ -584,6 +599,7 @@ static bool is_answered(struct groups *groups, enum subscription_event_kind kind
                         groups_done *done, void *context)
 {
     bool is_new = kind == SUBSCRIPTION_CREATED;
+    const char *refusal = groups_refuse_creation(groups, durable_find(groups, name));
     struct reason reason;
     if (is_new && is_there(groups, name)) {
         done(context, 0, TEXT_SUBSCRIPTION_EXISTS);
@@ -591,10 +607,8 @@ static bool is_answered(struct groups *groups, enum subscription_event_kind kind
         reason_set(&reason, ERR_NOT_FOUND, "there is no subscription %.*s", (int)name.length,
                    (const char *)name.data);
         done(context, ERR_NOT_FOUND, reason.text);
-    } else if (!durable_find(groups, name) && groups->durables_count >= SUBSCRIPTIONS_MAX) {
-        done(context, ERR_LIMIT,
-             "the cluster has reached its maximum number of subscription names, deleted ones "
-             "included: reuse one of them");
+    } else if (refusal) {
+        done(context, ERR_LIMIT, refusal);
     } else {
         return false;
     }
@@ -735,17 +749,6 @@ int groups_append_consumers(struct groups *groups, struct bytes name, struct buf
 }
 
 // --- The end -----------------------------------------------------------------------------------
-
-static void durable_free(struct durable *durable)
-{
-    if (durable) {
-        assert(!durable->hosting);
-        subscription_fold_free(durable->fold);
-        subscription_fold_free(durable->next_fold);
-        kept_notice_deinit(&durable->gone);
-        free(durable);
-    }
-}
 
 void groups_shut_down(struct groups *groups)
 {

@@ -44,6 +44,13 @@ void groups_change_appended(struct append *append);
 int groups_take_event(struct groups *groups, struct bytes space, struct event_id id,
                       struct bytes data) MUST_CHECK;
 
+// Whether an event has come that a forgotten deletion may void. The caller then clears the flag,
+// reads the log, and gives groups_take_event each event for which groups_is_deletion is true.
+bool groups_wants_deletions(const struct groups *groups);
+void groups_want_deletions(struct groups *groups, bool are_wanted);
+// Whether the event deletes a name that the groups have.
+bool groups_is_deletion(struct groups *groups, struct bytes space, struct bytes data);
+
 // The end forgets every event that groups_take_event has not had again since the beginning. Until
 // then the subscriptions stay as they are. It may be begun again before its end. ERR_MEMORY.
 int groups_begin_refold(struct groups *groups) MUST_CHECK;

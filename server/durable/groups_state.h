@@ -4,7 +4,8 @@
 // that is coordinated here, its turns and consumers; group_reader.c: what is read for it;
 // group_deliver.c: what goes out; group_writer.c: checkpoints and parked events; group_lag.c: how
 // far it is behind; group_gone.c: removed and lost events; group_turns.c: which groups have a turn.
-// holders.h has the consumers without a connection.
+// group_deleted.c: the names of deleted subscriptions, and the limit. holders.h has the consumers
+// without a connection.
 #pragma once
 
 #include "proto/base/list.h"
@@ -34,6 +35,17 @@ enum {
     HOST_ROUNDS_PER_TURN_MAX = 16, // times that the queue is filled and handed out in one turn
     HELD_BYTES_MAX = 2 * GROUP_WAITING_BYTES_MAX,
     HELD_SWEEP_BYTES = 64 * 1024, // held at least, before it is looked what of it still waits
+};
+
+enum { DELETED_NAMES_KEPT = 4096 }; // the table has up to twice as many
+
+// The names in the table whose folds keep only a deletion (group_deleted.c).
+struct deleted_names {
+    uint32_t count;
+    uint64_t serial;      // of the last name that became one of them
+    uint64_t pass_serial; // that serial when names were last forgotten
+    struct event_id newest_forgotten;
+    bool are_wanted; // see groups_wants_deletions
 };
 
 // The numbers of one subscription for metrics (group_backlog.c).
@@ -83,6 +95,7 @@ struct durable {
     struct kept_notice gone;             // the last notice of removed events
     uint64_t told_serial;                // removals up to this serial need no further notice
     struct durable_metrics metrics;
+    uint64_t deletion_serial; // 0 unless it is one of the deleted_names
     bool has_pinned_key;
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];
@@ -189,6 +202,7 @@ struct groups {
     struct durable **by_key;   // the same, in the order of group_keys.c
     uint32_t durables_count;
     uint32_t durables_capacity;
+    struct deleted_names deleted;
     struct list_node hostings;
     struct list_node ready;
     struct list_node changes;    // being written
@@ -214,6 +228,21 @@ void groups_add_by_key(struct groups *groups, struct durable *durable);
 
 // A key with a group counts for DBSIZE. Call it after the generation has changed.
 void durable_pin_key(struct durable *durable);
+
+// --- group_deleted.c ---------------------------------------------------------------------------
+
+// Whether the limit lets a name be in use. `durable` is NULL if the table does not have the name.
+bool groups_has_room(const struct groups *groups, const struct durable *durable);
+// Returns why a client cannot create a subscription of that name, or NULL.
+const char *groups_refuse_creation(const struct groups *groups, const struct durable *durable);
+
+// Call the first after the fold was replaced, and the second after it has taken an event.
+void durable_note_deletion(struct durable *durable);
+void durable_note_event(struct durable *durable, const struct subscription_event *event);
+
+// May free subscriptions that were deleted long ago.
+void groups_forget_deleted(struct groups *groups);
+void durable_free(struct durable *durable);
 
 // --- groups.c ----------------------------------------------------------------------------------
 

@@ -307,6 +307,9 @@ int sweep_step_checkpoints(struct store *store)
             pass->chunks_moved < MOVED_CHUNKS_MAX ? pass->chunks_moved : MOVED_CHUNKS_MAX;
         pass->next_at += CHUNKS_PER_PASS + pass->chunks_kept + moved / MOVED_PER_CHUNK;
         newest_ids_deinit(&pass->seen);
+        if (pass->barriers.count == IDS_MAX) {
+            newest_ids_deinit(&pass->barriers); // makes room for the newest ones
+        }
     }
     return 0;
 }

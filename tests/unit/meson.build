@@ -272,6 +272,7 @@ unit_tests += {
       'durable_rights',
       'group_chunks',
       'group_definition',
+      'group_deleted',
       'group_gone',
       'group_order',
       'groups',

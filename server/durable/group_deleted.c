@@ -1,0 +1,130 @@
+// A deletion voids the earlier creations of its name, also those that arrive after it. The log
+// keeps the last deletion of every name, but the table keeps only the recent ones. If an event
+// arrives that is older than a forgotten deletion, the deletions are read from the log again.
+
+#include <stdlib.h>
+
+#include "proto/model/format.h"
+#include "server/durable/groups_state.h"
+
+static bool has_compact_format(const struct groups *groups)
+{
+    return atomic_load(&groups->service->node->view.format) >= FORMAT_COMPACT;
+}
+
+bool groups_has_room(const struct groups *groups, const struct durable *durable)
+{
+    bool is_counted = durable && durable->deletion_serial == 0;
+    return is_counted || groups->durables_count - groups->deleted.count < SUBSCRIPTIONS_MAX;
+}
+
+const char *groups_refuse_creation(const struct groups *groups, const struct durable *durable)
+{
+    if (!groups_has_room(groups, durable)) {
+        return "the cluster has reached its maximum number of subscriptions: delete one first";
+    }
+    // A member with version 0.3.0 would ignore further names.
+    if (!durable && !has_compact_format(groups) && groups->durables_count >= SUBSCRIPTIONS_MAX) {
+        return "the cluster has reached its maximum number of subscription names, deleted ones "
+               "included: run weir cluster upgrade, or reuse one of them";
+    }
+    return NULL;
+}
+
+void durable_note_deletion(struct durable *durable)
+{
+    struct deleted_names *deleted = &durable->groups->deleted;
+    bool is_deleted = !event_id_is_none(subscription_fold_only_deletion(durable->fold));
+    if (is_deleted && durable->deletion_serial == 0) {
+        durable->deletion_serial = ++deleted->serial;
+        deleted->count++;
+    } else if (!is_deleted && durable->deletion_serial != 0) {
+        durable->deletion_serial = 0;
+        deleted->count--;
+    }
+}
+
+void durable_note_event(struct durable *durable, const struct subscription_event *event)
+{
+    struct deleted_names *deleted = &durable->groups->deleted;
+    durable_note_deletion(durable);
+    bool is_checkpoint = event->kind == SUBSCRIPTION_CHECKPOINT;
+    bool exists = !event_id_is_none(subscription_fold_generation(durable->fold));
+    if (event->kind == SUBSCRIPTION_DELETED || durable->deletion_serial != 0 ||
+        (is_checkpoint && exists)) {
+        return;
+    }
+    struct event_id generation = is_checkpoint ? event->generation : event->id;
+    deleted->are_wanted |= event_id_compare(generation, deleted->newest_forgotten) < 0;
+}
+
+// --- Forgetting --------------------------------------------------------------------------------
+
+void durable_free(struct durable *durable)
+{
+    assert(!durable->hosting);
+    list_remove(&durable->metrics.link);
+    subscription_fold_free(durable->fold);
+    subscription_fold_free(durable->next_fold);
+    kept_notice_deinit(&durable->gone);
+    free(durable);
+}
+
+// A refold may still take the deletion back.
+static bool may_forget(const struct durable *durable)
+{
+    const struct groups *groups = durable->groups;
+    return durable->deletion_serial != 0 &&
+           groups->deleted.serial - durable->deletion_serial >= DELETED_NAMES_KEPT &&
+           !durable->next_fold && durable != groups->survey.current;
+}
+
+static void forget_durable(struct durable *durable)
+{
+    struct deleted_names *deleted = &durable->groups->deleted;
+    struct event_id deletion = subscription_fold_only_deletion(durable->fold);
+    if (event_id_compare(deletion, deleted->newest_forgotten) > 0) {
+        deleted->newest_forgotten = deletion;
+    }
+    deleted->count--;
+    durable_free(durable);
+}
+
+void groups_forget_deleted(struct groups *groups)
+{
+    struct deleted_names *deleted = &groups->deleted;
+    bool needs_all_names =
+        !has_compact_format(groups) && groups->durables_count <= SUBSCRIPTIONS_MAX;
+    if (deleted->serial - deleted->pass_serial < DELETED_NAMES_KEPT || needs_all_names) {
+        return;
+    }
+    deleted->pass_serial = deleted->serial;
+    uint32_t kept_by_key = 0;
+    for (uint32_t i = 0; i < groups->durables_count; i++) {
+        if (!may_forget(groups->by_key[i])) {
+            groups->by_key[kept_by_key++] = groups->by_key[i];
+        }
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < groups->durables_count; i++) {
+        if (may_forget(groups->durables[i])) {
+            forget_durable(groups->durables[i]);
+        } else {
+            groups->durables[kept++] = groups->durables[i];
+        }
+    }
+    assert(kept == kept_by_key);
+    groups->durables_count = kept;
+}
+
+// --- Reading them again ------------------------------------------------------------------------
+
+bool groups_wants_deletions(const struct groups *groups)
+{
+    return groups->deleted.are_wanted;
+}
+
+void groups_want_deletions(struct groups *groups, bool are_wanted)
+{
+    groups->deleted.are_wanted = are_wanted;
+}

@@ -1,0 +1,139 @@
+// The names of deleted subscriptions, and the limit of subscriptions.
+
+#include "server/durable/groups_state.h"
+#include "tests/unit/server/durable/groups_fixture.h"
+
+enum { OTHER_ACTOR = 9, ENOUGH_TO_FORGET = 2 * DELETED_NAMES_KEPT + 1 };
+
+static struct cluster_fixture fixture;
+
+// Gives the groups one event for each of these numbered names, as if from another member.
+static void take_many(enum subscription_event_kind kind, unsigned first, unsigned count)
+{
+    const struct version_vector nothing = {0};
+    struct buffer start = {0};
+    struct buffer data = {0};
+    ck_assert_int_eq(version_vector_encode(&nothing, &start), 0);
+    struct subscription_event event = {.kind = kind, .start = buffer_bytes(&start)};
+    definition_begin(&event.definition);
+    ck_assert_int_eq(subscription_event_encode(&event, &data), 0);
+    const struct event_id id = {kind == SUBSCRIPTION_CREATED ? 1 : 2, OTHER_ACTOR};
+    int err = 0;
+    for (unsigned i = first; err == 0 && i < first + count; i++) {
+        char space[64];
+        snprintf(space, sizeof space, SUBSCRIPTIONS_NAMESPACE "n%06u", i);
+        err = groups_take_event(groups_of(&fixture), bytes_of_text(space), id, buffer_bytes(&data));
+    }
+    ck_assert_int_eq(err, 0);
+    buffer_deinit(&start);
+    buffer_deinit(&data);
+}
+
+static struct told ask_change(enum subscription_event_kind kind, const char *name)
+{
+    const struct request_start start = {.kind = START_BEGINNING};
+    struct subscription_definition definition;
+    struct told told = {0};
+    definition_begin(&definition);
+    groups_change(groups_of(&fixture), kind, bytes_of_text(name), &definition, &start, told_done,
+                  &told);
+    cluster_settle(&fixture);
+    ck_assert(told.is_told);
+    return told;
+}
+
+static struct event_id generation_of(const char *name)
+{
+    const struct durable *durable = durable_find(groups_of(&fixture), bytes_of_text(name));
+    return durable ? subscription_fold_generation(durable->fold) : (struct event_id){0};
+}
+
+START_TEST(deleted_names_do_not_count_and_take_bounded_memory)
+{
+    groups_open(&fixture);
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_CREATED, "old").err, 0);
+    for (unsigned first = 0; first < SUBSCRIPTIONS_MAX + 1000; first += 1000) {
+        take_many(SUBSCRIPTION_CREATED, first, 1000);
+        take_many(SUBSCRIPTION_DELETED, first, 1000);
+        ck_assert_uint_le(groups_of(&fixture)->durables_count, 1 + 2 * DELETED_NAMES_KEPT);
+    }
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_CREATED, "new").err, 0);
+    cluster_pass_ms(&fixture, 2000);
+    ck_assert(!event_id_is_none(generation_of("old")));
+    ck_assert(!event_id_is_none(generation_of("new")));
+    groups_close(&fixture);
+}
+END_TEST
+
+START_TEST(a_deletion_makes_room_at_the_limit)
+{
+    groups_open(&fixture);
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_CREATED, "a").err, 0);
+    take_many(SUBSCRIPTION_CREATED, 0, SUBSCRIPTIONS_MAX - 1);
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_CREATED, "b").err, ERR_LIMIT);
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_RESET, "a").err, 0);
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_DELETED, "a").err, 0);
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_CREATED, "b").err, 0);
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_CREATED, "a").err, ERR_LIMIT);
+    groups_close(&fixture);
+}
+END_TEST
+
+START_TEST(deleted_names_count_in_an_older_format)
+{
+    cluster_fixture_init(&fixture, 1, test_seed());
+    fixture.has_first_format = true;
+    cluster_node_open(&fixture, 0, 1, NULL);
+    cluster_pass_ms(&fixture, 10);
+    take_many(SUBSCRIPTION_DELETED, 0, SUBSCRIPTIONS_MAX);
+    struct told told = ask_change(SUBSCRIPTION_CREATED, "new");
+    ck_assert_int_eq(told.err, ERR_LIMIT);
+    ck_assert_ptr_nonnull(strstr(told.text, "weir cluster upgrade"));
+    groups_close(&fixture);
+}
+END_TEST
+
+// Returns the id of a creation that its deletion voids.
+static struct event_id delete_and_forget(void)
+{
+    groups_open(&fixture);
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_CREATED, GROUP_NAME).err, 0);
+    const struct event_id late = {generation_of(GROUP_NAME).counter - 1, OTHER_ACTOR};
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_DELETED, GROUP_NAME).err, 0);
+    take_many(SUBSCRIPTION_DELETED, 0, ENOUGH_TO_FORGET);
+    ck_assert_ptr_null(durable_find(groups_of(&fixture), bytes_of_text(GROUP_NAME)));
+    return late;
+}
+
+START_TEST(a_forgotten_deletion_still_voids_a_late_creation)
+{
+    take_change(&fixture, SUBSCRIPTION_CREATED, delete_and_forget());
+    cluster_pass_ms(&fixture, 100);
+    ck_assert(event_id_is_none(generation_of(GROUP_NAME)));
+    ck_assert(!groups_wants_deletions(groups_of(&fixture)));
+    groups_close(&fixture);
+}
+END_TEST
+
+START_TEST(a_late_creation_does_not_replace_the_next_one_of_a_forgotten_name)
+{
+    const struct event_id late = delete_and_forget();
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_CREATED, GROUP_NAME).err, 0);
+    const struct event_id next = generation_of(GROUP_NAME);
+    take_change(&fixture, SUBSCRIPTION_CREATED, late);
+    cluster_pass_ms(&fixture, 100);
+    ck_assert_int_eq(event_id_compare(generation_of(GROUP_NAME), next), 0);
+    groups_close(&fixture);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("group_deleted");
+    suite_add(suite, deleted_names_do_not_count_and_take_bounded_memory);
+    suite_add(suite, a_deletion_makes_room_at_the_limit);
+    suite_add(suite, deleted_names_count_in_an_older_format);
+    suite_add(suite, a_forgotten_deletion_still_voids_a_late_creation);
+    suite_add(suite, a_late_creation_does_not_replace_the_next_one_of_a_forgotten_name);
+    return check_main(suite);
+}
