@@ -23,7 +23,7 @@ struct disk_medium {
     uint64_t free_bytes;
     struct version *removed; // by damage, perhaps still in an iterator's view
     bool keeps_garbage;
-    struct garbage_list garbage;
+    struct garbage_list garbage[DISK_FAMILIES_MAX];
     uint64_t faults_in[DISK_FAULTS];
     bool fault_survives[DISK_FAULTS];
     struct memory_disk *disk; // open over it
@@ -94,10 +94,11 @@ bool disk_medium_search(struct disk_medium *medium, disk_value_test *test, void 
     bool is_found = false;
     medium_lock(medium);
     assert(medium->keeps_garbage);
-    for (struct garbage *old = medium->garbage.newest; old && !is_found; old = old->next) {
-        is_found = test(context, old->family, old->value);
-    }
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
+        for (struct garbage *old = medium->garbage[family].newest; old && !is_found;
+             old = old->next) {
+            is_found = test(context, family, old->value);
+        }
         for (struct versioned_key *key = medium->families[family].head[0]; key && !is_found;
              key = key->next[0]) {
             const struct version *version = versioned_key_at(key, medium->written);
@@ -129,8 +130,8 @@ static void medium_go_back(struct disk_medium *medium, uint64_t number)
     assert(!medium->disk);
     versions_free(medium->removed);
     medium->removed = NULL;
-    garbage_go_back(&medium->garbage, number);
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
+        garbage_go_back(&medium->garbage[family], number);
         struct versioned_map *map = &medium->families[family];
         for (struct versioned_key *key = map->head[0]; key; key = key->next[0]) {
             versioned_map_forget_new(map, key, number);
@@ -148,8 +149,8 @@ void disk_medium_free(struct disk_medium *medium)
     }
     assert(!medium->disk);
     versions_free(medium->removed);
-    garbage_go_back(&medium->garbage, 0);
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
+        garbage_go_back(&medium->garbage[family], 0);
         versioned_map_deinit(&medium->families[family]);
     }
     pthread_mutex_destroy(&medium->mutex);
@@ -382,7 +383,7 @@ static void batch_apply(struct memory_disk *disk, struct version *prepared)
         version->number = medium->written;
         const struct version *old = version->key->newest;
         if (medium->keeps_garbage && old && !old->is_deletion) {
-            garbage_add(&medium->garbage, medium->written, version->family,
+            garbage_add(&medium->garbage[version->family], medium->written,
                         versioned_key_bytes(version->key), bytes_of(old->value, old->length));
         }
         versioned_map_take(map, version);
@@ -666,9 +667,9 @@ static uint64_t memory_used_bytes(struct disk *disk)
 {
     struct disk_medium *medium = disk_of(disk)->medium;
     medium_lock(medium);
-    uint64_t bytes = medium->garbage.used_bytes;
+    uint64_t bytes = 0;
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
-        bytes += medium->families[family].used_bytes;
+        bytes += medium->families[family].used_bytes + medium->garbage[family].used_bytes;
     }
     medium_unlock(medium);
     return bytes;
@@ -709,7 +710,7 @@ static int memory_compact(struct disk *base, struct disk_compaction *compaction,
                   ? ERR_IO
                   : buffer_append(end_out, key ? versioned_key_bytes(key) : last);
     if (err == 0) {
-        garbage_compact(&medium->garbage, compaction->write_log, family, first,
+        garbage_compact(&medium->garbage[family], compaction->write_log, first,
                         buffer_bytes(end_out));
     }
     medium_unlock(medium);

@@ -5,14 +5,12 @@
 #include <assert.h>
 #include <stdlib.h>
 
-void garbage_add(struct garbage_list *list, uint64_t number, unsigned family, struct bytes key,
-                 struct bytes value)
+void garbage_add(struct garbage_list *list, uint64_t number, struct bytes key, struct bytes value)
 {
     struct garbage *garbage = malloc(sizeof *garbage + key.length + value.length);
     assert(garbage);
     *garbage = (struct garbage){.next = list->newest,
                                 .number = number,
-                                .family = family,
                                 .key = bytes_of(garbage->bytes, key.length),
                                 .value = bytes_of(garbage->bytes + key.length, value.length)};
     memcpy(garbage->bytes, key.data, key.length);
@@ -36,12 +34,12 @@ void garbage_go_back(struct garbage_list *list, uint64_t number)
     }
 }
 
-void garbage_compact(struct garbage_list *list, uint64_t number, unsigned family,
-                     struct bytes first, struct bytes last)
+void garbage_compact(struct garbage_list *list, uint64_t number, struct bytes first,
+                     struct bytes last)
 {
     for (struct garbage **link = &list->newest; *link;) {
         const struct garbage *old = *link;
-        if (old->family == family && old->number <= number && bytes_compare(old->key, first) >= 0 &&
+        if (old->number <= number && bytes_compare(old->key, first) >= 0 &&
             bytes_compare(old->key, last) <= 0) {
             garbage_free(list, link);
         } else {

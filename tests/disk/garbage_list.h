@@ -5,26 +5,24 @@
 
 struct garbage {
     struct garbage *next;
-    uint64_t number; // of the batch that replaced it
-    unsigned family;
+    uint64_t number;  // of the batch that replaced it
     struct bytes key; // both point into `bytes`
     struct bytes value;
     uint8_t bytes[];
 };
 
-// Zero-initialised is empty.
+// Of one family. Zero-initialised is empty.
 struct garbage_list {
     struct garbage *newest;
     uint64_t used_bytes;
 };
 
 // The allocation must not fail.
-void garbage_add(struct garbage_list *list, uint64_t number, unsigned family, struct bytes key,
-                 struct bytes value);
+void garbage_add(struct garbage_list *list, uint64_t number, struct bytes key, struct bytes value);
 
 // Frees the values that batches after `number` have replaced.
 void garbage_go_back(struct garbage_list *list, uint64_t number);
 
 // Frees the values from `first` to `last` that batches up to `number` have replaced.
-void garbage_compact(struct garbage_list *list, uint64_t number, unsigned family,
-                     struct bytes first, struct bytes last);
+void garbage_compact(struct garbage_list *list, uint64_t number, struct bytes first,
+                     struct bytes last);
