@@ -127,8 +127,7 @@ static int list_page(struct store *store, struct read *read, struct length_check
     struct read page;
     init_part(&page, read, READ_NAMESPACES);
     page.page_max = STEP_NAMES;
-    page.lists_keys = page.tells_versions = true;
-    page.gone_serial = read->hides_by;
+    page.lists_keys = page.counts_keys = page.tells_versions = true;
     bool has_failed = copy_served(store, &page.upper) ||
                       buffer_append(&page.after_name, buffer_bytes(&round->names));
     int result = has_failed ? ERR_MEMORY : read_step_namespaces(store, &page);

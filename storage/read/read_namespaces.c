@@ -155,6 +155,7 @@ static bool is_empty(struct remaining *remaining, const struct read *read,
 
 // Returns the flags of a touched row, or ROW_EMPTY. A trim that came after the request may have
 // replaced the last entry of a key by one beyond `upper`, and a list of keys must keep that key.
+// A count takes its bounds after it has waited for the index, so any row may lack such an entry.
 static int judge_row(struct remaining *remaining, const struct read *read,
                      struct checked_row *checked)
 {
@@ -164,7 +165,7 @@ static int judge_row(struct remaining *remaining, const struct read *read,
         if (is_visible(remaining, read, last)) {
             return NAMESPACE_AT_MOST | NAMESPACE_HAS_ENTRY;
         }
-        if (!version_vector_covers(&read->upper, last)) {
+        if (read->counts_keys || !version_vector_covers(&read->upper, last)) {
             return NAMESPACE_AT_MOST;
         }
         remaining->hides_by = read->gone_serial;

@@ -1,5 +1,8 @@
 // The rows of numbered events against a model, which is a list of the requests that were stored.
+#include <stdio.h>
+
 #include "proto/base/limits.h"
+#include "proto/model/namespace_row.h"
 #include "storage/index/internal.h"
 #include "storage/indexer/indexer.h"
 #include "storage/store_state.h"
@@ -664,17 +667,17 @@ START_TEST(the_floor_stays_below_the_first_event_that_a_removal_leaves)
 }
 END_TEST
 
-// Trims everything. The removal is an event of the series, or of the node as if it were a copy.
-static void trim_all(struct world *world, bool is_in_series)
+// The removal is an event of the series, or of the node as if it were a copy.
+static void trim_up_to(struct world *world, uint64_t number, uint64_t counter, bool is_in_series)
 {
     const struct trimmed trimmed = {
-        .version = model_version(world, 0), .floor = model_version(world, 0), .time_ms = 1};
+        .version = model_version(world, 0), .floor = number, .time_ms = 1};
     struct removal removal = {.names = {bytes_of_text(SPACE_NAMES[0]), .is_exact = true}};
     struct buffer numbers = {0};
     struct buffer data = {0};
     ck_assert_int_eq(trimmed_encode(&trimmed, &numbers), 0);
     removal.trimmed = buffer_bytes(&numbers);
-    ck_assert_int_eq(position_add(&removal.position, world->head.actor, 1, world->clock), 0);
+    ck_assert_int_eq(position_add(&removal.position, world->head.actor, 1, counter), 0);
     if (is_in_series) {
         ck_assert_int_eq(removal_encode(&removal, &data), 0);
         ck_assert_int_eq(event_append_plain(&world->events, bytes_of_text(REMOVALS_NAMESPACE),
@@ -698,7 +701,7 @@ START_TEST(a_trim_after_a_seal_leaves_the_numbers_of_the_next_series)
     commit_keyed(&world, 2);
     uint64_t seal = world.clock;
     commit_keyed(&world, 5);
-    trim_all(&world, _i);
+    trim_up_to(&world, 7, world.clock, _i);
     ck_assert_uint_eq(floor_of(&world), 7);
     ck_assert_int_eq(store_note_seal(world.log.store, SERIES_ACTOR_MIN, seal), 0);
     ck_assert_int_eq(store_hide_tail(world.log.store, SERIES_ACTOR_MIN, seal), 0);
@@ -706,6 +709,42 @@ START_TEST(a_trim_after_a_seal_leaves_the_numbers_of_the_next_series)
     world.head = (struct chunk_header){.actor = SERIES_ACTOR_MIN + 1};
     commit_keyed(&world, 8);
     ck_assert_uint_eq(floor_of(&world), 2);
+    world_deinit(&world);
+}
+END_TEST
+
+// Plain names fill the first page of the listing, so a later step meets the key.
+START_TEST(a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits)
+{
+    struct world world;
+    world_init(&world, 1, DISK_KIND_MEMORY);
+    for (world.events_count = 0; world.events_count < 300; world.events_count++) {
+        char name[16];
+        snprintf(name, sizeof name, "/%u", world.events_count);
+        ck_assert_int_eq(event_append_plain(&world.events, bytes_of_text(name), bytes_of("", 0)),
+                         0);
+    }
+    commit_slot(&world, CHUNK_EVENTS_MAX);
+    struct event_id old = commit_keyed(&world, 1)->row.id;
+    struct read read;
+    read_init(&read, READ_NAMESPACES);
+    read.counts_keys = read.tells_versions = true;
+    ck_assert_int_eq(filter_new(NULL, 0, &read.filter, &read.reason), 0);
+    fixture_read(&world.log, &read);
+    ck_assert(read.result == 0 && !read.done);
+
+    store_read(world.log.port, &read);
+    commit_keyed(&world, 1);
+    trim_up_to(&world, 1, old.counter, true);
+    ck_assert(store_step_read(world.log.store));
+    store_port_refresh(world.log.port);
+    ck_assert_ptr_eq(store_port_take_read(world.log.port), &read);
+    ck_assert(read.result == 0 && read.done);
+    struct bytes answer = buffer_bytes(&read.names);
+    struct namespace_row count;
+    ck_assert_int_eq(namespace_row_next(&answer, &count), 0);
+    ck_assert_uint_eq(count.events, 1);
+    read_deinit(&read);
     world_deinit(&world);
 }
 END_TEST
@@ -727,5 +766,6 @@ int main(void)
     suite_add_loop(suite, rows_after_a_seal_are_ignored, 0, 2);
     suite_add(suite, the_floor_stays_below_the_first_event_that_a_removal_leaves);
     suite_add_loop(suite, a_trim_after_a_seal_leaves_the_numbers_of_the_next_series, 0, 2);
+    suite_add(suite, a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits);
     return check_main(suite);
 }
