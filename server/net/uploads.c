@@ -8,11 +8,15 @@
 // fast senders only feel back-pressure. If others have waited for a second behind a leader that is
 // slow, all uploads that have paused are refused, and then the slowest until the others can go on.
 // A complete message that waits for other nodes or for a cursor counts as slow.
+// A long queue behind a paused leader may be full of such uploads, so these get far less patience.
 //
 // Peers are charged, but never wait: their credit bounds them, and a waiting link would seem dead.
 #include "server/net/uploads.h"
 
 #include <assert.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/ioctl.h>
 
 #include "server/frontend/frontend.h"
 #include "server/net/connection.h"
@@ -23,8 +27,10 @@ enum {
     HUGE_BYTES = 1280 * 1024, // above the largest event that is allowed by default
     TICK_MS = 100,            // also how soon memory that other loops have freed is noticed
     PATIENCE_TICKS = 10,
-    NOISE_NS = 20 * 1000 * 1000, // a shorter time says nothing about the speed of a sender
-    PAUSED_BYTES = 1024,         // an upload that grows by less in a measurement has paused
+    LONG_QUEUE = 4,                    // uploads
+    SHORT_PAUSE_NS = 75 * 1000 * 1000, // plus two round trips
+    NOISE_NS = 20 * 1000 * 1000,       // a shorter time says nothing about the speed of a sender
+    PAUSED_BYTES = 1024,               // an upload that grows by less in a measurement has paused
     FAST_BYTES_PER_SECOND = 4 * 1024 * 1024, // others wait for a leader that is so fast
 };
 
@@ -118,6 +124,7 @@ void upload_charge(struct connection *connection)
     }
     uploads->charged_bytes += bytes - upload->charged_bytes;
     upload->charged_bytes = bytes;
+    upload->read_at = connection->loop->now;
     publish_count(uploads);
     if (!is_upload(connection)) {
         upload_end(connection);
@@ -125,6 +132,7 @@ void upload_charge(struct connection *connection)
         list_append(&uploads->all, &upload->node);
         upload->began = connection->loop->now;
         upload->length_before = 0;
+        upload->must_not_pause = false;
         upload->was_read_throughout = false;
     }
 }
@@ -183,6 +191,7 @@ static void read_again(struct connection *connection)
     assert(connection->state == CONNECTION_OPEN);
     list_remove(&upload->waiting);
     upload->began.ns += connection->loop->now.ns - upload->waits_since.ns;
+    upload->read_at = connection->loop->now;
     ev_io_start(connection->loop->ev, &connection->readable);
 }
 
@@ -334,6 +343,44 @@ static bool is_blocked(const struct loop *loop)
            !has_room(loop, UPLOAD_HUGE);
 }
 
+// Later uploads get the full patience again, so a slow client that tries again can succeed.
+static void forbid_pauses_in_long_queue(struct uploads *uploads)
+{
+    size_t count = 0;
+    LIST_FOR_EACH(&uploads->waiting[UPLOAD_ORDINARY], node)
+    {
+        count++;
+    }
+    LIST_FOR_EACH(&uploads->waiting[UPLOAD_ORDINARY], node)
+    {
+        container_of(node, struct upload, waiting)->must_not_pause = count >= LONG_QUEUE;
+    }
+}
+
+// Asks the socket, so that neither a long line nor a busy node makes a sender look idle.
+static bool has_paused_briefly(const struct connection *connection)
+{
+    struct tcp_info info = {0}; // stays zero for a Unix socket
+    socklen_t length = sizeof info;
+    int unread = 0;
+    (void)getsockopt(connection->fd, IPPROTO_TCP, TCP_INFO, &info, &length);
+    int64_t silent_ns = connection->loop->now.ns - connection->upload.read_at.ns;
+    return !connection->is_saturated &&
+           silent_ns >= SHORT_PAUSE_NS + 2 * (int64_t)info.tcpi_rtt * 1000 &&
+           ioctl(connection->fd, FIONREAD, &unread) == 0 && unread == 0;
+}
+
+static void refuse_briefly_paused_leader(struct loop *loop)
+{
+    struct uploads *uploads = &loop->uploads;
+    struct connection *leader = uploads->leader;
+    if (leader != NULL && leader->upload.must_not_pause && is_blocked(loop) &&
+        has_paused_briefly(leader)) {
+        uploads->eager_until = instant_add(loop->now, duration_ms(PATIENCE_TICKS * TICK_MS));
+        refuse_upload(leader);
+    }
+}
+
 static void refuse_slowest(struct loop *loop)
 {
     struct uploads *uploads = &loop->uploads;
@@ -343,6 +390,9 @@ static void refuse_slowest(struct loop *loop)
     }
     uploads->eager_until = instant_add(loop->now, duration_ms(PATIENCE_TICKS * TICK_MS));
     if (is_blocked(loop)) {
+        if (has_paused(leader)) {
+            forbid_pauses_in_long_queue(uploads);
+        }
         refuse_paused(uploads);
     }
     // Refusing slower uploads has not helped: others in the queue took their memory.
@@ -376,6 +426,7 @@ static void count_tick(struct loop *loop)
         return;
     }
     uploads->has_waited = false;
+    refuse_briefly_paused_leader(loop);
     if (uploads->ticks == PATIENCE_TICKS) {
         refuse_slowest(loop);
         uploads->ticks = 0;

@@ -17,9 +17,11 @@ struct upload {
     struct list_node waiting; // in one of uploads->waiting while it is not read for lack of memory
     struct instant began;     // moved forward by the time that it has waited
     struct instant waits_since;
+    struct instant read_at;   // when bytes last arrived, or its wait ended
     size_t length_before;     // of the message, when the current measurement began
     size_t charged_bytes;     // of uploads->charged_bytes; also for messages that are not large
     bool was_read_throughout; // the current measurement: it did not begin or wait during it
+    bool must_not_pause;      // it was in a long queue when a leader paused
 };
 
 enum upload_size { UPLOAD_ORDINARY, UPLOAD_HUGE, UPLOAD_SIZES };

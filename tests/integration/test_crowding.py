@@ -6,6 +6,7 @@ import contextlib
 import json
 import resource
 import select
+import signal
 import ssl
 
 import wire
@@ -142,6 +143,20 @@ def a_fast_upload_passes_a_queue_of_uploads_that_will_pause(folder):
         connection.send(post[:600000])
     for count in (20, 100):
         expect_equal(ask(server, post_lines(count)), 201, "the status of the fast upload")
+
+
+@test
+def a_fast_upload_in_the_middle_of_uploads_that_will_pause_is_answered(folder):
+    if REDUCED:
+        raise Skip("a node under a sanitizer is too slow to tell fast senders from slow ones")
+    server = Server(folder, env={"WEIR_IO_THREADS": "1"})
+    post = post_lines(100)
+    server.process.signal(signal.SIGSTOP)  # so that it cannot tell which one is the newest
+    queue = [server.connect() for _ in range(100)]
+    for connection in queue:
+        connection.send(post_lines(50) if connection is queue[50] else post[:600000])
+    server.process.signal(signal.SIGCONT)
+    expect_equal(status_of(queue[50]), 201, "the status of the fast upload")
 
 
 @test
