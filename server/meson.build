@@ -121,6 +121,7 @@ node_sources = files(
   'durable/group_keys.c',
   'durable/group_lag.c',
   'durable/group_reader.c',
+  'durable/group_refold.c',
   'durable/group_removals.c',
   'durable/group_turns.c',
   'durable/group_writer.c',

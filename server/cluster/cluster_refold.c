@@ -5,7 +5,8 @@
 // again from the log, without the changes after the seals. New events keep coming meanwhile, which
 // is fine because the order of events does not matter to a fold.
 //
-// The same read gives the groups the deletions that they have forgotten, when they ask for them.
+// The same read gives the groups the deletions that they have forgotten, or the events for which
+// they had no room, when they ask for them.
 
 #include "proto/model/slice.h"
 #include "server/cluster/cluster_state.h"
@@ -31,8 +32,8 @@ static bool is_change(struct bytes name, struct bytes data)
     return subscription_event_decode(data, &event) == 0 && event.kind != SUBSCRIPTION_CHECKPOINT;
 }
 
-int cluster_fold_event(struct cluster *cluster, struct bytes name, struct event_id id,
-                       struct bytes data)
+static int fold_event(struct cluster *cluster, struct bytes name, struct event_id id,
+                      struct bytes data, bool is_replayed)
 {
     if (is_change(name, data)) {
         if (version_vector_raise(&cluster->refold.newest, id.actor, id.counter)) {
@@ -43,7 +44,13 @@ int cluster_fold_event(struct cluster *cluster, struct bytes name, struct event_
         }
     }
     int err = retention_take_event(cluster->retention, name, id, data);
-    return err ? err : groups_take_event(cluster->groups, name, id, data);
+    return err ? err : groups_fold_event(cluster->groups, name, id, data, is_replayed);
+}
+
+int cluster_fold_event(struct cluster *cluster, struct bytes name, struct event_id id,
+                       struct bytes data)
+{
+    return fold_event(cluster, name, id, data, false);
 }
 
 // A seal can rise, if two members retired the actor. Then the skipped events count after all.
@@ -76,7 +83,8 @@ static int fold_block(struct cluster *cluster, const struct block *block)
             const struct event_id id = {.counter = slice.first + i, .actor = slice.actor};
             if (!cluster->refold.reads_deletions ||
                 groups_is_deletion(cluster->groups, event.name, event.data)) {
-                err = cluster_fold_event(cluster, event.name, id, event.data);
+                err = fold_event(cluster, event.name, id, event.data,
+                                 !cluster->refold.reads_deletions);
             }
         }
         if (err) {
@@ -120,13 +128,15 @@ void cluster_refold_read(struct cluster *cluster)
     } else if (is_current) {
         retention_end_refold(cluster->retention);
         groups_end_refold(cluster->groups);
+        refold->next_at = instant_add(cluster->service->now, duration_ms(RETRY_MS));
     }
 }
 
 struct instant cluster_refold_deadline(const struct cluster *cluster)
 {
     const struct refold *refold = &cluster->refold;
-    bool is_wanted = refold->is_wanted || groups_wants_deletions(cluster->groups);
+    bool is_wanted = refold->is_wanted || groups_wants_refold(cluster->groups) ||
+                     groups_wants_deletions(cluster->groups);
     bool can_begin = is_wanted && !refold->is_reading && !cluster->is_over;
     return can_begin ? refold->next_at : INSTANT_NEVER;
 }
@@ -146,6 +156,7 @@ void cluster_refold_turn(struct cluster *cluster)
     read_init(read, READ_CANONICAL);
     read->bytes_max = REFOLD_READ_BYTES;
     read->slices_only = true;
+    refold->is_wanted |= groups_wants_refold(cluster->groups);
     refold->reads_deletions = !refold->is_wanted;
     if (filter_new(entries, sizeof entries / sizeof *entries, &read->filter, &reason) ||
         version_vector_copy(&read->upper, store_port_vector(cluster->service->port)) ||

@@ -18,6 +18,12 @@ bool groups_has_room(const struct groups *groups, const struct durable *durable)
     return is_counted || groups->durables_count - groups->deleted.count < SUBSCRIPTIONS_MAX;
 }
 
+// The table then holds today's subscriptions, and those of the replayed moment.
+bool groups_has_room_to_replay(const struct groups *groups)
+{
+    return groups->durables_count - groups->deleted.count < 2 * SUBSCRIPTIONS_MAX;
+}
+
 const char *groups_refuse_creation(const struct groups *groups, const struct durable *durable)
 {
     if (!groups_has_room(groups, durable)) {
@@ -70,13 +76,23 @@ void durable_free(struct durable *durable)
     free(durable);
 }
 
-// A refold may still take the deletion back.
+// A refold may still take the deletion back, or replay a creation that it voids.
+static bool is_needed_by_refold(const struct durable *durable)
+{
+    if (!durable->next_fold) {
+        return false;
+    }
+    struct event_id deletion = subscription_fold_only_deletion(durable->fold);
+    return event_id_compare(deletion, subscription_fold_only_deletion(durable->next_fold)) != 0 ||
+           event_id_compare(deletion, durable->groups->refold.replayed) > 0;
+}
+
 static bool may_forget(const struct durable *durable)
 {
     const struct groups *groups = durable->groups;
     return durable->deletion_serial != 0 &&
            groups->deleted.serial - durable->deletion_serial >= DELETED_NAMES_KEPT &&
-           !durable->next_fold && durable != groups->survey.current;
+           !is_needed_by_refold(durable) && durable != groups->survey.current;
 }
 
 static void forget_durable(struct durable *durable)

@@ -90,6 +90,11 @@ static int durable_add(struct groups *groups, struct bytes name, struct durable 
         free(durable);
         return err;
     }
+    if (groups->refold.is_running && subscription_fold_new(&durable->next_fold)) {
+        subscription_fold_free(durable->fold);
+        free(durable);
+        return ERR_MEMORY;
+    }
     durable->groups = groups;
     list_init(&durable->metrics.link);
     durable->name_length = (uint32_t)name.length;
@@ -169,8 +174,21 @@ static int take(struct groups *groups, struct durable *durable,
     return 0;
 }
 
-int groups_take_event(struct groups *groups, struct bytes space, struct event_id id,
-                      struct bytes data)
+// An old creation or reset stays out of the live fold, which may have forgotten its deletion.
+static int take_replayed(struct groups *groups, struct durable *durable,
+                         const struct subscription_event *event)
+{
+    struct event_id generation = subscription_fold_generation(durable->fold);
+    bool is_progress = event->kind == SUBSCRIPTION_CHECKPOINT &&
+                       event_id_compare(event->generation, generation) == 0;
+    groups->refold.replayed = event->id;
+    return is_progress || event->kind == SUBSCRIPTION_DELETED
+               ? take(groups, durable, event)
+               : subscription_fold_add(durable->next_fold, event);
+}
+
+int groups_fold_event(struct groups *groups, struct bytes space, struct event_id id,
+                      struct bytes data, bool is_replayed)
 {
     size_t prefix = sizeof SUBSCRIPTIONS_NAMESPACE - 1;
     struct subscription_event event;
@@ -194,12 +212,28 @@ int groups_take_event(struct groups *groups, struct bytes space, struct event_id
     }
     groups_forget_deleted(groups);
     struct durable *durable = durable_find(groups, name);
-    if (event.kind != SUBSCRIPTION_DELETED && !groups_has_room(groups, durable)) {
+    bool has_room = is_replayed ? durable || groups_has_room_to_replay(groups)
+                                : groups_has_room(groups, durable);
+    if (event.kind != SUBSCRIPTION_DELETED && !has_room) {
+        groups->refold.lacks_events = true;
+        groups->refold.is_worth_trying |= !is_replayed;
         complain(groups, name, id, "there are too many subscriptions");
         return 0;
     }
     err = durable ? 0 : durable_add(groups, name, &durable);
-    return err ? err : take(groups, durable, &event);
+    if (err || is_replayed) {
+        return err ? err : take_replayed(groups, durable, &event);
+    }
+    bool existed = !event_id_is_none(subscription_fold_generation(durable->fold));
+    err = take(groups, durable, &event);
+    groups->refold.is_worth_trying |= existed && durable->deletion_serial != 0;
+    return err;
+}
+
+int groups_take_event(struct groups *groups, struct bytes space, struct event_id id,
+                      struct bytes data)
+{
+    return groups_fold_event(groups, space, id, data, false);
 }
 
 bool groups_is_deletion(struct groups *groups, struct bytes space, struct bytes data)
@@ -209,42 +243,6 @@ bool groups_is_deletion(struct groups *groups, struct bytes space, struct bytes 
     return namespace_is_subscription(space) &&
            durable_find(groups, bytes_of(space.data + prefix, space.length - prefix)) &&
            subscription_event_decode(data, &event) == 0 && event.kind == SUBSCRIPTION_DELETED;
-}
-
-int groups_begin_refold(struct groups *groups)
-{
-    for (uint32_t i = 0; i < groups->durables_count; i++) {
-        struct durable *durable = groups->durables[i];
-        subscription_fold_free(durable->next_fold);
-        durable->next_fold = NULL;
-        if (subscription_fold_new(&durable->next_fold)) {
-            return ERR_MEMORY;
-        }
-    }
-    return 0;
-}
-
-void groups_end_refold(struct groups *groups)
-{
-    for (uint32_t i = 0; i < groups->durables_count; i++) {
-        struct durable *durable = groups->durables[i];
-        if (!durable->next_fold) {
-            continue;
-        }
-        struct event_id before = subscription_fold_generation(durable->fold);
-        subscription_fold_free(durable->fold);
-        durable->fold = durable->next_fold;
-        durable->next_fold = NULL;
-        durable_note_deletion(durable);
-        if (event_id_compare(subscription_fold_generation(durable->fold), before) == 0) {
-            continue;
-        }
-        durable_reset_gone(durable);
-        durable_pin_key(durable);
-        if (durable->hosting) {
-            host_changed(durable->hosting, NULL);
-        }
-    }
 }
 
 int groups_repeat_checkpoints(struct groups *groups, struct event_id seal)

@@ -43,6 +43,9 @@ void groups_change_appended(struct append *append);
 // any order. ERR_MEMORY: to be given again.
 int groups_take_event(struct groups *groups, struct bytes space, struct event_id id,
                       struct bytes data) MUST_CHECK;
+// The same. `is_replayed`: a refold has read the event, in canonical order.
+int groups_fold_event(struct groups *groups, struct bytes space, struct event_id id,
+                      struct bytes data, bool is_replayed) MUST_CHECK;
 
 // Whether an event has come that a forgotten deletion may void. The caller then clears the flag,
 // reads the log, and gives groups_take_event each event for which groups_is_deletion is true.
@@ -51,7 +54,9 @@ void groups_want_deletions(struct groups *groups, bool are_wanted);
 // Whether the event deletes a name that the groups have.
 bool groups_is_deletion(struct groups *groups, struct bytes space, struct bytes data);
 
-// The end forgets every event that groups_take_event has not had again since the beginning. Until
+// Whether events were ignored at the limit of subscriptions, and there is room for them now.
+bool groups_wants_refold(const struct groups *groups);
+// The end forgets every event that groups_fold_event has not had again since the beginning. Until
 // then the subscriptions stay as they are. It may be begun again before its end. ERR_MEMORY.
 int groups_begin_refold(struct groups *groups) MUST_CHECK;
 void groups_end_refold(struct groups *groups);

@@ -4,8 +4,8 @@
 // that is coordinated here, its turns and consumers; group_reader.c: what is read for it;
 // group_deliver.c: what goes out; group_writer.c: checkpoints and parked events; group_lag.c: how
 // far it is behind; group_gone.c: removed and lost events; group_turns.c: which groups have a turn.
-// group_deleted.c: the names of deleted subscriptions, and the limit. holders.h has the consumers
-// without a connection.
+// group_deleted.c: the names of deleted subscriptions, and the limit. group_refold.c: folding the
+// log again. holders.h has the consumers without a connection.
 #pragma once
 
 #include "proto/base/list.h"
@@ -46,6 +46,14 @@ struct deleted_names {
     uint64_t pass_serial; // that serial when names were last forgotten
     struct event_id newest_forgotten;
     bool are_wanted; // see groups_wants_deletions
+};
+
+struct groups_refold {
+    bool is_running;
+    struct event_id replayed; // the last event
+    // Since the last refold began:
+    bool lacks_events;    // an event found no room in the table
+    bool is_worth_trying; // a new event found no room, or made room
 };
 
 // The numbers of one subscription for metrics (group_backlog.c).
@@ -203,6 +211,7 @@ struct groups {
     uint32_t durables_count;
     uint32_t durables_capacity;
     struct deleted_names deleted;
+    struct groups_refold refold;
     struct list_node hostings;
     struct list_node ready;
     struct list_node changes;    // being written
@@ -233,6 +242,8 @@ void durable_pin_key(struct durable *durable);
 
 // Whether the limit lets a name be in use. `durable` is NULL if the table does not have the name.
 bool groups_has_room(const struct groups *groups, const struct durable *durable);
+// Whether a refold may add another name.
+bool groups_has_room_to_replay(const struct groups *groups);
 // Returns why a client cannot create a subscription of that name, or NULL.
 const char *groups_refuse_creation(const struct groups *groups, const struct durable *durable);
 

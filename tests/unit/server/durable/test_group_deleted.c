@@ -127,6 +127,46 @@ START_TEST(a_late_creation_does_not_replace_the_next_one_of_a_forgotten_name)
 }
 END_TEST
 
+// The table is full when the creation arrives from the log.
+START_TEST(a_creation_that_found_no_room_counts_after_deletions)
+{
+    const struct request_start start = {.kind = START_BEGINNING};
+    struct subscription_definition definition;
+    struct told told = {0};
+    groups_open(&fixture);
+    definition_begin(&definition);
+    groups_change(groups_of(&fixture), SUBSCRIPTION_CREATED, bytes_of_text("late"), &definition,
+                  &start, told_done, &told);
+    take_many(SUBSCRIPTION_CREATED, 0, SUBSCRIPTIONS_MAX);
+    cluster_pass_ms(&fixture, 100);
+    ck_assert(event_id_is_none(generation_of("late")));
+    take_many(SUBSCRIPTION_DELETED, 0, SUBSCRIPTIONS_MAX);
+    cluster_pass_ms(&fixture, 2000);
+    ck_assert(!event_id_is_none(generation_of("late")));
+    ck_assert(!groups_wants_refold(groups_of(&fixture)));
+    groups_close(&fixture);
+}
+END_TEST
+
+START_TEST(a_refold_does_not_disturb_the_next_group_of_a_forgotten_name)
+{
+    struct taker taker;
+    (void)delete_and_forget();
+    ck_assert_int_eq(ask_change(SUBSCRIPTION_CREATED, GROUP_NAME).err, 0);
+    taker_attach(&fixture, &taker, 10);
+    (void)produce(&fixture, 3);
+    cluster_pass_ms(&fixture, 100);
+    ck_assert_uint_eq(taker.count, 3);
+    fixture.nodes[0].service->cluster->refold.is_wanted = true;
+    cluster_pass_ms(&fixture, 2000);
+    ck_assert(!fixture.nodes[0].service->cluster->refold.is_wanted);
+    ck_assert(!taker.is_ended && taker.renewed == 0);
+    ck_assert_uint_eq(taker.count, 3);
+    taker_deinit(&taker);
+    groups_close(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("group_deleted");
@@ -135,5 +175,7 @@ int main(void)
     suite_add(suite, deleted_names_count_in_an_older_format);
     suite_add(suite, a_forgotten_deletion_still_voids_a_late_creation);
     suite_add(suite, a_late_creation_does_not_replace_the_next_one_of_a_forgotten_name);
+    suite_add(suite, a_creation_that_found_no_room_counts_after_deletions);
+    suite_add(suite, a_refold_does_not_disturb_the_next_group_of_a_forgotten_name);
     return check_main(suite);
 }
