@@ -412,6 +412,7 @@ struct read {
     // can be cut there; or zero. Without tells_hollow such a range comes whole.
     struct hash128 upper_hash;
     struct buffer after_name; // NAMESPACES: names behind this one
+    struct buffer last_name;  // NAMESPACES: names up to this one; empty: to the last
     uint32_t page_max;        // NAMESPACES
     bool lists_keys;     // NAMESPACES: sets NAMESPACE_HAS_ENTRY; needs the port's `gone_serial`
     bool counts_keys;    // NAMESPACES: see request_namespaces; needs `tells_versions`

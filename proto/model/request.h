@@ -194,6 +194,7 @@ struct request_namespaces {
     struct request_after after;
     struct bytes pattern;    // empty: everything
     struct bytes after_name; // names behind this one, in byte order; empty: from the first
+    struct bytes last_name;  // not on the wire: names up to this one; empty: to the last
     uint32_t page_max;       // 0: NAMESPACES_PAGE_MAX
     bool lists_keys;         // not on the wire: see NAMESPACE_HAS_ENTRY
     // Not on the wire. The reply has one row. Without a pattern, its `events` is the number of

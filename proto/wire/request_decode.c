@@ -289,6 +289,7 @@ static void unpack_namespaces(struct unpack *unpack, struct request_namespaces *
     namespaces->pattern = unpack_text(unpack, "pattern");
     namespaces->after_name = unpack_text(unpack, "the name to start behind");
     namespaces->page_max = (uint32_t)unpack_uint(unpack, UINT32_MAX, "the page's length");
+    namespaces->last_name = bytes_of(NULL, 0);
     namespaces->lists_keys = namespaces->counts_keys = false;
 }
 

@@ -15,7 +15,8 @@ int namespaces_read_prepare(struct read *read, struct filter **filter_out,
                          : NAMESPACES_PAGE_MAX;
     read->lists_keys = request->lists_keys;
     read->counts_keys = request->counts_keys;
-    if (buffer_append(&read->after_name, request->after_name)) {
+    if (buffer_append(&read->after_name, request->after_name) ||
+        buffer_append(&read->last_name, request->last_name)) {
         return ERR_MEMORY;
     }
     int err = access_filter(session, &pattern, has_pattern, NULL, filter_out, reason);

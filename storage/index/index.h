@@ -141,6 +141,16 @@ int index_names_page(struct index *index, const struct filter *filter, struct by
                      uint32_t rows_max, struct buffer *rows_out, bool *more_out,
                      struct buffer *next_name_out) MUST_CHECK;
 
+struct name_range {
+    struct bytes after;
+    struct bytes last; // empty: the range has no end
+};
+
+// As index_names_page, but it stops at the end of the range.
+int index_names_in_range(struct index *index, const struct filter *filter, struct name_range range,
+                         uint32_t rows_max, struct buffer *rows_out, bool *more_out,
+                         struct buffer *next_name_out) MUST_CHECK;
+
 // Counts the system's namespaces among those that index_namespaces_count counts, without emptied
 // ones. It reads the disk only if they may have changed. The indexing thread only.
 int index_count_system_names(struct index *index, uint64_t *count_out) MUST_CHECK;

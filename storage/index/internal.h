@@ -310,6 +310,7 @@ struct name_walk {
     struct disk_iterator *iterator;
     const struct filter *filter;
     const struct emptied_names *emptied; // are passed over
+    struct bytes last_name;              // the walk ends after it, unless it is empty
     uint32_t names;                      // numbers below it exist
     uint64_t examined;
     uint64_t examined_max;

@@ -110,7 +110,8 @@ int name_walk_next(struct name_walk *walk, struct bytes *name_out, uint32_t *num
     }
     while (disk_iterator_is_valid(iterator)) {
         struct bytes name = disk_iterator_key(iterator);
-        if (bytes_equal(name, INDEX_NAMES_END)) {
+        if (bytes_equal(name, INDEX_NAMES_END) ||
+            (walk->last_name.length > 0 && bytes_compare(name, walk->last_name) > 0)) {
             return NAME_WALK_END;
         }
         struct bytes begin = {0};
@@ -270,14 +271,15 @@ static int page_read(struct page *page, struct disk *disk, const struct index_vi
 
 // As of one view; INDEX_OUTDATED: it is too old.
 static int page_of_view(struct index *index, const struct index_view *view,
-                        const struct filter *filter, struct bytes after_name, uint32_t rows_max,
+                        const struct filter *filter, struct name_range range, uint32_t rows_max,
                         struct buffer *rows_out, bool *more_out, struct buffer *next_name_out)
 {
     struct page page = {0};
     struct name_walk walk = {0};
     int result = name_walk_open(&walk, index, filter, view->state.names, PAGE_EXAMINED_MAX);
     if (result == 0) {
-        name_walk_seek(&walk, after_name);
+        walk.last_name = range.last;
+        name_walk_seek(&walk, range.after);
         result = page_read(&page, index->disk, view, &walk, rows_max, next_name_out);
     }
     result = result ? result : page_rows(&page, rows_out);
@@ -304,13 +306,21 @@ int index_names_page(struct index *index, const struct filter *filter, struct by
                      uint32_t rows_max, struct buffer *rows_out, bool *more_out,
                      struct buffer *next_name_out)
 {
+    const struct name_range range = {.after = after_name};
+    return index_names_in_range(index, filter, range, rows_max, rows_out, more_out, next_name_out);
+}
+
+int index_names_in_range(struct index *index, const struct filter *filter, struct name_range range,
+                         uint32_t rows_max, struct buffer *rows_out, bool *more_out,
+                         struct buffer *next_name_out)
+{
     int result = INDEX_OUTDATED;
     rows_max = rows_max < 1 ? 1 : rows_max > INDEX_PAGE_ROWS_MAX ? INDEX_PAGE_ROWS_MAX : rows_max;
     (void)index_read_begin_new(index);
     while (result == INDEX_OUTDATED) {
         struct index_view *view = index_view_take(index);
-        result = page_of_view(index, view, filter, after_name, rows_max, rows_out, more_out,
-                              next_name_out);
+        result =
+            page_of_view(index, view, filter, range, rows_max, rows_out, more_out, next_name_out);
         index_view_release(index, view);
     }
     index_read_end(index);

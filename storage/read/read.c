@@ -35,6 +35,7 @@ void read_deinit(struct read *read)
     position_deinit(&read->finished);
     buffer_deinit(&read->gone.names);
     buffer_deinit(&read->after_name);
+    buffer_deinit(&read->last_name);
     buffer_deinit(&read->names);
     buffer_deinit(&read->versions);
     buffer_deinit(&read->flags);

@@ -218,8 +218,12 @@ int read_step_namespaces(struct store *store, struct read *read)
     }
     buffer_clear(&read->names);
     buffer_clear(&read->flags);
-    int result = index_names_page(store->index, read->filter, buffer_bytes(&read->after_name),
-                                  read->page_max, &read->names, &more, &next_name);
+    const struct name_range range = {
+        .after = buffer_bytes(&read->after_name),
+        .last = buffer_bytes(&read->last_name),
+    };
+    int result = index_names_in_range(store->index, read->filter, range, read->page_max,
+                                      &read->names, &more, &next_name);
     if (result != 0 && result != ERR_MEMORY) {
         store_lose_index(store, result);
     }

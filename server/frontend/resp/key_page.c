@@ -112,14 +112,10 @@ static int take_namespaces(struct key_page *page, const struct reply *reply)
     struct bytes versions = reply->namespaces.versions;
     struct bytes flags = reply->namespaces.flags;
     struct namespace_row row = {0};
-    page->is_last = true;
     page->step = PAGE_GROUPS;
     while (rows.length > 0) {
         int err = namespace_row_next(&rows, &row);
         assert(err == 0);
-        if (bytes_compare(row.name, buffer_bytes(&page->last)) > 0) {
-            return 0;
-        }
         err = take_row(page, &row, namespace_version_next(&versions), namespace_flags_next(&flags));
         if (err) {
             return err;
@@ -208,6 +204,7 @@ int key_page_start(struct key_page *page, struct resp_call *call)
         struct request request = {
             .kind = REQUEST_NAMESPACES,
             .namespaces = {.after_name = buffer_bytes(&page->after),
+                           .last_name = buffer_bytes(&page->last),
                            .page_max = page->names_max,
                            .lists_keys = true},
         };

@@ -217,6 +217,24 @@ START_TEST(an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name)
 }
 END_TEST
 
+START_TEST(a_page_does_not_read_the_removed_names_after_its_last_name)
+{
+    struct read read;
+    test_begin(FORMAT_COMPACT);
+    (void)erase_ids(NULL, FEW);
+    (void)append_event("/zone", bytes_of_text("x"));
+    fixture_index(&fixture);
+    read_init(&read, READ_NAMESPACES);
+    read.page_max = 1;
+    ck_assert_int_eq(buffer_append(&read.last_name, bytes_of_text("/kept")), 0);
+    fixture_read(&fixture, &read);
+    ck_assert(read.result == 0 && read.names.length > 0);
+    ck_assert(read.done);
+    read_deinit(&read);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("many_removals");
@@ -225,5 +243,6 @@ int main(void)
     suite_add_loop(suite, a_notice_reads_only_the_removals_near_the_cursor, 0, 2);
     suite_add(suite, a_notice_passes_over_the_erasures_of_parked_copies);
     suite_add(suite, an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name);
+    suite_add(suite, a_page_does_not_read_the_removed_names_after_its_last_name);
     return check_main(suite);
 }
