@@ -55,6 +55,21 @@ def scan_goes_in_steps_and_returns_each_key_once(folder):
         expect_equal(scan(client, "MATCH", "*/3?11"), keys[3011::100])
 
 
+@test
+def count_limits_the_keys_that_have_only_a_group(folder):
+    server = Server(folder)
+    first = [b"a%04d" % i for i in range(3000)]
+    keys = [b"k%03d" % i for i in range(250)]
+    with Resp(server.port) as client:
+        add(client, [*first, b"k099", b"k100", b"k150+", b"z"])
+        create_groups(client, keys)
+        create_groups(client, keys[98:102], "second")
+        steps = list(scan_steps(client, "COUNT", 100))
+        expect_equal([len(step) for step in steps], [3000, 100, 101, 51], "keys of the steps")
+        expect_equal(sum(steps, []), sorted([*first, *keys, b"k150+", b"z"]))
+        expect_equal(client.call("KEYS", "k???"), keys)
+
+
 @slow_test
 def a_node_that_does_not_know_the_cursor_returns_the_rest(folder):
     server = Server(folder)

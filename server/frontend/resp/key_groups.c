@@ -98,12 +98,24 @@ int key_groups_start(struct key_groups *groups, struct resp_call *call, uint32_t
 }
 
 int key_groups_start_range(struct key_groups *groups, struct resp_call *call,
-                           struct bytes first_key, struct bytes last_key)
+                           struct bytes first_key, struct bytes last_key, uint32_t keys_max)
 {
+    assert(keys_max > 0);
+    groups->keys_max = keys_max;
     groups->key = first_key;
     groups->last_key = last_key;
     groups->job = KEY_GROUPS_LIST;
     return submit_next(groups, call);
+}
+
+struct bytes key_groups_last_listed(const struct key_groups *groups)
+{
+    if (groups->count == 0) {
+        return groups->key;
+    }
+    struct bytes rest = bytes_of(groups->names.data + groups->last_listed_at,
+                                 groups->names.length - groups->last_listed_at);
+    return take_text(&rest);
 }
 
 static int take_row(struct key_groups *groups, const struct subscription_row *row)
@@ -117,6 +129,12 @@ static int take_row(struct key_groups *groups, const struct subscription_row *ro
     if (!group_name_decode(key, row->name, &group)) {
         return 0;
     }
+    if (groups->keys_max > 0 && !bytes_equal(key, key_groups_last_listed(groups)) &&
+        ++groups->keys_count > groups->keys_max) {
+        groups->is_cut = true;
+        return 0;
+    }
+    groups->last_listed_at = groups->names.length;
     groups->count++;
     int err = append_text(&groups->names, key);
     return err ? err : append_text(&groups->names, group_name_bytes(&group));
@@ -125,7 +143,7 @@ static int take_row(struct key_groups *groups, const struct subscription_row *ro
 static int take_page(struct key_groups *groups, const struct reply *page)
 {
     struct bytes rest = page->subscriptions.rows;
-    while (rest.length > 0) {
+    while (rest.length > 0 && !groups->is_cut) {
         struct subscription_row row;
         int err = subscription_row_next(&rest, &row);
         if (err == 0) {
@@ -138,7 +156,7 @@ static int take_page(struct key_groups *groups, const struct reply *page)
         memcpy(groups->after.text, row.name.data, row.name.length);
         groups->after.length = row.name.length;
     }
-    groups->is_listed = !page->subscriptions.more;
+    groups->is_listed = groups->is_cut || !page->subscriptions.more;
     return 0;
 }
 

@@ -17,9 +17,13 @@ struct key_groups {
     uint32_t count;             // the groups that exist, or existed before they were deleted
     struct buffer names;        // their keys and names: see key_groups_next
     struct reply_version state; // KEY_GROUPS_INSPECT
+    bool is_cut;                // the range has further keys after key_groups_last_listed
 
     struct bytes key;
     struct bytes last_key;
+    uint32_t keys_max;
+    uint32_t keys_count;   // listed after `key`
+    size_t last_listed_at; // in `names`
     enum key_groups_job job;
     uint32_t tag;
     struct group_name after; // the last subscription of the previous page
@@ -34,9 +38,13 @@ int key_groups_start(struct key_groups *groups, struct resp_call *call, uint32_t
                      struct bytes key, enum key_groups_job job) MUST_CHECK;
 
 // The same for a list of the groups of all keys in this range, in the order of their keys. Its tag
-// is 0.
+// is 0. The list ends when it has the groups of `keys_max` keys after `first_key`.
 int key_groups_start_range(struct key_groups *groups, struct resp_call *call,
-                           struct bytes first_key, struct bytes last_key) MUST_CHECK;
+                           struct bytes first_key, struct bytes last_key,
+                           uint32_t keys_max) MUST_CHECK;
+
+// Returns the key of the last listed group, or the first key of the range if there is none.
+struct bytes key_groups_last_listed(const struct key_groups *groups);
 
 // Takes an item with that tag. Returns KEY_GROUPS_READY when the job is done. Any other result is
 // the result of the handler.

@@ -161,13 +161,19 @@ static int merge_groups(const struct key_page *page, struct buffer *merged)
         }
         previous = key;
     }
-    return buffer_append(merged, records);
+    // The next page lists the records after a cut again.
+    return page->groups.is_cut ? pass_records(&records, previous, merged)
+                               : buffer_append(merged, records);
 }
 
 static int take_groups(struct key_page *page)
 {
     struct buffer merged = {0};
     int err = merge_groups(page, &merged);
+    if (err == 0 && page->groups.is_cut) {
+        page->is_last = false;
+        err = replace_text(&page->last, key_groups_last_listed(&page->groups));
+    }
     buffer_deinit(&page->keys);
     page->keys = merged;
     key_groups_deinit(&page->groups);
@@ -212,7 +218,7 @@ int key_page_start(struct key_page *page, struct resp_call *call)
     }
     if (page->step == PAGE_GROUPS) {
         return key_groups_start_range(&page->groups, call, buffer_bytes(&page->after),
-                                      buffer_bytes(&page->last));
+                                      buffer_bytes(&page->last), page->names_max);
     }
     struct bytes key = {0};
     bool is_found = find_unsure(page, &key);

@@ -9,7 +9,7 @@ enum { KEY_PAGE_READY = KEY_GROUPS_READY };
 struct key_page {
     const char *pattern; // of fnmatch
     struct buffer after; // the page has the keys after this name; each page advances it
-    uint32_t names_max;  // namespaces that a page looks at
+    uint32_t names_max;  // namespaces that a page looks at, and keys with groups
     uint64_t sought;     // if a name has this cursor, the page begins after it, and this becomes 0
 
     struct buffer keys; // of a finished page: see key_page_next
