@@ -593,7 +593,8 @@ void store_sweep_progress(struct store *store, struct sweep_progress *progress_o
 
 uint64_t store_table_bytes(struct store *store); // of the log, without the write-ahead log
 
-// Lets the sweep compact as soon as it has this much garbage. 0 leaves the choice to the sweep.
+// Lets the sweep compact as soon as it has this much garbage, and gather trims only briefly.
+// 0 leaves both choices to the sweep.
 void store_hurry_compaction(struct store *store, uint64_t garbage_bytes);
 
 // --- State -------------------------------------------------------------------------------------

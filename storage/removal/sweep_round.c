@@ -640,6 +640,9 @@ static bool should_gather_trims(struct store *store)
     if (waited_ms < TRIMS_GATHER_MS && count < SWEEP_TRIMS_GATHERED) {
         return true;
     }
+    if (atomic_load(&store->sweep->hurry_bytes) != 0) {
+        return false; // producers are slowed until the sweep has passed these trims
+    }
     return count == atomic_load(&store->gone->pending_trims) && count < MANY_TRIMS_MAX &&
            count < 4 * round->names_count && waited_ms < MANY_TRIMS_GATHER_MS_MAX &&
            waited_ms < round->names_count * GATHER_MS_PER_NAME;

@@ -4,6 +4,7 @@
 
 #include "proto/model/format.h"
 #include "proto/model/subscription_event.h"
+#include "proto/model/trimmed.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -235,6 +236,47 @@ START_TEST(a_page_does_not_read_the_removed_names_after_its_last_name)
 }
 END_TEST
 
+static void trim_new_name(unsigned number)
+{
+    const struct trimmed trimmed = {.version = 1, .floor = 1, .time_ms = 1};
+    struct buffer numbers = {0};
+    struct buffer data = {0};
+    char name[40];
+    snprintf(name, sizeof name, "/keys/%u", number);
+    ck_assert_int_eq(trimmed_encode(&trimmed, &numbers), 0);
+    struct removal removal = {.names = {bytes_of_text(name), .is_exact = true},
+                              .trimmed = buffer_bytes(&numbers)};
+    uint64_t counter = append_event(name, bytes_of_text("x"));
+    ck_assert_int_eq(position_add(&removal.position, 1, 1, counter), 0);
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    (void)append_event(REMOVALS_NAMESPACE, buffer_bytes(&data));
+    removal_deinit(&removal);
+    buffer_deinit(&data);
+    buffer_deinit(&numbers);
+}
+
+static size_t trims_left_at(uint64_t now_ms)
+{
+    while (store_step_sweep(fixture.store, now_ms)) {
+    }
+    return store_removals_pending(fixture.store);
+}
+
+START_TEST(a_hurried_sweep_does_not_wait_for_the_trims_of_many_names)
+{
+    test_begin(FORMAT_COMPACT);
+    for (unsigned i = 0; i < FEW; i++) {
+        trim_new_name(i);
+    }
+    ck_assert_uint_eq(trims_left_at(1), 0);
+    trim_new_name(FEW);
+    ck_assert_uint_eq(trims_left_at(1000), 1);
+    store_hurry_compaction(fixture.store, MIB);
+    ck_assert_uint_eq(trims_left_at(1001), 0);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("many_removals");
@@ -244,5 +286,6 @@ int main(void)
     suite_add(suite, a_notice_passes_over_the_erasures_of_parked_copies);
     suite_add(suite, an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name);
     suite_add(suite, a_page_does_not_read_the_removed_names_after_its_last_name);
+    suite_add(suite, a_hurried_sweep_does_not_wait_for_the_trims_of_many_names);
     return check_main(suite);
 }
