@@ -144,6 +144,7 @@ int index_names_page(struct index *index, const struct filter *filter, struct by
 struct name_range {
     struct bytes after;
     struct bytes last; // empty: the range has no end
+    bool includes_emptied;
 };
 
 // As index_names_page, but it stops at the end of the range.

@@ -309,7 +309,7 @@ extern const struct bytes INDEX_NAMES_END; // behind all names, which are UTF-8
 struct name_walk {
     struct disk_iterator *iterator;
     const struct filter *filter;
-    const struct emptied_names *emptied; // are passed over
+    const struct emptied_names *emptied; // are passed over; may be NULL
     struct bytes last_name;              // the walk ends after it, unless it is empty
     uint32_t names;                      // numbers below it exist
     uint64_t examined;

@@ -94,7 +94,7 @@ static int name_check(const struct name_walk *walk, struct bytes name, bool *is_
         return err;
     }
     *is_match_out =
-        number < walk->names && !emptied_has(walk->emptied, number) &&
+        number < walk->names && !(walk->emptied && emptied_has(walk->emptied, number)) &&
         (walk->filter ? filter_matches(walk->filter, name) : !namespace_is_system(name));
     *number_out = number;
     return 0;
@@ -279,6 +279,7 @@ static int page_of_view(struct index *index, const struct index_view *view,
     int result = name_walk_open(&walk, index, filter, view->state.names, PAGE_EXAMINED_MAX);
     if (result == 0) {
         walk.last_name = range.last;
+        walk.emptied = range.includes_emptied ? NULL : walk.emptied;
         name_walk_seek(&walk, range.after);
         result = page_read(&page, index->disk, view, &walk, rows_max, next_name_out);
     }

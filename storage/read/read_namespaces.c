@@ -153,6 +153,14 @@ static bool is_empty(struct remaining *remaining, const struct read *read,
                                 CHUNKS_PER_ROW_MAX);
 }
 
+// Whether the sweep may have taken entries that existed when the keys were requested. The index
+// need not show their successors yet, so only the length tells whether a key exists.
+static bool is_overtaken(struct store *store, const struct read *read)
+{
+    return read->lists_keys && !read->counts_keys &&
+           atomic_load(&store->gone->sweeping_serial) > read->gone_serial;
+}
+
 // Returns the flags of a touched row, or ROW_EMPTY. A trim that came after the request may have
 // replaced the last entry of a key by one beyond `upper`, and a list of keys must keep that key.
 // A count takes its bounds after it has waited for the index, so any row may lack such an entry.
@@ -165,7 +173,8 @@ static int judge_row(struct remaining *remaining, const struct read *read,
         if (is_visible(remaining, read, last)) {
             return NAMESPACE_AT_MOST | NAMESPACE_HAS_ENTRY;
         }
-        if (read->counts_keys || !version_vector_covers(&read->upper, last)) {
+        if (read->counts_keys || is_overtaken(remaining->store, read) ||
+            !version_vector_covers(&read->upper, last)) {
             return NAMESPACE_AT_MOST;
         }
         remaining->hides_by = read->gone_serial;
@@ -221,6 +230,7 @@ int read_step_namespaces(struct store *store, struct read *read)
     const struct name_range range = {
         .after = buffer_bytes(&read->after_name),
         .last = buffer_bytes(&read->last_name),
+        .includes_emptied = is_overtaken(store, read),
     };
     int result = index_names_in_range(store->index, read->filter, range, read->page_max,
                                       &read->names, &more, &next_name);

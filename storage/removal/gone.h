@@ -89,6 +89,8 @@ struct gone {
     struct list_node pending; // by serial
     atomic_size_t pending_count;
     atomic_size_t pending_trims; // among those
+    // In this run, the sweep has taken no event of a removal after this serial.
+    atomic_uint_fast64_t sweeping_serial;
     struct version_vector reach; // includes the events of all pending removals
     bool is_reach_unknown;       // there was no memory to raise it
     struct pending_removal *patterns;

@@ -181,6 +181,7 @@ static int round_begin(struct store *store)
         return err;
     }
     round->serial = serial;
+    atomic_store(&store->gone->sweeping_serial, serial);
     round->count = 0;
     round->prepared = 0;
     round->finished = 0;

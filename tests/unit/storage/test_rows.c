@@ -583,6 +583,7 @@ START_TEST(a_page_of_namespaces_tells_their_versions)
     commit_keyed(&world, 7);
     read_init(&read, READ_NAMESPACES);
     read.page_max = 10;
+    read.ordinal_end = store_port_ordinal(world.log.port);
     read.tells_versions = true;
     fixture_read(&world.log, &read);
     ck_assert_int_eq(read.result, 0);
@@ -749,6 +750,31 @@ START_TEST(a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits)
 }
 END_TEST
 
+START_TEST(a_page_keeps_a_key_whose_entry_is_replaced_and_swept_while_it_waits)
+{
+    struct world world;
+    struct read read;
+    world_init(&world, 1, DISK_KIND_MEMORY);
+    struct event_id old = commit_keyed(&world, 1)->row.id;
+    read_init(&read, READ_NAMESPACES);
+    read.page_max = 10;
+    read.lists_keys = true;
+    ck_assert_int_eq(version_vector_set(&read.upper, old.actor, old.counter), 0);
+    fixture_read(&world.log, &read); // flushes the index
+    store_read(world.log.port, &read);
+    commit_keyed(&world, 1);
+    trim_up_to(&world, 1, old.counter, true);
+    while (store_step_sweep(world.log.store, 1)) {
+    }
+    ck_assert(store_step_read(world.log.store));
+    store_port_refresh(world.log.port);
+    ck_assert_ptr_eq(store_port_take_read(world.log.port), &read);
+    ck_assert(read.result == 0 && read.names.length > 0);
+    read_deinit(&read);
+    world_deinit(&world);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("storage/rows");
@@ -767,5 +793,6 @@ int main(void)
     suite_add(suite, the_floor_stays_below_the_first_event_that_a_removal_leaves);
     suite_add_loop(suite, a_trim_after_a_seal_leaves_the_numbers_of_the_next_series, 0, 2);
     suite_add(suite, a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits);
+    suite_add(suite, a_page_keeps_a_key_whose_entry_is_replaced_and_swept_while_it_waits);
     return check_main(suite);
 }
