@@ -31,15 +31,21 @@ void store_status(struct store *store, struct store_status *status_out)
     uint64_t system_names = indexer_system_names(store);
     status.user_namespaces =
         status.namespaces > system_names ? status.namespaces - system_names : 0;
-    status.log_disk_bytes = disk_used_bytes(store->log);
-    status.disk_used_bytes = status.log_disk_bytes + disk_used_bytes(store->index_disk);
     status.disk_free_bytes = disk_free_bytes(store->log);
-    status.memory_bytes = disk_memory_bytes(store->log) + index_disk_memory_bytes(store->index) +
-                          recent_bytes(&store->recent) + index_memory_bytes(store->index) +
-                          key_tally_memory_bytes(store->keys) + atomic_load(&store->appended_bytes);
     status.reserve_bytes = store->config.reserve_bytes;
     latency_add(&status.syncs, &store->syncs);
     status.index_behind = atomic_load(&store->index_behind);
     (void)disk_is_damaged(store->log, &status.damaged_file);
     *status_out = status;
+}
+
+struct store_usage store_measure_usage(struct store *store)
+{
+    return (struct store_usage){
+        .log_bytes = disk_used_bytes(store->log),
+        .index_bytes = disk_used_bytes(store->index_disk),
+        .memory_bytes = disk_memory_bytes(store->log) + index_disk_memory_bytes(store->index) +
+                        recent_bytes(&store->recent) + index_memory_bytes(store->index) +
+                        key_tally_memory_bytes(store->keys) + atomic_load(&store->appended_bytes),
+    };
 }

@@ -606,12 +606,9 @@ struct store_status {
     uint64_t namespaces;
     uint64_t user_events; // the part of `events` outside the system's namespaces
     uint64_t user_namespaces;
-    uint64_t disk_used_bytes;
     uint64_t disk_free_bytes;
-    uint64_t log_disk_bytes;    // the part of disk_used_bytes that is not the index
     uint64_t removals_waiting;  // for the sweep; not those that wait for chunks from a peer
     uint64_t uncompacted_bytes; // swept, but still in the files
-    uint64_t memory_bytes;      // caches, buffers, in flight
     uint64_t index_behind;      // events
     uint64_t reserve_bytes;     // as in the configuration
     uint64_t swept_events;      // since the log was made
@@ -629,6 +626,14 @@ struct store_status {
     struct reason damaged_file; // of the log, one that anything has met since the start; or empty
 };
 void store_status(struct store *store, struct store_status *status_out); // any thread
+
+struct store_usage {
+    uint64_t log_bytes;
+    uint64_t index_bytes;
+    uint64_t memory_bytes; // caches, buffers, in flight
+};
+// Any thread. It looks at each file, so no periodic task should use it.
+struct store_usage store_measure_usage(struct store *store);
 
 // Why events are refused now: 0 (they are not), ERR_FULL (the disk reserve is reached),
 // ERR_NOT_FOUND (the data directory was removed), ERR_DENIED (it is only read). The reason may be

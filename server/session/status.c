@@ -39,9 +39,10 @@ void status_fill(struct service *service, bool is_whole, struct reply_status *st
     status_out->user_namespaces = store.user_namespaces;
     status_out->connections = node_connections(node);
     status_out->subscriptions = node_subscriptions(node);
-    status_out->memory_bytes = store.memory_bytes;
-    status_out->disk_used_bytes = store.disk_used_bytes;
-    status_out->log_bytes = store.log_disk_bytes;
+    struct store_usage usage = store_measure_usage(node->store);
+    status_out->memory_bytes = usage.memory_bytes;
+    status_out->disk_used_bytes = usage.log_bytes + usage.index_bytes;
+    status_out->log_bytes = usage.log_bytes;
     status_out->removals_pending = store.removals_waiting;
     status_out->compaction_bytes = store.uncompacted_bytes;
     status_out->disk_free_bytes = store.disk_free_bytes;
