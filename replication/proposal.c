@@ -84,6 +84,27 @@ int proposal_of_bytes(struct proposal *proposal, struct bytes chunks)
     return err;
 }
 
+int proposal_prepend(struct proposal *proposal, const struct proposal *earlier)
+{
+    if (!earlier->block || !proposal->block) {
+        proposal_copy(proposal, earlier->block ? earlier : proposal);
+        return 0;
+    }
+    struct bytes front = proposal_bytes(earlier);
+    struct bytes back = proposal_bytes(proposal);
+    struct block *block = block_new(BLOCK_CHUNKS, front.length + back.length);
+    if (!block) {
+        proposal_clear(proposal);
+        return ERR_MEMORY;
+    }
+    memcpy(block->data, front.data, front.length);
+    memcpy(block->data + front.length, back.data, back.length);
+    block->length = front.length + back.length;
+    int err = proposal_of_block(proposal, block);
+    block_unref(block);
+    return err;
+}
+
 int proposal_of_term(struct proposal *proposal, const struct term_event *term, uint64_t head,
                      struct hash128 hash, uint64_t timestamp_ms)
 {

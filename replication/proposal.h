@@ -26,6 +26,10 @@ int proposal_of_bytes(struct proposal *proposal, struct bytes chunks) MUST_CHECK
 int proposal_of_term(struct proposal *proposal, const struct term_event *term, uint64_t head,
                      struct hash128 hash, uint64_t timestamp_ms) MUST_CHECK;
 
+// Puts `earlier` in front of `proposal`; either may be empty. ERR_INVALID: they do not form a
+// chain. ERR_MEMORY. After an error `proposal` is empty.
+int proposal_prepend(struct proposal *proposal, const struct proposal *earlier) MUST_CHECK;
+
 void proposal_copy(struct proposal *to, const struct proposal *from);
 void proposal_move(struct proposal *to, struct proposal *from);
 void proposal_clear(struct proposal *proposal);

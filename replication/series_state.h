@@ -54,7 +54,8 @@ struct vote_request {
     link_id link;               // 0: it comes from this node
     struct peer_voting message; // without its slot
     struct proposal slot;
-    struct proposal chosen; // from this node only: the slot that ends at the message's head
+    struct proposal chosen;  // from this node only: the slot that ends at the message's head
+    struct proposal skipped; // the slots of the requests that this one replaced, up to its head
 };
 
 struct voting_state {

@@ -5,7 +5,8 @@
 // that place by a pull, the slot is erased too, so that it keeps no bytes of removed events.
 //
 // One write is under way at a time, and a vote leaves only after it. Of the requests that arrive
-// meanwhile only the newest is kept: to the sender, the others look like lost messages.
+// meanwhile only the newest is kept: to the sender, the others look like lost messages. Their
+// slots are kept if the newest proves them chosen, so the slower voters need not pull them again.
 
 #include <assert.h>
 
@@ -15,12 +16,14 @@ enum {
     RECORD_VERSION = 1,
     RECORD_HEAD_BYTES = 51, // version 1, series 2, incarnation 8, two ballots 32, head 8
     INCARNATION_BITS = 62,  // it travels in the place of a counter
+    SKIPPED_BYTES_MAX = 256 * 1024,
 };
 
 static void request_clear(struct vote_request *request)
 {
     proposal_clear(&request->slot);
     proposal_clear(&request->chosen);
+    proposal_clear(&request->skipped);
     *request = (struct vote_request){0};
 }
 
@@ -186,6 +189,28 @@ static void grant_vote(struct replica *replica, const struct vote_request *reque
     send_vote(replica, request->link, &request->message, vote);
 }
 
+static bool ends_at_head(const struct proposal *slot, const struct peer_voting *accept)
+{
+    return slot->block && slot->last == accept->head && hash128_equal(&slot->hash, &accept->hash);
+}
+
+static void keep_skipped_slots(struct vote_request *request, const struct vote_request *replaced)
+{
+    struct proposal *skipped = &request->skipped;
+    if (request->link == 0 || request->message.step != VOTING_ACCEPT ||
+        proposal_bytes(&replaced->skipped).length + proposal_bytes(&replaced->slot).length >
+            SKIPPED_BYTES_MAX) {
+        return;
+    }
+    if (ends_at_head(&replaced->slot, &request->message)) {
+        proposal_copy(skipped, &replaced->slot);
+    }
+    if (proposal_prepend(skipped, &replaced->skipped) != 0 ||
+        !ends_at_head(skipped, &request->message)) {
+        proposal_clear(skipped);
+    }
+}
+
 void voting_take(struct replica *replica, struct vote_request *request)
 {
     struct vote_request *waiting = &replica->series.voting.waiting;
@@ -195,6 +220,7 @@ void voting_take(struct replica *replica, struct vote_request *request)
         request_clear(request);
         return;
     }
+    keep_skipped_slots(request, waiting);
     request_move(waiting, request);
 }
 
@@ -225,9 +251,7 @@ static bool leads_to_head(const struct proposal *slot, uint64_t held,
     if (!slot->block || slot->prev != held) {
         return false;
     }
-    return IS_PLANTED(PLANTED_HASH_NOT_COMPARED)
-               ? accept->head > held
-               : slot->last == accept->head && hash128_equal(&slot->hash, &accept->hash);
+    return IS_PLANTED(PLANTED_HASH_NOT_COMPARED) ? accept->head > held : ends_at_head(slot, accept);
 }
 
 enum decision { DECISION_GRANT, DECISION_REFUSE, DECISION_WAIT };
@@ -252,14 +276,37 @@ static enum decision decide_prepare(struct replica *replica, const struct vote_r
     return DECISION_GRANT;
 }
 
+// Sets `appended` to the slots between the end of the log and the request's head, if they are here.
+static bool find_chosen_slots(struct replica *replica, const struct vote_request *request)
+{
+    struct voting_state *state = &replica->series.voting;
+    const struct vote_record *next = &state->next;
+    struct proposal *appended = &state->appended;
+    const struct proposal *chosen = request->chosen.block ? &request->chosen : &next->slot;
+    if (leads_to_head(chosen, next->head, &request->message)) {
+        proposal_copy(appended, chosen);
+        return true;
+    }
+    if (!request->skipped.block) {
+        return false;
+    }
+    proposal_copy(appended, &request->skipped);
+    bool follows_record = next->slot.prev == next->head && next->slot.last == appended->prev;
+    struct hash128 hash = head_hash(replica, next->series);
+    // A TERM must be read before the slots after it count.
+    if ((follows_record && proposal_prepend(appended, &next->slot) != 0) || appended->is_term ||
+        appended->prev != next->head || !hash128_equal(&appended->prev_hash, &hash)) {
+        proposal_clear(appended);
+    }
+    return appended->block != NULL;
+}
+
 static enum decision decide_accept(struct replica *replica, const struct vote_request *request)
 {
     struct voting_state *state = &replica->series.voting;
     struct vote_record *next = &state->next;
-    const struct proposal *chosen = request->chosen.block ? &request->chosen : &next->slot;
-    if (leads_to_head(chosen, next->head, &request->message)) {
-        proposal_copy(&state->appended, chosen);
-        next->head = chosen->last;
+    if (find_chosen_slots(replica, request)) {
+        next->head = state->appended.last;
         proposal_clear(&next->slot);
     } else {
         enum decision decision = compare_heads(replica, &request->message);
@@ -303,12 +350,14 @@ static bool begin_write(struct replica *replica, bool has_record)
                        buffer_append(&state->value, proposal_bytes(&state->next.slot)))) {
         return false;
     }
+    // An accepted slot had its space when it was recorded; a sole voter records none.
+    bool had_space = has_record &&
+                     (state->waiting.link == 0 || state->appended.block == state->saved.slot.block);
     push(replica, REPLICA_VOTE)->vote = (struct replica_vote){
         .chunks = proposal_bytes(&state->appended),
         .record = buffer_bytes(&state->value),
-        // An accepted slot had its space when it was recorded; a sole voter records none.
         .needs_space =
-            is_user_slot(&state->waiting.slot) || (!has_record && is_user_slot(&state->appended)),
+            is_user_slot(&state->waiting.slot) || (!had_space && is_user_slot(&state->appended)),
     };
     request_move(&state->writing, &state->waiting);
     state->write_began = replica->now;

@@ -57,6 +57,47 @@ START_TEST(the_chosen_slot_and_the_next_record_are_one_write)
 }
 END_TEST
 
+START_TEST(a_slow_voter_appends_the_slots_that_were_chosen_during_its_write)
+{
+    struct proposal slots[3];
+    fixture_open();
+    for (unsigned i = 0; i < 3; i++) {
+        const struct proposal *after = i > 0 ? &slots[i - 1] : NULL;
+        slots[i] = fixture_slot(after, 200 + 100 * i);
+        accept_slot(2, LOW, after, &slots[i]);
+        accept_slot(2, LOW, &slots[i], NULL);
+    }
+    fixture_finish_write(0);
+    ck_assert(fixture.is_writing && fixture.write.needs_space);
+    ck_assert_uint_eq(fixture.write.chunks.length, 3 * proposal_bytes(&slots[0]).length);
+    fixture_finish_write(0);
+    ck_assert_uint_eq(vote_to(2)->flags, VOTING_GRANTED);
+    ck_assert_uint_eq(vote_to(2)->head, 400);
+    for (unsigned i = 0; i < 3; i++) {
+        proposal_clear(&slots[i]);
+    }
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_skipped_slot_that_was_not_chosen_is_not_appended)
+{
+    fixture_open();
+    struct proposal slot = fixture_slot(NULL, 200);
+    fixture_run(10);
+    struct proposal other = fixture_slot(NULL, 200);
+    accept_slot(2, LOW, NULL, NULL);
+    accept_slot(2, LOW, NULL, &slot);
+    accept_slot(3, HIGH, &other, NULL);
+    fixture_finish_write(0);
+    ck_assert(!fixture.is_writing);
+    ck_assert_uint_eq(fixture.votes_count[3], 0);
+    proposal_clear(&slot);
+    proposal_clear(&other);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(a_promise_returns_the_accepted_slot_after_a_restart)
 {
     struct proposal slot = open_with_accepted_slot();
@@ -256,6 +297,8 @@ int main(void)
 {
     Suite *suite = suite_create("voting");
     suite_add(suite, the_chosen_slot_and_the_next_record_are_one_write);
+    suite_add(suite, a_slow_voter_appends_the_slots_that_were_chosen_during_its_write);
+    suite_add(suite, a_skipped_slot_that_was_not_chosen_is_not_appended);
     suite_add(suite, a_promise_returns_the_accepted_slot_after_a_restart);
     suite_add(suite, an_accept_is_also_a_promise);
     suite_add(suite, a_failed_write_keeps_the_earlier_slot);
