@@ -149,6 +149,7 @@ node_sources = files(
   'numbered/row_cache.c',
   'numbered/slot.c',
   'numbered/trimming.c',
+  'numbered/version_table.c',
   'retention/age_limit.c',
   'retention/counted_events.c',
   'retention/enforcement.c',

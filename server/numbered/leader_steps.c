@@ -80,8 +80,7 @@ static int hold_row(struct leader *leader, struct leader_step *step)
     }
     row->last_step = step;
     if (!row->trimming && (step->step.kind != STEP_APPEND || step->step.needs_events)) {
-        row->trimming = calloc(1, sizeof *row->trimming);
-        return row->trimming ? 0 : ERR_MEMORY;
+        return row_cache_add_trimming(&leader->cache, row);
     }
     return 0;
 }

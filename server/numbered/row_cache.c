@@ -1,6 +1,9 @@
 // A chained hash table. Each row is counted in exactly one of three sums: pinned, held or idle.
 // Only rows that will probably be needed again become idle; a key is seldom repeated, and is freed
 // as soon as the index has it.
+//
+// A lookup gets slower as the index grows. So an evicted row leaves its version in a compact table,
+// which takes a quarter of the memory from the first such eviction on.
 
 #include "server/numbered/row_cache.h"
 
@@ -89,15 +92,43 @@ static void grow_buckets(struct row_cache *cache)
     free(old);
 }
 
+// A trimmed namespace needs a read anyway. A lookup gets the trim together with the version, and
+// unlike a fetch it runs beside the open round.
+static void keep_version(struct row_cache *cache, const struct cached_row *row)
+{
+    if (row->key.kind != CACHED_VERSION || (row->trimming && !trimming_is_empty(row->trimming))) {
+        return;
+    }
+    const struct kept_version version = {.number = row->last.number & INT64_MAX,
+                                         .is_untrimmed = row->trimming || row->is_untrimmed,
+                                         .time_ms = row->last.time_ms};
+    version_table_put(&cache->evicted, row->key.name, version);
+}
+
+static bool restore_version(struct row_cache *cache, struct cached_row *row)
+{
+    struct kept_version version;
+    if (row->key.kind != CACHED_VERSION ||
+        !version_table_take(&cache->evicted, row->key.name, &version)) {
+        return false;
+    }
+    row->state = CACHED_KNOWN;
+    row->last = (struct last_number){.number = version.number, .time_ms = version.time_ms};
+    row->is_untrimmed = version.is_untrimmed;
+    return true;
+}
+
 static void evict_idle(struct row_cache *cache)
 {
     LIST_FOR_EACH(&cache->idle, link)
     {
-        if (cache->pinned_bytes + cache->held_bytes + cache->idle_bytes <= cache->bytes_max) {
+        size_t rows_bytes = cache->pinned_bytes + cache->held_bytes + cache->idle_bytes;
+        if (rows_bytes + version_table_bytes(&cache->evicted) <= cache->bytes_max) {
             return;
         }
         struct cached_row *row = container_of(link, struct cached_row, link);
         cache->idle_bytes -= row_bytes(row);
+        keep_version(cache, row);
         discard_row(cache, row);
     }
 }
@@ -108,6 +139,7 @@ void row_cache_init(struct row_cache *cache, size_t bytes_max, uint64_t seed)
     list_init(&cache->wanted);
     list_init(&cache->pinned);
     list_init(&cache->idle);
+    version_table_init(&cache->evicted, bytes_max / 4, seed);
 }
 
 void row_cache_clear(struct row_cache *cache)
@@ -122,6 +154,7 @@ void row_cache_clear(struct row_cache *cache)
         }
     }
     free(cache->buckets);
+    version_table_deinit(&cache->evicted);
     row_cache_init(cache, cache->bytes_max, cache->seed);
 }
 
@@ -154,7 +187,9 @@ static struct cached_row *add_row(struct row_cache *cache, const struct cached_k
             memcpy(row->bytes + name_length, key->producer.data, key->producer.length);
     }
     list_init(&row->link);
-    list_append(&cache->wanted, &row->link);
+    if (!restore_version(cache, row)) {
+        list_append(&cache->wanted, &row->link);
+    }
     insert_row(cache, row);
     cache->rows_count++;
     cache->held_bytes += row_bytes(row);
@@ -269,6 +304,20 @@ void row_cache_store_numbers(struct row_cache *cache, struct cached_row *row,
         trimming_note_events(row->trimming, first, id, count, row_cache_runs_max(cache));
         row_cache_weigh(cache, row);
     }
+}
+
+int row_cache_add_trimming(struct row_cache *cache, struct cached_row *row)
+{
+    assert(row->key.kind == CACHED_VERSION && !row->trimming);
+    row->trimming = calloc(1, sizeof *row->trimming);
+    if (!row->trimming) {
+        return ERR_MEMORY;
+    }
+    if (row->is_untrimmed) {
+        row->trimming->is_loaded = true;
+        row_cache_weigh(cache, row);
+    }
+    return 0;
 }
 
 void row_cache_weigh(struct row_cache *cache, struct cached_row *row)

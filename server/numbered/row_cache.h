@@ -6,6 +6,7 @@
 #include "proto/base/list.h"
 #include "server/numbered/judge.h"
 #include "server/numbered/trimming.h"
+#include "server/numbered/version_table.h"
 
 enum cached_kind {
     CACHED_VERSION,  // the last number of `name`
@@ -37,6 +38,7 @@ struct cached_row {
     enum cached_state state;
     uint64_t pinned_at; // the counter that the index must cover; 0: the row is not pinned
     uint32_t period;    // CACHED_PRODUCER: of row_cache_refresh
+    bool is_untrimmed;  // CACHED_VERSION without `trimming`: the namespace is known to have no trim
     union {
         struct last_number last;      // CACHED_VERSION
         struct stored_request stored; // the other kinds
@@ -62,6 +64,7 @@ struct row_cache {
     size_t pinned_bytes;
     size_t held_bytes; // of rows that are referenced and not pinned
     size_t idle_bytes;
+    struct version_table evicted; // has no name that has a row
 };
 
 void row_cache_init(struct row_cache *cache, size_t bytes_max, uint64_t seed);
@@ -94,6 +97,9 @@ void row_cache_pin(struct row_cache *cache, struct cached_row *row, uint64_t cou
 // Raises the version of a referenced row by new events, and pins it.
 void row_cache_store_numbers(struct row_cache *cache, struct cached_row *row,
                              struct event_number first, struct event_id id, uint32_t count);
+
+// Gives a referenced row its `trimming`, which may still have to be loaded. ERR_MEMORY.
+int row_cache_add_trimming(struct row_cache *cache, struct cached_row *row) MUST_CHECK;
 
 // Counts the memory of a referenced row again, after its `trimming` has changed.
 void row_cache_weigh(struct row_cache *cache, struct cached_row *row);

@@ -42,6 +42,13 @@ size_t trimming_bytes(const struct trimming *trimming)
            trimming->runs.rows.capacity;
 }
 
+bool trimming_is_empty(const struct trimming *trimming)
+{
+    const struct trimmed *trimmed = &trimming->trimmed;
+    return trimming->is_loaded && trimmed->floor == 0 && trimmed->deleted_number == 0 &&
+           trimmed->gap_numbers == 0;
+}
+
 // --- Gaps --------------------------------------------------------------------------------------
 
 // Returns a list that has all gaps from this number to *last_out, or NULL.

@@ -33,6 +33,7 @@ struct trimming {
 
 void trimming_free(struct trimming *trimming); // NULL is fine
 size_t trimming_bytes(const struct trimming *trimming);
+bool trimming_is_empty(const struct trimming *trimming); // it is loaded, and no number is trimmed
 
 // --- Gaps --------------------------------------------------------------------------------------
 

@@ -250,6 +250,7 @@ static void env_read(void *context, struct read *read)
     ck_assert(read->kind == READ_ROWS && !fixture->reads[which]);
     fixture->reads[which] = read;
     fixture->reads_count++;
+    fixture->lookups_count += read->lookups_count;
 }
 
 static uint64_t env_ordinal(void *context)

@@ -60,8 +60,9 @@ struct leader_fixture {
 
     struct read *reads[2]; // under way
     bool is_answered[2];
-    uint32_t reads_count; // ever
-    bool is_index_lazy;   // it catches up as soon as a lookup waits for it
+    uint32_t reads_count;   // ever
+    uint32_t lookups_count; // of those reads
+    bool is_index_lazy;     // it catches up as soon as a lookup waits for it
     uint32_t tags;
 };
 

@@ -134,6 +134,50 @@ START_TEST(the_first_trims_of_many_namespaces_share_their_reads)
 }
 END_TEST
 
+// The cache of this leader holds the rows of about a hundred namespaces.
+enum { SMALL_CACHE_BYTES = 64 * 1024, CROWD_NAMES = 200 };
+
+// Appends an event to many namespaces, with a trim that takes nothing. Returns the lookups needed.
+static uint32_t append_to_crowd(struct leader_fixture *fixture, uint64_t version)
+{
+    uint32_t lookups_before = fixture->lookups_count;
+    for (unsigned i = 0; i < CROWD_NAMES; i++) {
+        struct test_request append;
+        struct trim trim;
+        char name[TEXT_BYTES_MAX];
+        (void)snprintf(name, sizeof name, "/%u", i);
+        fixture_submit(fixture, &append, name, 1, expecting(version), NULL);
+        submit_trim_of(fixture, &trim, name, 1000);
+        fixture_settle(fixture);
+        ck_assert_int_eq(append.request.error, 0);
+        ck_assert_uint_eq(append.request.verdict.number, version + 1);
+        assert_trimmed(&trim, 0);
+    }
+    return fixture->lookups_count - lookups_before;
+}
+
+START_TEST(an_evicted_namespace_needs_no_lookup_until_it_is_trimmed_or_the_term_ends)
+{
+    struct leader_fixture *fixture =
+        fixture_new((struct leader_config){.cache_bytes_max = SMALL_CACHE_BYTES});
+    fixture->is_index_lazy = true;
+    ck_assert_uint_ge(append_to_crowd(fixture, 0), CROWD_NAMES);
+    ck_assert_uint_eq(append_to_crowd(fixture, 1), 0);
+    ck_assert_uint_eq(append_to_crowd(fixture, 2), 0);
+
+    struct trim trim;
+    submit_trim_of(fixture, &trim, "/0", 1);
+    fixture_settle(fixture);
+    assert_trimmed(&trim, 2);
+    ck_assert_uint_eq(append_to_crowd(fixture, 3), 0);
+    ck_assert_uint_eq(append_to_crowd(fixture, 4), 1);
+
+    fixture_new_term(fixture, true);
+    ck_assert_uint_ge(append_to_crowd(fixture, 5), CROWD_NAMES);
+    fixture_free(fixture);
+}
+END_TEST
+
 // Returns false once the trim needs fewer reallocations than that.
 static bool trim_with_failure(unsigned reallocation)
 {
@@ -221,6 +265,7 @@ int main(void)
     suite_add(suite, a_trim_waits_until_the_index_can_have_its_boundary);
     suite_add(suite, a_trim_fails_with_its_lookup_and_the_next_one_asks_again);
     suite_add(suite, the_first_trims_of_many_namespaces_share_their_reads);
+    suite_add(suite, an_evicted_namespace_needs_no_lookup_until_it_is_trimmed_or_the_term_ends);
     suite_add(suite, numbers_continue_after_a_removal_found_no_memory);
     suite_add(suite, trims_slow_down_while_the_sweep_is_far_behind);
     suite_add(suite, a_trim_that_ends_at_a_removed_event_says_that_its_end_is_vague);
