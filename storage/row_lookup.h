@@ -55,6 +55,7 @@ struct row_lookup {
     // The runs begin at `number`, but above the floor of `trimmed`. If they have a bound, they
     // begin no earlier than one number before it.
     struct number_runs *runs;
+    bool are_runs_optional; // they are not read if the namespace has numbers but no floor
     // With `trimmed`: gets up to `gaps_max` gaps from the number `window->first` on.
     struct gaps_window *window;
     uint32_t gaps_max;

@@ -248,6 +248,7 @@ static void begin_lookups(struct leader *leader)
             .trimmed = row->trimming ? &row->trimming->trimmed : NULL,
             .tells_plain = row->key.kind == CACHED_VERSION,
             .runs = row->trimming ? &row->trimming->runs : NULL,
+            .are_runs_optional = row->trimming && !row->trimming->wants_runs,
         };
     }
     read_init(&leader->lookup, READ_ROWS);

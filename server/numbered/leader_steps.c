@@ -66,6 +66,12 @@ static struct bytes take_events(struct bytes *rest, uint64_t count)
     return bytes_of(events.data, events.length - rest->length);
 }
 
+// Such a step needs no runs until the namespace first exceeds the length, and then fetches them.
+static bool only_checks_length(const struct step *step)
+{
+    return step->kind == STEP_APPEND || (step->kind == STEP_TRIM_LENGTH && step->number > 0);
+}
+
 static int hold_row(struct leader *leader, struct leader_step *step)
 {
     struct cached_key key = {.kind = CACHED_VERSION, .name = step->step.name};
@@ -79,9 +85,13 @@ static int hold_row(struct leader *leader, struct leader_step *step)
         step->previous->is_last = false;
     }
     row->last_step = step;
-    if (!row->trimming && (step->step.kind != STEP_APPEND || step->step.needs_events)) {
-        return row_cache_add_trimming(&leader->cache, row);
+    if (step->step.kind == STEP_APPEND && !step->step.needs_events) {
+        return 0;
     }
+    if (!row->trimming && row_cache_add_trimming(&leader->cache, row)) {
+        return ERR_MEMORY;
+    }
+    row->trimming->wants_runs |= !only_checks_length(&step->step);
     return 0;
 }
 

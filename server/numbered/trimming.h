@@ -26,6 +26,7 @@ struct trimming {
     uint64_t changes;          // counts the changes of the trimmed numbers
     struct number_runs runs;
     uint64_t asked_in; // the serial of the last set of questions that named this namespace
+    bool wants_runs;   // a step will probably need them, even if nothing was trimmed before
     bool is_changed;   // the open slot owes a removal, and holds a reference to the row
     bool has_deletes;  // in the open slot, whose removals may then store gaps
     struct cached_row *next_changed;

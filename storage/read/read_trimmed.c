@@ -188,6 +188,9 @@ int lookup_read_runs(struct row_reader *reader, struct row_lookup *lookup)
 {
     struct number_runs *runs = lookup->runs;
     uint64_t floor = lookup->trimmed ? lookup->trimmed->floor : 0;
+    if (lookup->are_runs_optional && lookup->is_found && floor == 0) {
+        return 0;
+    }
     uint64_t from = lookup->number > floor ? lookup->number : floor + 1;
     if (runs->has_bound) {
         struct row_lookup first = {

@@ -153,6 +153,9 @@ static void look_up_runs(const struct leader_fixture *fixture, uint32_t count,
                          struct row_lookup *lookup)
 {
     struct number_runs *runs = lookup->runs;
+    if (lookup->are_runs_optional && fixture_last_number(fixture, count, lookup->name)) {
+        return;
+    }
     buffer_clear(&runs->rows);
     runs->first = 1;
     runs->last = 0;

@@ -134,6 +134,28 @@ START_TEST(the_first_trims_of_many_namespaces_share_their_reads)
 }
 END_TEST
 
+START_TEST(a_maximum_length_reads_runs_only_when_it_is_exceeded)
+{
+    static const struct {
+        uint64_t keep;
+        uint32_t lookups;
+    } cases[] = {{4, 1}, {3, 2}, {0, 1}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct test_request append;
+        struct trim trim;
+        struct leader_fixture *fixture = begin_with_chosen_slot(&append);
+        fixture_settle(fixture);
+        fixture_new_term(fixture, true);
+        fixture->lookups_count = 0;
+        submit_trim(fixture, &trim, cases[i].keep);
+        fixture_settle(fixture);
+        assert_trimmed(&trim, 4 - cases[i].keep);
+        ck_assert_uint_eq(fixture->lookups_count, cases[i].lookups);
+        fixture_free(fixture);
+    }
+}
+END_TEST
+
 // The cache of this leader holds the rows of about a hundred namespaces.
 enum { SMALL_CACHE_BYTES = 64 * 1024, CROWD_NAMES = 200 };
 
@@ -265,6 +287,7 @@ int main(void)
     suite_add(suite, a_trim_waits_until_the_index_can_have_its_boundary);
     suite_add(suite, a_trim_fails_with_its_lookup_and_the_next_one_asks_again);
     suite_add(suite, the_first_trims_of_many_namespaces_share_their_reads);
+    suite_add(suite, a_maximum_length_reads_runs_only_when_it_is_exceeded);
     suite_add(suite, an_evicted_namespace_needs_no_lookup_until_it_is_trimmed_or_the_term_ends);
     suite_add(suite, numbers_continue_after_a_removal_found_no_memory);
     suite_add(suite, trims_slow_down_while_the_sweep_is_far_behind);
