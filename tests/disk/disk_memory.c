@@ -95,9 +95,8 @@ bool disk_medium_search(struct disk_medium *medium, disk_value_test *test, void 
     medium_lock(medium);
     assert(medium->keeps_garbage);
     for (unsigned family = 0; family < DISK_FAMILIES_MAX; family++) {
-        for (struct garbage *old = medium->garbage[family].newest; old && !is_found;
-             old = old->next) {
-            is_found = test(context, family, old->value);
+        for (struct garbage *old = medium->garbage[family].newest; old; old = old->next) {
+            is_found = is_found || test(context, family, old->value);
         }
         for (struct versioned_key *key = medium->families[family].head[0]; key && !is_found;
              key = key->next[0]) {
