@@ -122,6 +122,9 @@ int store_open(const struct store_config *config, struct disk *log, struct disk 
 int store_close(struct store *store)
 {
     int result = store->published.fatal;
+    if (result == 0) {
+        result = store_sync_sweep(store);
+    }
     if (result == 0 && store_has_index(store) && index_flush(store->index, true) != 0) {
         store_lose_index(store, ERR_IO); // the next start sees what there is
     }

@@ -211,6 +211,11 @@ struct store {
     atomic_bool may_not_compress;        // somebody in the cluster could not read it
 };
 
+// Makes the sweep's changes durable, as far as reads have seen them. Call it before the index
+// writes a part: the sweep finds chunks through the index, so it would miss the events that the
+// index lacks and a power failure brings back. Any thread. ERR_IO: the store has failed.
+int store_sync_sweep(struct store *store) MUST_CHECK;
+
 // Between these two calls the sweep changes no chunk, so iterators and gets agree with each other.
 // A thread must not nest them.
 static inline void store_begin_reading(struct store *store)

@@ -216,6 +216,9 @@ bool index_rebuild_step(struct store *store)
     if (result == HAS_CAUGHT_UP && has_passed_chunks(store)) {
         result = ERR_CORRUPT; // the note of these chunks is in the first index
     }
+    if (result == HAS_CAUGHT_UP && store_sync_sweep(store) != 0) {
+        result = ERR_IO;
+    }
     if (result < 0) {
         give_up(store, err_text(result));
     } else if (result == HAS_CAUGHT_UP) {

@@ -150,7 +150,7 @@ static int indexer_add_late(struct store *store, struct damaged_chunk chunk)
     if (result == ERR_CORRUPT) {
         return 0; // known to be damaged from now on
     }
-    if (result != 0 && result != ERR_MEMORY) {
+    if ((result != 0 && result != ERR_MEMORY) || store_sync_sweep(store) != 0) {
         return INDEXER_WAITS;
     }
     if (result == 0) {
@@ -447,9 +447,10 @@ static bool indexer_flush(struct store *store)
 {
     store->indexer->is_flush_due = false;
     store->indexer->flush_due = (struct timespec){0};
-    bool lacks_room = index_wants_flush(store->index) && !has_room_for_part(store);
+    bool writes_part = index_wants_flush(store->index);
+    bool lacks_room = writes_part && !has_room_for_part(store);
     atomic_store(&store->indexer->lacks_room, lacks_room);
-    if (lacks_room) {
+    if (lacks_room || (writes_part && store_sync_sweep(store) != 0)) {
         store->indexer->must_retry = true;
         atomic_store(&store->indexer->is_broken, true); // nobody waits until there is room
         indexer_flushed(store);

@@ -501,7 +501,9 @@ static int write_chunks(struct store *store)
     }
     store->sweep_writes++;
     struct timespec begun = store_deadline(CLOCK_MONOTONIC, 0);
+    atomic_fetch_add(&sweep->chunk_writes, 1);
     int err = disk_write_and_unlock(store->log, sweep->edit.batch, &store->chunks_lock);
+    atomic_fetch_add(&sweep->chunk_writes, 1);
     struct timespec ended = store_deadline(CLOCK_MONOTONIC, 0);
     sweep->write_ms = (uint64_t)((ended.tv_sec - begun.tv_sec) * 1000 +
                                  (ended.tv_nsec - begun.tv_nsec) / 1000000);

@@ -219,6 +219,23 @@ void sweep_fail_store(struct store *store, int error)
     pthread_mutex_unlock(&store->published.lock);
 }
 
+int store_sync_sweep(struct store *store)
+{
+    struct sweep *sweep = store->sweep;
+    uint64_t writes = atomic_load(&sweep->chunk_writes);
+    if (writes == atomic_load(&sweep->synced_writes)) {
+        return 0;
+    }
+    int err = disk_sync(store->log);
+    if (err) {
+        sweep_fail_store(store, err);
+        return err;
+    }
+    // A write that was under way may have come after the sync.
+    atomic_store(&sweep->synced_writes, writes - writes % 2);
+    return 0;
+}
+
 void sweep_wake(struct store *store)
 {
     struct sweep *sweep = store->sweep;

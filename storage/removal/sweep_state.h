@@ -224,6 +224,8 @@ struct sweep {
     atomic_uint_fast64_t system_chunks; // stored since the start
     atomic_bool has_new_revisits;
     atomic_uint_fast64_t passed_serial; // round.serial of the last round that has ended
+    atomic_uint_fast64_t chunk_writes;  // rises before and after each write of chunks
+    atomic_uint_fast64_t synced_writes; // chunk_writes at the last store_sync_sweep
     atomic_uint_fast64_t hurry_bytes;   // see store_hurry_compaction
     atomic_uint_fast64_t compactions;
     atomic_bool is_failing;

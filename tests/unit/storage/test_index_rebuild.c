@@ -164,6 +164,33 @@ START_TEST(a_cursor_of_the_first_index_does_not_cost_the_second)
 }
 END_TEST
 
+// The sweep finds its chunks through the index, so it would never take these events again.
+START_TEST(the_index_lacks_no_events_that_a_power_failure_brings_back)
+{
+    struct store_status status;
+    open_with_events();
+    fixture_remove_held(&fixture, "/kind[12]/*");
+    sweep();
+    uint32_t generation = fixture.store->index->generation;
+    if (_i == 0) {
+        store_step_census(fixture.store);
+    } else {
+        store_lose_index(fixture.store, INDEX_KNOWS_LOST);
+    }
+    while (store_step_index(fixture.store)) {
+    }
+    ck_assert_uint_gt(fixture.store->index->generation, generation);
+    fixture_abandon(&fixture);
+    disk_medium_crash(fixture.log_medium, disk_medium_unsynced(fixture.log_medium));
+    fixture_open(&fixture);
+    sweep();
+    store_status(fixture.store, &status);
+    ck_assert_uint_eq(status.events, fixture.events_count);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 // --- Emptied names -------------------------------------------------------------------------------
 
 static void open_with_many_names(uint64_t stale_min)
@@ -318,6 +345,7 @@ int main(void)
     suite_add(suite, an_index_that_is_mostly_fresh_stays);
     suite_add_loop(suite, the_second_index_has_only_the_events_that_are_left, 0, 2);
     suite_add(suite, a_cursor_of_the_first_index_does_not_cost_the_second);
+    suite_add_loop(suite, the_index_lacks_no_events_that_a_power_failure_brings_back, 0, 2);
     suite_add(suite, emptied_names_leave_pages_and_the_count_until_they_get_an_event);
     suite_add(suite, a_name_with_an_event_between_its_removed_ends_stays);
     suite_add(suite, emptied_names_cause_one_rebuild_although_most_events_remain);
