@@ -55,6 +55,15 @@ static void on_step(struct happening *happening)
     machine_note_work(machine);
 }
 
+// The links to a node can outlast its disk, and keep the time that it has told.
+static void note_node(struct sweeping *sweeping, const struct uuid *node)
+{
+    if (sweeping->ahead_ms > 0 && !uuid_equal(&sweeping->node, node)) {
+        sweeping->former_node = sweeping->node;
+    }
+    sweeping->node = *node;
+}
+
 void sweeping_start(struct machine *machine)
 {
     if (!machine->world->options.forgets) {
@@ -63,6 +72,7 @@ void sweeping_start(struct machine *machine)
     if (atomic_load(&machine->store->gone->pending_count) > 0) {
         world_note(machine->world, RARE_START_WITH_PENDING);
     }
+    note_node(&machine->sweeping, &machine->identity.node);
     machine->sweeping.is_rebuilding = false;
     machine->sweeping.has_met_right_clock = false;
     machine->sweeping.step.happen = on_step;
@@ -73,8 +83,9 @@ void sweeping_start(struct machine *machine)
 static bool was_ever_ahead(const struct world *world, const struct uuid *node)
 {
     for (unsigned i = 0; i < world->machines_count; i++) {
-        const struct machine *machine = world->machines[i];
-        if (machine->sweeping.ahead_ms > 0 && uuid_equal(&machine->identity.node, node)) {
+        const struct sweeping *sweeping = &world->machines[i]->sweeping;
+        if (sweeping->ahead_ms > 0 &&
+            (uuid_equal(&sweeping->node, node) || uuid_equal(&sweeping->former_node, node))) {
             return true;
         }
     }

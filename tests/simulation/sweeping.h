@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "proto/model/uuid.h"
 #include "tests/simulation/schedule.h"
 
 struct machine;
@@ -20,6 +21,8 @@ struct sweeping {
     uint32_t ahead_life;      // of the machine, when its clock first went ahead
     bool has_met_right_clock; // since its start: a linked member whose clock was never ahead
     int64_t unconfirmed_ns;   // when it last had no way to know that its clock is ahead
+    struct uuid node;         // of the last start
+    struct uuid former_node;  // the one before, if the clock had been ahead by then
 };
 
 // Starts the thread with the machine's process.
