@@ -49,6 +49,7 @@ struct last_limit {
     uint64_t wave_bytes;       // keeper.round_bytes when it began; 0 if it omits namespaces
     struct instant rest_until; // the next wave begins then
     struct instant heard_at;   // of the last removal of a wave
+    uint64_t heard_serial;     // of the log's newest removal at that time
 };
 
 struct enforcement {

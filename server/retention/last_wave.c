@@ -34,6 +34,14 @@ void last_limit_note_removal(struct enforcement *enforcement, const struct remov
     last->rest_until =
         instant_earlier(instant_add(from, rest), instant_add(now, duration_ms(REST_MS_MAX)));
     last->heard_at = now;
+    last->heard_serial = store_port_gone_serial(enforcement->retention->service->port);
+}
+
+static bool is_wave_being_swept(const struct enforcement *enforcement)
+{
+    struct sweep_progress progress;
+    store_sweep_progress(enforcement->retention->service->node->store, &progress);
+    return !progress.is_failing && progress.swept_serial < enforcement->last.heard_serial;
 }
 
 // Returns the size of the wave that may begin now, or 0. A wave on top of the last one would only
@@ -54,7 +62,11 @@ static uint32_t find_wave_size(const struct enforcement *enforcement, uint64_t w
     uint64_t room = waiting + WAVE_REMOVALS_MIN < WAITING_REMOVALS_MAX
                         ? WAITING_REMOVALS_MAX - waiting
                         : WAVE_REMOVALS_MIN;
-    return last->table.due_count < room ? last->table.due_count : (uint32_t)room;
+    if (last->table.due_count <= room) {
+        return last->table.due_count;
+    }
+    // A partial wave clears none of the pacer's backlog, and takes the room of the next whole wave.
+    return is_wave_being_swept(enforcement) ? 0 : (uint32_t)room;
 }
 
 int last_wave_plan(struct enforcement *enforcement)

@@ -365,6 +365,24 @@ START_TEST(all_due_namespaces_are_cut_in_one_wave_and_a_rest_follows)
 }
 END_TEST
 
+START_TEST(a_wave_without_room_waits_for_the_sweep_and_stays_whole)
+{
+    enum { NAMES = 66000, TWO_WAVES = 2 * NAMES };
+    keeper_cluster_open(1);
+    cluster.sweeps = false;
+    produce_to(0, "/k/", NAMES, 2);
+    set_policy(0, "/k/*", (struct policy){.last = 1});
+    ck_assert_uint_eq(removals_of(0), NAMES);
+    produce_to(0, "/k/", NAMES, 1);
+    cluster_pass_ms(&cluster, 20000);
+    ck_assert_uint_eq(removals_of(0), NAMES);
+    cluster.sweeps = true;
+    cluster_pass_ms(&cluster, 3000);
+    ck_assert_uint_eq(removals_of(0), TWO_WAVES);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(an_erased_event_is_not_among_the_last)
 {
     keeper_cluster_open(1);
@@ -420,6 +438,7 @@ int main(void)
     suite_add(suite, a_jump_raises_no_alarm_without_a_limit_of_age);
     suite_add(suite, each_changed_namespace_gets_one_removal);
     suite_add(suite, all_due_namespaces_are_cut_in_one_wave_and_a_rest_follows);
+    suite_add(suite, a_wave_without_room_waits_for_the_sweep_and_stays_whole);
     suite_add(suite, an_erased_event_is_not_among_the_last);
     suite_add(suite, namespaces_that_the_table_has_forgotten_are_read_again);
     return check_main(suite);
