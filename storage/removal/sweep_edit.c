@@ -57,8 +57,8 @@ int sweep_edit_begin(struct store *store)
     edit->ledger = sweep->ledger;
     edit->repairs = atomic_load(&sweep->repairs);
     edit->revisit_ms = UINT64_MAX;
-    edit->range = sweep->range;
-    edit->written.actor = 0;
+    edit->found = sweep->ranges;
+    edit->written = (struct recent_ranges){0};
     version_vector_clear(&edit->damaged);
     if (!edit->batch || passage_held(store, &edit->held)) {
         return ERR_MEMORY;
@@ -110,19 +110,34 @@ static struct event_id id_of(const struct chunk_place *place)
     return (struct event_id){.counter = place->first, .actor = place->actor};
 }
 
+static void recent_ranges_add(struct recent_ranges *recent, struct done_range range)
+{
+    struct done_range *items = recent->items;
+    if (range.actor == 0) {
+        return;
+    }
+    if (items[0].actor != range.actor || items[0].first != range.first) {
+        memmove(items + 1, items, (RECENT_RANGES - 1) * sizeof *items);
+    }
+    items[0] = range;
+}
+
 static void remember_range(struct sweep_edit *edit, const struct chunk_place *place)
 {
     if (place->record.is_empty) {
-        edit->range = (struct empty_range){
-            .actor = place->actor, .first = place->first, .last = place->record.last};
+        recent_ranges_add(&edit->found,
+                          (struct done_range){place->actor, place->first, place->record.last});
     }
 }
 
 // A seek backwards into a range would pass the tombstones of all its chunks.
 int sweep_edit_find(struct sweep_edit *edit, struct event_id id, struct chunk_place *place_out)
 {
-    const struct empty_range *known = &edit->range;
-    if (known->actor == id.actor && known->first <= id.counter && id.counter <= known->last) {
+    for (size_t i = 0; i < RECENT_RANGES; i++) {
+        const struct done_range *known = &edit->found.items[i];
+        if (known->actor != id.actor || id.counter < known->first || id.counter > known->last) {
+            continue;
+        }
         int result = strand_find_from(edit->strands, id.actor, known->first, place_out);
         if (result == 0 && place_out->first <= id.counter && id.counter <= place_out->record.last) {
             return 0;
@@ -256,7 +271,9 @@ static int range_put(struct sweep_edit *edit, struct open_range *open)
             return ERR_MEMORY;
         }
         put_thin(edit, &open->last);
-        edit->written = open->range;
+        const struct empty_range *range = &open->range;
+        recent_ranges_add(&edit->written,
+                          (struct done_range){range->actor, range->first, range->last});
     }
     *open = (struct open_range){0};
     return 0;
@@ -516,7 +533,7 @@ int sweep_edit_write(struct store *store)
     struct sweep_edit *edit = &sweep->edit;
     close_rows(edit); // a reader that holds chunks_lock may be waiting for the index
     if (edit->is_empty) {
-        sweep->range = edit->range;
+        sweep->ranges = edit->found;
         return 0;
     }
     sweep_ledger_put(edit->batch, &edit->ledger);
@@ -533,7 +550,10 @@ int sweep_edit_write(struct store *store)
     }
     if (edit->has_changed_chunks) {
         sweep->changed_ms = sweep->now_ms;
-        sweep->range = edit->written.actor != 0 ? edit->written : edit->range;
+        sweep->ranges = edit->found;
+        for (size_t i = RECENT_RANGES; i > 0; i--) {
+            recent_ranges_add(&sweep->ranges, edit->written.items[i - 1]);
+        }
     }
     if (edit->ledger.needs_erasure && !sweep->ledger.needs_erasure) {
         sweep->erase_ms = sweep->now_ms + SWEEP_ERASURE_DELAY_MS;

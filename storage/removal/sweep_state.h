@@ -89,6 +89,13 @@ struct sweep_settling {
     struct done_range gaps_put;            // the last counters of all those with its name
 };
 
+// The bounds of the last empty ranges, newest first, to find them again with a seek forwards. A
+// step that ends inside a produce leaves two ranges, and the next step needs both.
+enum { RECENT_RANGES = 2 };
+struct recent_ranges {
+    struct done_range items[RECENT_RANGES]; // the actor of an unused item is 0
+};
+
 // One batch of changes, from sweep_edit_begin to sweep_edit_end.
 struct sweep_edit {
     struct disk *log;
@@ -102,8 +109,8 @@ struct sweep_edit {
     struct disk_iterator *strands;
     struct version_vector damaged; // the first damaged chunk that was met in each strand
     uint64_t revisit_ms;           // the earliest time that the batch adds to DUE_REVISIT
-    struct empty_range range;      // the bounds of the last empty range that was found on the disk
-    struct empty_range written;    // the last one in the batch
+    struct recent_ranges found;    // on the disk
+    struct recent_ranges written;  // in the batch
     struct row_reader rows;
     bool has_rows; // the reader is open
     struct buffer chunk;
@@ -207,7 +214,7 @@ struct sweep {
     bool is_revisiting;
     struct due_entry revisited; // the last entry that the running walk of DUE_REVISIT has taken
     uint64_t revisit_ms;        // no other entry is due earlier
-    struct empty_range range;   // the last one that was written, to find it again with one seek
+    struct recent_ranges ranges;
     uint64_t now_ms;
     uint64_t changed_ms; // when a chunk was last changed
     uint64_t erase_ms;   // when the ledger's erasure is due

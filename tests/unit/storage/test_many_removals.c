@@ -277,6 +277,34 @@ START_TEST(a_hurried_sweep_does_not_wait_for_the_trims_of_many_names)
 }
 END_TEST
 
+enum { LONG_PRODUCE_EVENTS = 700 };
+static unsigned long_seeks;
+
+// In RocksDB, such a seek passes a tombstone for each chunk between the two keys.
+static void count_long_seek(struct disk_iterator *iterator, struct bytes key)
+{
+    memory_ops->iterator_seek_for_prev(iterator, key);
+    if (key.length == STRAND_KEY_LENGTH && disk_iterator_is_valid(iterator)) {
+        uint64_t found = load_be64(disk_iterator_key(iterator).data + 2);
+        long_seeks += load_be64(key.data + 2) > found + LONG_PRODUCE_EVENTS;
+    }
+}
+
+START_TEST(a_step_that_ends_inside_a_produce_causes_no_seek_back_through_the_range)
+{
+    fixture_init(&fixture, test_seed());
+    open_counting();
+    for (unsigned i = 0; i < 80; i++) {
+        fixture_produce(&fixture, LONG_PRODUCE_EVENTS);
+    }
+    fixture_remove_held(&fixture, "/kind*/*");
+    counting_ops.iterator_seek_for_prev = count_long_seek;
+    sweep_all();
+    ck_assert_uint_eq(long_seeks, 0);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("many_removals");
@@ -287,5 +315,6 @@ int main(void)
     suite_add(suite, an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name);
     suite_add(suite, a_page_does_not_read_the_removed_names_after_its_last_name);
     suite_add(suite, a_hurried_sweep_does_not_wait_for_the_trims_of_many_names);
+    suite_add(suite, a_step_that_ends_inside_a_produce_causes_no_seek_back_through_the_range);
     return check_main(suite);
 }
