@@ -271,7 +271,8 @@ struct strand_finder {
     struct disk_iterator *strands;
     struct chunk_place place; // the last one that a seek has found
     struct chunk_place ranges[STRAND_FINDER_RANGES];
-    bool has_renewed; // a range was read again since the last close
+    struct chunk_place replaced; // the last range that has left them: ids often alternate
+    bool has_renewed;            // a range was read again since the last close
 };
 
 // Returns the record that includes the id, until the next call. NULL: there is none, or an error.

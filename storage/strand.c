@@ -162,6 +162,9 @@ const struct chunk_place *strand_finder_find(struct strand_finder *finder, struc
     if (place_has(range, id)) {
         return range;
     }
+    if (place_has(&finder->replaced, id)) {
+        return &finder->replaced;
+    }
     if (!finder->strands &&
         disk_iterator_open(log, LOG_STRANDS, DISK_READ_POINT, &finder->strands) != 0) {
         return NULL;
@@ -171,6 +174,7 @@ const struct chunk_place *strand_finder_find(struct strand_finder *finder, struc
         return NULL;
     }
     if (place->record.is_empty) {
+        finder->replaced = *range;
         *range = *place;
     }
     return place;

@@ -296,6 +296,32 @@ START_TEST(a_name_with_an_event_between_its_removed_ends_stays)
 }
 END_TEST
 
+// The first and the last events of many names may lie on both sides of a remaining chunk.
+START_TEST(ids_that_alternate_between_two_empty_ranges_need_no_further_seeks)
+{
+    struct strand_finder finder = {0};
+    struct event_id ids[2];
+    fixture_init(&fixture, test_seed());
+    fixture_open(&fixture);
+    for (size_t i = 0; i < 2; i++) {
+        fixture_produce(&fixture, 200);
+        ids[i] = fixture.events[fixture.events_count - 1].id;
+        (void)fixture_produce_system(&fixture, 1);
+    }
+    fixture_remove_held(&fixture, "/kind*/*");
+    sweep();
+    for (size_t i = 0; i < 6; i++) {
+        const struct chunk_place *place =
+            strand_finder_find(&finder, fixture.store->log, ids[i % 2]);
+        ck_assert(place && place->record.is_empty);
+        ck_assert_int_eq(finder.strands != NULL, i < 2);
+        strand_finder_close(&finder);
+    }
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(emptied_names_cause_one_rebuild_although_most_events_remain)
 {
     open_with_many_names(100);
@@ -348,6 +374,7 @@ int main(void)
     suite_add_loop(suite, the_index_lacks_no_events_that_a_power_failure_brings_back, 0, 2);
     suite_add(suite, emptied_names_leave_pages_and_the_count_until_they_get_an_event);
     suite_add(suite, a_name_with_an_event_between_its_removed_ends_stays);
+    suite_add(suite, ids_that_alternate_between_two_empty_ranges_need_no_further_seeks);
     suite_add(suite, emptied_names_cause_one_rebuild_although_most_events_remain);
     suite_add(suite, the_second_index_is_not_behind_by_events_that_the_first_had_not_flushed);
     return check_main(suite);
