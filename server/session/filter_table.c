@@ -77,13 +77,42 @@ int shared_filter_get(struct filter_table *table, struct filter *filter,
     shared->filter = filter;
     shared->serial = ++table->serial;
     shared->references = 1;
-    for (size_t i = 0; i < LIVE_BLOCKS_MAX; i++) {
-        list_init(&shared->results[i].link);
-    }
     list_init(&shared->link);
     list_append(bucket, &shared->link);
     *shared_out = shared;
     return 0;
+}
+
+struct filter_result *shared_filter_result(struct shared_filter *shared, uint64_t sequence)
+{
+    static_assert(LIVE_BLOCKS_MAX % RESULTS_PER_PAGE == 0, "each live block has its own slot");
+    struct filter_result **page = &shared->pages[sequence / RESULTS_PER_PAGE % RESULT_PAGES];
+    if (!*page) {
+        *page = calloc(RESULTS_PER_PAGE, sizeof **page);
+        if (!*page) {
+            return NULL;
+        }
+        for (size_t i = 0; i < RESULTS_PER_PAGE; i++) {
+            list_init(&(*page)[i].link);
+        }
+    }
+    return &(*page)[sequence % RESULTS_PER_PAGE];
+}
+
+void shared_filter_drop_results(struct shared_filter *shared)
+{
+    for (size_t at = 0; at < RESULT_PAGES; at++) {
+        struct filter_result *page = shared->pages[at];
+        if (!page) {
+            continue;
+        }
+        for (size_t i = 0; i < RESULTS_PER_PAGE; i++) {
+            list_remove(&page[i].link);
+            block_unref(page[i].block);
+        }
+        free(page);
+        shared->pages[at] = NULL;
+    }
 }
 
 void shared_filter_put(struct shared_filter *shared)
@@ -91,10 +120,7 @@ void shared_filter_put(struct shared_filter *shared)
     if (!shared || --shared->references > 0) {
         return;
     }
-    for (size_t i = 0; i < LIVE_BLOCKS_MAX; i++) {
-        list_remove(&shared->results[i].link);
-        block_unref(shared->results[i].block);
-    }
+    shared_filter_drop_results(shared);
     if (shared->cache) {
         shared->table->caches_count--;
         filter_cache_free(shared->cache);

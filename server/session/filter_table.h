@@ -18,6 +18,8 @@ enum {
 #else
     LIVE_BLOCKS_MAX = 256,
 #endif
+    RESULTS_PER_PAGE = 16,
+    RESULT_PAGES = LIVE_BLOCKS_MAX / RESULTS_PER_PAGE,
 };
 
 struct filter_table {
@@ -41,7 +43,7 @@ struct shared_filter {
     struct filter_cache *cache;
     uint64_t serial; // no other filter ever has it
     uint32_t references;
-    struct filter_result results[LIVE_BLOCKS_MAX]; // by sequence
+    struct filter_result *pages[RESULT_PAGES]; // by sequence; NULL until a page is needed
 };
 
 void filter_table_init(struct filter_table *table, uint64_t seed);
@@ -51,6 +53,11 @@ void filter_table_deinit(struct filter_table *table); // all filters must be bac
 int shared_filter_get(struct filter_table *table, struct filter *filter,
                       struct shared_filter **shared_out) MUST_CHECK;
 void shared_filter_put(struct shared_filter *shared); // NULL is fine
+
+// Returns the slot for the live block with this sequence, or NULL without memory.
+struct filter_result *shared_filter_result(struct shared_filter *shared, uint64_t sequence);
+// Frees all results. They are computed again when they are needed.
+void shared_filter_drop_results(struct shared_filter *shared);
 
 // Bit i set: event i of the plain body matches, but for its time.
 uint64_t shared_filter_positions(struct shared_filter *shared, struct bytes body, uint16_t count);

@@ -177,7 +177,10 @@ struct live_block *live_blocks_find(struct live_blocks *live, uint64_t ordinal)
 int live_block_filtered(struct live_block *live_block, struct shared_filter *filter,
                         struct selection_scratch *scratch, struct block **block_out)
 {
-    struct filter_result *result = &filter->results[live_block->sequence % LIVE_BLOCKS_MAX];
+    struct filter_result *result = shared_filter_result(filter, live_block->sequence);
+    if (!result) {
+        return ERR_MEMORY;
+    }
     if (result->sequence != live_block->sequence) {
         assert(!result->block);
         const struct selection selection = {.filter = filter};
@@ -239,7 +242,9 @@ static int join(struct live_joined *joined, struct live_blocks *live,
     version_vector_clear(&joined->last);
     for (uint64_t at = joined->from; at < joined->from + blocks->count && err == 0; at++) {
         const struct live_block *live_block = &live->ring[at % LIVE_BLOCKS_MAX];
-        struct block *block = filter->results[at % LIVE_BLOCKS_MAX].block;
+        const struct filter_result *result = shared_filter_result(filter, at);
+        assert(result && result->sequence == at); // `measure` has computed it
+        struct block *block = result->block;
         if (block && blocks->full == 1) {
             made = block_ref(block);
         } else if (block) {

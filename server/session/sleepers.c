@@ -197,6 +197,9 @@ void subscription_try_sleep(struct subscription *subscription)
     tree_insert(&sleepers->by_progress, &sleeper->by_progress);
     list_remove(&subscription->wait_link);
     sleeper->is_asleep = true;
+    if (subscription->filter->references == 1) { // its only user has passed all live blocks
+        shared_filter_drop_results(subscription->filter);
+    }
 }
 
 void subscription_wake(struct subscription *subscription)

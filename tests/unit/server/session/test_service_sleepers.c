@@ -79,6 +79,22 @@ START_TEST(commits_do_not_visit_subscriptions_of_other_names)
 }
 END_TEST
 
+START_TEST(sleepers_keep_no_results_of_their_filters)
+{
+    begin();
+    subscribe_all("/other/", "");
+    commit_singly(10);
+    ck_assert_uint_eq(count_sleeping(), STREAMS);
+    for (unsigned i = 0; i < STREAMS; i++) {
+        const struct shared_filter *filter = session_subscription(client.session, i + 1)->filter;
+        for (size_t page = 0; page < RESULT_PAGES; page++) {
+            ck_assert_ptr_null(filter->pages[page]);
+        }
+    }
+    end();
+}
+END_TEST
+
 START_TEST(sleepers_get_every_event_of_their_names_and_patterns)
 {
     for (size_t i = 0; i < 2; i++) {
@@ -145,6 +161,7 @@ int main(void)
 {
     Suite *suite = suite_create("server/service_sleepers");
     suite_add(suite, commits_do_not_visit_subscriptions_of_other_names);
+    suite_add(suite, sleepers_keep_no_results_of_their_filters);
     suite_add(suite, sleepers_get_every_event_of_their_names_and_patterns);
     suite_add(suite, sleepers_get_events_of_blocks_that_have_left_the_loop);
     suite_add(suite, sleeper_is_told_of_an_event_that_is_removed_before_its_turn);
