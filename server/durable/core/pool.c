@@ -7,7 +7,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-enum { SLAB_ITEMS_MIN = 32, SLAB_ITEMS_MAX = 4096 };
+// Each of thousands of idle groups keeps its first slab.
+enum { SLAB_ITEMS_MIN = 4, SLAB_ITEMS_MAX = 4096 };
 
 struct pool_item {
     struct pool_item *next;
