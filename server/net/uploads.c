@@ -14,13 +14,11 @@
 #include "server/net/uploads.h"
 
 #include <assert.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <sys/ioctl.h>
 
 #include "server/frontend/frontend.h"
 #include "server/net/connection.h"
 #include "server/net/net_state.h"
+#include "server/net/vanished.h"
 
 enum {
     LARGE_BYTES = 64 * 1024,
@@ -360,14 +358,9 @@ static void forbid_pauses_in_long_queue(struct uploads *uploads)
 // Asks the socket, so that neither a long line nor a busy node makes a sender look idle.
 static bool has_paused_briefly(const struct connection *connection)
 {
-    struct tcp_info info = {0}; // stays zero for a Unix socket
-    socklen_t length = sizeof info;
-    int unread = 0;
-    (void)getsockopt(connection->fd, IPPROTO_TCP, TCP_INFO, &info, &length);
     int64_t silent_ns = connection->loop->now.ns - connection->upload.read_at.ns;
-    return !connection->is_saturated &&
-           silent_ns >= SHORT_PAUSE_NS + 2 * (int64_t)info.tcpi_rtt * 1000 &&
-           ioctl(connection->fd, FIONREAD, &unread) == 0 && unread == 0;
+    return !connection->is_saturated && !socket_has_unread(connection->fd) &&
+           silent_ns >= SHORT_PAUSE_NS + 2 * socket_round_trip_ns(connection->fd);
 }
 
 static void refuse_briefly_paused_leader(struct loop *loop)

@@ -30,3 +30,17 @@ bool socket_has_unsent(int fd)
     return ioctl(fd, SIOCOUTQNSD, &unsent) == 0 && unsent > 1 &&
            getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_state != TCP_CLOSE;
 }
+
+bool socket_has_unread(int fd)
+{
+    int unread = 0;
+    return ioctl(fd, SIOCINQ, &unread) == 0 && unread > 0;
+}
+
+int64_t socket_round_trip_ns(int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t size = sizeof info;
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_rtt * INT64_C(1000)
+                                                                    : 0;
+}

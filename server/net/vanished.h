@@ -10,3 +10,9 @@ bool socket_is_vanished(int fd, uint32_t after_ms);
 
 // Whether a TCP connection is alive and holds bytes for which the other side has no room yet.
 bool socket_has_unsent(int fd);
+
+// Whether received bytes wait to be read.
+bool socket_has_unread(int fd);
+
+// The kernel's estimate; 0 without TCP.
+int64_t socket_round_trip_ns(int fd);
