@@ -66,7 +66,7 @@ static uint32_t find_wave_size(const struct enforcement *enforcement, uint64_t w
         return last->table.due_count;
     }
     // A partial wave clears none of the pacer's backlog, and takes the room of the next whole wave.
-    return is_wave_being_swept(enforcement) ? 0 : (uint32_t)room;
+    return waiting >= WAITING_REMOVALS_FEW && is_wave_being_swept(enforcement) ? 0 : (uint32_t)room;
 }
 
 int last_wave_plan(struct enforcement *enforcement)
