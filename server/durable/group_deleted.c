@@ -14,8 +14,9 @@ static bool has_compact_format(const struct groups *groups)
 
 bool groups_has_room(const struct groups *groups, const struct durable *durable)
 {
-    bool is_counted = durable && durable->deletion_serial == 0;
-    return is_counted || groups->durables_count - groups->deleted.count < SUBSCRIPTIONS_MAX;
+    bool is_counted = durable && durable->deletion_serial == 0 && !durable->is_only_replayed;
+    uint32_t count = groups->durables_count - groups->deleted.count - groups->only_replayed_count;
+    return is_counted || count < SUBSCRIPTIONS_MAX;
 }
 
 // The table then holds today's subscriptions, and those of the replayed moment.
@@ -41,6 +42,8 @@ void durable_note_deletion(struct durable *durable)
 {
     struct deleted_names *deleted = &durable->groups->deleted;
     bool is_deleted = !event_id_is_none(subscription_fold_only_deletion(durable->fold));
+    durable->groups->only_replayed_count -= durable->is_only_replayed;
+    durable->is_only_replayed = false;
     if (is_deleted && durable->deletion_serial == 0) {
         durable->deletion_serial = ++deleted->serial;
         deleted->count++;

@@ -220,7 +220,10 @@ int groups_fold_event(struct groups *groups, struct bytes space, struct event_id
         complain(groups, name, id, "there are too many subscriptions");
         return 0;
     }
-    err = durable ? 0 : durable_add(groups, name, &durable);
+    if (!durable && (err = durable_add(groups, name, &durable)) == 0 && is_replayed) {
+        durable->is_only_replayed = true;
+        groups->only_replayed_count++;
+    }
     if (err || is_replayed) {
         return err ? err : take_replayed(groups, durable, &event);
     }

@@ -104,6 +104,7 @@ struct durable {
     uint64_t told_serial;                // removals up to this serial need no further notice
     struct durable_metrics metrics;
     uint64_t deletion_serial; // 0 unless it is one of the deleted_names
+    bool is_only_replayed;    // a refold has added it, and its live fold is empty
     bool has_pinned_key;
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];
@@ -212,6 +213,7 @@ struct groups {
     uint32_t durables_capacity;
     struct deleted_names deleted;
     struct groups_refold refold;
+    uint32_t only_replayed_count; // of durables
     struct list_node hostings;
     struct list_node ready;
     struct list_node changes;    // being written

@@ -8,7 +8,8 @@ enum { OTHER_ACTOR = 9, ENOUGH_TO_FORGET = 2 * DELETED_NAMES_KEPT + 1 };
 static struct cluster_fixture fixture;
 
 // Gives the groups one event for each of these numbered names, as if from another member.
-static void take_many(enum subscription_event_kind kind, unsigned first, unsigned count)
+static void fold_many(enum subscription_event_kind kind, unsigned first, unsigned count,
+                      bool is_replayed)
 {
     const struct version_vector nothing = {0};
     struct buffer start = {0};
@@ -22,11 +23,17 @@ static void take_many(enum subscription_event_kind kind, unsigned first, unsigne
     for (unsigned i = first; err == 0 && i < first + count; i++) {
         char space[64];
         snprintf(space, sizeof space, SUBSCRIPTIONS_NAMESPACE "n%06u", i);
-        err = groups_take_event(groups_of(&fixture), bytes_of_text(space), id, buffer_bytes(&data));
+        err = groups_fold_event(groups_of(&fixture), bytes_of_text(space), id, buffer_bytes(&data),
+                                is_replayed);
     }
     ck_assert_int_eq(err, 0);
     buffer_deinit(&start);
     buffer_deinit(&data);
+}
+
+static void take_many(enum subscription_event_kind kind, unsigned first, unsigned count)
+{
+    fold_many(kind, first, count, false);
 }
 
 static struct told ask_change(enum subscription_event_kind kind, const char *name)
@@ -167,6 +174,20 @@ START_TEST(a_refold_does_not_disturb_the_next_group_of_a_forgotten_name)
 }
 END_TEST
 
+START_TEST(replayed_names_take_no_room_until_the_refold_ends)
+{
+    groups_open(&fixture);
+    struct groups *groups = groups_of(&fixture);
+    ck_assert_int_eq(groups_begin_refold(groups), 0);
+    fold_many(SUBSCRIPTION_CREATED, 0, SUBSCRIPTIONS_MAX + 1, true);
+    fold_many(SUBSCRIPTION_DELETED, 0, 1, true);
+    ck_assert_ptr_null(groups_refuse_creation(groups, NULL));
+    groups_end_refold(groups);
+    ck_assert_ptr_nonnull(groups_refuse_creation(groups, NULL));
+    groups_close(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("group_deleted");
@@ -177,5 +198,6 @@ int main(void)
     suite_add(suite, a_late_creation_does_not_replace_the_next_one_of_a_forgotten_name);
     suite_add(suite, a_creation_that_found_no_room_counts_after_deletions);
     suite_add(suite, a_refold_does_not_disturb_the_next_group_of_a_forgotten_name);
+    suite_add(suite, replayed_names_take_no_room_until_the_refold_ends);
     return check_main(suite);
 }
