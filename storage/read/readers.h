@@ -3,12 +3,21 @@
 
 #include "storage/store_state.h"
 
+// The last empty range that a read has sought backwards. It may be outdated, torn, or of another
+// actor, so it is checked before each use.
+struct range_hint {
+    _Atomic uint64_t first;
+    _Atomic uint64_t last;
+};
+enum { RANGE_HINTS = 61 }; // by actor; a prime, so that the first series and members differ
+
 struct readers {
     pthread_mutex_t lock;
     pthread_cond_t changed;
     struct read_list waiting;
     bool interrupted;
     _Atomic uint64_t latest_bytes; // of all `struct latest`
+    struct range_hint range_hints[RANGE_HINTS];
 };
 
 struct readers *readers_new(void); // NULL: no memory

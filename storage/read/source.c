@@ -13,10 +13,15 @@
 #include "proto/base/planted.h"
 #include "storage/indexer/indexer.h"
 #include "storage/read/passage.h"
+#include "storage/read/readers.h"
 #include "storage/read/steps.h"
 #include "storage/removal/hidden.h"
 
-enum { SKIPS_BEFORE_SEEK = 64, PASSES_BEFORE_PAUSE = 4096 };
+enum {
+    SKIPS_BEFORE_SEEK = 64,
+    PASSES_BEFORE_PAUSE = 4096,
+    LONG_RANGE_COUNTERS = IS_CHECKED ? 8 : 512,
+};
 
 struct chunk_source {
     struct store *store;
@@ -81,13 +86,33 @@ static uint64_t hit_positions(const struct chunk_source *source, const struct ch
                              version_vector_get(&source->upper, header->actor));
 }
 
+// As strand_find. A seek backwards into an empty range passes a tombstone for each of its chunks,
+// and many reads begin at the same place: where the index ends.
+static int find_place_by_hint(struct chunk_source *source, uint16_t actor, uint64_t counter,
+                              struct chunk_place *place_out)
+{
+    struct range_hint *hint = &source->store->readers->range_hints[actor % RANGE_HINTS];
+    uint64_t first = atomic_load(&hint->first);
+    if (first < counter && counter <= atomic_load(&hint->last) &&
+        strand_find_from(source->strands, actor, first, place_out) == 0 &&
+        place_out->first <= counter && counter <= place_out->record.last) {
+        return 0;
+    }
+    int result = strand_find(source->strands, actor, counter, place_out);
+    if (result == 0 && place_out->record.is_empty && place_out->first < counter) {
+        atomic_store(&hint->first, place_out->first);
+        atomic_store(&hint->last, place_out->record.last);
+    }
+    return result;
+}
+
 // The first counter of the first chunk of `actor` that ends at or above `from` and whose key is
 // not below `key`. 0, STRAND_NONE, ERR_*.
 static int strand_next_wanted(struct chunk_source *source, uint16_t actor, uint64_t from,
                               struct event_id key, uint64_t *first_out)
 {
     struct chunk_place place;
-    int result = strand_find(source->strands, actor, from, &place);
+    int result = find_place_by_hint(source, actor, from, &place);
     if (result < 0) {
         return result;
     }
@@ -600,6 +625,15 @@ int source_current(struct chunk_source *source, struct source_chunk *chunk_out,
     return 0;
 }
 
+// A step would pass the tombstones of the range. With several strands a seek may be worse, because
+// it lands inside their ranges.
+static bool should_jump_over_range(const struct chunk_source *source)
+{
+    const struct chunk_header *header = &source->scan_header;
+    return chunk_is_empty(header) && source->passage.count == 1 &&
+           chunk_last(header) - header->first >= LONG_RANGE_COUNTERS;
+}
+
 void source_next(struct chunk_source *source)
 {
     struct event_id taken = {
@@ -612,8 +646,8 @@ void source_next(struct chunk_source *source)
     } else {
         assert(source->scan_ready);
         source->scan_ready = false;
-        source->must_seek = source->is_loaded;
-        if (!source->is_loaded) {
+        source->must_seek = source->is_loaded || should_jump_over_range(source);
+        if (!source->must_seek) {
             disk_iterator_next(source->chunks);
         }
         source->is_loaded = false;

@@ -5,6 +5,7 @@
 #include "proto/model/format.h"
 #include "proto/model/subscription_event.h"
 #include "proto/model/trimmed.h"
+#include "storage/read/source.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -305,6 +306,32 @@ START_TEST(a_step_that_ends_inside_a_produce_causes_no_seek_back_through_the_ran
 }
 END_TEST
 
+START_TEST(only_the_first_read_from_inside_a_swept_range_seeks_back_through_it)
+{
+    fixture_init(&fixture, test_seed());
+    open_counting();
+    for (unsigned i = 0; i < 10; i++) {
+        fixture_produce(&fixture, LONG_PRODUCE_EVENTS);
+    }
+    const struct version_entry head = fixture.store->published.vector.entries[0];
+    fixture_remove_held(&fixture, "/kind*/*");
+    sweep_all();
+    counting_ops.iterator_seek_for_prev = count_long_seek;
+    struct version_vector lower = {0};
+    ck_assert_int_eq(version_vector_raise(&lower, head.actor, head.counter - 100), 0);
+    for (unsigned i = 0; i < 3; i++) {
+        struct chunk_source *source;
+        ck_assert_int_eq(
+            source_open(fixture.store, NULL, &lower, &fixture.store->published.vector, 0, &source),
+            0);
+        source_close(source);
+    }
+    ck_assert_uint_eq(long_seeks, 1);
+    version_vector_deinit(&lower);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("many_removals");
@@ -316,5 +343,6 @@ int main(void)
     suite_add(suite, a_page_does_not_read_the_removed_names_after_its_last_name);
     suite_add(suite, a_hurried_sweep_does_not_wait_for_the_trims_of_many_names);
     suite_add(suite, a_step_that_ends_inside_a_produce_causes_no_seek_back_through_the_range);
+    suite_add(suite, only_the_first_read_from_inside_a_swept_range_seeks_back_through_it);
     return check_main(suite);
 }
