@@ -125,6 +125,9 @@ void series_ask_consent(struct replica *replica, struct link *link, const struct
         .actor = is_taken ? question->actor : 0,
         .counter = replica->series.voting.saved.incarnation,
     };
+    if (!is_taken) {
+        replica->series.expected_until = instant_add(replica->now, duration_ms(WANTED_MS));
+    }
     answer_send(replica, link, &answer);
 }
 

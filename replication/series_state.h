@@ -147,6 +147,7 @@ struct series_state {
     struct voting_state voting;
     struct leading_state leading;
     struct series_admission admission;
+    struct instant expected_until; // this node has consented to a series, which may have a leader
 };
 
 // --- series.c: for replica.c -------------------------------------------------------------------

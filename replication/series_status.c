@@ -87,15 +87,9 @@ void replica_series(const struct replica *replica, struct series_status *status_
 // it.
 static bool may_be_opening(const struct replica *replica)
 {
-    const struct joining_state *joining = &replica->joining;
     struct replica_link links[LINKS_MAX];
-    for (uint32_t i = 0; i < joining->consents_count; i++) {
-        uint16_t actor = joining->consents[i].actor;
-        if (actor >= SERIES_ACTOR_MIN && !membership_of_actor(&replica->members, actor)) {
-            return replica_links(replica, links) + 1 >= replica_active_count(replica);
-        }
-    }
-    return false;
+    return !instant_reached(replica->series.expected_until, replica->now) &&
+           replica_links(replica, links) + 1 >= replica_active_count(replica);
 }
 
 bool replica_series_has_majority(const struct replica *replica)

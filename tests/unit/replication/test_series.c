@@ -70,6 +70,18 @@ START_TEST(a_member_consents_to_one_series_only)
 }
 END_TEST
 
+START_TEST(a_member_that_has_consented_expects_a_leader_for_a_while)
+{
+    fixture_open_without_series();
+    ck_assert(!replica_series_has_majority(fixture.replica));
+    ck_assert_int_eq(ask(ASK_SERIES, SERIES, 3 << 16), ANSWER_OK);
+    ck_assert(replica_series_has_majority(fixture.replica));
+    fixture_run(5000);
+    ck_assert(!replica_series_has_majority(fixture.replica));
+    fixture_close();
+}
+END_TEST
+
 START_TEST(a_series_is_sealed_when_a_majority_can_never_vote_again)
 {
     fixture_open();
@@ -308,5 +320,6 @@ int main(void)
     suite_add_loop(suite, a_seal_leaves_the_quarantine_to_the_history_that_it_drops, 0, 2);
     suite_add_loop(suite, commands_that_could_lose_numbered_events_are_refused, 0, 2);
     suite_add_loop(suite, a_minute_without_a_leader_raises_an_alarm, 0, 3);
+    suite_add(suite, a_member_that_has_consented_expects_a_leader_for_a_while);
     return check_main(suite);
 }
