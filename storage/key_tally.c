@@ -182,6 +182,38 @@ void key_tally_forget(struct key_tally *tally)
     pthread_mutex_unlock(&tally->lock);
 }
 
+// Empty if the name does not begin with a slash.
+static struct bytes top_folder_of(struct bytes name)
+{
+    if (name.length == 0 || name.data[0] != '/') {
+        return bytes_of("", 0);
+    }
+    const uint8_t *end = memchr(name.data + 1, '/', name.length - 1);
+    return end ? bytes_of(name.data, (size_t)(end - name.data)) : name;
+}
+
+// Adds the top folder of the name to `set`, and returns whether `other` may have it.
+static bool add_folder(const struct key_tally *tally, struct bytes name, struct key_folders *set,
+                       const struct key_folders *other)
+{
+    uint64_t bit = hash64_keyed(top_folder_of(name), tally->seed) % KEY_FOLDER_BITS;
+    set->words[bit / 64] |= UINT64_C(1) << bit % 64;
+    return other->words[bit / 64] >> bit % 64 & 1;
+}
+
+// A policy removes by pattern every second, but mostly in a folder that has no keys.
+static void note_pattern(struct key_tally *tally, struct bytes pattern)
+{
+    struct bytes folder = top_folder_of(pattern);
+    bool is_literal = folder.length > 0;
+    for (size_t i = 0; is_literal && i < folder.length; i++) {
+        is_literal = strchr("*?[{\\", folder.data[i]) == NULL;
+    }
+    if (!is_literal || add_folder(tally, pattern, &tally->removed_folders, &tally->folders)) {
+        stop_following(tally);
+    }
+}
+
 // An append changes nothing for a key that exists, and a removal nothing for one that does not,
 // unless a running round is about to record an older state.
 static void note_name(struct key_tally *tally, struct bytes name, bool is_append)
@@ -206,6 +238,7 @@ static void note_name(struct key_tally *tally, struct bytes name, bool is_append
         return;
     }
     entry->noted = (noted | 1U << tally->parity) & 3;
+    (void)add_folder(tally, name, &tally->folders, &tally->removed_folders);
 }
 
 static void note_removal(struct key_tally *tally, const struct removal *removal)
@@ -218,7 +251,7 @@ static void note_removal(struct key_tally *tally, const struct removal *removal)
             note_name(tally, detail.name, false);
         }
     } else if (!namespace_is_system(removal->names.text)) {
-        stop_following(tally);
+        note_pattern(tally, removal->names.text);
     }
 }
 
@@ -283,6 +316,7 @@ void key_tally_begin_round(struct key_tally *tally)
     tally->is_listing = !atomic_exchange(&tally->is_following, true);
     if (tally->is_listing) {
         keep_only_pins(tally);
+        tally->folders = tally->removed_folders = (struct key_folders){0};
     }
     tally->round = tally->next;
     tally->round.is_listing = tally->is_listing;
@@ -299,6 +333,10 @@ int key_tally_set(struct key_tally *tally, struct bytes name, uint64_t length)
     bool is_in_subset = tally->subset && filter_matches(tally->subset, name);
     struct key_entry *entry;
     pthread_mutex_lock(&tally->lock);
+    if (length > 0 && add_folder(tally, name, &tally->folders, &tally->removed_folders) &&
+        tally->is_listing) {
+        stop_following(tally); // the length may be older than that removal
+    }
     int err = ensure_entry(tally, hash_of(tally, name), tally->bytes_max, &entry);
     if (err == 0) {
         count_entry(&tally->totals, entry, UINT64_MAX);

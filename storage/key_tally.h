@@ -28,6 +28,12 @@ struct key_round {
     uint64_t serial;  // and the removals
 };
 
+// A Bloom filter, with one hash, of the top folders of names: "/a" for "/a/b", and for "/a".
+enum { KEY_FOLDER_BITS = 4096 };
+struct key_folders {
+    uint64_t words[KEY_FOLDER_BITS / 64];
+};
+
 struct key_tally {
     pthread_mutex_t step_lock; // for a whole step of a count, and these members; taken first
     struct filter *subset;     // NULL: none was asked for
@@ -49,6 +55,9 @@ struct key_tally {
     uint64_t noted_events; // since the last round began
     uint64_t noted_names;
     uint64_t holes; // changes when events vanish without a removal
+    // Since the last listing began:
+    struct key_folders folders;         // of the keys and the noted names
+    struct key_folders removed_folders; // of the removals by pattern
     struct key_entry *entries;
     size_t capacity; // a power of two, or 0
     size_t count;
