@@ -164,6 +164,13 @@ class Cluster:
             node.set_first_format()
         self.start()
 
+    def restart_with_second_format(self):
+        """As if version 0.3.0 had founded the cluster."""
+        for node in self.nodes.values():
+            node.stop()
+            node.set_second_format()
+        self.start()
+
     def add(self, number, *options):
         """One more node, not started."""
         self.nodes[number] = Node(self, number, options or self.options)

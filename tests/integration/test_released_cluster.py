@@ -145,10 +145,8 @@ def use_format_of(version, cluster):
     """Restarts the cluster with the newest format that the version can read."""
     if version in FORMAT_1_VERSIONS:
         cluster.restart_with_first_format()
-        return
-    for node in cluster.nodes.values():
-        node.stop()
-    cluster.start()
+    else:
+        cluster.restart_with_second_format()
 
 
 def check_names(cluster):

@@ -131,7 +131,13 @@ def removals_take_the_events_of_a_member_that_only_started_alone(folder):
 
 def remove_by_time_behind_a_seal(folder, program):
     """Only node 2, which runs the program, has the last events of node 3. Returns what remains."""
-    with Cluster(folder, 3, "--start-wait", "100ms") as cluster:
+    with Cluster(folder, 3, "--start-wait", "100ms", start=False) as cluster:
+        for node in cluster.nodes.values():
+            node.program = program  # so that the cluster gets a format which it can read
+        cluster.start()
+        cluster[1].program = cluster[3].program = SERVER
+        cluster[3].restart()
+        cluster.wait_ready()
         first, holder, retired = cluster[1], cluster[2], cluster[3]
         first.stop()
         retired.produce("/a", "older")
@@ -141,7 +147,6 @@ def remove_by_time_behind_a_seal(folder, program):
         wait_until(first.may_produce, "node 1 produces alone")
         first.produce_lines("/b", map(str, range(100)))  # its counters pass those of node 3
         first.stop()
-        holder.program = program
         holder.start()
         retired.start()
         cluster.wait_ready()

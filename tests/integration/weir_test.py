@@ -319,6 +319,14 @@ class Server:
         with open(path, "w", encoding="utf-8") as file:
             file.writelines(["format: 2\n", *lines[1:]])
 
+    def set_second_format(self):
+        """The same for version 0.3.0."""
+        path = os.path.join(self.data, "identity")
+        with open(path, encoding="utf-8") as file:
+            lines = [line for line in file if not line.startswith("cluster-format:")]
+        with open(path, "w", encoding="utf-8") as file:
+            file.writelines([*lines, "cluster-format: 2\n"])
+
     def rss_bytes(self):
         with open(f"/proc/{self.process.pid}/status", encoding="ascii") as status:
             for line in status:
