@@ -134,10 +134,13 @@ def after_a_partition_the_busy_node_wins_unless_the_values_are_numbered(folder):
     with Cluster(folder, 3) as cluster:
         cluster[1].produce("/numbered", "older", options=("--expect", "any"))
         cluster.wait_equal()
-        cluster.proxy.part([1], [2, 3])
-        store(cluster[1], [("/busy", "")] * 1000 + [("/plain", "older")])
-        cluster[2].produce("/plain", "newer")
-        cluster[2].produce("/numbered", "newer", options=("--expect", "any", "--timeout", "60s"))
+        # The leader keeps its majority, because an election would raise the counters on that side.
+        leader = cluster[cluster[1].cluster_status()["leader"]]
+        busy, other = sorted(cluster.nodes.keys() - {leader.number})
+        cluster.proxy.part([busy], [leader.number, other])
+        store(cluster[busy], [("/busy", "")] * 1000 + [("/plain", "older")])
+        leader.produce("/plain", "newer")
+        leader.produce("/numbered", "newer", options=("--expect", "any", "--timeout", "60s"))
         cluster.proxy.rejoin()
         cluster.wait_equal()
         for node in cluster.running():
