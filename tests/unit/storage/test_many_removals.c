@@ -5,6 +5,7 @@
 #include "proto/model/format.h"
 #include "proto/model/subscription_event.h"
 #include "proto/model/trimmed.h"
+#include "storage/key_tally.h"
 #include "storage/read/source.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
@@ -332,6 +333,22 @@ START_TEST(only_the_first_read_from_inside_a_swept_range_seeks_back_through_it)
 }
 END_TEST
 
+START_TEST(a_count_lists_again_only_after_a_pattern_that_may_match_a_key)
+{
+    static const char *const PATTERNS[] = {"/logs/**", "/a/**", "/*", "/[ab]/**"};
+    test_begin(FORMAT_COMPACT);
+    fixture_produce(&fixture, 1);
+    struct key_tally *keys = fixture.store->keys;
+    key_tally_begin_round(keys);
+    ck_assert_int_eq(key_tally_set(keys, bytes_of_text("/a/b"), 1), 0);
+    key_tally_end_round(keys, true);
+    fixture_remove_held(&fixture, PATTERNS[_i]);
+    bool is_following = atomic_load(&keys->is_following);
+    ck_assert_int_eq(is_following, _i == 0);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("many_removals");
@@ -344,5 +361,6 @@ int main(void)
     suite_add(suite, a_hurried_sweep_does_not_wait_for_the_trims_of_many_names);
     suite_add(suite, a_step_that_ends_inside_a_produce_causes_no_seek_back_through_the_range);
     suite_add(suite, only_the_first_read_from_inside_a_swept_range_seeks_back_through_it);
+    suite_add_loop(suite, a_count_lists_again_only_after_a_pattern_that_may_match_a_key, 0, 4);
     return check_main(suite);
 }

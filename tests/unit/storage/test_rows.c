@@ -5,7 +5,6 @@
 #include "proto/model/namespace_row.h"
 #include "storage/index/internal.h"
 #include "storage/indexer/indexer.h"
-#include "storage/key_tally.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/disk/disk_fixture.h"
@@ -776,25 +775,6 @@ START_TEST(a_page_keeps_a_key_whose_entry_is_replaced_and_swept_while_it_waits)
 }
 END_TEST
 
-START_TEST(a_count_lists_again_only_after_a_pattern_that_may_match_a_key)
-{
-    static const char *const PATTERNS[] = {"/logs/**", "/a/**", "/*", "/{a,b}/**"};
-    struct world world;
-    struct read read;
-    world_init(&world, 1, DISK_KIND_MEMORY);
-    commit_keyed(&world, 1);
-    read_init(&read, READ_NAMESPACES);
-    read.counts_keys = read.tells_versions = true;
-    ck_assert_int_eq(filter_new(NULL, 0, &read.filter, &read.reason), 0);
-    fixture_read(&world.log, &read);
-    ck_assert(read.result == 0 && read.done);
-    fixture_remove_held(&world.log, PATTERNS[_i]);
-    ck_assert_int_eq(atomic_load(&world.log.store->keys->is_following), _i == 0);
-    read_deinit(&read);
-    world_deinit(&world);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("storage/rows");
@@ -814,6 +794,5 @@ int main(void)
     suite_add_loop(suite, a_trim_after_a_seal_leaves_the_numbers_of_the_next_series, 0, 2);
     suite_add(suite, a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits);
     suite_add(suite, a_page_keeps_a_key_whose_entry_is_replaced_and_swept_while_it_waits);
-    suite_add_loop(suite, a_count_lists_again_only_after_a_pattern_that_may_match_a_key, 0, 4);
     return check_main(suite);
 }
