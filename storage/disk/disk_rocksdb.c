@@ -410,11 +410,6 @@ void database_close(struct rocksdb_disk *disk)
     }
 }
 
-static bool is_damaged(struct disk *base, struct reason *file_out)
-{
-    return health_is_damaged(disk_of(base), file_out);
-}
-
 static void disk_rocksdb_close(struct disk *base)
 {
     struct rocksdb_disk *disk = disk_of(base);
@@ -469,7 +464,7 @@ const struct disk_ops ROCKSDB_OPS = {
     .used_bytes = used_bytes,
     .free_bytes = free_bytes,
     .memory_bytes = memory_bytes,
-    .is_damaged = is_damaged,
+    .is_damaged = tables_is_damaged,
     .damaged_range = tables_damaged_range,
     .hold = tables_hold,
     .drop_range = tables_drop_range,

@@ -97,6 +97,7 @@ void health_forget(struct rocksdb_disk *disk); // the damage that was noted is n
 
 // --- disk_rocksdb_tables.c -----------------------------------------------------------------------
 
+bool tables_is_damaged(struct disk *disk, struct reason *file_out);
 int tables_damaged_range(struct disk *disk, unsigned family, struct buffer *first_out,
                          struct buffer *last_out) MUST_CHECK;
 bool tables_hold(struct disk *disk, unsigned family, bool is_held);

@@ -110,6 +110,27 @@ static uint64_t damaged_table(struct rocksdb_disk *disk, const rocksdb_livefiles
     return 0;
 }
 
+// The note outlives a table that was dropped or merged, until the next damaged_table. A missing
+// file is damage only while RocksDB still lists it.
+bool tables_is_damaged(struct disk *base, struct reason *file_out)
+{
+    struct rocksdb_disk *disk = disk_of(base);
+    if (!health_is_damaged(disk, file_out)) {
+        return false;
+    }
+    if (!rocksdb_table_suffix(file_out->text) || !disk->db || access(file_out->text, F_OK) == 0) {
+        return true;
+    }
+    const rocksdb_livefiles_t *files = rocksdb_livefiles(disk->db);
+    uint64_t number = number_in(file_out->text);
+    bool is_needed = number == 0 || is_live(files, number);
+    rocksdb_livefiles_destroy(files);
+    if (!is_needed) {
+        reason_clear(file_out);
+    }
+    return is_needed;
+}
+
 // Merging fails for want of space, too. So what rests although no table is known to be damaged is
 // merged again, later each time.
 static void merge_again(struct rocksdb_disk *disk)

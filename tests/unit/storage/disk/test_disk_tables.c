@@ -242,6 +242,41 @@ START_TEST(a_damaged_new_table_goes_although_it_overlaps_older_tables)
 }
 END_TEST
 
+// An open iterator keeps the dropped table, and meets its damage once more.
+START_TEST(a_table_that_was_replaced_is_not_called_damaged)
+{
+    char path[PATH_MAX];
+    struct reason reason = {0};
+    struct disk_iterator *rows;
+    uint32_t found;
+    disk_fixture_init(&fixture, DISK_KIND_LOG);
+    write_range(0, 20);
+    compact_from(0);
+    disk_fixture_close(&fixture);
+    largest_table(path);
+    flip(path, 10 * VALUE_BYTES);
+    disk_fixture_reopen(&fixture);
+    ck_assert_int_eq(disk_iterator_open(fixture.disk, 0, DISK_READ_SCAN, &rows), 0);
+    time_t end = time(NULL) + WAIT_S;
+    while (read_row(9, &found) != 0 || read_row(10, &found) != 0) {
+        ck_assert_int_lt(time(NULL), end);
+        replace_damaged_range();
+    }
+    disk_iterator_seek(rows, bytes_of("", 0));
+    while (disk_iterator_is_valid(rows)) {
+        disk_iterator_next(rows);
+    }
+    ck_assert_int_eq(disk_iterator_status(rows), ERR_CORRUPT);
+    disk_iterator_close(rows);
+    while (access(path, F_OK) == 0) {
+        ck_assert_int_lt(time(NULL), end);
+        sched_yield();
+    }
+    ck_assert_msg(!disk_is_damaged(fixture.disk, &reason), "%s", reason.text);
+    disk_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(a_missing_table_is_damage_and_not_the_end)
 {
     char path[PATH_MAX];
@@ -363,6 +398,7 @@ static Suite *suite(void)
     tcase_add_test(tables, a_failed_compaction_is_not_taken_for_a_failed_flush);
     tcase_add_test(tables, a_table_that_only_a_compaction_has_read_is_named);
     tcase_add_test(tables, a_damaged_new_table_goes_although_it_overlaps_older_tables);
+    tcase_add_test(tables, a_table_that_was_replaced_is_not_called_damaged);
     suite_add_tcase(suite, tables);
     suite_add(suite, a_missing_table_is_damage_and_not_the_end);
     suite_add(suite, tables_that_found_no_room_to_be_merged_are_merged_later);
