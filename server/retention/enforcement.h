@@ -16,6 +16,7 @@ struct size_limit {
     struct version_vector counted;
     enum { SIZE_FOLLOWING, SIZE_RECOUNTING, SIZE_TAKING } stage;
     struct version_vector recounted; // the progress of a scan in the last two stages
+    struct version_vector searched;  // `taken` has all matching events up to here
     uint64_t recount_from;           // the next run of stale buckets begins here or later
     struct instant recount_began;
     struct instant rest_until;

@@ -18,6 +18,7 @@ void size_limit_deinit(struct size_limit *size)
     free(size->histogram);
     version_vector_deinit(&size->counted);
     version_vector_deinit(&size->recounted);
+    version_vector_deinit(&size->searched);
     *size = (struct size_limit){0};
 }
 
@@ -151,6 +152,7 @@ static int begin_taking(struct enforcement *enforcement, uint64_t cut)
             position_add(&enforcement->taken, newest.actor, 1, newest.counter) ||
             version_vector_copy(&size->recounted, &enforcement->taken.vector) ||
             version_vector_merge(&size->recounted, &enforcement->removed.vector) ||
+            version_vector_merge(&size->recounted, &size->searched) ||
             (!version_vector_includes(&size->recounted, &upper) &&
              tally_scan_begin(&enforcement->scan, &names, false, &size->recounted, &upper));
         err = has_failed ? ERR_MEMORY : 0;
@@ -171,8 +173,10 @@ static int take_scanned(struct enforcement *enforcement)
     if (result != SCAN_END) {
         return result;
     }
-    enforcement->size.stage = SIZE_FOLLOWING;
-    return 0;
+    struct size_limit *size = &enforcement->size;
+    bool has_searched = size->stage == SIZE_TAKING;
+    size->stage = SIZE_FOLLOWING;
+    return has_searched ? version_vector_merge(&size->searched, &size->recounted) : 0;
 }
 
 int size_limit_step(struct enforcement *enforcement)

@@ -142,6 +142,48 @@ START_TEST(a_long_log_is_cut_before_all_of_it_is_read)
 }
 END_TEST
 
+static const struct disk_ops *memory_ops;
+static uint64_t keys_read;
+
+static struct bytes count_key(const struct disk_iterator *iterator)
+{
+    keys_read++;
+    return memory_ops->iterator_key(iterator);
+}
+
+// Returns the keys of the log that the first node reads in so many rounds.
+static uint64_t produce_at_two_nodes(unsigned rounds)
+{
+    uint64_t before = keys_read;
+    for (unsigned i = 0; i < rounds; i++) {
+        for (unsigned k = 0; k < 10; k++) {
+            produce_to(0, "/a", 1, 2);
+            produce_to(1, "/b", 1, 1);
+        }
+        cluster_pass_ms(&cluster, 600);
+    }
+    return keys_read - before;
+}
+
+START_TEST(a_cut_does_not_search_the_old_events_of_a_member_without_matching_ones)
+{
+    static struct disk_ops counting_ops;
+    keeper_cluster_open(2);
+    cluster.sweeps = true;
+    memory_ops = cluster.nodes[0].log->ops;
+    counting_ops = *memory_ops;
+    counting_ops.iterator_key = count_key;
+    cluster.nodes[0].log->ops = &counting_ops;
+    set_policy(0, "/a*", (struct policy){.events = 100});
+    (void)produce_at_two_nodes(10);
+    uint64_t young = produce_at_two_nodes(5);
+    (void)produce_at_two_nodes(80);
+    ck_assert_uint_le(produce_at_two_nodes(5), 2 * young);
+    ck_assert_uint_le(count_of(0, "/a"), 120);
+    keeper_cluster_close();
+}
+END_TEST
+
 // --- Age -----------------------------------------------------------------------------------------
 
 START_TEST(events_expire_within_a_hundredth_of_their_age)
@@ -427,6 +469,7 @@ int main(void)
     suite_add_loop(suite, events_that_were_given_up_as_lost_do_not_count, 0, 2);
     suite_add(suite, a_restart_repeats_no_removal);
     suite_add_loop(suite, a_long_log_is_cut_before_all_of_it_is_read, 0, 3);
+    suite_add(suite, a_cut_does_not_search_the_old_events_of_a_member_without_matching_ones);
     suite_add(suite, events_expire_within_a_hundredth_of_their_age);
     suite_add(suite, a_timestamp_from_the_future_holds_up_only_its_own_events);
     suite_add(suite, old_events_that_arrive_late_expire_too);
