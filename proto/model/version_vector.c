@@ -201,6 +201,18 @@ bool version_vector_includes(const struct version_vector *a, const struct versio
     return true;
 }
 
+uint64_t version_vector_distance(const struct version_vector *lower,
+                                 const struct version_vector *upper)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < upper->count; i++) {
+        uint64_t from = version_vector_get(lower, upper->entries[i].actor);
+        uint64_t span = upper->entries[i].counter > from ? upper->entries[i].counter - from : 0;
+        sum = span < COUNTER_MAX - sum ? sum + span : COUNTER_MAX;
+    }
+    return sum;
+}
+
 bool version_vector_equal(const struct version_vector *a, const struct version_vector *b)
 {
     if (a->count != b->count) {

@@ -63,6 +63,10 @@ static inline bool version_vector_covers(const struct version_vector *vector, st
 bool version_vector_includes(const struct version_vector *a, const struct version_vector *b);
 bool version_vector_equal(const struct version_vector *a, const struct version_vector *b);
 
+// Returns how many counters `upper` has above `lower`, over all actors, but at most COUNTER_MAX.
+uint64_t version_vector_distance(const struct version_vector *lower,
+                                 const struct version_vector *upper);
+
 // Text: '@' and "counter.actor" sorted by actor, joined by commas; the empty vector is "@".
 int version_vector_format(const struct version_vector *vector, struct buffer *out) MUST_CHECK;
 

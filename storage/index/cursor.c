@@ -1,6 +1,7 @@
 // A cursor selects the namespaces that its filter matches, once, and merges their sources in a
 // heap by chunk key. It is opened only when that promises to be cheaper than scanning the log:
-// estimates say how many chunks would be fetched, and the groups how many blocks looked at.
+// estimates say how many chunks would be fetched, and the groups how many blocks looked at. A
+// short scan also limits the walk through the names.
 
 #include "storage/index/internal.h"
 
@@ -13,14 +14,16 @@ enum {
     SELECTED_MAX = 4096,
     EXAMINED_MIN = 65536, // names; beyond it as many as a scan of the log is worth
     EXAMINED_EVENTS = 64,
-    SAMPLED_MAX = 64,       // namespaces whose hits are estimated
-    HITS_AHEAD_MAX = 65536, // over all sources
+    EXAMINED_PER_SELECTED = 8, // so many names that do not match cost as much as one that does
+    SAMPLED_MAX = 64,          // namespaces whose hits are estimated
+    HITS_AHEAD_MAX = 65536,    // over all sources
     HITS_AHEAD_EACH_MAX = 1024,
     HITS_AHEAD_EACH_MIN = 16,
 };
 
 // Nanoseconds, measured roughly; only their ratios matter.
 enum { COST_SCAN_EVENT = 50, COST_SCAN_CHUNK = 300, COST_HIT = 8000, COST_BLOCK = 1000 };
+enum { COST_NAME = 2000 }; // with its share of the estimate, the source and the first seek
 
 struct index_cursor {
     struct index *index;
@@ -49,13 +52,33 @@ static int compare_numbers(const void *left, const void *right)
     return a < b ? -1 : a > b;
 }
 
+static uint64_t whole_scan_cost(const struct index_state *state, struct index_scan scan)
+{
+    return state->events * COST_SCAN_EVENT + state->chunks * (COST_SCAN_CHUNK + scan.chunk_ns);
+}
+
+// Returns how many names cost as much as a scan of a part of the log, or UINT64_MAX.
+static uint64_t affordable_names(const struct index_state *state, struct index_scan scan)
+{
+    if (scan.is_ruled_out || scan.counters == 0 || scan.counters >= state->events) {
+        return UINT64_MAX;
+    }
+    uint64_t names = whole_scan_cost(state, scan) / state->events * scan.counters / COST_NAME;
+    return names > PATTERNS_MAX ? names : PATTERNS_MAX;
+}
+
 // The numbers of all names that match. INDEX_SCAN: too many of them, or too many to look at.
 static int select_names(struct index *index, const struct index_view *view,
-                        const struct filter *filter, struct index_selection *selection)
+                        const struct filter *filter, struct index_scan scan,
+                        struct index_selection *selection)
 {
     struct name_walk walk;
+    uint64_t affordable = affordable_names(&view->state, scan);
     uint64_t examined_max = view->state.events / EXAMINED_EVENTS;
     examined_max = examined_max < EXAMINED_MIN ? EXAMINED_MIN : examined_max;
+    if (affordable < examined_max / EXAMINED_PER_SELECTED) {
+        examined_max = affordable * EXAMINED_PER_SELECTED;
+    }
     int result = name_walk_open(&walk, index, filter, view->state.names, examined_max);
     if (result) {
         return result;
@@ -64,7 +87,7 @@ static int select_names(struct index *index, const struct index_view *view,
     struct bytes name;
     uint32_t number;
     while ((result = name_walk_next(&walk, &name, &number)) == 0) {
-        if (selection->count == SELECTED_MAX) {
+        if (selection->count == SELECTED_MAX || selection->count == affordable) {
             result = NAME_WALK_PAUSE;
             break;
         }
@@ -98,33 +121,43 @@ static uint32_t groups_count(const struct index_selection *selection)
     return groups;
 }
 
-// About how many chunks hold matching events, from a sample of the namespaces.
-static int estimate_hits(const struct index_cursor *cursor, struct index_selection *selection)
+// Finds the extents of a sample of the namespaces. If `counts_hits`, it also estimates how many
+// chunks hold matching events.
+static int estimate(const struct index_cursor *cursor, struct index_selection *selection,
+                    bool counts_hits)
 {
     uint32_t count = selection->count;
     uint32_t sampled = count < SAMPLED_MAX ? count : SAMPLED_MAX;
+    uint32_t numbers[SAMPLED_MAX];
     uint64_t sum = 0;
+    if (count == 0 || (count > SAMPLED_MAX && !counts_hits)) {
+        return 0;
+    }
     for (uint32_t i = 0; i < sampled; i++) {
-        uint32_t number = selection->numbers[(uint64_t)i * count / sampled];
-        uint64_t hits;
-        int err = index_number_estimate(cursor->read.disk, cursor->view, number, &hits,
-                                        &selection->extents[i]);
+        numbers[i] = selection->numbers[(uint64_t)i * count / sampled];
+    }
+    for (uint32_t from = 0, end = 0; from < sampled; from = end) {
+        while (end < sampled && numbers[end] / GROUP_MEMBERS == numbers[from] / GROUP_MEMBERS) {
+            end++;
+        }
+        int err = index_group_estimate(cursor->read.disk, cursor->view, numbers + from, end - from,
+                                       counts_hits ? &sum : NULL, selection->extents + from);
         if (err) {
             return err;
         }
-        sum += hits;
     }
-    selection->hits = sampled == 0 ? 0 : sum * count / sampled;
+    selection->hits = sum * count / sampled;
     return 0;
 }
 
-static int decide(const struct index_cursor *cursor, const struct index_selection *selection)
+// Bounds shorten both ways alike, so this compares them for the whole log.
+static int decide(const struct index_cursor *cursor, const struct index_selection *selection,
+                  struct index_scan scan)
 {
     const struct index_state *state = &cursor->view->state;
     uint32_t groups = groups_count(selection);
-    uint64_t scan = state->events * COST_SCAN_EVENT + state->chunks * COST_SCAN_CHUNK;
     uint64_t merge = selection->hits * COST_HIT + (uint64_t)groups * state->parts * COST_BLOCK;
-    return merge > scan ? INDEX_SCAN : 0;
+    return merge > whole_scan_cost(state, scan) ? INDEX_SCAN : 0;
 }
 
 static int add_tail_source(struct index_cursor *cursor, const struct index_selection *selection)
@@ -191,7 +224,8 @@ static int add_sources(struct index_cursor *cursor, const struct index_selection
     return add_tail_source(cursor, selection);
 }
 
-static int cursor_build(struct index_cursor *cursor, const struct filter *filter, bool may_scan)
+static int cursor_build(struct index_cursor *cursor, const struct filter *filter,
+                        struct index_scan scan)
 {
     struct index *index = cursor->index;
     struct index_selection selection = {
@@ -200,12 +234,12 @@ static int cursor_build(struct index_cursor *cursor, const struct filter *filter
     if (!selection.numbers) {
         return ERR_MEMORY;
     }
-    int result = select_names(index, cursor->view, filter, &selection);
+    int result = select_names(index, cursor->view, filter, scan, &selection);
     if (result == 0) {
-        result = estimate_hits(cursor, &selection);
+        result = estimate(cursor, &selection, !scan.is_ruled_out);
     }
-    if (result == 0 && may_scan) {
-        result = decide(cursor, &selection);
+    if (result == 0 && !scan.is_ruled_out) {
+        result = decide(cursor, &selection, scan);
     }
     if (result == 0) {
         result = add_sources(cursor, &selection);
@@ -214,7 +248,7 @@ static int cursor_build(struct index_cursor *cursor, const struct filter *filter
     return result;
 }
 
-static int cursor_open(struct index *index, const struct filter *filter, bool may_scan,
+static int cursor_open(struct index *index, const struct filter *filter, struct index_scan scan,
                        struct index_cursor **cursor_out, struct version_vector *watermark_out)
 {
     struct index_cursor *cursor = calloc(1, sizeof *cursor);
@@ -226,7 +260,7 @@ static int cursor_open(struct index *index, const struct filter *filter, bool ma
     cursor->view = index_view_take(index);
     cursor->read.disk = index->disk;
     cursor->read.view = cursor->view;
-    int result = cursor_build(cursor, filter, may_scan);
+    int result = cursor_build(cursor, filter, scan);
     index_read_end(index);
     if (result == 0) {
         result = version_vector_copy(watermark_out, &cursor->view->state.vector);
@@ -239,20 +273,21 @@ static int cursor_open(struct index *index, const struct filter *filter, bool ma
     return 0;
 }
 
-int index_cursor_open(struct index *index, const struct filter *filter,
+int index_cursor_open(struct index *index, const struct filter *filter, struct index_scan scan,
                       struct index_cursor **cursor_out, struct version_vector *watermark_out)
 {
     if (!filter || filter_is_every_name(filter)) {
         return INDEX_SCAN;
     }
-    return cursor_open(index, filter, true, cursor_out, watermark_out);
+    return cursor_open(index, filter, scan, cursor_out, watermark_out);
 }
 
 int index_cursor_open_merging(struct index *index, const struct filter *filter,
                               struct index_cursor **cursor_out,
                               struct version_vector *watermark_out)
 {
-    return cursor_open(index, filter, false, cursor_out, watermark_out);
+    const struct index_scan never = {.is_ruled_out = true};
+    return cursor_open(index, filter, never, cursor_out, watermark_out);
 }
 
 void index_cursor_close(struct index_cursor *cursor)

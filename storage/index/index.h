@@ -110,10 +110,17 @@ enum {
     INDEX_SCAN = 2, // scanning the log and filtering is cheaper than merging what matches
 };
 
+// The scan that the caller would do without a cursor.
+struct index_scan {
+    uint64_t counters; // between its bounds; 0: the whole log
+    uint64_t chunk_ns; // the caller's own work for each chunk
+    bool is_ruled_out; // the caller has chosen the index before, so costs are not compared
+};
+
 // Opens a cursor over the hits of a filter, in order of chunk keys (first, actor).
 // *watermark_out: exactly the events that this cursor can see. 0, INDEX_SCAN (many namespaces
-// match, or most events do, or the filter is "everything"), ERR_*.
-int index_cursor_open(struct index *index, const struct filter *filter,
+// match, or most events do, or the scan is short, or the filter is "everything"), ERR_*.
+int index_cursor_open(struct index *index, const struct filter *filter, struct index_scan scan,
                       struct index_cursor **cursor_out,
                       struct version_vector *watermark_out) MUST_CHECK;
 void index_cursor_close(struct index_cursor *cursor); // NULL is fine

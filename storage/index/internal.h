@@ -416,9 +416,11 @@ int index_group_totals(struct disk *disk, const struct index_view *view, uint32_
 // Where the totals' events are, and all places from that part on.
 struct index_extent index_extent_of(const struct posting_totals *summed, uint32_t part);
 
-// About how many hits a namespace has, and where; quick.
-int index_number_estimate(struct disk *disk, const struct index_view *view, uint32_t number,
-                          uint64_t *hits_out, struct index_extent *extent_out) MUST_CHECK;
+// Sets an extent for each of these namespaces, which belong to one group. Unless `hits` is NULL,
+// adds about how many hits they have. It reads only a few values.
+int index_group_estimate(struct disk *disk, const struct index_view *view, const uint32_t *numbers,
+                         uint32_t count, uint64_t *hits,
+                         struct index_extent *extents_out) MUST_CHECK;
 
 // --- Sources (source.c) ------------------------------------------------------------------
 

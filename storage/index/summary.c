@@ -10,6 +10,7 @@
 
 #include "storage/index/internal.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
@@ -185,8 +186,17 @@ struct index_extent index_extent_of(const struct posting_totals *summed, uint32_
     return extent;
 }
 
-// Adds about what all parts hold, from a few places.
-static int totals_sample(struct group_read *read, struct posting_totals *totals)
+static uint64_t hits_sum(const struct posting_totals totals[GROUP_MEMBERS])
+{
+    uint64_t hits = 0;
+    for (unsigned member = 0; member < GROUP_MEMBERS; member++) {
+        hits += totals[member].hits;
+    }
+    return hits;
+}
+
+// Estimates the hits in all parts from a few places. The read's totals must be empty.
+static int hits_sample(struct group_read *read, uint64_t *hits_out)
 {
     struct index_extent extent = {0};
     struct buffer places = {0};
@@ -198,39 +208,41 @@ static int totals_sample(struct group_read *read, struct posting_totals *totals)
         memcpy(&place, places.data + i * count / sampled * sizeof place, sizeof place);
         err = group_read_place(read, &place);
     }
-    if (sampled > 0) {
-        totals->hits = totals->hits * count / sampled;
-    }
+    *hits_out = sampled > 0 ? hits_sum(read->context) * count / sampled : 0;
     buffer_deinit(&places);
     return err;
 }
 
-int index_number_estimate(struct disk *disk, const struct index_view *view, uint32_t number,
-                          uint64_t *hits_out, struct index_extent *extent_out)
+int index_group_estimate(struct disk *disk, const struct index_view *view, const uint32_t *numbers,
+                         uint32_t count, uint64_t *hits, struct index_extent *extents_out)
 {
+    assert(count > 0);
     uint64_t wanted[GROUP_BITMAP_WORDS] = {0};
-    struct posting_totals totals[GROUP_MEMBERS];
-    struct posting_totals *of = &totals[number % GROUP_MEMBERS];
+    struct posting_totals totals[GROUP_MEMBERS] = {0};
     struct group_read read = {
         .disk = disk,
         .view = view,
         .wanted = wanted,
-        .group = number / GROUP_MEMBERS,
+        .group = numbers[0] / GROUP_MEMBERS,
         .section = totals_section,
         .context = totals,
     };
-    uint32_t part;
-    bitmap_set(wanted, number % GROUP_MEMBERS);
-    *of = (struct posting_totals){0};
-    int err = summary_read(&read, &part, totals);
-    *extent_out = index_extent_of(of, part);
-    if (!err && part > 0) {
-        of->hits = of->hits * view->state.parts / part;
-    } else if (!err) {
-        err = totals_sample(&read, of);
+    for (uint32_t i = 0; i < count; i++) {
+        assert(numbers[i] / GROUP_MEMBERS == read.group);
+        bitmap_set(wanted, numbers[i] % GROUP_MEMBERS);
     }
-    if (!err) {
-        *hits_out = of->hits + index_tail_estimate(view, number);
+    uint32_t part;
+    int err = summary_read(&read, &part, totals);
+    for (uint32_t i = 0; i < count; i++) {
+        extents_out[i] = index_extent_of(&totals[numbers[i] % GROUP_MEMBERS], part);
+    }
+    if (err == 0 && hits) {
+        uint64_t stored = part > 0 ? hits_sum(totals) * view->state.parts / part : 0;
+        err = part > 0 ? 0 : hits_sample(&read, &stored);
+        *hits += stored;
+        for (uint32_t i = 0; i < count; i++) {
+            *hits += index_tail_estimate(view, numbers[i]);
+        }
     }
     buffer_deinit(&read.value);
     return err;

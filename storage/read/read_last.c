@@ -425,8 +425,8 @@ static int backward_open_ways(struct backward *backward)
     if (backward->cache == NULL || store->index == NULL) {
         return backward_open_scan(backward);
     }
-    int result = index_open_with_passed(store, read->filter, &backward->cursor,
-                                        &backward->watermark, &backward->passed);
+    int result = index_open_with_passed(store, read->filter, (struct index_scan){0},
+                                        &backward->cursor, &backward->watermark, &backward->passed);
     if (result == INDEX_SCAN) {
         return backward_open_scan(backward);
     }

@@ -177,7 +177,7 @@ static int index_hit_order(const struct index_hit *a, const struct index_hit *b)
                             (struct event_id){.counter = b->first, .actor = b->actor});
 }
 
-int index_open_with_passed(struct store *store, const struct filter *filter,
+int index_open_with_passed(struct store *store, const struct filter *filter, struct index_scan scan,
                            struct index_cursor **cursor_out, struct version_vector *watermark_out,
                            struct buffer *passed_out)
 {
@@ -190,7 +190,7 @@ int index_open_with_passed(struct store *store, const struct filter *filter,
         }
         int result = damage_unindexed(&store->damage, passed_out, &before);
         if (result == 0) {
-            result = index_cursor_open(store->index, filter, cursor_out, watermark_out);
+            result = index_cursor_open(store->index, filter, scan, cursor_out, watermark_out);
         }
         if (result < 0 && result != ERR_MEMORY) {
             store_lose_index(store, result);
@@ -222,7 +222,9 @@ static int source_open_iterators(struct chunk_source *source, const struct filte
         result = disk_iterator_open(store->log, LOG_CHUNKS, DISK_READ_SCAN, &source->chunks);
     }
     if (result == 0 && filter != NULL && !filter_is_every_name(filter) && store->index != NULL) {
-        result = index_open_with_passed(store, filter, &source->cursor, &source->watermark,
+        const struct index_scan scan = {
+            .counters = version_vector_distance(&source->lower, &source->upper) + 1};
+        result = index_open_with_passed(store, filter, scan, &source->cursor, &source->watermark,
                                         &source->passed);
         if (result == INDEX_SCAN) {
             source->cursor = NULL;

@@ -47,6 +47,6 @@ int block_of_event(const struct chunk_header *header, struct bytes chunk, uint64
 
 // A cursor of the index, with the chunks that the index passed over (struct damaged_chunk, sorted
 // by first and actor): what they hold is not among its hits. Outcomes of index_cursor_open.
-int index_open_with_passed(struct store *store, const struct filter *filter,
+int index_open_with_passed(struct store *store, const struct filter *filter, struct index_scan scan,
                            struct index_cursor **cursor_out, struct version_vector *watermark_out,
                            struct buffer *passed_out) MUST_CHECK;

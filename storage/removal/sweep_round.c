@@ -3,6 +3,10 @@
 // alone, as many exact names as a filter takes, or all exact names if one scan is cheaper.
 // All removals with a due time form the last group.
 //
+// Most removals resume where a recent one of their name ended. A *wide* one begins far back, and
+// would make the search pass the whole history of the other names. So exact names with a wide
+// removal form groups of their own.
+//
 // When a search has ended, the group's removals are settled. A removal stays pending, with `swept`
 // raised, if chunks of its position are damaged or have not arrived.
 
@@ -22,6 +26,7 @@ enum {
     MANY_TRIMS_GATHER_MS_MAX = 8000,
     MANY_TRIMS_MAX = 8192,
     NEAR_COUNTERS = IS_CHECKED ? 2 : 1024, // a search skips no fewer, because that takes a step
+    WIDE_COUNTERS = IS_CHECKED ? 256 : 1 << 20,
     WAVE_REMOVALS_MIN = 512,
     WAVE_PAUSE_MS = 400,
     WAVE_GATHER_MS_MAX = 4000,
@@ -73,6 +78,25 @@ static bool has_work(const struct pending_removal *pending, const struct version
     for (uint32_t i = 0; i < spans_count(pending); i++) {
         struct done_range span = span_held(pending, i, held);
         if (span.first <= span.last) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_gaps(const struct pending_removal *pending)
+{
+    return pending->removal.trimmed.length > TRIMMED_HEAD_LENGTH ||
+           trimmed_is_stored_gap(pending->removal.trimmed);
+}
+
+// The search for a trim with gaps skips to its new events anyway.
+static bool is_wide(const struct pending_removal *pending, const struct version_vector *held)
+{
+    for (uint32_t i = 0; !has_gaps(pending) && i < spans_count(pending); i++) {
+        struct done_range span = span_held(pending, i, held);
+        if (span.first <= span.last &&
+            (span.first == 1 || span.last - span.first >= WIDE_COUNTERS)) {
             return true;
         }
     }
@@ -184,6 +208,7 @@ static int round_begin(struct store *store)
     atomic_store(&store->gone->sweeping_serial, serial);
     round->count = 0;
     round->prepared = 0;
+    round->wide_end = 0;
     round->finished = 0;
     round->group_end = 0;
     round->gaps_from = 0;
@@ -279,18 +304,18 @@ static int want_members(struct store *store, struct pending_removal *const *memb
 {
     struct sweep_round *round = &store->sweep->round;
     struct position counters = {0};
-    bool has_gaps = false;
+    bool is_any_gapped = false;
     for (size_t at = 0; at < count; at++) {
-        has_gaps |= members[at]->removal.trimmed.length > TRIMMED_HEAD_LENGTH ||
-                    trimmed_is_stored_gap(members[at]->removal.trimmed);
+        is_any_gapped |= has_gaps(members[at]);
     }
-    int err = has_gaps ? sweep_trims_find_new(store, members, count, &counters) : 0;
+    int err = is_any_gapped ? sweep_trims_find_new(store, members, count, &counters) : 0;
     for (uint32_t i = 0; err == 0 && i < position_spans_count(&counters); i++) {
         err = want_range(round, position_span(&counters, i));
     }
     position_deinit(&counters);
     for (size_t at = 0; at < count; at++) {
-        bool is_wanted = has_gaps && members[at]->removal.trimmed.length > 0;
+        bool is_wanted = (is_any_gapped && members[at]->removal.trimmed.length > 0) ||
+                         is_wide(members[at], &round->held);
         for (uint32_t i = 0; err == 0 && !is_wanted && i < spans_count(members[at]); i++) {
             err = want_range(round, span_held(members[at], i, &round->held));
         }
@@ -308,6 +333,29 @@ static bool is_erasure_of_ids(const struct removal *removal)
     }
     return !removal->names.is_exact ||
            (position->ranges_count == 1 && position->ranges[0].first == position->ranges[0].last);
+}
+
+// Moves the exact names with a wide member to the front. Both parts stay sorted.
+static int separate_wide_names(struct sweep_round *round)
+{
+    struct pending_removal **narrow = calloc(round->count, sizeof(struct pending_removal *));
+    struct pending_removal **members = round->members;
+    size_t narrow_count = 0;
+    if (!narrow) {
+        return ERR_MEMORY;
+    }
+    for (size_t at = 0, end = 0; at < round->count && kind_of(members[at]) == MEMBER_EXACT;) {
+        bool has_wide = false;
+        for (; end < round->count && names_compare(members[at], members[end]) == 0; end++) {
+            has_wide |= is_wide(members[end], &round->held);
+        }
+        for (; at < end; at++) {
+            *(has_wide ? &members[round->wide_end++] : &narrow[narrow_count++]) = members[at];
+        }
+    }
+    memcpy(members + round->wide_end, narrow, narrow_count * sizeof(struct pending_removal *));
+    free(narrow);
+    return 0;
 }
 
 // A removal need not look at the events that settled removals of its name have taken.
@@ -335,6 +383,9 @@ static int prepare_members(struct store *store)
         round->prepared += err == 0 ? preparation.count : 0;
     }
     record_reader_deinit(&reader);
+    if (err == 0 && round->prepared == round->count) {
+        (void)separate_wide_names(round); // without memory the searches are only wider
+    }
     return err;
 }
 
@@ -346,6 +397,7 @@ static int set_bounds(struct sweep_round *round, size_t end)
     struct sweep_search *search = &round->search;
     sweep_search_deinit(search);
     for (size_t at = round->finished; at < end; at++) {
+        search->wants_all |= is_wide(round->members[at], &round->held);
         for (uint32_t i = 0; i < spans_count(round->members[at]); i++) {
             struct done_range span = span_held(round->members[at], i, &round->held);
             if (span.first > span.last) {
@@ -373,11 +425,7 @@ static size_t exact_names_end(const struct sweep_round *round)
 
 static bool is_scan_cheaper(struct store *store, const struct sweep_search *search, size_t names)
 {
-    uint64_t counters = 0;
-    for (uint32_t i = 0; i < search->upper.count; i++) {
-        const struct version_entry *upper = &search->upper.entries[i];
-        counters += upper->counter - version_vector_get(&search->lower, upper->actor);
-    }
+    uint64_t counters = version_vector_distance(&search->lower, &search->upper);
     pthread_mutex_lock(&store->published.lock);
     uint64_t chunks = store->published.totals.chunks - store->sweep->ledger.swept.chunks;
     pthread_mutex_unlock(&store->published.lock);
@@ -394,7 +442,8 @@ static size_t list_names(const struct sweep_round *round, struct filter_entry *n
         if (*count > 0 && names_compare(round->members[end - 1], pending) == 0) {
             continue;
         }
-        if (*count == count_max || (*count > 0 && kind_of(pending) != MEMBER_EXACT)) {
+        if (*count == count_max ||
+            (*count > 0 && (kind_of(pending) != MEMBER_EXACT || end == round->wide_end))) {
             break;
         }
         names[(*count)++] = pending->removal.names;
@@ -426,9 +475,11 @@ static int group_begin(struct store *store)
     size_t end = list_names(round, names, &count);
     bool scans = false;
     int err = 0;
-    if (round->finished == 0 && count == PATTERNS_MAX) {
-        err = set_bounds(round, exact_names_end(round));
-        scans = is_scan_cheaper(store, &round->search, exact_names_end(round));
+    if ((round->finished == 0 || round->finished == round->wide_end) && count == PATTERNS_MAX) {
+        size_t alike_end =
+            round->finished < round->wide_end ? round->wide_end : exact_names_end(round);
+        err = set_bounds(round, alike_end);
+        scans = is_scan_cheaper(store, &round->search, alike_end - round->finished);
     }
     if (err == 0 && !scans) {
         err = set_bounds(round, end);

@@ -7,7 +7,10 @@
 #include "storage/read/steps.h"
 #include "storage/removal/sweep_state.h"
 
-enum { HITS_PER_STEP = 4096 }; // those that lead to no chunk included
+enum {
+    HITS_PER_STEP = 4096, // those that lead to no chunk included
+    EDIT_CHUNK_NS = 8000, // the scan looks each chunk up and loads it, as for a hit
+};
 
 void sweep_search_deinit(struct sweep_search *search)
 {
@@ -22,6 +25,10 @@ void sweep_search_deinit(struct sweep_search *search)
 static bool find_wanted(const struct store *store, uint64_t counter, struct done_range *range_out)
 {
     const struct position *wanted = &store->sweep->round.wanted;
+    if (store->sweep->round.search.wants_all) {
+        *range_out = (struct done_range){SWEEP_ANY_ACTOR, counter, COUNTER_MAX};
+        return true;
+    }
     uint32_t at =
         version_vector_get(&wanted->vector, SWEEP_ANY_ACTOR) >= counter && wanted->vector.count > 0
             ? 0
@@ -37,14 +44,14 @@ static bool find_wanted(const struct store *store, uint64_t counter, struct done
 // --- The index -----------------------------------------------------------------------------------
 
 // Returns 0, INDEX_SCAN (also if the index has passed over a damaged chunk), or ERR_MEMORY.
-static int cursor_open(struct store *store, const struct filter *filter,
+static int cursor_open(struct store *store, const struct filter *filter, struct index_scan scan,
                        struct index_cursor **cursor_out, struct version_vector *watermark_out)
 {
     struct buffer passed = {0};
     if (filter_is_every_name(filter)) {
         return INDEX_SCAN;
     }
-    int result = index_open_with_passed(store, filter, cursor_out, watermark_out, &passed);
+    int result = index_open_with_passed(store, filter, scan, cursor_out, watermark_out, &passed);
     if (result == 0 && passed.length > 0) {
         index_cursor_close(*cursor_out);
         result = INDEX_SCAN;
@@ -66,7 +73,10 @@ int sweep_search_use_index(struct store *store, struct sweep_search *search,
     struct reason ignored;
     int result = filter_new(names, count, &search->filter, &ignored);
     if (result == 0) {
-        result = cursor_open(store, search->filter, &cursor, &search->indexed);
+        const struct index_scan scan = {.counters =
+                                            version_vector_distance(&search->lower, &search->upper),
+                                        .chunk_ns = EDIT_CHUNK_NS};
+        result = cursor_open(store, search->filter, scan, &cursor, &search->indexed);
     }
     if (result != 0) {
         leave_index(search);
@@ -159,7 +169,8 @@ static int find_hits(struct store *store, const struct sweep_search *search, str
 {
     struct index_cursor *cursor;
     struct version_vector watermark = {0};
-    int result = cursor_open(store, search->filter, &cursor, &watermark);
+    const struct index_scan never = {.is_ruled_out = true};
+    int result = cursor_open(store, search->filter, never, &cursor, &watermark);
     if (result == 0) {
         result = version_vector_includes(&watermark, &search->indexed)
                      ? take_hits(store, search, cursor, last, targets)

@@ -124,6 +124,7 @@ struct sweep_search {
     struct filter *filter;       // NULL once the index has given all its hits, or is not used
     struct version_vector lower; // exclusive; the scan raises it
     struct version_vector upper;
+    bool wants_all;                // a member is wide, so round.wanted does not apply
     struct version_vector indexed; // the hits cover the events up to here
     struct event_id hit;           // the last hit that was taken
     uint64_t due_ms;         // if not 0, the search only walks the list DUE_TTL up to this time
@@ -135,11 +136,12 @@ struct sweep_round {
     struct pending_removal **members; // NULL between rounds
     size_t count;
     size_t prepared; // members whose `swept` includes the settled removals of their names
+    size_t wide_end; // the exact names with a wide member come first, up to here
     size_t finished;
     size_t group_end; // equals `finished` between groups
     bool is_searching;
     uint64_t gaps_from; // as in struct sweep_settling, for the first member that is not finished
-    struct position wanted; // includes the counters of all events that the round must take
+    struct position wanted; // includes the counters of all events that narrow members take
     struct sweep_search search;
     struct version_vector held;    // at the beginning
     struct version_vector damaged; // as in the edit, for the whole group

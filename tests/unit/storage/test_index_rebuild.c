@@ -150,7 +150,9 @@ START_TEST(a_cursor_of_the_first_index_does_not_cost_the_second)
     fixture_remove_held(&fixture, "/kind[12]/*");
     sweep();
     struct filter *filter = fixture_filter("/no/such/name");
-    ck_assert_int_eq(index_cursor_open(fixture.store->index, filter, &cursor, &watermark), 0);
+    ck_assert_int_eq(index_cursor_open(fixture.store->index, filter, (struct index_scan){0},
+                                       &cursor, &watermark),
+                     0);
     rebuild(1000);
     int err = index_cursor_seek(cursor, 0);
     ck_assert_int_lt(err, 0);

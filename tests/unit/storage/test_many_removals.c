@@ -5,6 +5,7 @@
 #include "proto/model/format.h"
 #include "proto/model/subscription_event.h"
 #include "proto/model/trimmed.h"
+#include "storage/indexer/indexer_state.h"
 #include "storage/key_tally.h"
 #include "storage/read/source.h"
 #include "storage/store_state.h"
@@ -220,6 +221,51 @@ START_TEST(an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name)
 }
 END_TEST
 
+static void append_removal(const char *name, uint64_t last)
+{
+    struct buffer data = {0};
+    struct removal removal = {.names = {bytes_of_text(name), true}};
+    ck_assert_int_eq(position_add(&removal.position, 1, 1, last), 0);
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    newest_removal = append_event(REMOVALS_NAMESPACE, buffer_bytes(&data));
+    removal_deinit(&removal);
+    buffer_deinit(&data);
+}
+
+// Gives /busy a history, and returns the reads of a round with one more removal of that name and
+// the first removal of another.
+static uint64_t sweep_beside_first_removal(unsigned history)
+{
+    char name[40];
+    for (unsigned i = 0; i < history; i++) {
+        (void)append_event("/kept", bytes_of_text("x"));
+        (void)append_event("/busy", bytes_of_text("x"));
+    }
+    fixture_index(&fixture);
+    append_removal("/busy", append_event("/busy", bytes_of_text("x")));
+    sweep_all();
+    snprintf(name, sizeof name, "/users/%u", history);
+    uint64_t events = user_events();
+    append_removal("/busy", append_event("/busy", bytes_of_text("x")));
+    append_removal(name, append_event(name, bytes_of_text("x")));
+    fixture_index(&fixture);
+    fixture.store->indexer->is_flush_due = true;
+    fixture_index(&fixture);
+    uint64_t before = reads_count;
+    sweep_all();
+    ck_assert_uint_eq(user_events(), events);
+    return reads_count - before;
+}
+
+START_TEST(the_first_removal_of_a_name_does_not_widen_the_search_for_other_names)
+{
+    test_begin(FORMAT_COMPACT);
+    uint64_t young = sweep_beside_first_removal(FEW);
+    ck_assert_uint_le(sweep_beside_first_removal(MANY), 2 * young);
+    test_end();
+}
+END_TEST
+
 START_TEST(a_page_does_not_read_the_removed_names_after_its_last_name)
 {
     struct read read;
@@ -357,6 +403,7 @@ int main(void)
     suite_add_loop(suite, a_notice_reads_only_the_removals_near_the_cursor, 0, 2);
     suite_add(suite, a_notice_passes_over_the_erasures_of_parked_copies);
     suite_add(suite, an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name);
+    suite_add(suite, the_first_removal_of_a_name_does_not_widen_the_search_for_other_names);
     suite_add(suite, a_page_does_not_read_the_removed_names_after_its_last_name);
     suite_add(suite, a_hurried_sweep_does_not_wait_for_the_trims_of_many_names);
     suite_add(suite, a_step_that_ends_inside_a_produce_causes_no_seek_back_through_the_range);

@@ -288,7 +288,8 @@ static int read_all(struct filter *filter)
     struct buffer rows = {0};
     struct buffer next = {0};
     bool more;
-    int result = index_cursor_open(fixture.index, filter, &cursor, &watermark);
+    int result =
+        index_cursor_open(fixture.index, filter, (struct index_scan){0}, &cursor, &watermark);
     result = result == INDEX_SCAN
                  ? index_cursor_open_merging(fixture.index, filter, &cursor, &watermark)
                  : result;

@@ -224,16 +224,44 @@ START_TEST(scans_when_most_matches_and_merges_when_little_does)
     struct filter *most = index_fixture_filter((const char *[]){"/a/**"}, 1);
     struct filter *rare = index_fixture_filter((const char *[]){"/b/n1994"}, 1);
     struct filter *none = index_fixture_filter((const char *[]){"/none/**"}, 1);
-    ck_assert_int_eq(index_cursor_open(fixture.index, everything, &cursor, &watermark), INDEX_SCAN);
-    ck_assert_int_eq(index_cursor_open(fixture.index, most, &cursor, &watermark), INDEX_SCAN);
-    ck_assert_int_eq(index_cursor_open(fixture.index, rare, &cursor, &watermark), 0);
+    ck_assert_int_eq(
+        index_cursor_open(fixture.index, everything, (struct index_scan){0}, &cursor, &watermark),
+        INDEX_SCAN);
+    ck_assert_int_eq(
+        index_cursor_open(fixture.index, most, (struct index_scan){0}, &cursor, &watermark),
+        INDEX_SCAN);
+    ck_assert_int_eq(
+        index_cursor_open(fixture.index, rare, (struct index_scan){0}, &cursor, &watermark), 0);
     index_cursor_close(cursor);
-    ck_assert_int_eq(index_cursor_open(fixture.index, none, &cursor, &watermark), 0);
+    ck_assert_int_eq(
+        index_cursor_open(fixture.index, none, (struct index_scan){0}, &cursor, &watermark), 0);
     index_cursor_close(cursor);
     filter_unref(everything);
     filter_unref(most);
     filter_unref(rare);
     filter_unref(none);
+    version_vector_deinit(&watermark);
+    index_fixture_deinit(&fixture);
+}
+END_TEST
+
+START_TEST(a_short_scan_is_cheaper_than_selecting_many_names)
+{
+    begin();
+    fixture.part_events = 20000;
+    fixture.names_count = 2000;
+    index_fixture_open(&fixture);
+    index_fixture_make(&fixture, 3000);
+    index_fixture_catch_up(&fixture);
+    struct index_cursor *cursor = NULL;
+    struct version_vector watermark = {0};
+    struct filter *many = index_fixture_filter((const char *[]){"/b/**"}, 1);
+    struct index_scan scan = {.chunk_ns = 1000000};
+    ck_assert_int_eq(index_cursor_open(fixture.index, many, scan, &cursor, &watermark), 0);
+    index_cursor_close(cursor);
+    scan.counters = 1;
+    ck_assert_int_eq(index_cursor_open(fixture.index, many, scan, &cursor, &watermark), INDEX_SCAN);
+    filter_unref(many);
     version_vector_deinit(&watermark);
     index_fixture_deinit(&fixture);
 }
@@ -320,6 +348,7 @@ int main(void)
     suite_add(suite, scattered_windows_are_found);
     suite_add(suite, cursor_sees_one_state_while_the_index_goes_on);
     suite_add(suite, scans_when_most_matches_and_merges_when_little_does);
+    suite_add(suite, a_short_scan_is_cheaper_than_selecting_many_names);
     suite_add(suite, page_of_names_ends_early_when_few_match);
     suite_add(suite, stays_within_its_memory);
     return check_main(suite);
