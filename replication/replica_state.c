@@ -190,6 +190,7 @@ void replica_member_at(const struct replica *replica, uint32_t index,
         out.is_connected = true;
         out.link = link->id;
         out.abilities = link->abilities;
+        out.spares_events = (link->note_flags & NOTE_SPARES_EVENTS) != 0;
         out.holds = link->is_noted ? &link->held : NULL;
         out.run = link->run.number;
         out.server_version = link->server_version;

@@ -18,6 +18,7 @@ static void set_spared(struct replica *replica, bool is_spared)
     if (state->is_spared != is_spared &&
         push_record(replica, SPARE_RECORD_KEY, 0, value, is_spared ? sizeof value : 0)) {
         state->is_spared = is_spared;
+        notes_committed(replica);
     }
 }
 
@@ -47,6 +48,13 @@ void unconfirmed_start(struct replica *replica)
 static bool is_open(const struct replica *replica)
 {
     return replica->actor != 0 && replica->forking.unconfirmed.above.actor == replica->actor;
+}
+
+bool unconfirmed_has_spared_events(const struct replica *replica)
+{
+    const struct unconfirmed *state = &replica->forking.unconfirmed;
+    return state->is_spared &&
+           version_vector_get(&replica->held, state->above.actor) > state->above.counter;
 }
 
 bool unconfirmed_includes(const struct replica *replica, uint64_t counter)

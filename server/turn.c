@@ -216,7 +216,7 @@ static void give_back_append(struct service *service, struct append *append)
         cluster_decision_appended(service->cluster, append);
         break;
     case APPEND_OF_SPARE:
-        cluster_spare_appended(append);
+        cluster_spare_appended(service->cluster, append);
         break;
     case APPEND_OF_HOLLOW:
         cluster_hollow_appended(service->cluster, append);

@@ -271,10 +271,12 @@ static bool say_unreached(const struct weir_result *result, bool is_dry_run,
     uint16_t actor;
     for (; weir_result_unreached(result, &actor) == 0; has_any = true) {
         cli_say("the member with actor %u was not reached%s", actor,
-                is_dry_run ? ""
-                           : ", or its disk is full (`weir cluster status' says which): it serves "
-                             "the events until it has stored the removal. Run this command again "
-                             "then, for events that only it holds");
+                is_dry_run
+                    ? ""
+                    : ", its disk is full, or no other member could store its newest events "
+                      "(see `weir cluster status'): it serves the events until it has applied "
+                      "the removal. Run this command again then, for events that only it "
+                      "holds");
         if (json) {
             json_write_format(json, "%s%u", has_any ? "," : "", actor);
         }

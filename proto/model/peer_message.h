@@ -114,6 +114,7 @@ enum peer_note_flag {
     NOTE_STABLE_WANTED = 1 << 1, // someone at or behind the sender reads in stable order
     NOTE_BEHIND = 1 << 2,        // the sender's fitness; see replication/fitness.h
     NOTE_CANNOT_STORE = 1 << 3,
+    NOTE_SPARES_EVENTS = 1 << 4, // removals do not take the sender's unconfirmed events yet
 };
 
 struct peer_note {

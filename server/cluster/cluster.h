@@ -74,7 +74,7 @@ void cluster_reissue_appended(struct cluster *cluster, const struct append *appe
 void cluster_promise_appended(struct cluster *cluster, const struct append *append);
 void cluster_decision_appended(struct cluster *cluster, const struct append *append);
 void cluster_vote_appended(struct cluster *cluster);
-void cluster_spare_appended(struct append *append);
+void cluster_spare_appended(struct cluster *cluster, struct append *append);
 void cluster_hollow_appended(struct cluster *cluster, struct append *append);
 void cluster_repair_appended(struct cluster *cluster, const struct append *append);
 

@@ -42,11 +42,14 @@ void cluster_spare_decided(struct cluster *cluster, const struct replica_record 
     early->record = encode_newest(cluster, early->value);
     early->append =
         (struct append){.kind = APPEND_RECORDS, .records = &early->record, .records_count = 1};
+    cluster->spare.appends_count++;
     service_append(cluster->service, &early->append, APPEND_OF_SPARE);
 }
 
-void cluster_spare_appended(struct append *append)
+void cluster_spare_appended(struct cluster *cluster, struct append *append)
 {
+    assert(cluster->spare.appends_count > 0);
+    cluster->spare.appends_count--;
     free(container_of(append, struct spare_append, append));
 }
 

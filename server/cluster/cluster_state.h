@@ -186,6 +186,7 @@ struct cluster {
     struct {
         struct event_id above;              // as the replica has decided last; no actor: deleted
         uint8_t value[EVENT_ID_KEY_LENGTH]; // for `records`
+        uint32_t appends_count;             // the early appends that are under way
     } spare;
 
     struct append promise;

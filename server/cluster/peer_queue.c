@@ -31,6 +31,13 @@ void peer_clear_queue(struct peer *peer)
     peer->slots_bytes = 0;
 }
 
+// The log spares its events until the deletion of the record is committed.
+static uint32_t current_note_flags(const struct peer *peer)
+{
+    uint32_t kept = peer->cluster->spare.appends_count > 0 ? NOTE_SPARES_EVENTS : 0;
+    return replica_note_flags(peer->cluster->replica, peer->id) | (peer->note_flags & kept);
+}
+
 void peer_send(struct peer *peer, const struct peer_message *message)
 {
     const struct service *service = peer->cluster->service;
@@ -40,7 +47,7 @@ void peer_send(struct peer *peer, const struct peer_message *message)
         return;
     }
     if (message->kind == PEER_NOTE) { // it may have waited for the disk, or lack the flags
-        peer->note_flags = replica_note_flags(peer->cluster->replica, peer->id);
+        peer->note_flags = current_note_flags(peer);
         note = *message;
         note.note.flags = (message->note.flags & NOTE_WHOLE) | peer->note_flags;
         message = &note;
@@ -119,8 +126,7 @@ void peer_landed(struct peer *peer)
 
 void peer_tell_flags(struct peer *peer)
 {
-    if (peer->state == PEER_LINKED &&
-        peer->note_flags != replica_note_flags(peer->cluster->replica, peer->id)) {
+    if (peer->state == PEER_LINKED && peer->note_flags != current_note_flags(peer)) {
         peer_send(peer, &(struct peer_message){.kind = PEER_NOTE});
     }
 }

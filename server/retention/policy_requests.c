@@ -46,10 +46,11 @@ static void send_reply(struct retention *retention, struct letter *letter)
 
 static void answer_change(struct policy_request *request)
 {
+    const struct spreading_event change = {.id = request->writer.last};
     uint32_t next = 0;
-    uint16_t actor = retention_next_unreached(request->retention, request->writer.last, &next);
+    uint16_t actor = retention_next_unreached(request->retention, change, &next);
     if (actor != 0) {
-        bool has_more = retention_next_unreached(request->retention, request->writer.last, &next);
+        bool has_more = retention_next_unreached(request->retention, change, &next);
         reason_set(&request->letter->reason, 0,
                    "the change has not reached actor %u%s yet. A member follows its old policies "
                    "until it is linked again; if its disk is full, run this command there too",
@@ -62,12 +63,12 @@ static void answer_change(struct policy_request *request)
 static void check_change(struct policy_request *request)
 {
     struct retention *retention = request->retention;
-    struct event_id id = request->writer.last;
+    const struct spreading_event change = {.id = request->writer.last};
     if (request->writer.is_writing) {
         return;
     }
-    bool has_spread =
-        version_vector_covers(retention->heard, id) && retention_is_spread(retention, id);
+    bool has_spread = version_vector_covers(retention->heard, change.id) &&
+                      retention_is_spread(retention, change);
     if (has_spread || retention->is_over || !timer_is_set(&request->timer)) {
         answer_change(request);
     }

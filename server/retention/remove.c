@@ -95,11 +95,17 @@ static void fail_late(struct removing *removing, const char *what, const char *w
     refuse_request(removing, WIRE_INTERNAL, text.text);
 }
 
+static struct spreading_event written_removal(const struct removing *removing)
+{
+    return (struct spreading_event){.id = removing->writer.last, .is_removal = true};
+}
+
 static int list_unreached(struct removing *removing)
 {
     uint32_t next = 0;
     uint16_t actor;
-    while ((actor = retention_next_unreached(removing->retention, removing->writer.last, &next))) {
+    while (
+        (actor = retention_next_unreached(removing->retention, written_removal(removing), &next))) {
         uint8_t bytes[2];
         store_be16(bytes, actor);
         if (buffer_append(&removing->letter->rows, bytes_of(bytes, sizeof bytes))) {
@@ -145,7 +151,8 @@ static void check_spreading(struct removing *removing)
         }
         return;
     }
-    if (timer_is_set(&removing->timer) && !retention_is_spread(retention, removing->writer.last)) {
+    if (timer_is_set(&removing->timer) &&
+        !retention_is_spread(retention, written_removal(removing))) {
         return;
     }
     if (!removing->letter->request.remove.is_now) {

@@ -151,26 +151,32 @@ void retention_refuse(struct retention *retention, struct letter *letter, enum w
     letter_reply(retention->service->node, letter);
 }
 
-bool retention_is_spread(const struct retention *retention, struct event_id id)
+static bool is_reached(const struct replica_member *member, struct spreading_event event)
+{
+    return member->holds && version_vector_covers(member->holds, event.id) &&
+           !(event.is_removal && member->spares_events);
+}
+
+bool retention_is_spread(const struct retention *retention, struct spreading_event event)
 {
     for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
         struct replica_member member;
         replica_member_at(retention->replica, i, &member);
-        if (member.is_connected && !(member.holds && version_vector_covers(member.holds, id))) {
+        if (member.is_connected && !is_reached(&member, event)) {
             return false;
         }
     }
     return true;
 }
 
-uint16_t retention_next_unreached(const struct retention *retention, struct event_id id,
+uint16_t retention_next_unreached(const struct retention *retention, struct spreading_event event,
                                   uint32_t *next)
 {
     while (*next < replica_members_count(retention->replica)) {
         struct replica_member member;
         replica_member_at(retention->replica, (*next)++, &member);
         if (!member.is_self && !member.is_series && member.state != MEMBER_GONE &&
-            !(member.holds && version_vector_covers(member.holds, id))) {
+            !is_reached(&member, event)) {
             return member.actor;
         }
     }

@@ -176,11 +176,17 @@ enum wire_error retention_check_removal(const struct retention *retention, struc
 void retention_refuse(struct retention *retention, struct letter *letter, enum wire_error error,
                       const char *text);
 
-// Whether every linked member holds the event.
-bool retention_is_spread(const struct retention *retention, struct event_id id);
+// A member is reached when it holds the event. A removal must also have taken effect there.
+struct spreading_event {
+    struct event_id id;
+    bool is_removal;
+};
 
-// Returns the next member, from the index *next on, that may lack the event, or 0 after the last.
-uint16_t retention_next_unreached(const struct retention *retention, struct event_id id,
+// Whether every linked member is reached.
+bool retention_is_spread(const struct retention *retention, struct spreading_event event);
+
+// Returns the next member, from the index *next on, that may not be reached, or 0 after the last.
+uint16_t retention_next_unreached(const struct retention *retention, struct spreading_event event,
                                   uint32_t *next);
 
 // --- superseded.c --------------------------------------------------------------------------------

@@ -77,6 +77,7 @@ struct retention_answer ask(unsigned index, struct request request)
         copy_policies(&item.head.retention, &answer);
     } else if (item.head.kind == REPLY_REMOVED) {
         answer.count = item.head.removed.count;
+        answer.unreached = (unsigned)(item.head.removed.unreached.length / sizeof(uint16_t));
     }
     block_unref(item.block);
     session_close(session);

@@ -23,6 +23,7 @@ void keeper_node_open(unsigned index);
 struct retention_answer {
     uint32_t error;
     struct removal_count count;
+    unsigned unreached; // how many members a removal names
     char text[REASON_LENGTH_MAX + 1];
     char globs[2048]; // of a list, each followed by a space
 };

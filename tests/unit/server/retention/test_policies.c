@@ -216,6 +216,33 @@ START_TEST(a_full_node_frees_itself_at_once)
 }
 END_TEST
 
+// A node that started alone spares its new events until another member has stored one of them.
+START_TEST(a_removal_names_a_member_that_still_spares_its_events)
+{
+    const struct request removal = {.kind = REQUEST_REMOVE, .remove.name = bytes_of_text("/a")};
+    keeper_cluster_open(2);
+    disk_medium_set_free(cluster.nodes[1].log_medium, 1 << 19);
+    cluster_node_close(&cluster, 0);
+    cluster_part(&cluster, 0, 1, true);
+    keeper_node_open(0);
+    cluster_pass_ms(&cluster, 20000);
+    produce_to(0, "/a", 1, 10);
+    cluster_part(&cluster, 0, 1, false);
+    cluster_pass_ms(&cluster, 10000);
+
+    struct retention_answer answer = ask(1, removal);
+    ck_assert_uint_eq(answer.error, 0);
+    ck_assert_uint_eq(count_of(0, "/a"), 10);
+    ck_assert_uint_eq(answer.unreached, 1);
+
+    disk_medium_set_free(cluster.nodes[1].log_medium, 1 << 30);
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert_uint_eq(count_of(0, "/a"), 0);
+    ck_assert_uint_eq(ask(1, removal).unreached, 0);
+    keeper_cluster_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("policies");
@@ -227,5 +254,6 @@ int main(void)
     suite_add(suite, a_damaged_deletion_does_not_bring_its_policy_back);
     suite_add(suite, changes_after_a_seal_are_taken_back);
     suite_add(suite, a_full_node_frees_itself_at_once);
+    suite_add(suite, a_removal_names_a_member_that_still_spares_its_events);
     return check_main(suite);
 }
