@@ -2,6 +2,7 @@
 // not repaired. RocksDB removes only files that carry names of its own; whatever else is in the way
 // is somebody's, and is moved aside.
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -79,18 +80,29 @@ int disk_rocksdb_open_spare(struct disk *base, struct disk **spare_out, struct r
     return err ? err : disk_rocksdb_open(&config, spare_out, reason);
 }
 
-// After a crash between the two steps there is no database, and the next start makes a new one.
+// Readers wait meanwhile, and deleting large files can take seconds. So the old database takes the
+// spare's place, and is deleted with it. On a file system that cannot exchange two directories, a
+// crash may leave no database, and the next start makes a new one.
+static int put_in_place(const char *spare, const char *path, struct reason *reason)
+{
+    if (renameat2(AT_FDCWD, spare, AT_FDCWD, path, RENAME_EXCHANGE) == 0) {
+        return 0;
+    }
+    int err = disk_rocksdb_destroy(path, reason);
+    if (err == 0 && rename(spare, path) != 0) {
+        err =
+            reason_set(reason, ERR_IO, "cannot rename %s to %s: %s", spare, path, strerror(errno));
+    }
+    return err;
+}
+
 int disk_rocksdb_take_spare(struct disk *base, struct disk *spare, struct reason *reason)
 {
     struct rocksdb_disk *disk = (struct rocksdb_disk *)base;
     struct rocksdb_disk *next = (struct rocksdb_disk *)spare;
     disk_detach(next);
     disk_detach(disk);
-    int err = disk_rocksdb_destroy(disk->path, reason);
-    if (err == 0 && rename(next->path, disk->path) != 0) {
-        err = reason_set(reason, ERR_IO, "cannot rename %s to %s: %s", next->path, disk->path,
-                         strerror(errno));
-    }
+    int err = put_in_place(next->path, disk->path, reason);
     if (err == 0) {
         err = disk_attach(disk, reason);
     }

@@ -158,6 +158,7 @@ static int add_some(struct store *store)
 static void replace_first(struct store *store)
 {
     struct reason why;
+    (void)!disk_flush(store->index_disk); // or closing it would do so while everybody waits
     const struct timespec deadline = store_deadline(CLOCK_REALTIME, LOCK_WAIT_MS);
     if (pthread_rwlock_timedwrlock(&store->chunks_lock, &deadline) != 0) {
         return;

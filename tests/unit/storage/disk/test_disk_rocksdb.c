@@ -608,6 +608,7 @@ START_TEST(a_spare_replaces_the_index_or_leaves_nothing_behind)
     disk_fixture_expect(fixture.disk, 1, "old=1");
     struct disk *spare = open_spare_with("new");
     ck_assert_int_eq(disk_take_spare(fixture.disk, spare, &reason), 0);
+    ck_assert_int_eq(access(path, F_OK), 0); // the old files are deleted while nobody waits
     disk_drop_spare(spare);
     ck_assert_int_ne(access(path, F_OK), 0);
     disk_fixture_reopen(&fixture);
