@@ -2,9 +2,11 @@
 // that can be in force at the writer, a time to live, or the erasure of the original of a parked
 // copy. The rules restate docs/retention.md. Ages count from an event's timestamp to the true time.
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "tests/simulation/branch.h"
 #include "tests/simulation/machine.h"
+#include "tests/simulation/memory.h"
 #include "tests/simulation/removal_book.h"
 
 enum {
@@ -20,12 +22,20 @@ struct survivors {
     uint64_t bytes;
 };
 
+struct match {
+    struct event_id id; // lost events come after all others
+    uint64_t bytes;     // after sum_matches, with those of all later matches
+};
+
 struct judging {
     const struct removal_book *book;
     const struct machine *writer;
     const struct known_removal *known;
     uint64_t now_ms; // the highest time that the writer may believe
     struct survivors survivors;
+    struct match *matches; // newest first
+    uint32_t matches_count;
+    uint32_t matches_capacity;
 };
 
 // A clock that is ahead may be believed only at the times that sweeping_look notes.
@@ -46,29 +56,80 @@ static uint64_t highest_time_ms(const struct machine *writer)
     return is_doubted ? true_ms : true_ms + (uint64_t)writer->sweeping.ahead_ms;
 }
 
-// Counts the matching events that lie outside the removal, or after the id `after` if it is set.
-static struct survivors count_survivors(const struct judging *judging, struct event_id after)
+// A lost event has no name any more, and may have matched.
+static bool is_lost(const struct history_event *event)
+{
+    return event->name == NAME_SYSTEM && event->produce != UINT32_MAX;
+}
+
+static bool may_be_of_age_limit(const struct judging *judging)
+{
+    const struct known_removal *known = judging->known;
+    for (uint32_t i = 0; i < judging->book->policies_count; i++) {
+        const struct known_policy *policy = &judging->book->policies[i];
+        if (policy->names == known->names && policy->policy.age_ms != 0) {
+            return !known->removal.names.is_exact;
+        }
+    }
+    return false;
+}
+
+// Counts the matching events that lie outside the removal. Lists all matching ones if count_after
+// may need them.
+static void count_survivors(struct judging *judging)
 {
     const struct history *history = &judging->book->world->history;
-    struct survivors survivors = {0};
+    bool lists_matches = may_be_of_age_limit(judging);
     for (uint16_t actor = 1; actor < history->strands_count; actor++) {
         const struct history_strand *strand =
             history->strands[actor] ? branch_strand(judging->writer, actor) : NULL;
         for (uint32_t i = 0; strand && i < strand->events_count; i++) {
             const struct history_event *event = &strand->events[i];
-            struct event_id id = {.counter = event->counter, .actor = actor};
-            // A lost event has no name any more, and may have matched.
-            bool is_lost = event->name == NAME_SYSTEM && event->produce != UINT32_MAX;
-            bool stays = event_id_is_none(after)
-                             ? !known_removal_takes(judging->known, actor, event)
-                             : event_id_compare(id, after) > 0;
-            if (is_lost || (stays && (judging->known->names >> event->name & 1))) {
-                survivors.events++;
-                survivors.bytes += event->length;
+            if (!is_lost(event) && !(judging->known->names >> event->name & 1)) {
+                continue;
+            }
+            if (is_lost(event) || !known_removal_takes(judging->known, actor, event)) {
+                judging->survivors.events++;
+                judging->survivors.bytes += event->length;
+            }
+            if (lists_matches) {
+                judging->matches = memory_grow(judging->matches, &judging->matches_capacity,
+                                               judging->matches_count + 1, sizeof(struct match));
+                judging->matches[judging->matches_count++] =
+                    (struct match){.id = {is_lost(event) ? UINT64_MAX : event->counter, actor},
+                                   .bytes = event->length};
             }
         }
     }
-    return survivors;
+}
+
+static int compare_newest_first(const void *left, const void *right)
+{
+    return event_id_compare(((const struct match *)right)->id, ((const struct match *)left)->id);
+}
+
+static void sum_matches(struct judging *judging)
+{
+    if (judging->matches_count > 1) {
+        qsort(judging->matches, judging->matches_count, sizeof(struct match), compare_newest_first);
+    }
+    for (uint32_t i = 1; i < judging->matches_count; i++) {
+        judging->matches[i].bytes += judging->matches[i - 1].bytes;
+    }
+}
+
+static struct survivors count_after(const struct judging *judging, struct event_id after)
+{
+    uint32_t low = 0;
+    for (uint32_t high = judging->matches_count; low < high;) {
+        uint32_t middle = low + (high - low) / 2;
+        if (event_id_compare(judging->matches[middle].id, after) > 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return (struct survivors){low, low > 0 ? judging->matches[low - 1].bytes : 0};
 }
 
 static bool is_requested(const struct judging *judging, struct event_id id,
@@ -148,7 +209,7 @@ static bool is_over_limit(const struct judging *judging, const struct known_poli
     }
     // The age limit may take the later events that made this one exceed the size limit.
     return event->timestamp_ms + policy->age_ms <= judging->now_ms ||
-           reaches_size(policy, count_survivors(judging, id));
+           reaches_size(policy, count_after(judging, id));
 }
 
 // Whether the keeper must have known this version of a policy when it decided on its removal. A
@@ -239,10 +300,12 @@ void removal_check_cause(const struct removal_book *book, const struct machine *
     if (writer->wall_offset_ms > 0 && !known->removal.is_erasure) {
         world_note(book->world, RARE_KEEPER_CLOCK_AHEAD);
     }
-    judging.survivors = count_survivors(&judging, (struct event_id){0});
+    count_survivors(&judging);
+    sum_matches(&judging);
     for (uint32_t actor = 1; actor < history->strands_count; actor++) {
         if (history->strands[actor]) {
             judge_strand(&judging, branch_strand(writer, (uint16_t)actor), (uint16_t)actor);
         }
     }
+    free(judging.matches);
 }
