@@ -157,8 +157,7 @@ static bool is_empty(struct remaining *remaining, const struct read *read,
 // need not show their successors yet, so only the length tells whether a key exists.
 static bool is_overtaken(struct store *store, const struct read *read)
 {
-    return read->lists_keys && !read->counts_keys &&
-           atomic_load(&store->gone->sweeping_serial) > read->gone_serial;
+    return read->lists_keys && atomic_load(&store->gone->sweeping_serial) > read->gone_serial;
 }
 
 // Returns the flags of a touched row, or ROW_EMPTY. A trim that came after the request may have
@@ -230,7 +229,7 @@ int read_step_namespaces(struct store *store, struct read *read)
     const struct name_range range = {
         .after = buffer_bytes(&read->after_name),
         .last = buffer_bytes(&read->last_name),
-        .includes_emptied = is_overtaken(store, read),
+        .includes_emptied = read->counts_keys || is_overtaken(store, read),
     };
     int result = index_names_in_range(store->index, read->filter, range, read->page_max,
                                       &read->names, &more, &next_name);

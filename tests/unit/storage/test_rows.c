@@ -722,8 +722,7 @@ START_TEST(a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits)
     for (world.events_count = 0; world.events_count < 300; world.events_count++) {
         char name[16];
         snprintf(name, sizeof name, "/%u", world.events_count);
-        ck_assert_int_eq(event_append_plain(&world.events, bytes_of_text(name), bytes_of("", 0)),
-                         0);
+        ck_assert(event_append_plain(&world.events, bytes_of_text(name), bytes_of("", 0)) == 0);
     }
     commit_slot(&world, CHUNK_EVENTS_MAX);
     struct event_id old = commit_keyed(&world, 1)->row.id;
@@ -737,14 +736,17 @@ START_TEST(a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits)
     store_read(world.log.port, &read);
     commit_keyed(&world, 1);
     trim_up_to(&world, 1, old.counter, true);
+    while (_i == 1 && store_step_sweep(world.log.store, 1)) {
+    }
+    store_step_census(world.log.store); // after a sweep, the survey takes the key for emptied
+    fixture_index(&world.log);
     ck_assert(store_step_read(world.log.store));
     store_port_refresh(world.log.port);
     ck_assert_ptr_eq(store_port_take_read(world.log.port), &read);
     ck_assert(read.result == 0 && read.done);
     struct bytes answer = buffer_bytes(&read.names);
     struct namespace_row count;
-    ck_assert_int_eq(namespace_row_next(&answer, &count), 0);
-    ck_assert_uint_eq(count.events, 1);
+    ck_assert(namespace_row_next(&answer, &count) == 0 && count.events == 1);
     read_deinit(&read);
     world_deinit(&world);
 }
@@ -792,7 +794,7 @@ int main(void)
     suite_add_loop(suite, rows_after_a_seal_are_ignored, 0, 2);
     suite_add(suite, the_floor_stays_below_the_first_event_that_a_removal_leaves);
     suite_add_loop(suite, a_trim_after_a_seal_leaves_the_numbers_of_the_next_series, 0, 2);
-    suite_add(suite, a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits);
+    suite_add_loop(suite, a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits, 0, 2);
     suite_add(suite, a_page_keeps_a_key_whose_entry_is_replaced_and_swept_while_it_waits);
     return check_main(suite);
 }
