@@ -660,7 +660,8 @@ bool store_step_mend(struct store *store);
 bool store_step_sweep(struct store *store, uint64_t now_ms);
 
 // Looks whether the index still has every namespace, some at a time; if not, it is built again.
-// Also lets the indexer look whether much of the index is stale. One thread at a time.
+// Also deletes a replaced index, and lets the indexer look whether much of the current one is
+// stale. One thread at a time.
 void store_step_census(struct store *store);
 
 // store_step_commit with the system's clock, for the thread that has the turn; it ends the turn.

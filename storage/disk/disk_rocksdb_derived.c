@@ -85,7 +85,9 @@ int disk_rocksdb_open_spare(struct disk *base, struct disk **spare_out, struct r
 // crash may leave no database, and the next start makes a new one.
 static int put_in_place(const char *spare, const char *path, struct reason *reason)
 {
-    if (renameat2(AT_FDCWD, spare, AT_FDCWD, path, RENAME_EXCHANGE) == 0) {
+    struct stat status;
+    if (lstat(path, &status) == 0 && S_ISDIR(status.st_mode) && // a link must stay in its place
+        renameat2(AT_FDCWD, spare, AT_FDCWD, path, RENAME_EXCHANGE) == 0) {
         return 0;
     }
     int err = disk_rocksdb_destroy(path, reason);

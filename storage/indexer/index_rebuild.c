@@ -6,6 +6,8 @@
 // The second index is only an improvement. If anything goes wrong, it is dropped, and a later look
 // begins again. The second index writes all that it has, so readers need not wait after the change.
 
+#include <assert.h>
+
 #include "storage/indexer/indexer_state.h"
 #include "storage/store_state.h"
 
@@ -24,6 +26,24 @@ void index_rebuild_drop(struct store *store)
     index_close(store->indexer->rebuild.index);
     disk_drop_spare(store->indexer->rebuild.disk);
     store->indexer->rebuild.index = NULL;
+    store->indexer->rebuild.disk = NULL;
+}
+
+void index_rebuild_delete_old(struct store *store)
+{
+    pthread_mutex_lock(&store->indexer->old.lock);
+    disk_drop_spare(store->indexer->old.disk);
+    store->indexer->old.disk = NULL;
+    pthread_mutex_unlock(&store->indexer->old.lock);
+}
+
+// Deleting large files can take seconds, and lookups wait for this thread. So the census does it.
+static void leave_old_files(struct store *store)
+{
+    pthread_mutex_lock(&store->indexer->old.lock);
+    assert(!store->indexer->old.disk);
+    store->indexer->old.disk = store->indexer->rebuild.disk;
+    pthread_mutex_unlock(&store->indexer->old.lock);
     store->indexer->rebuild.disk = NULL;
 }
 
@@ -62,6 +82,7 @@ static void begin_second(struct store *store)
 {
     struct reason why;
     store->indexer->rebuild.stubs = 0;
+    index_rebuild_delete_old(store); // it has the same place
     if (disk_open_spare(store->index_disk, &store->indexer->rebuild.disk, &why)) {
         give_up(store, why.text);
     } else if (index_open(store->indexer->rebuild.disk, store->config.index_bytes_max / 2,
@@ -178,7 +199,7 @@ static void replace_first(struct store *store)
     store->indexer->rebuild.has_failed = false;
     atomic_store(&store->indexer->survey.is_census, true); // the sweep has gone on meanwhile
     atomic_store(&store->indexer->survey.is_look_due, true);
-    index_rebuild_drop(store);
+    leave_old_files(store);
 }
 
 static bool has_passed_chunks(struct store *store)

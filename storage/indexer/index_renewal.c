@@ -15,6 +15,7 @@ enum {
 
 void store_step_census(struct store *store)
 {
+    index_rebuild_delete_old(store);
     if (gone_serial(store->gone) > 0 && !store->config.is_read_only) {
         atomic_store(&store->indexer->rebuild.is_look_due, true);
         atomic_store(&store->indexer->survey.is_census, true);

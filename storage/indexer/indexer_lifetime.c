@@ -12,6 +12,7 @@ struct indexer *indexer_new(void)
         return NULL;
     }
     pthread_mutex_init(&indexer->lock, NULL);
+    pthread_mutex_init(&indexer->old.lock, NULL);
     store_condition_init(&indexer->changed);
     read_list_init(&indexer->waiting);
     return indexer;
@@ -24,11 +25,13 @@ void indexer_close(struct store *store)
         return;
     }
     index_rebuild_drop(store);
+    index_rebuild_delete_old(store);
     index_close(store->index);
     version_vector_deinit(&indexer->vector);
     buffer_deinit(&indexer->chunk);
     buffer_deinit(&indexer->scratch);
     pthread_mutex_destroy(&indexer->lock);
+    pthread_mutex_destroy(&indexer->old.lock);
     pthread_cond_destroy(&indexer->changed);
     free(indexer);
 }

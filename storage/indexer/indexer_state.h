@@ -44,6 +44,11 @@ struct indexer {
         bool has_failed;     // the last attempt; it has been logged
         atomic_bool is_look_due;
     } rebuild;
+
+    struct { // the files of the index that was replaced last
+        pthread_mutex_t lock;
+        struct disk *disk; // the spare that has them, or NULL
+    } old;
 };
 
 // --- indexer.c ---------------------------------------------------------------------------------
@@ -62,6 +67,7 @@ bool indexer_renew(struct store *store);
 // Takes a step towards a second index, if one is needed. Returns whether it did any work.
 bool index_rebuild_step(struct store *store);
 void index_rebuild_drop(struct store *store);
+void index_rebuild_delete_old(struct store *store); // any thread
 
 // --- index_survey.c ------------------------------------------------------------------------------
 
