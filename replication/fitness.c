@@ -79,6 +79,7 @@ void fitness_step(struct replica *replica)
     if (is_full) {
         flags = NOTE_CANNOT_STORE;
     }
+    flags |= unconfirmed_has_spared_events(replica) ? NOTE_SPARES_EVENTS : 0;
     if (flags != state->note_flags) {
         state->note_flags = flags;
         notes_committed(replica);

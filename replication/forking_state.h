@@ -91,8 +91,8 @@ void unconfirmed_record(struct replica *replica, struct bytes value);
 void unconfirmed_start(struct replica *replica); // after the records and heads
 void unconfirmed_begin(struct replica *replica); // before the first event of a run
 void unconfirmed_end(struct replica *replica);   // the strand is given up, and its events are saved
-// Whether this node may have issued that counter, and no member is known to hold any such event.
 bool unconfirmed_has_spared_events(const struct replica *replica);
+// Whether this node may have issued that counter, and no member is known to hold any such event.
 bool unconfirmed_includes(const struct replica *replica, uint64_t counter);
 // Whether the link holds the ids of all unconfirmed events and more, and no fork is known yet.
 bool unconfirmed_awaits(const struct replica *replica, const struct link *link);

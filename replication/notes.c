@@ -22,8 +22,7 @@ static uint32_t flags_for(const struct replica *replica, const struct link *link
         const struct link *other = &replica->links[i];
         is_wanted |= other != link && !other->is_ended && other->stable_wanted;
     }
-    return (is_wanted ? NOTE_STABLE_WANTED : 0U) | replica->fitness.note_flags |
-           (unconfirmed_has_spared_events(replica) ? NOTE_SPARES_EVENTS : 0U);
+    return (is_wanted ? NOTE_STABLE_WANTED : 0U) | replica->fitness.note_flags;
 }
 
 // What the link was not told, as much as one message takes. Returns its length; `is_cut_out`: there

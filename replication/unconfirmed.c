@@ -18,7 +18,6 @@ static void set_spared(struct replica *replica, bool is_spared)
     if (state->is_spared != is_spared &&
         push_record(replica, SPARE_RECORD_KEY, 0, value, is_spared ? sizeof value : 0)) {
         state->is_spared = is_spared;
-        notes_committed(replica);
     }
 }
 
