@@ -24,6 +24,7 @@ enum {
 // Nanoseconds, measured roughly; only their ratios matter.
 enum { COST_SCAN_EVENT = 50, COST_SCAN_CHUNK = 300, COST_HIT = 8000, COST_BLOCK = 1000 };
 enum { COST_NAME = 2000 }; // with its share of the estimate, the source and the first seek
+enum { COST_DECODED_HIT = 100 };
 
 struct index_cursor {
     struct index *index;
@@ -123,8 +124,8 @@ static uint32_t groups_count(const struct index_selection *selection)
 
 // Finds the extents of a sample of the namespaces. If `counts_hits`, it also estimates how many
 // chunks hold matching events.
-static int estimate(const struct index_cursor *cursor, struct index_selection *selection,
-                    bool counts_hits)
+static int estimate_selection(const struct index_cursor *cursor, struct index_selection *selection,
+                              bool counts_hits)
 {
     uint32_t count = selection->count;
     uint32_t sampled = count < SAMPLED_MAX ? count : SAMPLED_MAX;
@@ -157,6 +158,12 @@ static int decide(const struct index_cursor *cursor, const struct index_selectio
     const struct index_state *state = &cursor->view->state;
     uint32_t groups = groups_count(selection);
     uint64_t merge = selection->hits * COST_HIT + (uint64_t)groups * state->parts * COST_BLOCK;
+    if (scan.step_hits > 0) { // each opening selects the names, and decodes a window of their hits
+        uint64_t windows = (state->events >> POSTING_WINDOW_BITS) + 1;
+        merge +=
+            selection->hits / scan.step_hits *
+            (selection->count * (uint64_t)COST_NAME + selection->hits / windows * COST_DECODED_HIT);
+    }
     return merge > whole_scan_cost(state, scan) ? INDEX_SCAN : 0;
 }
 
@@ -236,7 +243,7 @@ static int cursor_build(struct index_cursor *cursor, const struct filter *filter
     }
     int result = select_names(index, cursor->view, filter, scan, &selection);
     if (result == 0) {
-        result = estimate(cursor, &selection, !scan.is_ruled_out);
+        result = estimate_selection(cursor, &selection, !scan.is_ruled_out);
     }
     if (result == 0 && !scan.is_ruled_out) {
         result = decide(cursor, &selection, scan);

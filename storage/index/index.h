@@ -112,9 +112,10 @@ enum {
 
 // The scan that the caller would do without a cursor.
 struct index_scan {
-    uint64_t counters; // between its bounds; 0: the whole log
-    uint64_t chunk_ns; // the caller's own work for each chunk
-    bool is_ruled_out; // the caller has chosen the index before, so costs are not compared
+    uint64_t counters;  // between its bounds; 0: the whole log
+    uint64_t chunk_ns;  // what each of its chunks costs beyond reading small events
+    uint32_t step_hits; // the caller opens its cursor again after so many; 0: never
+    bool is_ruled_out;  // the caller has chosen the index before, so costs are not compared
 };
 
 // Opens a cursor over the hits of a filter, in order of chunk keys (first, actor).

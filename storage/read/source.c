@@ -18,6 +18,8 @@
 #include "storage/removal/hidden.h"
 
 enum {
+    SMALL_EVENT_BYTES = 256,
+    SCAN_BYTES_PER_NS = 2,
     SKIPS_BEFORE_SEEK = 64,
     PASSES_BEFORE_PAUSE = 4096,
     LONG_RANGE_COUNTERS = IS_CHECKED ? 8 : 512,
@@ -211,6 +213,19 @@ int index_open_with_passed(struct store *store, const struct filter *filter, str
     }
 }
 
+static struct index_scan describe_scan(const struct chunk_source *source)
+{
+    pthread_mutex_lock(&source->store->published.lock);
+    const struct totals totals = source->store->published.totals;
+    pthread_mutex_unlock(&source->store->published.lock);
+    uint64_t small_bytes = totals.events * SMALL_EVENT_BYTES;
+    uint64_t more_bytes = totals.bytes > small_bytes ? totals.bytes - small_bytes : 0;
+    return (struct index_scan){
+        .counters = version_vector_distance(&source->lower, &source->upper) + 1,
+        .chunk_ns = more_bytes / (totals.chunks + 1) / SCAN_BYTES_PER_NS,
+    };
+}
+
 static int source_open_iterators(struct chunk_source *source, const struct filter *filter)
 {
     struct store *store = source->store;
@@ -222,10 +237,8 @@ static int source_open_iterators(struct chunk_source *source, const struct filte
         result = disk_iterator_open(store->log, LOG_CHUNKS, DISK_READ_SCAN, &source->chunks);
     }
     if (result == 0 && filter != NULL && !filter_is_every_name(filter) && store->index != NULL) {
-        const struct index_scan scan = {
-            .counters = version_vector_distance(&source->lower, &source->upper) + 1};
-        result = index_open_with_passed(store, filter, scan, &source->cursor, &source->watermark,
-                                        &source->passed);
+        result = index_open_with_passed(store, filter, describe_scan(source), &source->cursor,
+                                        &source->watermark, &source->passed);
         if (result == INDEX_SCAN) {
             source->cursor = NULL;
             buffer_clear(&source->passed);

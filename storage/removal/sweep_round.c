@@ -414,9 +414,13 @@ static int set_bounds(struct sweep_round *round, size_t end)
     return 0;
 }
 
+// Returns the end of the wide or of the narrow exact names, whichever have their turn.
 static size_t exact_names_end(const struct sweep_round *round)
 {
     size_t end = round->finished;
+    if (end < round->wide_end) {
+        return round->wide_end;
+    }
     while (end < round->count && kind_of(round->members[end]) == MEMBER_EXACT) {
         end++;
     }
@@ -476,10 +480,8 @@ static int group_begin(struct store *store)
     bool scans = false;
     int err = 0;
     if ((round->finished == 0 || round->finished == round->wide_end) && count == PATTERNS_MAX) {
-        size_t alike_end =
-            round->finished < round->wide_end ? round->wide_end : exact_names_end(round);
-        err = set_bounds(round, alike_end);
-        scans = is_scan_cheaper(store, &round->search, alike_end - round->finished);
+        err = set_bounds(round, exact_names_end(round));
+        scans = is_scan_cheaper(store, &round->search, exact_names_end(round) - round->finished);
     }
     if (err == 0 && !scans) {
         err = set_bounds(round, end);

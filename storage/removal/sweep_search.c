@@ -73,9 +73,11 @@ int sweep_search_use_index(struct store *store, struct sweep_search *search,
     struct reason ignored;
     int result = filter_new(names, count, &search->filter, &ignored);
     if (result == 0) {
-        const struct index_scan scan = {.counters =
-                                            version_vector_distance(&search->lower, &search->upper),
-                                        .chunk_ns = EDIT_CHUNK_NS};
+        const struct index_scan scan = {
+            .counters = version_vector_distance(&search->lower, &search->upper),
+            .chunk_ns = EDIT_CHUNK_NS,
+            .step_hits = SWEEP_STEP_CHUNKS,
+        };
         result = cursor_open(store, search->filter, scan, &cursor, &search->indexed);
     }
     if (result != 0) {

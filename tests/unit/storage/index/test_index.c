@@ -245,7 +245,7 @@ START_TEST(scans_when_most_matches_and_merges_when_little_does)
 }
 END_TEST
 
-START_TEST(a_short_scan_is_cheaper_than_selecting_many_names)
+START_TEST(many_names_are_too_costly_for_a_short_read_or_for_many_openings)
 {
     begin();
     fixture.part_events = 20000;
@@ -259,7 +259,9 @@ START_TEST(a_short_scan_is_cheaper_than_selecting_many_names)
     struct index_scan scan = {.chunk_ns = 1000000};
     ck_assert_int_eq(index_cursor_open(fixture.index, many, scan, &cursor, &watermark), 0);
     index_cursor_close(cursor);
-    scan.counters = 1;
+    scan.step_hits = 1;
+    ck_assert_int_eq(index_cursor_open(fixture.index, many, scan, &cursor, &watermark), INDEX_SCAN);
+    scan = (struct index_scan){.chunk_ns = scan.chunk_ns, .counters = 1};
     ck_assert_int_eq(index_cursor_open(fixture.index, many, scan, &cursor, &watermark), INDEX_SCAN);
     filter_unref(many);
     version_vector_deinit(&watermark);
@@ -348,7 +350,7 @@ int main(void)
     suite_add(suite, scattered_windows_are_found);
     suite_add(suite, cursor_sees_one_state_while_the_index_goes_on);
     suite_add(suite, scans_when_most_matches_and_merges_when_little_does);
-    suite_add(suite, a_short_scan_is_cheaper_than_selecting_many_names);
+    suite_add(suite, many_names_are_too_costly_for_a_short_read_or_for_many_openings);
     suite_add(suite, page_of_names_ends_early_when_few_match);
     suite_add(suite, stays_within_its_memory);
     return check_main(suite);
