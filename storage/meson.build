@@ -40,6 +40,7 @@ storage_sources = files(
   'disk/disk_rocksdb.c',
   'disk/disk_rocksdb_derived.c',
   'disk/disk_rocksdb_errors.c',
+  'disk/disk_rocksdb_footer.c',
   'disk/disk_rocksdb_health.c',
   'disk/disk_rocksdb_open.c',
   'disk/disk_rocksdb_ranges.c',

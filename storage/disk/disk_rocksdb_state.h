@@ -1,7 +1,7 @@
 // The inside of the disk over RocksDB, shared by disk_rocksdb.c (what it does), disk_rocksdb_open.c
 // (how it is set up), disk_rocksdb_derived.c (how it begins anew), disk_rocksdb_health.c and
-// disk_rocksdb_tables.c (what fails behind its back, and its remedy), disk_rocksdb_errors.c, and
-// nobody else.
+// disk_rocksdb_tables.c (what fails behind its back, and its remedy), disk_rocksdb_errors.c,
+// disk_rocksdb_footer.c, and nobody else.
 #pragma once
 
 #include <pthread.h>
@@ -103,8 +103,6 @@ int tables_damaged_range(struct disk *disk, unsigned family, struct buffer *firs
 bool tables_hold(struct disk *disk, unsigned family, bool is_held);
 int tables_drop_range(struct disk *disk, unsigned family, struct bytes first,
                       struct bytes last) MUST_CHECK;
-// RocksDB does not name a table whose footer tells of a format that does not exist. False: all do.
-bool tables_find_footer(struct rocksdb_disk *disk, struct reason *path_out);
 // Reads the tables that merging starts with, so that the damaged one is noted.
 void tables_look(struct rocksdb_disk *disk, unsigned column);
 
@@ -115,6 +113,11 @@ int tables_compact(struct disk *disk, struct disk_compaction *compaction, unsign
                    struct reason *reason) MUST_CHECK;
 bool tables_has_old_files(struct disk *disk, const struct disk_compaction *compaction,
                           struct reason *file_out);
+
+// --- disk_rocksdb_footer.c
+
+// RocksDB does not name a table whose footer tells of a format that does not exist. False: all do.
+bool tables_find_footer(struct rocksdb_disk *disk, struct reason *path_out);
 
 // --- disk_rocksdb_ranges.c
 

@@ -7,7 +7,6 @@
 // unread once it is the oldest and overlaps no table of the next level, so those are dropped first.
 #include <assert.h>
 #include <dirent.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -17,13 +16,7 @@
 #include "storage/disk/disk_rocksdb_state.h"
 #include "storage/disk/write_log.h"
 
-enum {
-    PATIENCE_MAX = 127,
-    FOOTER_LENGTH = 53,
-    FOOTER_FORMAT_AT = 41, // four bytes, the lowest first
-    CHECKSUMS_MAX = 4,
-    FORMATS_MAX = 15,
-};
+enum { PATIENCE_MAX = 127 };
 
 struct table {
     uint64_t number;
@@ -239,40 +232,6 @@ int tables_drop_range(struct disk *base, unsigned family, struct bytes first, st
     bool is_dropped = !message && disk->health.given_up == 0;
     rocksdb_free(message);
     return is_dropped ? 0 : ERR_IO;
-}
-
-// The kind of checksums is in the first byte, the format before the mark at the end.
-static bool has_footer(int directory_fd, const char *name)
-{
-    uint8_t footer[FOOTER_LENGTH] = {0};
-    struct stat status;
-    int fd = openat(directory_fd, name, O_RDONLY | O_CLOEXEC);
-    bool is_read =
-        fd >= 0 && fstat(fd, &status) == 0 && status.st_size >= FOOTER_LENGTH &&
-        pread(fd, footer, sizeof footer, status.st_size - FOOTER_LENGTH) == (ssize_t)sizeof footer;
-    if (fd >= 0) {
-        close(fd);
-    }
-    return is_read && footer[0] <= CHECKSUMS_MAX && footer[FOOTER_FORMAT_AT] <= FORMATS_MAX &&
-           footer[FOOTER_FORMAT_AT + 1] == 0 && footer[FOOTER_FORMAT_AT + 2] == 0 &&
-           footer[FOOTER_FORMAT_AT + 3] == 0;
-}
-
-bool tables_find_footer(struct rocksdb_disk *disk, struct reason *path_out)
-{
-    DIR *directory = opendir(disk->path);
-    bool is_found = false;
-    for (struct dirent *entry; directory && !is_found && (entry = readdir(directory)) != NULL;) {
-        is_found =
-            rocksdb_table_suffix(entry->d_name) && !has_footer(dirfd(directory), entry->d_name);
-        if (is_found) {
-            reason_set(path_out, ERR_CORRUPT, "%s/%s", disk->path, entry->d_name);
-        }
-    }
-    if (directory) {
-        closedir(directory);
-    }
-    return is_found;
 }
 
 void tables_look(struct rocksdb_disk *disk, unsigned column)
