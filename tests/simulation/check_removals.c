@@ -156,7 +156,7 @@ static bool is_swept(struct machine *machine, struct reason *why_not)
 {
     struct disk_iterator *strands;
     struct store_status status;
-    struct event_id id;
+    struct event_id id = {0};
     bool is_found = false;
     memory_must(disk_iterator_open(machine->log, LOG_STRANDS, DISK_READ_POINT, &strands));
     for (uint32_t actor = 1; actor < machine->held_capacity && !is_found; actor++) {

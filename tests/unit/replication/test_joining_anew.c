@@ -326,7 +326,7 @@ START_TEST(two_nodes_with_the_same_backup_both_have_their_turn)
     struct network_node *second = &network->nodes[FRESH];
     for (int i = RESTORED; i <= FRESH; i++) {
         network->nodes[i].home = network->nodes[0].cluster;
-        memcpy(network->nodes[i].held, network->nodes[RESTORED].held, sizeof second->held);
+        memmove(network->nodes[i].held, network->nodes[RESTORED].held, sizeof second->held);
         network->nodes[i].clock = network->nodes[RESTORED].clock;
         network_start(network, i);
         network_run(network, i == RESTORED ? 0 : SOON_MS);
