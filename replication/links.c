@@ -234,6 +234,7 @@ struct link *links_up(struct replica *replica, const struct replica_link_up *up)
         .since = replica->now,
         .heard = replica->now,
         .said = replica->now,
+        .heartbeat = replica->now,
     };
     size_t length = hello->server_version.length < NAME_BYTES_MAX ? hello->server_version.length
                                                                   : NAME_BYTES_MAX;
@@ -426,9 +427,10 @@ static struct instant dead_at(const struct link *link)
                : instant_add(link->heard, duration_ms(LINK_DEAD_MS));
 }
 
+// Other messages do not replace a heartbeat: the driver may hold them back until a sync ends.
 static struct instant heartbeat_at(const struct link *link)
 {
-    return instant_add(link->said, duration_ms(HEARTBEAT_MS));
+    return instant_add(link->heartbeat, duration_ms(HEARTBEAT_MS));
 }
 
 // When it is decided whether an extra link stays.
@@ -478,7 +480,9 @@ static void link_judge(struct replica *replica, struct link *link)
 // nobody dials it any more.
 static bool may_go(const struct replica *replica, const struct link *link)
 {
-    return strand_limits_include(replica, &replica->held, &link->held) &&
+    bool is_quiet =
+        instant_reached(instant_add(link->said, duration_ms(HEARTBEAT_MS)), replica->now);
+    return is_quiet && strand_limits_include(replica, &replica->held, &link->held) &&
            (version_vector_includes(&link->held, &replica->held) ||
             instant_reached(instant_add(link->since, duration_ms(RETIRED_MS)), replica->now));
 }

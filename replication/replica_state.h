@@ -54,7 +54,8 @@ struct link {
     char server_version[NAME_BYTES_MAX + 1];
     struct instant since;
     struct instant heard;       // when its last message or chunk came
-    struct instant said;        // when the last message was sent
+    struct instant said;        // when the last message other than a heartbeat was sent
+    struct instant heartbeat;   // when the last heartbeat was sent
     struct instant noted;       // when the last whole note was sent
     struct version_vector held; // what its notes say it holds
     struct hash128 *hashes;     // of held.entries, one by one

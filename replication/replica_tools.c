@@ -48,7 +48,7 @@ void push_send(struct replica *replica, struct link *link, const struct peer_mes
     struct replica_action *action = push(replica, REPLICA_SEND);
     action->send.link = link->id;
     action->send.message = *message;
-    link->said = replica->now;
+    *(message->kind == PEER_HEARTBEAT ? &link->heartbeat : &link->said) = replica->now;
 }
 
 void push_drop(struct replica *replica, link_id id, enum peer_refusal refusal, const char *format,

@@ -56,7 +56,7 @@ void peer_send(struct peer *peer, const struct peer_message *message)
         heartbeat = *message;
         heartbeat.heartbeat.wall_ms = service->env.wall_ms(service->env.context);
         message = &heartbeat;
-        peer->clock_due = instant_add(service->now, duration_ms(PEER_CLOCK_MS));
+        peer->clock_due = INSTANT_NEVER;
     }
     if (!add_to_queue(peer, message)) {
         peer_end(peer, 0, "out of memory");

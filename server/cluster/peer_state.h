@@ -18,8 +18,7 @@ enum {
     PEER_QUEUE_BYTES_MAX = 8 * 1024 * 1024, // messages that wait: a link that is slower ends
     PEER_HANDSHAKE_MS = 5000,
     PEER_HEARD_MS = 500,     // at this pace a message on its way counts as a sign of life
-    PEER_CLOCK_MS = 1000,    // a link that is too busy for heartbeats gets the clock at this pace
-    PEER_FIRST_CLOCK_MS = 1, // a new link gets it after the first note, in case it ends soon
+    PEER_FIRST_CLOCK_MS = 1, // a new link may end soon: it gets the clock after the first note
     PEER_DURABLE_MAX = 16,   // actors whose durable counters are told in one turn
     PEER_NAME_BYTES_MAX = 127,
 };
@@ -113,7 +112,7 @@ struct peer {
     char name[PEER_NAME_BYTES_MAX + 1];
     struct timer timer; // of the handshake
     struct instant heard;
-    struct instant clock_due; // of the next HEARTBEAT with this node's clock
+    struct instant clock_due; // of the first HEARTBEAT; INSTANT_NEVER: it was sent
 
     struct list_node parcels;
     size_t parcels_bytes;      // without their slots
@@ -160,7 +159,7 @@ static inline size_t slot_length(const struct peer_message *message)
 
 // --- peer.c ------------------------------------------------------------------------------------
 
-// Sends a HEARTBEAT if the other side needs this node's clock again.
+// Sends a HEARTBEAT if the link is new and has not had this node's clock yet.
 void peer_tell_clock(struct peer *peer);
 
 // Ends all links, because the hellos of this node are out of date.

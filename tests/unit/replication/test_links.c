@@ -1,6 +1,7 @@
 // Links: who dials whom, which of several connections stays, how dead ones go, how a cluster that
 // was parted grows together again.
 
+#include "replication/replica_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
 
@@ -46,6 +47,24 @@ START_TEST(an_idle_link_lives)
     network_run(network, 20000);
     ck_assert_uint_eq(network->connections_count, before);
     ck_assert_uint_ge(network->nodes[0].sent[PEER_HEARTBEAT], 2 * 2 * 17);
+    network_free(network);
+}
+END_TEST
+
+// The driver holds the other messages back while it waits for the disk.
+START_TEST(a_busy_link_gets_heartbeats_too)
+{
+    struct network *network = network_new(2, test_seed(), true);
+    network_start_all(network);
+    network_run(network, 3000);
+    for (int interval = 0; interval < 10; interval++) {
+        uint64_t before = network->nodes[0].sent[PEER_HEARTBEAT];
+        for (int i = 0; i < 5; i++) {
+            network_produce(network, 0, NULL);
+            network_run(network, HEARTBEAT_MS / 5);
+        }
+        ck_assert_uint_eq(network->nodes[0].sent[PEER_HEARTBEAT], before + 1);
+    }
     network_free(network);
 }
 END_TEST
@@ -366,6 +385,7 @@ int main(void)
     suite_add(suite, all_members_of_a_small_cluster_are_linked_once);
     suite_add(suite, of_two_that_dial_at_once_the_higher_uuid_wins_on_both_sides);
     suite_add(suite, an_idle_link_lives);
+    suite_add(suite, a_busy_link_gets_heartbeats_too);
     suite_add(suite, a_half_open_link_dies_and_is_dialled_again);
     suite_add(suite, a_frozen_node_is_linked_again_when_it_thaws);
     suite_add(suite, a_node_that_starts_again_is_linked_again);
