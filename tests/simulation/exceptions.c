@@ -17,6 +17,7 @@ static const char *const NAMES[EXCEPTIONS_COUNT] = {
     [EXCEPTION_STORED_APART] = "STORED_APART",
     [EXCEPTION_PRODUCE_CUT] = "PRODUCE_CUT",
     [EXCEPTION_REMOVAL_SEALED_OFF] = "REMOVAL_SEALED_OFF",
+    [EXCEPTION_REMOVAL_POSTPONED] = "REMOVAL_POSTPONED",
 };
 
 void exception_note(struct world *world, enum exception exception)

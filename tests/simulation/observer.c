@@ -367,6 +367,7 @@ void observe_commit(struct machine *machine)
         return;
     }
     ledgers_look_for_mended(machine);
+    removal_book_note_spared(&machine->world->removals, machine);
     if (machine->observed == store->published.ordinal) {
         return;
     }

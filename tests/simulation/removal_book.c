@@ -11,6 +11,7 @@
 #include "proto/model/subscription_event.h"
 #include "proto/model/trimmed.h"
 #include "proto/model/ttl.h"
+#include "storage/commit/commit.h"
 #include "storage/removal/gone_records.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/machine.h"
@@ -52,6 +53,39 @@ void removal_book_note_request(struct removal_book *book, const struct request_r
     book->requests = memory_grow(book->requests, &book->requests_capacity, book->requests_count + 1,
                                  sizeof *request);
     book->requests[book->requests_count++] = *request;
+}
+
+static bool is_named(struct bytes actors, uint16_t actor)
+{
+    for (size_t at = 0; at < actors.length; at += sizeof actor) {
+        if (load_be16(actors.data + at) == actor) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void removal_book_note_answer(struct removal_book *book, const struct reply_removed *answer)
+{
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        struct known_removal *known = &book->removals[i];
+        for (unsigned k = 0;
+             event_id_compare(known->id, answer->id) == 0 && k < book->world->machines_count; k++) {
+            uint16_t actor = book->world->machines[k]->identity.actor;
+            known->is_reported_at[k] = !is_named(answer->unreached, actor);
+        }
+    }
+}
+
+void removal_book_note_spared(struct removal_book *book, const struct machine *machine)
+{
+    struct event_id above = machine->store->commit->branches.spared;
+    if (above.actor != 0) {
+        book->spared[machine->index].above = above;
+        book->spared[machine->index].until_ns = INT64_MAX;
+    } else if (book->spared[machine->index].until_ns == INT64_MAX) {
+        book->spared[machine->index].until_ns = book->world->schedule.now.ns;
+    }
 }
 
 static bool has_prefix(struct bytes name, const char *prefix)
@@ -600,6 +634,27 @@ static bool is_undisturbed(struct world *world, unsigned from, unsigned to, int6
            path->latency_ns == world->network.sound.latency_ns;
 }
 
+// Whether the machine spared this event of its own from all removals that it held at that time, and
+// no `rm` has claimed otherwise. Only an `rm` names events that its writer does not hold.
+static bool is_postponed(const struct machine *machine, uint16_t actor,
+                         const struct history_event *event, int64_t before_ns)
+{
+    const struct removal_book *book = &machine->world->removals;
+    struct event_id above = book->spared[machine->index].above;
+    bool may_serve = actor == machine->identity.actor && actor == above.actor &&
+                     event->counter > above.counter &&
+                     book->spared[machine->index].until_ns >= before_ns;
+    for (uint32_t i = 0; may_serve && i < book->removals_count; i++) {
+        const struct known_removal *known = &book->removals[i];
+        int64_t held_ns = known->held_ns[machine->index];
+        may_serve = held_ns == 0 || held_ns >= before_ns ||
+                    !known_removal_takes(known, actor, event) ||
+                    (known->removal.is_erasure && known->id.actor != actor &&
+                     !known->is_reported_at[machine->index]);
+    }
+    return may_serve;
+}
+
 void removal_book_check_served(struct world *world, const struct serving *serving, uint16_t actor,
                                const struct history_event *event)
 {
@@ -616,7 +671,12 @@ void removal_book_check_served(struct world *world, const struct serving *servin
         before_ns = since_ns;
     }
     const struct known_removal *known = removal_book_find_held(machine, actor, event, before_ns);
-    if (known && machine->frozen_until.ns < before_ns) {
+    if (!known || machine->frozen_until.ns >= before_ns) {
+        return;
+    }
+    if (is_postponed(machine, actor, event, before_ns)) {
+        exception_note(world, EXCEPTION_REMOVAL_POSTPONED);
+    } else {
         world_violation(world, "removed",
                         "%s gets event %" PRIu64 ".%u from m%u, which has held removal %" PRIu64
                         ".%u since %.6f s",

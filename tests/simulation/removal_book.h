@@ -6,6 +6,7 @@
 
 #include "proto/model/policy.h"
 #include "proto/model/removal.h"
+#include "proto/model/reply.h"
 #include "proto/model/request.h"
 #include "proto/model/step.h"
 #include "tests/simulation/history.h"
@@ -27,9 +28,10 @@ struct known_removal {
     bool writer_knew_all;  // its writer had got all earlier removals a while before
     uint16_t branch_actor; // its writer had a branch of this actor, and may mean those events
     int64_t at_ns;
-    int64_t came_ns[HOSTS_WITH_PATHS_MAX];    // as `held_ns`, but also if it has been swept since
-    int64_t held_ns[HOSTS_WITH_PATHS_MAX];    // by machine; 0 if it does not hold the removal
-    bool is_after_hole[HOSTS_WITH_PATHS_MAX]; // the machine got a hole while it lacked the removal
+    int64_t came_ns[HOSTS_WITH_PATHS_MAX];     // as `held_ns`, but also if it has been swept since
+    int64_t held_ns[HOSTS_WITH_PATHS_MAX];     // by machine; 0 if it does not hold the removal
+    bool is_reported_at[HOSTS_WITH_PATHS_MAX]; // `rm` has answered without naming the machine
+    bool is_after_hole[HOSTS_WITH_PATHS_MAX];  // the machine got a hole while it lacked the removal
 };
 
 struct known_policy {
@@ -55,13 +57,19 @@ struct removal_book {
     uint32_t steps_count;
     uint32_t steps_capacity;
     bool has_skipped[HOSTS_WITH_PATHS_MAX]; // by machine: it passed a lost range that it never had
-    bool has_losses;                        // a range was given up, perhaps of a series
+    struct {
+        struct event_id above; // the log spared its events after this one (spare_record.h)
+        int64_t until_ns;      // INT64_MAX: it still does
+    } spared[HOSTS_WITH_PATHS_MAX];
+    bool has_losses;      // a range was given up, perhaps of a series
     struct event_id hole; // the last one of the current commit that came without its removal
 };
 
 void removal_book_deinit(struct removal_book *book);
 
 void removal_book_note_request(struct removal_book *book, const struct request_remove *request);
+void removal_book_note_answer(struct removal_book *book, const struct reply_removed *answer);
+void removal_book_note_spared(struct removal_book *book, const struct machine *machine);
 void removal_book_note_step(struct removal_book *book, const struct step *step);
 // Notes that these steps are answered, so that they explain no later removal.
 void removal_book_end_steps(struct removal_book *book, uint32_t first, uint32_t count);

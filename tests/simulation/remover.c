@@ -199,6 +199,9 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
         removal_book_end_steps(&client->world->removals, remover->steps_first,
                                remover->steps_count);
     }
+    if (reply->kind == REPLY_REMOVED) {
+        removal_book_note_answer(&client->world->removals, &reply->removed);
+    }
     if (code == WIRE_DISK_FULL && remover->request.kind != REQUEST_NUMBERED) {
         world_violation(client->world, "freed", "m%u refuses to remove events from its full disk",
                         client->machine);
