@@ -44,7 +44,7 @@ void trimmed_raise_floor(struct trimmed *trimmed, uint64_t number, uint64_t coun
                                ? count_recent_numbers(trimmed)
                                : subtract_or_0(trimmed->gap_numbers, passed);
     trimmed->floor = number;
-    trimmed->is_floor_vague = false;
+    trimmed->is_floor_vague &= counter <= trimmed->floor_counter; // the position must not shrink
     trimmed->floor_counter = counter > trimmed->floor_counter ? counter : trimmed->floor_counter;
 }
 

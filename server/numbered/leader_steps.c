@@ -511,7 +511,7 @@ int leader_steps_apply(struct leader *leader, struct leader_request *request)
         if (raises_floor(step)) {
             trimming_raise_floor(step->row->trimming, step->answers.floor,
                                  step->answers.floor_counter);
-            step->row->trimming->trimmed.is_floor_vague = step->answers.is_floor_vague;
+            step->row->trimming->trimmed.is_floor_vague |= step->answers.is_floor_vague;
             note_change(leader, step->row);
         }
         step_result_encode(&step->result, request->results + (size_t)i * STEP_RESULT_LENGTH);

@@ -137,11 +137,23 @@ START_TEST(an_unsound_encoding_is_refused)
 }
 END_TEST
 
+START_TEST(a_floor_stays_vague_until_it_passes_the_unknown_counter)
+{
+    struct trimmed trimmed = {.floor = 3, .floor_counter = 28, .is_floor_vague = true};
+    trimmed_raise_floor(&trimmed, 4, 28, 1);
+    ck_assert(trimmed.is_floor_vague);
+    trimmed_raise_floor(&trimmed, 5, 29, 1);
+    ck_assert(!trimmed.is_floor_vague);
+    trimmed_deinit(&trimmed);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("trimmed");
     suite_add(suite, deletes_in_any_order_merge_also_across_series);
     suite_add(suite, stored_gaps_count_until_the_floor_passes_them);
     suite_add(suite, an_unsound_encoding_is_refused);
+    suite_add(suite, a_floor_stays_vague_until_it_passes_the_unknown_counter);
     return check_main(suite);
 }
