@@ -199,6 +199,12 @@ struct block *store_recent(struct store_port *port, uint64_t ordinal)
     return ordinal > port->ordinal ? NULL : recent_find(&port->store->recent, ordinal);
 }
 
+struct block *store_news(struct store_port *port, uint64_t ordinal)
+{
+    struct block *block = store_recent(port, ordinal);
+    return block || ordinal > port->ordinal ? block : recent_find(&port->store->news, ordinal);
+}
+
 void store_read(struct store_port *port, struct read *read)
 {
     struct store *store = port->store;

@@ -11,6 +11,8 @@
 #include "storage/removal/ttl_list.h"
 #include "storage/store_state.h"
 
+enum { NEWS_BYTES_MAX = 2 << 20 };
+
 const char *const LOG_FAMILY_NAMES[LOG_FAMILIES] = {"chunks", "strands", "arrivals", "meta"};
 const char *const INDEX_FAMILY_NAMES[INDEX_FAMILIES] = {"meta", "namespaces", "postings", "sheets",
                                                         "rows"};
@@ -22,7 +24,11 @@ static struct store *store_new(const struct store_config *config, struct disk *l
     if (store == NULL) {
         return NULL;
     }
-    if (recent_init(&store->recent, config->recent_bytes_max) != 0) {
+    uint64_t news_bytes =
+        config->recent_bytes_max < NEWS_BYTES_MAX ? config->recent_bytes_max : NEWS_BYTES_MAX;
+    if (recent_init(&store->recent, config->recent_bytes_max) != 0 ||
+        recent_init(&store->news, news_bytes) != 0) {
+        recent_deinit(&store->recent);
         free(store);
         return NULL;
     }
@@ -63,6 +69,7 @@ void store_abandon(struct store *store)
     version_vector_deinit(&store->published.vector);
     version_vector_deinit(&store->published.after_seals);
     strand_ends_deinit(&store->published.ends);
+    recent_deinit(&store->news);
     recent_deinit(&store->recent);
     pthread_mutex_destroy(&store->published.lock);
     free(store);

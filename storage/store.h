@@ -301,6 +301,9 @@ bool store_next_damage(struct store *store, struct damaged_chunk after,
 // blocks, with a reference for the caller; NULL: not cached (older, or not yet published).
 // Never blocks on a disk.
 struct block *store_recent(struct store_port *port, uint64_t ordinal);
+// The same for a follower of system events, which must not show the block to anybody: the newest
+// blocks are found even if removals have taken some of their events.
+struct block *store_news(struct store_port *port, uint64_t ordinal);
 
 enum read_kind {
     READ_CANONICAL,  // events in canonical order: above `lower`, inside `upper`, after `position`

@@ -157,6 +157,7 @@ struct store {
     struct disk *index_disk;
     struct index *index;
     struct recent recent;
+    struct recent news; // see store_news
     struct damage damage;
 
     struct commit *commit;   // commit/commit.h

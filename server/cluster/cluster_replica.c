@@ -166,7 +166,7 @@ void cluster_scan(struct cluster *cluster)
     uint64_t end = store_port_ordinal(cluster->service->port);
     int err = 0;
     while (err == 0 && !scan->is_reading && scan->ordinal < end && !cluster->is_over) {
-        struct block *block = store_recent(cluster->service->port, scan->ordinal + 1);
+        struct block *block = store_news(cluster->service->port, scan->ordinal + 1);
         if (!block) {
             scan_begin(cluster, end);
             return;

@@ -284,6 +284,9 @@ static void commit_publish(struct store *store)
         if (commit_may_cache(store, store->commit->blocks[i])) {
             recent_add(&store->recent, store->commit->blocks[i]);
         }
+        if (!store->commit->has_thin_chunk) {
+            recent_add(&store->news, store->commit->blocks[i]);
+        }
         block_unref(store->commit->blocks[i]);
     }
     store->commit->blocks_count = 0;

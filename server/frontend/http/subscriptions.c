@@ -288,9 +288,12 @@ void http_subscriptions_take(struct http *http, struct session_item *item)
         http_cut(http);
     } else if (has_failed && is_change_stored(managing) &&
                http_problem_of(reply->error.code).status == 503) {
-        http_answer_error(http, WIRE_UNKNOWN_OUTCOME,
-                          bytes_of_text("the change is stored, but this node cannot show the "
-                                        "subscription now: use GET later"));
+        struct reason text;
+        reason_set(&text, 0,
+                   "the change is stored, but this node cannot show the subscription now: use GET "
+                   "later (%s)",
+                   wire_error_name(reply->error.code));
+        http_answer_error(http, WIRE_UNKNOWN_OUTCOME, bytes_of_text(text.text));
     } else if (has_failed) {
         http_answer_error(http, reply->error.code, reply->error.text);
     } else if (managing->waiting == SUBSCRIPTIONS_LIST) {

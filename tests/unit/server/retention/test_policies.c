@@ -2,6 +2,8 @@
 
 #include <stdio.h>
 
+#include "server/cluster/cluster.h"
+#include "server/session/service_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/retention/keeper_fixture.h"
 
@@ -243,6 +245,22 @@ START_TEST(a_removal_names_a_member_that_still_spares_its_events)
 }
 END_TEST
 
+// Subscriptions and elections wait until the driver has seen all system events.
+START_TEST(removals_do_not_make_the_driver_wait_for_the_readers)
+{
+    keeper_cluster_open(1);
+    produce_to(0, "/a", 1, 1);
+    struct event_id last = remains_of(0, "/a").newest;
+    cluster.sweeps = false;
+    cluster.nodes[0].next_read = INSTANT_NEVER;
+    cluster_remove(&cluster, 0, last.actor, last.counter, last.counter + 100);
+    produce_to(0, "/a", 1, 1);
+    ck_assert(cluster_has_all_news(cluster.nodes[0].service->cluster));
+    cluster.nodes[0].next_read = cluster.now;
+    keeper_cluster_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("policies");
@@ -255,5 +273,6 @@ int main(void)
     suite_add(suite, changes_after_a_seal_are_taken_back);
     suite_add(suite, a_full_node_frees_itself_at_once);
     suite_add(suite, a_removal_names_a_member_that_still_spares_its_events);
+    suite_add(suite, removals_do_not_make_the_driver_wait_for_the_readers);
     return check_main(suite);
 }
