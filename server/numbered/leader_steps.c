@@ -343,7 +343,13 @@ static bool find_floor_counter(struct steps_plan *plan, struct leader_step *last
         return miss_number(plan, last, floor);
     }
     answers->is_floor_vague = found.number > floor;
-    answers->floor_counter = found.id.counter - (answers->is_floor_vague ? 2 : 0);
+    answers->floor_counter = found.id.counter;
+    if (answers->is_floor_vague) {
+        // The sweep drops each stored gap that the position covers, so it must end below them.
+        uint64_t gap_counter = trimming_next_gap_counter(last->row->trimming, floor + 1);
+        answers->floor_counter =
+            (gap_counter < found.id.counter ? gap_counter : found.id.counter) - 2;
+    }
     return true;
 }
 

@@ -79,6 +79,15 @@ bool trimming_find_gap(const struct trimming *trimming, uint64_t number, struct 
     return true;
 }
 
+uint64_t trimming_next_gap_counter(const struct trimming *trimming, uint64_t number)
+{
+    uint64_t last;
+    const struct buffer *gaps = gaps_from(trimming, number, &last);
+    assert(gaps);
+    size_t at = gaps_index_from(gaps, number);
+    return at < gaps_count(gaps) ? gaps_items(gaps)[at].first_counter : UINT64_MAX;
+}
+
 bool trimming_walk(struct trimming *trimming, uint64_t last, uint64_t count,
                    struct kept_prefix *prefix_out)
 {

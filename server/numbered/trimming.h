@@ -42,6 +42,10 @@ bool trimming_is_empty(const struct trimming *trimming); // it is loaded, and no
 // gap if there is none or the number is not above the floor.
 bool trimming_find_gap(const struct trimming *trimming, uint64_t number, struct gap *gap_out);
 
+// Returns the first counter of the first gap from this number on, or UINT64_MAX if there is none.
+// The number must lie above the floor and in no gap, as trimming_find_gap has said.
+uint64_t trimming_next_gap_counter(const struct trimming *trimming, uint64_t number);
+
 // Finds the shortest prefix that has `count` kept numbers, or else the prefix up to `last`. Returns
 // false if it needs the gaps after `walked.number`; the next call then continues there.
 bool trimming_walk(struct trimming *trimming, uint64_t last, uint64_t count,

@@ -31,12 +31,10 @@ static void trim_done(struct leader_request *request)
     container_of(request, struct trim, request)->is_done = true;
 }
 
-static void submit_trim_of(struct leader_fixture *fixture, struct trim *trim, const char *name,
-                           uint64_t keep)
+static void submit_step(struct leader_fixture *fixture, struct trim *trim, struct step step)
 {
     *trim = (struct trim){0};
     struct buffer steps = {.data = trim->steps, .capacity = sizeof trim->steps};
-    const struct step step = {STEP_TRIM_LENGTH, bytes_of_text(name), .number = keep};
     ck_assert_int_eq(step_append(&steps, &step), 0);
     trim->request = (struct leader_request){
         .ballot = fixture->series.ballot,
@@ -46,6 +44,13 @@ static void submit_trim_of(struct leader_fixture *fixture, struct trim *trim, co
         .finished = trim_done,
     };
     leader_submit(fixture->leader, &trim->request);
+}
+
+static void submit_trim_of(struct leader_fixture *fixture, struct trim *trim, const char *name,
+                           uint64_t keep)
+{
+    submit_step(fixture, trim,
+                (struct step){STEP_TRIM_LENGTH, bytes_of_text(name), .number = keep});
 }
 
 static void submit_trim(struct leader_fixture *fixture, struct trim *trim, uint64_t keep)
@@ -281,6 +286,47 @@ START_TEST(a_trim_that_ends_at_a_removed_event_says_that_its_end_is_vague)
 }
 END_TEST
 
+static void run_step_at(struct leader_fixture *fixture, enum step_kind kind, uint64_t number)
+{
+    struct trim trim;
+    uint64_t time_ms = fixture->events[number - 1].number.time_ms;
+    submit_step(fixture, &trim,
+                (struct step){kind, bytes_of_text("/a"), .number = number, .time_ms = time_ms});
+    fixture_settle(fixture);
+    ck_assert(trim.is_done && trim.request.error == 0);
+}
+
+static struct trimming *trimming_of(struct leader_fixture *fixture)
+{
+    struct cached_key key = {.kind = CACHED_VERSION, .name = bytes_of_text("/a")};
+    struct cached_row *row = row_cache_get(&fixture->leader->cache, &key);
+    struct trimming *trimming = row->trimming;
+    row_cache_unref(&fixture->leader->cache, row);
+    return trimming;
+}
+
+// The sweep drops the stored gaps that the position of a trim covers.
+START_TEST(a_vague_end_of_a_trim_stays_below_the_next_gap)
+{
+    struct test_request append;
+    struct trim trim;
+    struct leader_fixture *fixture = begin_with_chosen_slot(&append);
+    fixture_settle(fixture);
+    run_step_at(fixture, STEP_DELETE, 3);
+    fixture->forgotten = 3;
+    struct number_runs *runs = &trimming_of(fixture)->runs;
+    buffer_clear(&runs->rows); // the leader must read the runs again
+    runs->first = runs->last = 0;
+    submit_trim(fixture, &trim, 2);
+    fixture_settle(fixture);
+    assert_trimmed(&trim, 1);
+    const struct trimmed *trimmed = &trimming_of(fixture)->trimmed;
+    ck_assert(trimmed->is_floor_vague);
+    ck_assert_uint_eq(trimmed->floor_counter + 1, fixture->events[2].counter - 1);
+    fixture_free(fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leader_steps");
@@ -292,5 +338,6 @@ int main(void)
     suite_add(suite, numbers_continue_after_a_removal_found_no_memory);
     suite_add(suite, trims_slow_down_while_the_sweep_is_far_behind);
     suite_add(suite, a_trim_that_ends_at_a_removed_event_says_that_its_end_is_vague);
+    suite_add(suite, a_vague_end_of_a_trim_stays_below_the_next_gap);
     return check_main(suite);
 }
