@@ -353,6 +353,17 @@ static bool find_floor_counter(struct steps_plan *plan, struct leader_step *last
     return true;
 }
 
+// Returns the highest number that the namespace's last effective trim may take. After a lost range,
+// the totals may count gaps that are gone, so a count of all events need not mean all of them.
+static uint64_t highest_floor(const struct leader_step *last)
+{
+    const struct leader_step *step = last;
+    while (step->previous && step->previous->after.taken == last->after.taken) {
+        step = step->previous;
+    }
+    return step->step.kind == STEP_TRIM_BEFORE && step->is_resolved ? step->before : UINT64_MAX;
+}
+
 static bool find_floor(struct steps_plan *plan, struct leader_step *last)
 {
     struct gap_answers *answers = &last->answers;
@@ -363,6 +374,9 @@ static bool find_floor(struct steps_plan *plan, struct leader_step *last)
         struct kept_prefix floor = {.number = stored + (taken > length ? taken - length : 0)};
         if (taken < length && !walk_gaps(plan, last, stored, taken, &floor)) {
             return false;
+        }
+        if (taken == length && highest_floor(last) < floor.number) {
+            floor.number = highest_floor(last);
         }
         answers->floor = (struct kept_prefix){floor.number, taken};
         answers->floor_counter = 0;

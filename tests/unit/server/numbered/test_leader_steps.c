@@ -327,6 +327,19 @@ START_TEST(a_vague_end_of_a_trim_stays_below_the_next_gap)
 }
 END_TEST
 
+START_TEST(a_trim_keeps_its_bound_if_stored_gaps_are_lost)
+{
+    struct test_request append;
+    struct leader_fixture *fixture = begin_with_chosen_slot(&append);
+    fixture_settle(fixture);
+    run_step_at(fixture, STEP_TRIM_BEFORE, 2);
+    trimming_of(fixture)->trimmed.gap_numbers = 1; // only the total still knows of a deleted number
+    run_step_at(fixture, STEP_TRIM_BEFORE, 4);
+    assert_position(fixture, fixture->events[2].counter, false);
+    fixture_free(fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leader_steps");
@@ -339,5 +352,6 @@ int main(void)
     suite_add(suite, trims_slow_down_while_the_sweep_is_far_behind);
     suite_add(suite, a_trim_that_ends_at_a_removed_event_says_that_its_end_is_vague);
     suite_add(suite, a_vague_end_of_a_trim_stays_below_the_next_gap);
+    suite_add(suite, a_trim_keeps_its_bound_if_stored_gaps_are_lost);
     return check_main(suite);
 }
