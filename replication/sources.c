@@ -266,8 +266,9 @@ static void source_consider(struct replica *replica, struct source *source)
         return;
     }
     if (is_stalled(replica, source, current, SOURCE_STALLED_MS)) {
-        struct link *other = source_choose(replica, source, held, current->id);
-        if (other && version_vector_get(&other->held, source->actor) > held) {
+        // Only a link that is ahead can help, even if it is the avoided one.
+        struct link *other = source_choose(replica, source, held + 1, current->id);
+        if (other) {
             source_avoid(replica, source, current->id);
             source_pull(replica, source, other, held);
         } else if (is_stalled(replica, source, current, STALL_ALONE_MS)) {

@@ -203,6 +203,24 @@ START_TEST(a_source_that_lags_itself_is_changed)
 }
 END_TEST
 
+START_TEST(an_avoided_source_is_asked_again_if_it_alone_is_ahead)
+{
+    struct network *network = running(4, 3000);
+    network_produce(network, 0, NULL);
+    ck_assert(network_run_until(network, network_is_level, 100));
+    network->is_dark[0][1] = true;
+    network_produce(network, 0, NULL);
+    ck_assert(network_run_until(network, network_is_level, 1000));
+    network->is_dark[0][1] = false; // node 1 still avoids that link
+    network->is_dark[0][2] = true;
+    network->is_dark[0][3] = true;
+    network_produce(network, 0, NULL);
+    network_run(network, 1000);
+    ck_assert_uint_eq(network_held(network, 1, 1), network_held(network, 0, 1));
+    network_free(network);
+}
+END_TEST
+
 // Node 1 lacks the last event of actor 1, which the others say is lost.
 static void say_lost(struct network *network, int from)
 {
@@ -306,6 +324,7 @@ int main(void)
     suite_add(suite, a_member_that_was_away_catches_up);
     suite_add(suite, any_cuts_end_level);
     suite_add(suite, a_source_that_lags_itself_is_changed);
+    suite_add(suite, an_avoided_source_is_asked_again_if_it_alone_is_ahead);
     suite_add(suite, what_one_member_lacks_comes_from_another);
     suite_add(suite, what_every_member_lacks_is_passed_over);
     suite_add(suite, an_old_member_that_passes_over_a_range_lacks_it);
