@@ -53,6 +53,7 @@ enum {
     MENDED_POLL_MS = 200,
     STABLE_MS = 4000,  // promises go round once a second, and not everybody has a link to everybody
     EXPIRED_MS = 8000, // keepers write removals until the last events have expired
+    SMALL_LEAD_MS = 60000,
     POLL_MS = 20,
     LOOK_MS = 250,
 };
@@ -212,6 +213,18 @@ static bool bring_groups_to_rest(struct world *world)
     return (world->ledgers_count == 0 && !world->options.redis) || converge(world, &again_ms);
 }
 
+// The events of a clock that was a little ahead expire later by that lead. Those of a clock that
+// was far ahead outlive the run.
+static int64_t expiry_bound_ms(const struct world *world)
+{
+    int64_t lead_ms = 0;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        int64_t ahead_ms = world->machines[i]->sweeping.ahead_ms;
+        lead_ms = ahead_ms > lead_ms && ahead_ms <= SMALL_LEAD_MS ? ahead_ms : lead_ms;
+    }
+    return EXPIRED_MS + lead_ms;
+}
+
 // Everybody must come to hold the same, and every consumer to have it.
 static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
 {
@@ -250,7 +263,7 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
     // In a large cluster who starts waits in full before it promises: it has no links to all.
     int64_t stable_ms =
         STABLE_MS + (world->machines_count > LINKS_FULL_MESH ? world->options.start_wait_ms : 0) +
-        (world->options.forgets ? EXPIRED_MS : 0);
+        (world->options.forgets ? expiry_bound_ms(world) : 0);
     if (world_pass_until(world, check_is_all_stable, stable_ms, POLL_MS) < 0) {
         check_stability_failed(world, stable_ms);
         return false;
