@@ -145,6 +145,22 @@ static bool reaches_by_branch(const struct stream *stream, const struct known_re
            last_counter(known, actor) > passed;
 }
 
+// The writer of an `rm` knows only where its sources end. If its own bound comes first, it cannot
+// tell whether a source has taken an event below that bound.
+static bool ends_before_source(const struct stream *stream, const struct known_removal *known,
+                               const struct known_removal *source)
+{
+    const struct version_vector *vector = &known->removal.position.vector;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        struct version_entry end = vector->entries[i];
+        if (end.counter > version_vector_get(&stream->place.passed, end.actor) &&
+            end.counter < last_counter(source, end.actor)) {
+            return version_vector_covers(&known->sources, source->id);
+        }
+    }
+    return false;
+}
+
 // An `rm` includes the positions of its sources, so it is as vague as they are, unless the reader
 // has accounted for them all.
 static bool repeats_vague_removal(const struct stream *stream, uint32_t removal)
@@ -155,6 +171,7 @@ static bool repeats_vague_removal(const struct stream *stream, uint32_t removal)
     for (uint32_t i = 0; removals[removal].has_sources && i < removal; i++) {
         if (removals[i].names & removals[removal].names) {
             has_vague |= removals[i].may_be_vague && reaches_reader(stream, &removals[i]);
+            has_vague |= ends_before_source(stream, &removals[removal], &removals[i]);
             has_new |= !is_accounted(stream, i);
         }
     }
