@@ -48,6 +48,7 @@ struct machine {
     struct history_strand *branch; // branch.h; NULL: there is none
     uint32_t branch_common;        // its chunks that others hold too
     uint16_t branch_actor;
+    struct event_id branch_cut; // the end of the strand after the last cut of a branch
 
     // the process
     bool is_up;

@@ -294,12 +294,14 @@ static bool is_given_up_at(struct machine *machine, uint16_t actor, uint64_t cou
 }
 
 // A strand may end inside a produce only where the operator has given up a part of that produce:
-// with the lost range itself, or right before it.
+// with the lost range itself, or right before it. The cut of a branch may also take an empty range
+// that begins inside a produce; branch_is_over has checked that its events are all removed.
 static bool may_end_with(struct machine *machine, uint16_t actor, uint32_t index)
 {
     const struct history_strand *strand = branch_strand(machine, actor);
     const struct history_chunk *chunk = &strand->chunks[index];
-    if (chunk->is_complete) {
+    const struct event_id end = {.counter = chunk->last, .actor = actor};
+    if (chunk->is_complete || event_id_compare(end, machine->branch_cut) == 0) {
         return true;
     }
     bool is_rest_lost = index + 1 < strand->chunks_count && chunk[1].is_lost;
@@ -491,6 +493,7 @@ void observe_recovery(struct machine *machine)
         uint64_t last = version_vector_get(vector, machine->branch_actor);
         machine->held[machine->branch_actor] =
             last == 0 ? 0 : history_chunk_at(machine->branch, last) + 1;
+        machine->branch_cut = (struct event_id){.counter = last, .actor = machine->branch_actor};
         machine->may_fork = false;
         branch_drop(machine);
     }
