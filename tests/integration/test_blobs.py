@@ -11,7 +11,18 @@ from http.client import HTTPConnection, IncompleteRead
 from cluster import Cluster
 from http_requests import ask, post
 from raw_http import read_to_end, request
-from weir_test import CLI, SLOWNESS, Server, expect, expect_equal, main, test, test_seed, wait_until
+from weir_test import (
+    CLI,
+    REDUCED,
+    SLOWNESS,
+    Server,
+    expect,
+    expect_equal,
+    main,
+    test,
+    test_seed,
+    wait_until,
+)
 
 MIB = 1024 * 1024
 FAILURE, USAGE, NOT_FOUND = 1, 2, 5
@@ -244,14 +255,15 @@ def unfinished_copies_do_not_hide_a_complete_copy(folder):
 
 @test
 def puts_at_once_on_several_nodes_store_one_copy(folder):
-    data = content(13 * MIB)
+    parts = 3 if REDUCED else 13
+    data = content(parts * MIB)
     path = write_file(folder, data)
     with Cluster(folder, 3) as cluster:
         puts = [cluster[number].weir_start("blob", "put", path) for number in (1, 2, 3)]
         expect_equal([each.wait(60) for each in puts], [0, 0, 0], "exit statuses")
         for number in (1, 2, 3):
             get(cluster[number], data)
-        expect_equal(list(versions(cluster[1]).values()), [13], "parts")
+        expect_equal(list(versions(cluster[1]).values()), [parts], "parts")
         cluster[2].kill()
         cluster[3].kill()
         get(cluster[1], data)  # without a majority
