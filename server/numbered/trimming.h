@@ -42,8 +42,8 @@ bool trimming_is_empty(const struct trimming *trimming); // it is loaded, and no
 // gap if there is none or the number is not above the floor.
 bool trimming_find_gap(const struct trimming *trimming, uint64_t number, struct gap *gap_out);
 
-// Returns the first counter of the first gap from this number on, or UINT64_MAX if there is none.
-// The number must lie above the floor and in no gap, as trimming_find_gap has said.
+// Returns the counter at which the next gap after `number` begins, or UINT64_MAX if no gap follows.
+// trimming_find_gap must have shown that `number` lies above the floor and outside all gaps.
 uint64_t trimming_next_gap_counter(const struct trimming *trimming, uint64_t number);
 
 // Finds the shortest prefix that has `count` kept numbers, or else the prefix up to `last`. Returns
