@@ -258,7 +258,7 @@ static void run_turn(struct service *service, struct instant now)
     uint64_t gone_serial = store_port_gone_serial(service->port);
     store_port_refresh(service->port);
     if (store_port_gone_serial(service->port) != gone_serial) {
-        live_blocks_drop_uncached(&service->live_blocks, service->port);
+        live_blocks_mark_stale(&service->live_blocks, service->port);
     }
     while ((append = store_port_take_append(service->port)) != NULL) {
         give_back_append(service, append);

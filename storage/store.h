@@ -301,8 +301,8 @@ bool store_next_damage(struct store *store, struct damaged_chunk after,
 // blocks, with a reference for the caller; NULL: not cached (older, or not yet published).
 // Never blocks on a disk.
 struct block *store_recent(struct store_port *port, uint64_t ordinal);
-// The same for a follower of system events, which must not show the block to anybody: the newest
-// blocks are found even if removals have taken some of their events.
+// The same for a caller that shows the block to no client: the newest blocks are found even if
+// removals have taken some of their events.
 struct block *store_news(struct store_port *port, uint64_t ordinal);
 
 enum read_kind {
@@ -407,6 +407,7 @@ struct read {
     size_t bytes_max;    // CANONICAL, ARRIVAL: about how many bytes in this step
     bool slices_only;    // CANONICAL, ARRIVAL: the reader of these takes no encoded chunks
     bool skips_index;    // CANONICAL: the bounds are so narrow that a scan is cheaper
+    bool expects_none;   // ARRIVAL: the first step asks the index whether any event matches
     bool takes_halves;   // STRAND: also of a produce whose rest is hollow, and what follows
     bool tells_hollow;   // STRAND: a step that meets a hollow range first brings `hollow` alone
     bool tells_events;   // TALLY: see struct tally

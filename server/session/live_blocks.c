@@ -98,7 +98,7 @@ static int note_chunks(struct live_block *live_block, const struct block *block)
 }
 
 // Takes over the reference.
-static void add(struct live_blocks *live, struct block *block)
+static void add(struct live_blocks *live, struct block *block, bool is_stale)
 {
     assert(block->kind == BLOCK_CHUNKS && block->chunks > 0);
     while (live->count == LIVE_BLOCKS_MAX ||
@@ -118,6 +118,7 @@ static void add(struct live_blocks *live, struct block *block)
     added->ordinal_first = block->ordinal_first;
     added->ordinal_last = block->ordinal_first + block->chunks - 1;
     added->block = block;
+    added->is_stale = is_stale;
 }
 
 void live_blocks_update(struct live_blocks *live, struct store_port *port, uint64_t ordinal)
@@ -125,26 +126,32 @@ void live_blocks_update(struct live_blocks *live, struct store_port *port, uint6
     for (unsigned i = 0; live->ordinal_next <= ordinal; i++) {
         // Far behind: only the newest is worth having.
         uint64_t wanted = i < UPDATE_BLOCKS_MAX ? live->ordinal_next : ordinal;
-        struct block *block = store_recent(port, wanted);
+        struct block *cached = store_recent(port, wanted);
+        struct block *block = cached ? cached : store_news(port, wanted);
         if (!block) {
             live->ordinal_next = wanted == ordinal ? ordinal + 1 : ordinal;
             continue;
         }
         live->ordinal_next = block->ordinal_first + block->chunks;
-        add(live, block);
+        add(live, block, !cached);
     }
 }
 
 // The store drops its oldest blocks first.
-void live_blocks_drop_uncached(struct live_blocks *live, struct store_port *port)
+void live_blocks_mark_stale(struct live_blocks *live, struct store_port *port)
 {
-    while (live->count > 0) {
-        struct block *cached = store_recent(port, oldest_of(live)->ordinal_first);
+    for (uint64_t at = live->sequence - live->count + 1; at <= live->sequence; at++) {
+        struct live_block *live_block = &live->ring[at % LIVE_BLOCKS_MAX];
+        if (live_block->is_stale) {
+            continue;
+        }
+        struct block *cached = store_recent(port, live_block->ordinal_first);
         if (cached) {
             block_unref(cached);
             return;
         }
-        drop_oldest(live);
+        live_block->is_stale = true;
+        drop_joined(live, at);
     }
 }
 
@@ -221,6 +228,9 @@ static int measure(struct live_blocks *live, const struct live_block *first,
         int err = live_block_filtered(live_block, filter, scratch, &block);
         if (err) {
             return err;
+        }
+        if (block && live_block->is_stale) {
+            return 0;
         }
         if (block && out->full > 0 && out->length + block->length > JOINED_BYTES_MAX) {
             return 0;

@@ -14,6 +14,7 @@ struct live_block {
     struct block *block;
     struct version_vector last; // of each actor the highest counter in it
     bool has_system;            // a chunk of it holds events of the system
+    bool is_stale;              // it may have removed events, so it only shows whom it concerns
     struct list_node results;   // of filters, those that are not empty
 };
 
@@ -42,11 +43,11 @@ void live_blocks_init(struct live_blocks *live);
 void live_blocks_clear(struct live_blocks *live);
 
 // Takes in what was published up to `ordinal`; old blocks leave. Blocks that the store no longer
-// caches, or for which there is no memory, are left out.
+// has in memory, or for which there is no memory, are left out.
 void live_blocks_update(struct live_blocks *live, struct store_port *port, uint64_t ordinal);
 
-// Drops the blocks that have left the store's cache, because a removal may take their events.
-void live_blocks_drop_uncached(struct live_blocks *live, struct store_port *port);
+// Marks the blocks that have left the store's cache, because a removal may take their events.
+void live_blocks_mark_stale(struct live_blocks *live, struct store_port *port);
 
 // Goes on behind `ordinal` without what was before: nobody needed it.
 void live_blocks_skip(struct live_blocks *live, uint64_t ordinal);

@@ -31,6 +31,7 @@ static void service_init(struct service *service, struct node *node, const struc
     list_init(&service->ready_inside);
     list_init(&service->patient);
     list_init(&service->live);
+    list_init(&service->sleepers.behind);
     list_init(&service->congested);
     list_init(&service->peers_ready);
     list_init(&service->letters);

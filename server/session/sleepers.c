@@ -3,7 +3,9 @@
 // has. Only hashes are compared, because waking a subscription in vain does no harm.
 //
 // The sleepers pass exactly the blocks that each of them would pass on its own. So all wake up if a
-// block is not at hand, for example because a removal takes one of its events.
+// block is not at hand, for example because it has holes. They then read a few at a time, each up
+// to the newest chunk at its turn. If all read at once, each would be behind again after its wait
+// for a reading thread, and they would never get back to sleep.
 
 #include "server/session/sleepers.h"
 
@@ -19,6 +21,7 @@
 enum {
     WAITS_BEFORE_SLEEP = 4, // a busy subscription stays awake, which costs less
     BUCKETS_FIRST = 64,
+    IDLE_READS_MAX = 4,
 };
 
 struct sleep_key {
@@ -197,6 +200,7 @@ void subscription_try_sleep(struct subscription *subscription)
     tree_insert(&sleepers->by_progress, &sleeper->by_progress);
     list_remove(&subscription->wait_link);
     sleeper->is_asleep = true;
+    sleeper->is_idle = true;
     if (subscription->filter->references == 1) { // its only user has passed all live blocks
         shared_filter_drop_results(subscription->filter);
     }
@@ -237,6 +241,44 @@ void sleepers_wake_all(struct service *service)
     wake_up_to(&service->sleepers, UINT64_MAX);
 }
 
+// --- Catching up -------------------------------------------------------------------------------
+
+bool subscription_may_catch_up(struct subscription *subscription)
+{
+    struct sleepers *sleepers = &subscription->session->service->sleepers;
+    struct sleeper *sleeper = &subscription->sleeper;
+    if (!sleeper->is_idle || sleepers->reads_count < IDLE_READS_MAX) {
+        list_remove(&sleeper->behind_link);
+        return true;
+    }
+    if (list_is_empty(&sleeper->behind_link)) {
+        list_append(&sleepers->behind, &sleeper->behind_link);
+    }
+    return false;
+}
+
+void subscription_note_catch_up(struct subscription *subscription)
+{
+    struct sleeper *sleeper = &subscription->sleeper;
+    assert(!sleeper->has_a_read);
+    sleeper->has_a_read = sleeper->is_idle && subscription->is_reading;
+    subscription->session->service->sleepers.reads_count += sleeper->has_a_read;
+    sleeper->is_idle = true;
+}
+
+void subscription_note_read_done(struct subscription *subscription)
+{
+    struct sleepers *sleepers = &subscription->session->service->sleepers;
+    struct list_node *link;
+    sleepers->reads_count -= subscription->sleeper.has_a_read;
+    subscription->sleeper.has_a_read = false;
+    while (sleepers->reads_count < IDLE_READS_MAX &&
+           (link = list_first(&sleepers->behind)) != NULL) {
+        list_remove(link);
+        subscription_advance(container_of(link, struct subscription, sleeper.behind_link));
+    }
+}
+
 // --- New blocks --------------------------------------------------------------------------------
 
 // Waking unlinks all keys of a subscription, so the walk goes on from a key that has stayed. If
@@ -252,6 +294,7 @@ static void wake_by_hash(struct sleepers *sleepers, uint64_t hash)
             continue;
         }
         key->subscription->sleeper.waits = 0;
+        key->subscription->sleeper.is_idle = false;
         subscription_wake(key->subscription);
         stayed = list_is_empty(stayed) ? bucket : stayed;
     }

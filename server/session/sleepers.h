@@ -17,9 +17,12 @@ struct sleeper {
     uint32_t waits;         // times that it has waited for chunks since its last event
     struct sleep_key *keys; // one for each entry of its filter; NULL before the first sleep
     struct tree_node by_progress;
+    bool is_idle;    // it has slept or caught up since its last event, and no name has woken it
+    bool has_a_read; // its read is one of the sleepers' `reads_count`
+    struct list_node behind_link;
 };
 
-// The part of a service. Zero-initialised is empty.
+// The part of a service.
 struct sleepers {
     struct list_node *buckets; // of keys, by their hashes
     size_t buckets_count;
@@ -28,6 +31,9 @@ struct sleepers {
     uint64_t prefix_lengths[SLEEP_PREFIX_LENGTHS / 64]; // a bit for each count that is not 0
     struct tree by_progress; // all sleepers, by the `counted` at which they are due for a mark
     uint64_t sleeps;         // so far; it orders sleepers that are due together
+
+    struct list_node behind; // idle subscriptions that wait for their turn to read
+    uint32_t reads_count;    // of idle subscriptions, in the store
 
     // The position that all sleepers have reached.
     uint64_t ordinal_next;
@@ -49,3 +55,11 @@ void sleepers_wake_all(struct service *service);
 
 // Passes the service's new live blocks, and wakes the subscriptions that they may concern.
 void sleepers_pass_blocks(struct service *service);
+
+// Whether a live subscription may now read the chunks that are not at hand. If not, it advances
+// when its turn has come.
+bool subscription_may_catch_up(struct subscription *subscription);
+
+// Call the first after such a read has begun, and the second when any read has come back.
+void subscription_note_catch_up(struct subscription *subscription);
+void subscription_note_read_done(struct subscription *subscription);

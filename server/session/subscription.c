@@ -65,6 +65,7 @@ static void subscription_let_go(struct subscription *subscription)
     timer_clear(&service->timers, &subscription->idle);
     subscription_leave_frontier(subscription);
     list_remove(&subscription->wait_link);
+    list_remove(&subscription->sleeper.behind_link);
     subscription_drop_step(subscription);
     if (!subscription->is_reading) {
         read_park(&subscription->read);
@@ -439,6 +440,7 @@ static struct subscription *subscription_new(struct session *session, uint64_t i
     list_init(&subscription->ready_link);
     list_init(&subscription->wait_link);
     list_init(&subscription->frontier_link);
+    list_init(&subscription->sleeper.behind_link);
     waiter_init(&subscription->waiter, session, subscription_resolved);
     waiter_init(&subscription->holes_waiter, session, subscription_holes_resolved);
     return subscription;

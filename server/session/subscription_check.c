@@ -11,6 +11,7 @@ static void check_one(const struct subscription *subscription)
     bool is_over = subscription->state == SUBSCRIPTION_OVER;
     bool is_asleep = subscription->sleeper.is_asleep;
     bool waits = !list_is_empty(&subscription->wait_link) || is_asleep ||
+                 !list_is_empty(&subscription->sleeper.behind_link) ||
                  waiter_is_waiting(&subscription->holes_waiter);
     assert(!is_asleep || (subscription->state == SUBSCRIPTION_LIVE && !subscription->is_reading &&
                           list_is_empty(&subscription->wait_link)));

@@ -1,5 +1,5 @@
-// Tells a subscription's client of removed and lost events. The cache of recent blocks never holds
-// a removed event, so a subscription can pass one only by a read, and the read reports it first.
+// Tells a subscription's client of removed and lost events. A subscription passes a removed event
+// that its filter matches only by a read, and the read reports it first.
 // A client with FEATURE_GONE then gets a mark. Other clients would ignore the mark, so they get an
 // error.
 

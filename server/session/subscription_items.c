@@ -33,6 +33,7 @@ void subscription_deliver(struct subscription *subscription, struct block *block
     subscription->credit -= (int64_t)item_out->length;
     subscription->delivered += events;
     subscription->sleeper.waits = 0;
+    subscription->sleeper.is_idle = false;
     if (subscription->number_min > 0) {
         subscription_note_numbers(subscription, block);
     }

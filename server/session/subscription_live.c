@@ -81,9 +81,9 @@ static enum outlook look_ahead(struct subscription *subscription)
         if (!next) {
             return is_whole && !subscription->is_recent_missing ? OUTLOOK_EVENTS : OUTLOOK_READ;
         }
-        enum outlook with_events = subscription_numbers_are_in_doubt(&subscription->numbers)
-                                       ? OUTLOOK_READ
-                                       : OUTLOOK_EVENTS;
+        bool must_read =
+            next->is_stale || subscription_numbers_are_in_doubt(&subscription->numbers);
+        enum outlook with_events = must_read ? OUTLOOK_READ : OUTLOOK_EVENTS;
         if (is_whole || subscription_must_cut(subscription, 0) ||
             next->ordinal_first != subscription->ordinal_next) {
             return with_events;
@@ -277,6 +277,7 @@ static void begin_catching_up(struct subscription *subscription)
     read->slices_only = subscription->slices_only;
     read->ordinal = subscription->ordinal_next + IS_PLANTED(PLANTED_LIVE_GAP);
     read->ordinal_end = service->ordinal;
+    read->expects_none = subscription->sleeper.is_idle;
     if (version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
         subscription_bound_upper(subscription) ||
         version_vector_copy(&read->lower, IS_PLANTED(PLANTED_LIVE_GAP) ? &subscription->upper
@@ -289,6 +290,7 @@ static void begin_catching_up(struct subscription *subscription)
     subscription->is_catching_up = true;
     subscription->is_read_done = false;
     subscription_read_next(subscription);
+    subscription_note_catch_up(subscription);
 }
 
 // Whether reading what the cache no longer holds is over.
@@ -342,7 +344,7 @@ void subscription_live(struct subscription *subscription)
     case OUTLOOK_READ:
         list_remove(&subscription->wait_link);
         subscription->is_live_due = false;
-        if (subscription->credit > 0) {
+        if (subscription->credit > 0 && subscription_may_catch_up(subscription)) {
             begin_catching_up(subscription);
         }
         return;

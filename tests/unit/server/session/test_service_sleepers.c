@@ -157,6 +157,55 @@ START_TEST(sleeper_is_told_of_an_event_that_is_removed_before_its_turn)
 }
 END_TEST
 
+START_TEST(sleepers_stay_asleep_when_a_new_event_of_another_name_is_removed)
+{
+    begin();
+    subscribe_all("/other/", "");
+    commit_singly(10);
+    uint64_t ordinal = session_subscription(client.session, 1)->ordinal_next;
+    (void)fixture_produce(&fixture.log, 50);
+    (void)fixture_remove_held(&fixture.log, "/kind1/**");
+    node_turn(&fixture);
+    ck_assert_uint_eq(fixture.service->in_flight, 0);
+    ck_assert_uint_eq(count_sleeping(), STREAMS);
+    ck_assert_uint_eq(session_subscription(client.session, 1)->ordinal_next, ordinal);
+    end();
+}
+END_TEST
+
+// Each client has a session of its own, as each durable subscription has.
+START_TEST(sleepers_that_fall_behind_read_a_few_at_a_time)
+{
+    static struct client others[STREAMS];
+    begin();
+    for (unsigned i = 0; i < STREAMS; i++) {
+        snprintf(patterns[i], sizeof patterns[i], "/other/%u", i);
+        struct request request = subscribe_request(1, patterns[i]);
+        client_open(&others[i], &fixture);
+        (void)client_subscribe(&others[i], &request);
+        client_run(&others[i]);
+    }
+    commit_singly(10);
+    for (unsigned i = 0; i < LIVE_BLOCKS_MAX + 1; i++) {
+        (void)fixture_produce(&fixture.log, 1);
+    }
+    node_turn(&fixture);
+    unsigned reading = 0;
+    for (unsigned i = 0; i < STREAMS; i++) {
+        reading += session_subscription(others[i].session, 1)->is_reading;
+    }
+    ck_assert_uint_eq(reading, 4);
+    node_settle(&fixture);
+    for (unsigned i = 0; i < STREAMS; i++) {
+        const struct subscription *subscription = session_subscription(others[i].session, 1);
+        ck_assert(subscription->sleeper.is_asleep);
+        ck_assert(version_vector_equal(&subscription->cursor, store_port_vector(fixture.log.port)));
+        client_close(&others[i]);
+    }
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/service_sleepers");
@@ -165,5 +214,7 @@ int main(void)
     suite_add(suite, sleepers_get_every_event_of_their_names_and_patterns);
     suite_add(suite, sleepers_get_events_of_blocks_that_have_left_the_loop);
     suite_add(suite, sleeper_is_told_of_an_event_that_is_removed_before_its_turn);
+    suite_add(suite, sleepers_stay_asleep_when_a_new_event_of_another_name_is_removed);
+    suite_add(suite, sleepers_that_fall_behind_read_a_few_at_a_time);
     return check_main(suite);
 }
