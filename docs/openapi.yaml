@@ -555,6 +555,16 @@ paths:
       requestBody: *leases
       responses: *settle_responses
 
+  /subscriptions/{name}/return:
+    parameters: *subscription_name
+    post:
+      operationId: returnEvents
+      summary: Give leased events back without counting an attempt
+      parameters:
+        - $ref: "#/components/parameters/lease"
+      requestBody: *leases
+      responses: *settle_responses
+
   /retention:
     get:
       operationId: listPolicies

@@ -178,7 +178,8 @@ static int settle_range(const struct lease_job *job, uint64_t number, struct don
     if (which == SETTLE_NACK) {
         return nack_range(job, holder, range);
     }
-    if (holder->state == HOLDER_NAMED) {
+    // A RETURN with a reason comes from the worker itself, which knows the events that it gives up.
+    if (holder->state == HOLDER_NAMED || job->letter->request.settle.reason.length > 0) {
         groups_give_back(&holder->recipient, range);
     } else if (holder->state == HOLDER_WORKING && !holder->was_repeated) {
         holder_give_back(holder);

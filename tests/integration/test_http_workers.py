@@ -40,6 +40,23 @@ def lines(server, target):
 
 
 @test
+def returned_events_come_again_without_an_attempt(folder):
+    with Cluster(folder, 2) as cluster:
+        create(cluster[1], "s", namespace="/a", attempts=1, ack_wait="5m")
+        cluster[1].produce("/a", "a", "b", "c")
+        cluster.wait_equal()
+        held = take(cluster[1], "limit=3&wait=20s&request=r")
+        expect_equal(data_of(take(cluster[1], "limit=3&request=r")), ["a", "b", "c"], "repeated")
+        returned = held[1:2]
+        for node in cluster.running():  # one of them forwards to the coordinator
+            settle(node, "return", returned)
+            expect_equal(settle(node, "return", returned, 409)["failed"][0]["type"], "ended")
+            returned = take(node, "limit=3&wait=20s")
+            expect_equal([(each["data"], each["attempt"]) for each in returned], [("b", 1)])
+        expect_equal(settle(node, "extend", held[::2])["settled"], 2, "leases that are still held")
+
+
+@test
 def subscriptions_are_managed_as_on_the_command_line(folder):
     server = Server(folder)
     server.produce("/orders/1", "a", "b", options=("--attr", "kind=paid"))

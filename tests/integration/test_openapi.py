@@ -268,6 +268,9 @@ def work(call):
     leased = call("POST", "/subscriptions/s/next?wait=20s").json()["events"]
     leases = json.dumps({"leases": [event["lease"] for event in leased]})
     call("GET", "/subscriptions/s")
+    call("POST", "/subscriptions/s/return", leases)
+    leased = call("POST", "/subscriptions/s/next?wait=20s").json()["events"]
+    leases = json.dumps({"leases": [event["lease"] for event in leased]})
     for action in ("extend", "nack", "ack"):
         call("POST", f"/subscriptions/s/{action}", leases)
     call("POST", "/subscriptions/s/extend", leases, status=409)

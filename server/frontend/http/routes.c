@@ -40,6 +40,8 @@ static const struct http_route routes[] = {
      .suffix = "/nack"},
     {"/subscriptions/", HTTP_VERB_POST, http_extend, http_settle_take, NULL, http_settle_end,
      .suffix = "/extend"},
+    {"/subscriptions/", HTTP_VERB_POST, http_return, http_settle_take, NULL, http_settle_end,
+     .suffix = "/return"},
     {"/retention", HTTP_VERB_GET, http_retention, http_retention_take},
     {"/status", HTTP_VERB_GET, http_status, http_status_take},
     {"/cluster", HTTP_VERB_GET, http_cluster, http_cluster_take},

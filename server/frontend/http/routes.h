@@ -52,6 +52,7 @@ void http_next_end(struct http *http);
 int http_ack(struct http *http, struct http_request *request);
 int http_nack(struct http *http, struct http_request *request);
 int http_extend(struct http *http, struct http_request *request);
+int http_return(struct http *http, struct http_request *request);
 void http_settle_take(struct http *http, struct session_item *item);
 void http_settle_end(struct http *http);
 

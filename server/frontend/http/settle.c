@@ -1,5 +1,5 @@
-// POST /subscriptions/NAME/ack, /nack and /extend. Each lease succeeds or fails by itself, and the
-// answer is 409 if any has failed.
+// POST /subscriptions/NAME/ack, /nack, /extend and /return. Each lease succeeds or fails by itself,
+// and the answer is 409 if any has failed.
 
 #include <stdlib.h>
 
@@ -83,6 +83,9 @@ static int ask_to_settle(struct http *http, struct http_request *asked, enum set
     if (which == SETTLE_NACK && IS_PLANTED(PLANTED_NACK_ACKNOWLEDGES)) {
         request.settle.which = SETTLE_ACK;
     }
+    if (which == SETTLE_RETURN) { // the reason limits it to these leases
+        request.settle.reason = bytes_of_text("returned by the worker");
+    }
     request.settle.name = http_name_bytes(&name);
     request.settle.leases = buffer_bytes(leases);
     return session_submit(http->session, &request, asked->now);
@@ -101,6 +104,11 @@ int http_nack(struct http *http, struct http_request *request)
 int http_extend(struct http *http, struct http_request *request)
 {
     return ask_to_settle(http, request, SETTLE_EXTEND);
+}
+
+int http_return(struct http *http, struct http_request *request)
+{
+    return ask_to_settle(http, request, SETTLE_RETURN);
 }
 
 // Writes the elements of `failed`, and returns their number.
