@@ -131,8 +131,18 @@ export interface WorkOptions {
   batch?: number;
   /** Ends the loop if no job comes for this time. */
   idle?: number;
-  /** Ends the loop after the current job, without an error. */
+  /**
+   * Ends the loop after the current job, without an error. Jobs without `ack` or `nack` then go
+   * back, and that does not count as an attempt.
+   */
   signal?: AbortSignal;
+  /**
+   * A failed job comes again after this time, doubled for each earlier attempt, plus up to a
+   * quarter at random. Default: 1,000.
+   */
+  retryDelay?: number;
+  /** The doubling ends at this delay. Default: 300,000. */
+  retryDelayMax?: number;
   /** Called if events were removed before any worker got them. Default: console.warn. */
   onGone?: (notice: GoneNotice) => void;
 }
@@ -140,8 +150,6 @@ export interface WorkOptions {
 export interface HandleOptions extends WorkOptions {
   /** The most jobs that run at once. Default: 1. */
   concurrency?: number;
-  /** A job whose handler has thrown comes again after this time. Default: 1,000. */
-  retryDelay?: number;
   /** Called if a job fails or cannot be acknowledged. Default: console.error. */
   onError?: (error: unknown, job: Job) => void;
 }
@@ -181,7 +189,7 @@ export interface Job extends WeirEvent {
   readonly signal: AbortSignal;
   /** Reports the job as done. Throws LeaseLost if it will be delivered again. */
   ack(): Promise<void>;
-  /** Reports the job as failed. It comes again after `delay`. */
+  /** Reports the job as failed. It comes again after `delay`; by default, see `retryDelay`. */
   nack(options?: { reason?: string; delay?: number }): Promise<void>;
   /** Stores one reply, even if the job is delivered twice. It does not acknowledge the job. */
   reply(data?: Data, options?: ReplyOptions): Promise<Produced>;

@@ -290,6 +290,82 @@ const checks = {
     assert.ok((await weir.work("s", { idle: 0 }).next()).done);
   },
 
+  async every_failure_backs_off_from_the_attempt_of_its_job() {
+    await weir.subscribe("s", "/jobs", { attempts: 0 });
+    await weir.produce("/jobs", "x");
+    const delays = [], realFetch = globalThis.fetch;
+    globalThis.fetch = (target, init) => {
+      if (!target.endsWith("/nack")) {
+        return realFetch(target, init);
+      }
+      const { delay, ...rest } = JSON.parse(init.body);
+      delays.push(parseInt(delay));
+      return realFetch(target, { ...init, body: JSON.stringify(rest) });
+    };
+    for await (const job of weir.work("s")) {
+      if (job.attempt === 11) {
+        break;
+      }
+      if (job.attempt % 2) {
+        await job.nack();
+      }
+    }
+    const stop = new AbortController();
+    await weir.handle("s", async (job) => {
+      if (job.attempt < 14) {
+        throw new Error("down");
+      }
+      await job.nack({ delay: 0 });
+      stop.abort();
+    }, { retryDelay: 10, retryDelayMax: 30000, signal: stop.signal, onError() {} });
+    const expected = [1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300, 20.48, 30].map((s) => s * 1000);
+    assert.equal(delays.pop(), 0);
+    const ratios = delays.map((ms, i) => ms / expected[i]);
+    assert.equal(ratios.length, expected.length);
+    assert.ok(ratios.every((r) => r >= 1 && r <= 1.25) && new Set(ratios).size > 3, `${delays}`);
+    await assert.rejects(weir.work("s", { retryDelay: "1s" }).next(), RangeError);
+    await assert.rejects(weir.handle("s", () => {}, { retryDelayMax: -1 }), RangeError);
+  },
+
+  async an_aborted_worker_gives_its_jobs_back_without_an_attempt() {
+    await weir.subscribe("s", "/jobs", { attempts: 1, ackWait: 300000 });
+    await weir.produceBatch("/jobs", numbers(2));
+    const seen = [], errors = [], options = { batch: 2, idle: 10000 };
+    const stop = new AbortController();
+    for await (const job of weir.work("s", { ...options, signal: stop.signal })) {
+      seen.push(`${job.text}:${job.attempt}`);
+      stop.abort();
+    }
+    for (const error of [undefined, new Error("the pool is closed")]) {
+      const stop = new AbortController();
+      await weir.handle("s", (job) => {
+        seen.push(`${job.text}:${job.attempt}`);
+        stop.abort();
+        throw error ?? stop.signal.reason;
+      }, { ...options, signal: stop.signal, onError: ({ message }) => errors.push(message) });
+    }
+    for await (const job of weir.work("s", options)) {
+      await job.ack();
+      if (seen.push(`${job.text}:${job.attempt}`) === 5) {
+        break;
+      }
+    }
+    assert.deepEqual([seen.join(" "), errors], ["0:1 0:1 0:1 0:1 1:1", ["the pool is closed"]]);
+  },
+
+  async at_a_node_without_return_the_lease_ends_by_itself() {
+    await weir.subscribe("s", "/jobs", { attempts: 1, ackWait: 1000 });
+    await weir.produce("/jobs", "x");
+    const stop = new AbortController(), realFetch = globalThis.fetch;
+    globalThis.fetch = (target, init) => realFetch(target.replace("/return", "/unknown"), init);
+    for await (const _ of weir.work("s", { signal: stop.signal })) {
+      stop.abort();
+    }
+    const jobs = weir.work("s", { idle: 10000 });
+    assert.equal((await jobs.next()).value.text, "x");
+    await jobs.return();
+  },
+
   async a_lost_lease_aborts_the_signal_of_its_job() {
     await weir.subscribe("s", "/jobs", { ackWait: 1000 });
     await weir.produce("/jobs", "x");
@@ -304,7 +380,7 @@ const checks = {
   },
 
   async jobs_that_were_not_begun_are_not_parked() {
-    await weir.subscribe("s", "/jobs", { attempts: 1, ackWait: 1000 });
+    await weir.subscribe("s", "/jobs", { attempts: 1, ackWait: 300000 });
     await weir.produceBatch("/jobs", numbers(2));
     const begun = [];
     for (const _ of numbers(2)) {

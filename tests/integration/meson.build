@@ -92,6 +92,7 @@ integration_tests = {
   'produce': 180,
   'prometheus': 300,
   'python_package': 180,
+  'python_workers': 120,
   'read_only': 120,
   'readiness': 120,
   'recipes': 240,

@@ -239,19 +239,20 @@ def mistakes_are_refused(folder):
 
 
 @test
-def a_job_without_an_ack_comes_again_at_once(folder):
+def a_job_without_an_ack_comes_again(folder):
     url = url_of(Server(folder))
     client = weir.Weir(url)
     client.subscribe("mail", "/mail", ack_wait=timedelta(minutes=5))
     client.produce("/mail", "job")
     attempts = []
-    for job in client.work("mail", idle=10):
+    for job in client.work("mail", idle=10, retry_delay=0):
         attempts.append(job.attempt)
         if job.attempt == 2:
             break
 
     async def fail():
-        async with contextlib.aclosing(weir.AsyncWeir(url).work("mail", idle=10)) as jobs:
+        jobs = weir.AsyncWeir(url).work("mail", idle=10, retry_delay=0)
+        async with contextlib.aclosing(jobs):
             async for job in jobs:
                 attempts.append(job.attempt)
                 raise ZeroDivisionError
@@ -267,7 +268,7 @@ def a_job_without_an_ack_comes_again_at_once(folder):
 @test
 def jobs_that_were_not_begun_are_not_parked(folder):
     client = weir.Weir(url_of(Server(folder)))
-    client.subscribe("mail", "/mail", attempts=1, ack_wait=1)
+    client.subscribe("mail", "/mail", attempts=1, ack_wait=300)
     client.produce_batch("/mail", ["a", "b"])
     begun = []
     for _ in range(2):
@@ -298,7 +299,7 @@ def any_text_can_be_the_reason_of_a_failure(folder):
     client = weir.Weir(url_of(Server(folder)))
     client.subscribe("mail", "/mail")
     client.produce("/mail")
-    jobs = client.work("mail", idle=10)
+    jobs = client.work("mail", idle=10, retry_delay=0)
     for reason in ("a\0", "\udcff", "é" * 100_000):
         next(jobs).nack(reason)
     expect_equal(next(jobs).attempt, 4, "attempt")

@@ -12,7 +12,36 @@ import { produce } from "./produce.js";
 /** @typedef {import("./nodes.js").Nodes} Nodes */
 
 const POLL_MS = 10000;
+const RETURN_MS = 2000;
 const REASON_BYTES_MAX = 200;
+const JITTER = 0.25;
+const DELAY_MS_MAX = 2e9; // with jitter, this stays below the 49 days that a node takes
+
+/** @typedef {(attempt: number) => number} Backoff Returns the delay after a failed attempt. */
+
+/** @param {import("../index.js").WorkOptions} options @returns {Backoff} */
+function backoffOf({ retryDelay = 1000, retryDelayMax = 300000 }) {
+  const isValid = (/** @type {unknown} */ ms) =>
+    typeof ms === "number" && ms >= 0 && ms <= DELAY_MS_MAX;
+  if (!isValid(retryDelay) || !isValid(retryDelayMax)) {
+    throw new RangeError("retryDelay and retryDelayMax must be numbers of milliseconds, 0 to 2e9");
+  }
+  return (attempt) => {
+    const doubled = retryDelay * 2 ** Math.min(attempt - 1, 64);
+    return Math.max(retryDelay, Math.min(doubled, retryDelayMax)) * (1 + JITTER * Math.random());
+  };
+}
+
+/**
+ * Ignores the failure of a request about leases. They then end by themselves, so their jobs still
+ * come again.
+ * @param {unknown} error
+ */
+function leaveToExpire(error) {
+  if (!(error instanceof WeirError)) {
+    throw error;
+  }
+}
 
 /** The leases of one batch. */
 class Leases {
@@ -73,20 +102,14 @@ class Leases {
   }
 
   /**
-   * Reports the job as failed, unless it is settled.
-   * @param {string} lease
+   * Ends the batch, and gives its unsettled jobs back without an attempt. Nodes up to 0.3.0 refuse
+   * that; a nack in its place could park the jobs.
    */
-  async release(lease) {
-    if (!this.held.has(lease)) {
-      return;
-    }
-    try {
-      await this.settle("nack", lease, { reason: "the worker did not acknowledge the job" });
-    } catch (error) {
-      // The lease ends by itself, so the job still comes again.
-      if (!(error instanceof WeirError)) {
-        throw error;
-      }
+  async end() {
+    this.ending.abort();
+    const leases = [...this.held.keys()];
+    if (leases.length > 0) {
+      await this.send("return", { leases }, { timeout: RETURN_MS }).catch(leaveToExpire);
     }
   }
 }
@@ -94,15 +117,17 @@ class Leases {
 class Job extends WeirEvent {
   #leases;
   #lease;
+  #backoff;
   #isSettled = false;
 
-  /** @param {any} line @param {Leases} leases */
-  constructor(line, leases) {
+  /** @param {any} line @param {Leases} leases @param {Backoff} backoff */
+  constructor(line, leases, backoff) {
     super(line);
     const controller = new AbortController();
     leases.held.set(line.lease, controller);
     this.#leases = leases;
     this.#lease = line.lease;
+    this.#backoff = backoff;
     /** @type {number} */
     this.attempt = line.attempt;
     this.signal = controller.signal;
@@ -122,8 +147,9 @@ class Job extends WeirEvent {
     checkOptions(options, "reason delay");
     // A node refuses a reason that contains NUL.
     const reason = options.reason && shorten(options.reason, REASON_BYTES_MAX).replace(/\0/g, "?");
+    const delay = duration(options.delay ?? this.#backoff(this.attempt));
     this.#isSettled = true;
-    await this.#leases.settle("nack", this.#lease, { reason, delay: duration(options.delay) });
+    await this.#leases.settle("nack", this.#lease, { reason, delay });
   }
 
   /** @type {import("../index.js").Job["reply"]} */
@@ -183,18 +209,19 @@ async function fetchBatch(leases, { batch = 1, idle = Infinity, signal, onGone }
 
 /** @param {Nodes} nodes @param {string} name @param {import("../index.js").WorkOptions} options */
 export async function* work(nodes, name, options) {
-  checkOptions(options, "batch idle signal onGone");
+  checkOptions(options, "batch idle signal onGone retryDelay retryDelayMax");
+  const backoff = backoffOf(options);
   while (true) {
     const leases = new Leases(nodes, name);
     const batch = await fetchBatch(leases, options);
     if (!batch) {
       return;
     }
-    /** @type {[Job, string][]} */
-    const jobs = batch.events.map((/** @type {any} */ line) => [new Job(line, leases), line.lease]);
+    /** @type {Job[]} */
+    const jobs = batch.events.map((/** @type {any} */ line) => new Job(line, leases, backoff));
     leases.keep(batch.ack_wait_ms);
     try {
-      for (const [job, lease] of jobs) {
+      for (const job of jobs) {
         if (options.signal?.aborted) {
           return;
         }
@@ -204,12 +231,14 @@ export async function* work(nodes, name, options) {
         try {
           yield job;
         } finally {
-          await leases.release(lease);
+          if (!job.isSettled && !options.signal?.aborted) {
+            const reason = "the worker did not acknowledge the job";
+            await job.nack({ reason }).catch(leaveToExpire);
+          }
         }
       }
     } finally {
-      // The leases of jobs that were not begun end by themselves. A nack could park these jobs.
-      leases.ending.abort();
+      await leases.end();
     }
   }
 }
@@ -223,13 +252,20 @@ function logFailure(error, job) {
  * @param {Job} job @param {(job: Job) => unknown} handler
  * @param {import("../index.js").HandleOptions} options
  */
-async function runJob(job, handler, { retryDelay = 1000, onError = logFailure }) {
+async function runJob(job, handler, { signal, onError = logFailure }) {
   let settle = () => job.ack();
   try {
     await handler(job);
   } catch (error) {
-    onError(error, job);
-    settle = () => job.nack({ reason: String(error), delay: retryDelay });
+    const isStopping = signal?.aborted;
+    const isAbort = error === signal?.reason || Object(error).name === "AbortError";
+    if (!(isStopping && isAbort)) {
+      onError(error, job);
+    }
+    if (isStopping) {
+      return; // the loop gives the job back
+    }
+    settle = () => job.nack({ reason: String(error) });
   }
   if (!job.isSettled) {
     await settle().catch((error) => onError(error, job));
@@ -241,8 +277,8 @@ async function runJob(job, handler, { retryDelay = 1000, onError = logFailure })
  * @param {import("../index.js").HandleOptions} options
  */
 export async function handle(nodes, name, handler, options) {
-  checkOptions(options, "batch idle signal onGone concurrency retryDelay onError");
-  const { batch, idle, signal, onGone, concurrency = 1 } = options;
+  checkOptions(options, "batch idle signal onGone concurrency retryDelay retryDelayMax onError");
+  const { signal, concurrency = 1, onError, ...workOptions } = options;
   if (typeof handler !== "function" || !Number.isInteger(concurrency) || concurrency < 1) {
     throw new TypeError("handle() needs a function, and a concurrency of at least 1");
   }
@@ -252,8 +288,8 @@ export async function handle(nodes, name, handler, options) {
   const stop = () => loops.forEach((loop) => loop.abort());
   signal?.addEventListener("abort", stop);
   const runs = loops.map(async (loop) => {
-    for await (const job of work(nodes, name, { batch, idle, onGone, signal: loop.signal })) {
-      await runJob(job, handler, options);
+    for await (const job of work(nodes, name, { ...workOptions, signal: loop.signal })) {
+      await runJob(job, handler, { signal, onError });
     }
   });
   try {

@@ -7,10 +7,11 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 from ._blobs import Download
 from ._client import AsyncWeir, Source
-from ._events import Duration, Event, seconds_of
+from ._events import Duration, Event
+from ._interrupts import SignalWatch, is_handling_interrupt
 from ._reading import AsyncEvents, OnGone
 from ._runtime import BlockingRuntime, run
-from ._working import AsyncJob, LeasedEvent, Worker
+from ._working import RETRY_SECONDS, RETRY_SECONDS_MAX, AsyncJob, Backoff, LeasedEvent, Worker
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -29,10 +30,10 @@ def _blocking(
     return call
 
 
-def _generate(source: Source[T], convert: Callable[[T], Inner]) -> Generator[Inner, None, None]:
+def _generate(source: Source[T]) -> Generator[T, None, None]:
     try:
         while (item := run(source.next())) is not None:
-            yield convert(item)
+            yield item
     finally:
         run(source.close())
 
@@ -95,6 +96,19 @@ class Job(LeasedEvent):
     reply = _blocking(AsyncJob.reply)
 
 
+def _generate_jobs(worker: Worker) -> Generator[Job, None, None]:
+    watch = SignalWatch()
+    try:
+        while (job := run(worker.next())) is not None:
+            watch.has_interrupted = False  # the program has caught an earlier one
+            yield Job(job)
+    except GeneratorExit:
+        pass  # it would hide the exception that the caller is handling
+    finally:
+        watch.close()
+        run(worker.close(watch.has_interrupted or is_handling_interrupt()))
+
+
 class _OnBlockingSockets(AsyncWeir):
     _runtime = BlockingRuntime()
 
@@ -140,15 +154,18 @@ class Weir:
         batch: int = 1,
         idle: Duration | None = None,
         on_gone: OnGone | None = None,
+        retry_delay: Duration = RETRY_SECONDS,
+        retry_delay_max: Duration = RETRY_SECONDS_MAX,
     ) -> Generator[Job, None, None]:
         """Iterates over the jobs of a subscription, for ever or until none has come for `idle`.
 
         It fetches up to `batch` jobs at once, and a thread extends their leases. A job counts as
-        failed if the loop moves on or ends without its `ack`.
+        failed if the loop moves on or ends without its `ack`, except after Ctrl-C. A failed job
+        comes again after `retry_delay`, doubled for each earlier attempt up to `retry_delay_max`.
         """
-        seconds = None if idle is None else seconds_of(idle)
-        return _generate(Worker(self._inner._cluster, name, batch, seconds, on_gone), Job)
+        backoff = Backoff(retry_delay, retry_delay_max)
+        return _generate_jobs(Worker(self._inner._cluster, name, batch, idle, on_gone, backoff))
 
     def get_blob(self, name: str) -> Generator[bytes, None, None]:
         """Iterates over the pieces of a blob. A wrong hash raises BadBlob after the last piece."""
-        return _generate(Download(self._inner._cluster, name), lambda piece: piece)
+        return _generate(Download(self._inner._cluster, name))

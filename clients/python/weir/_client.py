@@ -1,5 +1,6 @@
 """The client for asyncio. The blocking client runs the same coroutines."""
 
+import asyncio
 import io
 import os
 import random
@@ -29,10 +30,11 @@ from ._events import (
     to_json,
 )
 from ._http import Node, Request
+from ._interrupts import is_handling_interrupt
 from ._producing import store
 from ._reading import AsyncEvents, OnGone
 from ._runtime import AsyncioRuntime, Runtime
-from ._working import AsyncJob, Worker, subscription_path
+from ._working import RETRY_SECONDS, RETRY_SECONDS_MAX, AsyncJob, Backoff, Worker, subscription_path
 
 LAST_ATTEMPTS_MAX = 8
 
@@ -54,6 +56,19 @@ async def _generate(source: Source[T]) -> AsyncGenerator[T, None]:
             yield item
     finally:
         await source.close()
+
+
+async def _generate_jobs(worker: Worker) -> AsyncGenerator[AsyncJob, None]:
+    task = None  # of the loop; another task closes an abandoned generator
+    try:
+        while (job := await worker.next()) is not None:
+            task = asyncio.current_task()
+            yield job
+    except GeneratorExit:
+        pass  # it would hide the exception that the caller is handling
+    finally:
+        is_cancelled = task is not None and (task.cancelling() > 0 or task.cancelled())
+        await worker.close(is_cancelled or is_handling_interrupt())
 
 
 def _time_text(when: datetime | str | None) -> str | None:
@@ -356,14 +371,17 @@ class AsyncWeir:
         batch: int = 1,
         idle: Duration | None = None,
         on_gone: OnGone | None = None,
+        retry_delay: Duration = RETRY_SECONDS,
+        retry_delay_max: Duration = RETRY_SECONDS_MAX,
     ) -> AsyncGenerator[AsyncJob, None]:
         """Iterates over the jobs of a subscription, for ever or until none has come for `idle`.
 
         It fetches up to `batch` jobs at once, and extends their leases. A job counts as failed if
-        the loop moves on or ends without its `ack`.
+        the loop moves on or ends without its `ack`, unless its task is cancelled. A failed job
+        comes again after `retry_delay`, doubled for each earlier attempt up to `retry_delay_max`.
         """
-        seconds = None if idle is None else seconds_of(idle)
-        return _generate(Worker(self._cluster, name, batch, seconds, on_gone))
+        backoff = Backoff(retry_delay, retry_delay_max)
+        return _generate_jobs(Worker(self._cluster, name, batch, idle, on_gone, backoff))
 
     async def put_blob(self, content: bytes | BinaryIO | os.PathLike[str]) -> str:
         """Stores bytes, the rest of an open file, or a Path. Returns the name, "sha256-..."."""

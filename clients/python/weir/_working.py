@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import random
 import time
 import uuid
 from collections import deque
@@ -19,6 +20,7 @@ from ._events import (
     duration_text,
     encode_data,
     removal_of,
+    seconds_of,
     to_json,
 )
 from ._http import Request
@@ -28,10 +30,30 @@ from ._reading import OnGone
 WAIT_SECONDS = 20.0
 CLOSE_SECONDS = 2.0
 REASON_BYTES_MAX = 200
+RETRY_SECONDS = 1
+RETRY_SECONDS_MAX = 300
+JITTER = 0.25
+DELAY_SECONDS_MAX = 2e6  # with jitter, this stays below the 49 days that a node takes
 
 
 def subscription_path(name: str) -> str:
     return "/subscriptions/" + quote(name, safe="")
+
+
+class Backoff:
+    """The delays before the further attempts at a job that has failed."""
+
+    def __init__(self, first: Duration, most: Duration) -> None:
+        self._first = seconds_of(first)
+        self._most = seconds_of(most)
+        if not all(0 <= each <= DELAY_SECONDS_MAX for each in (self._first, self._most)):
+            raise ValueError(
+                f"retry_delay and retry_delay_max must be 0 to {DELAY_SECONDS_MAX:,.0f} seconds"
+            )
+
+    def seconds_after(self, attempt: int) -> float:
+        doubled = math.ldexp(self._first, min(attempt - 1, 64))
+        return max(self._first, min(doubled, self._most)) * random.uniform(1, 1 + JITTER)
 
 
 class LeasedEvent(Event):
@@ -57,8 +79,13 @@ class AsyncJob(LeasedEvent):
         await self._worker.settle("ack", [self._fields["lease"]])
 
     async def nack(self, reason: str | None = None, delay: Duration | None = None) -> None:
-        """Marks the job as failed. It comes again after `delay`, or is parked with `reason`."""
+        """Marks the job as failed. It comes again after `delay`, or is parked with `reason`.
+
+        Without `delay`, the `retry_delay` of `work` applies, doubled for each earlier attempt.
+        """
         lease = self._fields["lease"]
+        if delay is None:
+            delay = self._worker.backoff.seconds_after(self.attempt)
         if reason:  # a node refuses NUL, and text that is not UTF-8
             encoded = reason.replace("\0", "?").encode(errors="replace")
             reason = encoded[:REASON_BYTES_MAX].decode(errors="ignore")
@@ -99,15 +126,23 @@ class Worker:
     """The state of one loop over `work`."""
 
     def __init__(
-        self, cluster: Cluster, name: str, batch: int, idle: float | None, on_gone: OnGone | None
+        self,
+        cluster: Cluster,
+        name: str,
+        batch: int,
+        idle: Duration | None,
+        on_gone: OnGone | None,
+        backoff: Backoff,
     ) -> None:
         self.cluster = cluster
         self.name = name
+        self.backoff = backoff
         self._batch = batch
-        self._idle = idle
+        self._idle = None if idle is None else seconds_of(idle)
         self._on_gone = on_gone
         self._fetched: deque[dict[str, Any]] = deque()
         self._current: str | None = None
+        self._attempt = 0  # of the current job
         self._held: set[str] = set()
         self._ack_wait = 0.0
         self._stop_extending: Callable[[], object] = lambda: None
@@ -117,7 +152,8 @@ class Worker:
         if self._current in self._held:
             log.warning("a job of %s comes again: the loop did not call ack or nack", self.name)
             with contextlib.suppress(WeirError):  # then the lease ends by itself
-                await self.settle("nack", [self._current], reason="the job was not acknowledged")
+                reason = "the job was not acknowledged"
+                await self.settle("nack", [self._current], reason=reason, delay=self._delay())
         while self._fetched and self._fetched[0]["lease"] not in self._held:
             self._fetched.popleft()  # its lease is lost, so another worker may have the job
         deadline = time.monotonic() + (math.inf if self._idle is None else self._idle)
@@ -126,20 +162,28 @@ class Worker:
             if not self._fetched and time.monotonic() >= deadline:
                 return None
         fields = self._fetched.popleft()
-        self._current = fields["lease"]
+        self._current, self._attempt = fields["lease"], fields["attempt"]
         return AsyncJob(fields, self)
 
-    async def close(self) -> None:
-        """Reports the current job as failed, unless it is settled.
-
-        The leases of jobs that were not begun end by themselves. A nack could park these jobs.
-        """
+    async def close(self, is_interrupted: bool) -> None:
+        """Gives the unsettled jobs back. The current one has failed, unless `is_interrupted`."""
         self._stop_extending()
-        if self._current in self._held:
+        leases = set(self._held)
+        if self._current in leases and not is_interrupted:
+            leases.remove(self._current)
             reason = "the worker has left its loop"
-            request = self._request("nack", leases=[self._current], reason=reason)
-            with contextlib.suppress(WeirError):
-                await self.cluster.call(request, CLOSE_SECONDS)
+            await self._tell("nack", leases=[self._current], reason=reason, delay=self._delay())
+        if leases:
+            await self._tell("return", leases=list(leases))
+
+    async def _tell(self, verb: str, **options: object) -> None:
+        # If this fails, the leases end by themselves. That includes nodes up to 0.3.0, which have
+        # no `return`; a nack in its place could park the jobs.
+        with contextlib.suppress(WeirError):
+            await self.cluster.call(self._request(verb, **options), CLOSE_SECONDS)
+
+    def _delay(self) -> str | None:
+        return duration_text(self.backoff.seconds_after(self._attempt))
 
     async def settle(self, verb: str, leases: Sequence[str | None], **options: object) -> None:
         try:
