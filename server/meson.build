@@ -38,6 +38,7 @@ net_library = static_library(
     'net/loop.c',
     'net/net.c',
     'net/resolver.c',
+    'net/silent.c',
     'net/standby.c',
     'net/tls.c',
     'net/uploads.c',

@@ -261,6 +261,11 @@ ssize_t tls_send(struct tls *tls, const struct iovec *pieces, size_t count)
     return (ssize_t)sent;
 }
 
+bool tls_is_established(const struct tls *tls)
+{
+    return SSL_is_init_finished(tls->ssl);
+}
+
 bool tls_is_blocked(const struct tls *tls)
 {
     return tls->kept.length > 0;

@@ -36,6 +36,9 @@ void tls_free(struct tls *tls); // NULL is fine
 // A client's first call only sends, so the caller can always wait for the answer with poll.
 int tls_greet(struct tls *tls);
 
+// Whether the handshake is done.
+bool tls_is_established(const struct tls *tls);
+
 // As recv, with room for TLS_RECEIVE_MIN bytes at least. Nothing is left behind that poll would not
 // see, but for an end: see tls_has_ended. -1 with EPROTO: not TLS, or broken, and the other side
 // was told why.

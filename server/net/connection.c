@@ -60,6 +60,7 @@ static struct connection *connection_alloc(struct loop *loop, int fd, const char
     }
     list_init(&connection->node);
     list_init(&connection->work);
+    list_init(&connection->silent.link);
     upload_init(&connection->upload);
     connection->loop = loop;
     connection->fd = fd;
@@ -87,6 +88,7 @@ struct connection *connection_new(struct loop *loop, int fd, const char *peer_na
     connection->end_by = instant_add(loop->now, duration_ms(GREETING_MS));
     connection->is_greeting = greeter_add(&loop->net->greeter, connection) == 0;
     if (connection->is_greeting) {
+        connection_begin_silence(connection);
         connection_touch(connection); // sets the timer
     } else {
         connection_kill(connection);
@@ -112,6 +114,47 @@ struct connection *connection_new_dialed(struct loop *loop, int fd, const char *
     return connection;
 }
 
+void connection_begin_silence(struct connection *connection)
+{
+    struct loop *loop = connection->loop;
+    if (connection->place == PLACE_CLIENT && list_is_empty(&connection->silent.link)) {
+        silent_list_add(&loop->silent, &connection->silent, loop->now);
+        connection->end_by = INSTANT_NEVER;
+    }
+}
+
+void connection_end_silence(struct connection *connection)
+{
+    struct loop *loop = connection->loop;
+    if (silent_list_remove(&loop->silent, &connection->silent)) {
+        connection->end_by = instant_add(loop->now, duration_ms(GREETING_MS));
+        connection_touch(connection); // sets the timer
+    }
+}
+
+void connection_close_silent(struct loop *loop)
+{
+    while (silent_list_closable_since(&loop->silent, loop->now).ns != INSTANT_NEVER.ns) {
+        struct connection *oldest =
+            container_of(loop->silent.entries.next, struct connection, silent.link);
+        uint8_t byte;
+        if (recv(oldest->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 1) {
+            connection_end_silence(oldest); // the loop has not looked at its socket yet
+            continue;
+        }
+        if (complaint_is_due(&loop->silent_closed, loop->now)) {
+            loop_log(loop, LOG_WARNING,
+                     "closing connections that have sent nothing, such as %s, to make room for new "
+                     "clients: raise connections_max",
+                     oldest->peer_name);
+        }
+        oldest->gives_way = true;
+        connection_kill(oldest);
+        return;
+    }
+    atomic_store(&loop->silent.is_place_wanted, false);
+}
+
 bool connection_become_peer(struct connection *connection)
 {
     struct net *net = connection->loop->net;
@@ -130,6 +173,7 @@ bool connection_become_peer(struct connection *connection)
 
 static void stop_greeting(struct connection *connection)
 {
+    silent_list_remove(&connection->loop->silent, &connection->silent);
     if (connection->is_greeting) {
         greeter_remove(&connection->loop->net->greeter, connection);
         connection->is_greeting = false;
@@ -501,6 +545,9 @@ void connection_free(struct connection *connection)
     } else {
         atomic_fetch_sub_explicit(&loop->net->places_taken[connection->place], 1,
                                   memory_order_relaxed);
+    }
+    if (connection->gives_way) {
+        atomic_store(&loop->silent.is_place_wanted, false);
     }
     drop_inbox(connection);
     tls_free(connection->tls);

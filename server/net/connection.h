@@ -7,6 +7,7 @@
 #include "proto/base/list.h"
 #include "server/net/inbox.h"
 #include "server/net/net.h"
+#include "server/net/silent.h"
 #include "server/net/tls.h"
 #include "server/net/uploads.h"
 
@@ -58,6 +59,7 @@ struct connection {
     struct instant spare_since; // PLACE_SPARE: when it was accepted
     struct inbox inbox;
     struct upload upload;
+    struct silent_entry silent;
     int fd;
     enum connection_state state;
     enum connection_place place;
@@ -66,6 +68,7 @@ struct connection {
     bool is_saturated;        // the front end takes nothing until its session is ready
     bool is_refused;          // the front end gave up: what is unanswered stays so
     bool has_ended;           // the peer sends no more
+    bool gives_way;           // it was closed because a new client wants its place
     bool is_counted;          // in loop->connections_count
     bool is_peer;             // counts in net->peers_count, not in net->places_taken
     char peer_name[PEER_NAME_MAX + 1];
@@ -79,6 +82,14 @@ struct connection *connection_new(struct loop *loop, int fd, const char *peer_na
 // NULL: as above, and nothing is reported.
 struct connection *connection_new_dialed(struct loop *loop, int fd, const char *peer_name,
                                          uint64_t dial);
+
+// The connection waits for its first bytes without a deadline, unless its place is a reserved one.
+void connection_begin_silence(struct connection *connection);
+// Its first bytes have come, so it has a deadline again. Does nothing if it was not silent.
+void connection_end_silence(struct connection *connection);
+// Closes the loop's oldest silent connection, if it has one that is old enough. Clears
+// is_place_wanted when the place is free, or at once.
+void connection_close_silent(struct loop *loop);
 
 // From now on it is a peer. false: there are too many.
 bool connection_become_peer(struct connection *connection);

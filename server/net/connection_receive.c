@@ -298,6 +298,7 @@ static void greet(struct connection *connection)
 {
     struct loop *loop = connection->loop;
     if (connection_begins_tls(connection)) {
+        connection_end_silence(connection);
         connection_give_tls(connection);
         return;
     }
@@ -306,6 +307,7 @@ static void greet(struct connection *connection)
         receive_end(connection, got);
         return;
     }
+    connection_end_silence(connection);
     struct bytes fresh = bytes_of(loop->receive, (size_t)got);
     connection->ops = connection_choose(connection, fresh);
     bool is_known = connection->ops != NULL;

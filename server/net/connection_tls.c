@@ -78,15 +78,20 @@ void connection_shake_hands(struct connection *connection)
     uint8_t *out = connection->loop->receive;
     ssize_t got = tls_receive(connection->tls, out, TLS_RECEIVE_MIN);
     if (got > 0) {
+        connection_end_silence(connection);
         greet_secured(connection, bytes_of(out, (size_t)got));
     } else if (got == 0) {
         connection_kill(connection);
     } else if (errno == EPROTO) {
         connection_log_tls(connection);
+        connection_end_silence(connection);
         connection_linger(connection); // so that the alert arrives
     } else if (errno != EAGAIN && errno != EINTR) {
         connection_kill(connection);
     } else {
+        if (tls_is_established(connection->tls) && connection->inbox.length == 0) {
+            connection_begin_silence(connection);
+        }
         connection_touch(connection);
     }
 }

@@ -4,6 +4,7 @@
 // Accepting can fail for want of files or memory while the connection stays in the queue, so the
 // socket stays readable: then all listeners rest for a moment instead of spinning.
 //
+// At connections_max, the connection that has been silent for longest gives way to a new one.
 // Beyond connections_max there are a few reserved places (enum connection_place). When those are
 // taken too, new connections stay in the kernel's queue until one is free, so that none is closed
 // without an answer.
@@ -29,6 +30,8 @@
 enum {
     PAUSE_MS = 100,
     CROWDED_PAUSE_MS = 5,
+    PLACE_WAIT_MS =
+        500, // for a loop to close a silent connection; a stuck one must not stop accepts
     OWNER_CONNECTIONS_MAX = 16,
     SPARE_CONNECTIONS_MAX = 64,
     ACCEPTS_PER_TURN = 64,
@@ -108,6 +111,58 @@ static bool find_place(const struct net *net, bool is_owner, enum connection_pla
     return false;
 }
 
+static void pause_briefly(struct listener *listener)
+{
+    struct ev_loop *ev = listener->all->loop->ev;
+    ev_io_stop(ev, &listener->acceptable);
+    if (!ev_is_active(&listener->all->pause)) {
+        ev_timer_set(&listener->all->pause, CROWDED_PAUSE_MS / 1e3, 0.0);
+        ev_timer_start(ev, &listener->all->pause);
+    }
+}
+
+// Returns the loop with the oldest silent connection that may be closed, or NULL.
+static struct loop *find_silent(struct net *net, struct instant now)
+{
+    struct loop *found = NULL;
+    struct instant oldest = INSTANT_NEVER;
+    for (unsigned i = 0; i < net->config.loops_count; i++) {
+        struct loop *loop = &net->loops[i];
+        struct instant since = silent_list_closable_since(&loop->silent, now);
+        if (since.ns < oldest.ns && !atomic_load(&loop->silent.is_place_wanted)) {
+            found = loop;
+            oldest = since;
+        }
+    }
+    return found;
+}
+
+// Has a silent connection closed if no place is free. Returns whether the new connection should
+// stay in the kernel's queue until then.
+static bool waits_for_place(struct listener *listener)
+{
+    struct listeners *listeners = listener->all;
+    struct loop *first = listeners->loop;
+    struct loop *asked = listeners->asked_loop;
+    bool is_asked = asked != NULL && atomic_load(&asked->silent.is_place_wanted);
+    if (is_free(first->net, PLACE_CLIENT)) {
+        return false;
+    }
+    if (!is_asked || instant_reached(listeners->asked_until, first->now)) {
+        asked = listeners->asked_loop = find_silent(first->net, first->now);
+        if (asked == NULL) {
+            return false;
+        }
+        listeners->asked_until = instant_add(first->now, duration_ms(PLACE_WAIT_MS));
+        atomic_store(&asked->silent.is_place_wanted, true);
+        loop_call(asked);
+    }
+    if (asked != first) {
+        pause_briefly(listener);
+    }
+    return true;
+}
+
 static bool accept_one(struct listener *listener)
 {
     struct loop *loop = listener->all->loop;
@@ -117,11 +172,7 @@ static bool accept_one(struct listener *listener)
     enum connection_place place;
     if (!find_place(net, listener->is_unix, &place)) {
         atomic_store_explicit(&net->is_crowded, true, memory_order_relaxed);
-        ev_io_stop(loop->ev, &listener->acceptable); // the others may have a place
-        if (!ev_is_active(&listener->all->pause)) {
-            ev_timer_set(&listener->all->pause, CROWDED_PAUSE_MS / 1e3, 0.0);
-            ev_timer_start(loop->ev, &listener->all->pause);
-        }
+        pause_briefly(listener); // the others may have a place
         return false;
     }
     int fd = accept4(listener->fd, &address.any, &length, SOCK_NONBLOCK | SOCK_CLOEXEC);
@@ -140,7 +191,15 @@ static bool accept_one(struct listener *listener)
 
 static void accept_some(struct listener *listener)
 {
+    if (waits_for_place(listener)) {
+        return;
+    }
+    // Only the first connection is known to be waiting, so only it may take a silent one's place.
+    struct loop *loop = listener->all->loop;
     for (int i = 0; i < ACCEPTS_PER_TURN && accept_one(listener); i++) {
+        if (!is_free(loop->net, PLACE_CLIENT) && find_silent(loop->net, loop->now) != NULL) {
+            return;
+        }
     }
 }
 

@@ -27,6 +27,8 @@ struct listeners {
     unsigned count;
     ev_timer pause; // the system has no more files or memory: accept again then
     struct complaint no_files;
+    struct loop *asked_loop;    // the last one that was asked to close a silent connection, or NULL
+    struct instant asked_until; // new connections wait so long for that
 };
 
 void listeners_init(struct listeners *listeners, struct loop *loop);

@@ -142,6 +142,9 @@ static void answer_call(struct loop *loop)
             connection_attach(connection, loop, bytes_of(NULL, 0));
         }
     }
+    if (atomic_load(&loop->silent.is_place_wanted)) {
+        connection_close_silent(loop);
+    }
     if (!loop->is_shutting_down && atomic_load(&loop->net->is_shutting_down)) {
         begin_shutdown(loop);
     }
@@ -322,6 +325,7 @@ int loop_init(struct loop *loop, struct net *net, unsigned index)
     list_init(&loop->later);
     list_init(&loop->dead);
     list_init(&loop->arrivals);
+    silent_list_init(&loop->silent);
     pthread_mutex_init(&loop->arrivals_lock, NULL);
     loop->receive = malloc(RECEIVE_BYTES);
     loop->ev = ev_loop_new(EVBACKEND_EPOLL | EVFLAG_NOENV | EVFLAG_NOTIMERFD | EVFLAG_NOSIGMASK);

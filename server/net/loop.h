@@ -8,6 +8,7 @@
 #include "proto/base/instant.h"
 #include "proto/base/list.h"
 #include "server/net/net.h"
+#include "server/net/silent.h"
 #include "server/net/standby.h"
 #include "server/net/uploads.h"
 #include "server/turn.h"
@@ -56,9 +57,11 @@ struct loop {
     struct list_node dead;
     uint8_t *receive; // RECEIVE_BYTES, shared by all connections
     struct uploads uploads;
+    struct silent_list silent;
 
     struct complaint not_opened;
     struct complaint slow_uploads;
+    struct complaint silent_closed;
     bool is_fatal;
     bool is_shutting_down;
     struct instant shutdown_by;
@@ -81,7 +84,8 @@ int loop_start(struct loop *loop) MUST_CHECK;
 // left behind then, and the process must end without freeing the loop.
 bool loop_join(struct loop *loop);
 
-// Any thread: lets the loop look at its arrivals, its ping, and whether to shut down.
+// Any thread: lets the loop look at its arrivals, its ping, whether a new client wants the place of
+// a silent connection, and whether to shut down.
 void loop_call(struct loop *loop);
 
 // Another loop's thread gives it a connection; false: its queue is full, or its time is over.

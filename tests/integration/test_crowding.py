@@ -12,6 +12,7 @@ import ssl
 import wire
 from certificates import Authority
 from raw_http import answers_in, open_tails, read_to_end, request
+from resp_client import encode
 from weir_test import REDUCED, Server, Skip
 from weir_test import expect, expect_equal, main, run_weir, test, wait_until
 
@@ -246,6 +247,38 @@ def a_full_node_says_so_with_tls(folder):
     expect_full(server, "--ca", authority.file)
     for tail in tails:
         tail.close()
+
+
+def is_pong(connection):
+    connection.sendall(encode("PING"))
+    return connection.recv(100) == b"+PONG\r\n"
+
+
+@test
+def silent_connections_stay_until_new_clients_need_their_places(folder):
+    authority = Authority(f"{folder}/authority")
+    certificate, key = authority.sign("node", "IP:127.0.0.1")
+    options = ("--tls-certificate", certificate, "--tls-key", key, "--io-threads", "3")
+    server = Server(folder, *options, env={"WEIR_CONNECTIONS_MAX": "7"})
+    trusted = ssl.create_default_context(cafile=authority.file)
+    talking = server.connect()
+    expect(is_pong(talking), "no answer")
+    pool = []
+    for number in range(5):
+        pool.append(server.connect())
+        if number % 2:
+            pool[-1] = trusted.wrap_socket(pool[-1], server_hostname="127.0.0.1")
+            select.select(pool[-1:], [], [], 10)  # its ticket: the node has finished the handshake
+    with server.connect(30) as half:  # it is closed after 10 s, which the pool must outlast
+        half.sendall(b"\0")
+        expect_equal(half.recv(1), b"", "the answer to half a greeting")
+    newcomers = [server.connect() for _ in range(4)]
+    expect(all(is_pong(each) for each in newcomers), "a new client was refused")
+    for connection in pool[:3]:
+        with contextlib.suppress(ssl.SSLEOFError):
+            expect_equal(connection.recv(1), b"", "the end of an old connection")
+    expect(all(is_pong(each) for each in (*pool[3:], talking)), "another one was closed")
+    expect(not is_pong(server.connect()), "the limit was exceeded")
 
 
 @test
