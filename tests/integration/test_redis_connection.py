@@ -83,6 +83,13 @@ def other_commands_are_refused_with_a_sentence(folder):
             ("HSET h f v", "no other data type"),
             ("XACKDEL s g IDS 1 1-1", "use XACK and XDEL"),
             ("XDELEX s IDS 1 1-1", "use XACK and XDEL"),
+            ("XADD s IDMP p 1 * a b", "IDMP, an option of Redis 8"),
+            ("XADD s NOMKSTREAM IDMPAUTO p * a b", "IDMPAUTO, an option"),
+            ("XADD s MAXLEN ~ 5 ACKED * a b", "ACKED, an option"),
+            ("XADD s KEEPREF * a b", "KEEPREF, an option"),
+            ("XTRIM s MAXLEN 5 DELREF", "DELREF, an option"),
+            ("XREADGROUP GROUP g c CLAIM 10 STREAMS s >", "CLAIM, an option"),
+            ("XADD s 0-1 a b", "explicit ids"),
             ("WATCH a", "--expect"),
             ("EXPIRE a 1", "XTRIM"),
             ("CLUSTER SLOTS", "standalone"),
@@ -92,6 +99,20 @@ def other_commands_are_refused_with_a_sentence(folder):
             ("CONFIG SET save 1", "configuration file"),
         ):
             refused(client.call(*command.split()), "ERR", word)
+
+
+@test
+def keys_are_refused_after_a_refused_select(folder):
+    with Resp(Server(folder).port) as client:
+        for remedy in (["SELECT", 0], ["RESET"]):
+            replies = client.pipeline([["SELECT", 1], ["XADD", "s", "*", "a", 1], ["XLEN", "s"]])
+            for reply in replies:
+                refused(reply, "ERR", "only database 0")
+            replies = client.pipeline([["MULTI"], ["XADD", "s", "*", "a", 1], ["EXEC"]])
+            refused(replies[2], "EXECABORT")
+            client.call(*remedy)
+            expect_equal(client.call("XLEN", "s"), 0, f"the length after {remedy}")
+        expect_equal(client.pipeline([["READONLY"], ["READWRITE"]]), ["OK", "OK"])
 
 
 @test

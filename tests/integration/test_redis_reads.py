@@ -73,7 +73,7 @@ ARGUMENTS = f"""
     XREAD STREAMS s 0 | XREAD STREAMS none s s 0 0 $ | XREAD STREAMS none 0 | XREAD STREAMS s $
     XREAD COUNT 0 STREAMS s 0 | XREAD COUNT -1 STREAMS s 0 | XREAD COUNT x STREAMS s 0
     XREAD STREAMS s | XREAD STREAMS s t 0 | XREAD COUNT 1 STREAMS | XREAD COUNT 1 s 0
-    XREAD STREAMS s > | XREAD STREAMS s - | XREAD STREAMS s + | XREAD STREAMS s (0
+    XREAD STREAMS s > | XREAD STREAMS s - | XREAD STREAMS s (0
     XREAD STREAMS s {HIGHEST}-{HIGHEST} | XREAD NOACK STREAMS s 0 | XREAD GROUP g c STREAMS s 0
     XREAD BLOCK x STREAMS s 0 | XREAD BLOCK -1 STREAMS s 0 | XREAD BLOCK 0 STREAMS none s $ 0
     XREAD BLOCK 1 STREAMS s 0 | XREAD BLOCK 1 STREAMS s $ | XREAD BLOCK {2**62} STREAMS s 0
@@ -205,6 +205,31 @@ def a_blocked_reader_wakes_only_for_a_wanted_entry(folder):
     wait_for_subscriptions(server, 0)
     keys = [f"k{i}" for i in range(513)]
     refused(writer.call("XREAD", "BLOCK", 0, "STREAMS", *keys, *[0] * 513), "ERR", "512")
+
+
+@test
+def plus_reads_the_last_entry_or_waits_for_the_first(folder):
+    pair = Pair(folder)
+    ids, others = pair.add("s", 4), pair.add("t", 2)
+    pair.same("XDEL", "s", ids[3])
+    expected = pair.redis.call("XREAD", "STREAMS", "s", "none", "t", ids[1], 0, 0)
+    for options in ((), ("COUNT", 5), ("BLOCK", 0)):
+        reply = pair.weir.call("XREAD", *options, "STREAMS", "s", "none", "t", "+", "+", 0)
+        expect_equal(reply, expected, f"the reply with {options}")
+    pair.weir.call("XDEL", "t", *others)
+    expect_equal(pair.weir.call("XREAD", "STREAMS", "t", "none", "+", "+"), None)
+    reader = block(pair.server, "STREAMS", "t", "+")
+    [added] = pair.add("t")
+    expect_equal(reader.read()[0][1][0][0].decode(), added, "the entry that ends the wait")
+    refused(pair.weir.call(*"XREADGROUP GROUP g c STREAMS s +".split()), "ERR The + ID")
+
+
+@test
+def keys_have_no_time_to_live(folder):
+    pair = Pair(folder)
+    pair.add("s")
+    pair.same_lines("TTL s | PTTL s | TTL none | PTTL none | TTL | PTTL s s")
+    pair.same_lines("XGROUP CREATE empty g $ MKSTREAM | TTL empty | DEL s | TTL s")
 
 
 @test

@@ -19,7 +19,7 @@ EXAMPLES = {
     "xadd": "KEY * a b; KEY NOMKSTREAM * a b",
     "xdel": "KEY ID",
     "xtrim": "KEY MAXLEN 0; KEY MINID 9999999999999",
-    "del unlink xlen exists type last-event-number subscribe": "KEY",
+    "del unlink xlen exists type ttl pttl last-event-number subscribe": "KEY",
     "xread": "STREAMS KEY 0; BLOCK 1 STREAMS KEY $",
     "xrange": "KEY - +",
     "xrevrange": "KEY + -",

@@ -11,6 +11,8 @@
 
 static const char NO_SETID[] = "weir assigns all ids, and a stream's numbers only go up";
 static const char NO_XDELEX[] = "weir has the stream commands of Redis 7.0; use XACK and XDEL";
+static const char NO_XNACK[] = "weir has the stream commands of Redis 7.0; use XCLAIM";
+static const char NO_XCFGSET[] = "weir has the stream commands of Redis 7.0, without IDMP";
 static const char NO_WATCH[] =
     "for a conditional write, use weir produce --expect, or expect= over HTTP";
 static const char NO_EXPIRY[] = "keys do not expire; use XTRIM MINID or weir retention";
@@ -40,6 +42,8 @@ static const struct resp_command COMMANDS[] = {
     {"xinfo", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_XINFO},
     {"exists", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_EXISTS},
     {"type", 2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_TYPE},
+    {"ttl", 2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_TTL},
+    {"pttl", 2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_TTL},
     {"scan", -2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_SCAN},
     {"keys", 2, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_KEYS},
     {"dbsize", 1, RESP_RIGHT_CONSUME, RESP_ALONE, &RESP_DBSIZE},
@@ -66,6 +70,8 @@ static const struct resp_command COMMANDS[] = {
     {"reset", 1, RESP_RIGHT_NONE, RESP_CONTROL, &RESP_RESET},
     {"echo", 2, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_ECHO},
     {"select", 2, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_SELECT},
+    {"readonly", 1, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_READONLY},
+    {"readwrite", 1, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_READONLY},
     {"client", -2, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_CLIENT},
     {"info", -1, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_INFO},
     {"command", -1, RESP_RIGHT_TOKEN, RESP_ALONE, &RESP_COMMAND},
@@ -106,14 +112,14 @@ static const struct resp_command COMMANDS[] = {
     REFUSED("xsetid", NO_SETID),
     REFUSED("xackdel", NO_XDELEX),
     REFUSED("xdelex", NO_XDELEX),
+    REFUSED("xnack", NO_XNACK),
+    REFUSED("xcfgset", NO_XCFGSET),
     REFUSED("watch", NO_WATCH),
     REFUSED("unwatch", NO_WATCH),
     REFUSED("expire", NO_EXPIRY),
     REFUSED("expireat", NO_EXPIRY),
     REFUSED("pexpire", NO_EXPIRY),
     REFUSED("pexpireat", NO_EXPIRY),
-    REFUSED("ttl", NO_EXPIRY),
-    REFUSED("pttl", NO_EXPIRY),
     REFUSED("persist", NO_EXPIRY),
     REFUSED("rename", NO_MOVING),
     REFUSED("renamenx", NO_MOVING),
@@ -128,8 +134,6 @@ static const struct resp_command COMMANDS[] = {
     REFUSED("waitaof", NO_WAIT),
     REFUSED("cluster", NO_CLUSTER),
     REFUSED("sentinel", NO_CLUSTER),
-    REFUSED("readonly", NO_CLUSTER),
-    REFUSED("readwrite", NO_CLUSTER),
     REFUSED("replicaof", NO_CLUSTER),
     REFUSED("psubscribe", NO_PUBSUB),
     REFUSED("ssubscribe", NO_PUBSUB),

@@ -193,6 +193,7 @@ static int run_reset(struct resp_call *call)
     resp_drop_multi_calls(resp);
     resp->is_in_multi = false;
     resp->has_multi_failed = false;
+    resp->has_other_database = false;
     resp->protocol = 2;
     buffer_deinit(&resp->name);
     resp_write_simple(&call->reply, bytes_of_text("RESET"));
@@ -215,6 +216,7 @@ static int run_select(struct resp_call *call)
     if (!resp_argument_integer(call->args[1], &database)) {
         return resp_fail_integer(call);
     }
+    call->resp->has_other_database = database != 0;
     if (database != 0) {
         return resp_fail(call, "ERR DB index is out of range: weir has only database 0, so "
                                "separate your keys by a prefix");
@@ -224,6 +226,15 @@ static int run_select(struct resp_call *call)
 }
 
 const struct resp_handler RESP_SELECT = {.run = run_select};
+
+// READONLY and READWRITE. Every node serves reads and writes, so neither changes anything.
+static int run_readonly(struct resp_call *call)
+{
+    resp_write_ok(&call->reply);
+    return RESP_DONE;
+}
+
+const struct resp_handler RESP_READONLY = {.run = run_readonly};
 
 static int run_echo(struct resp_call *call)
 {

@@ -1,4 +1,4 @@
-// EXISTS and TYPE.
+// EXISTS, TYPE, TTL and PTTL.
 
 #include "server/frontend/resp/handlers.h"
 #include "server/frontend/resp/key_exists.h"
@@ -42,6 +42,18 @@ static int take_type(struct resp_call *call, uint32_t tag, const struct session_
     return RESP_DONE;
 }
 
+// Keys never expire: -1 is a key without a time to live, and -2 a missing key.
+static int take_ttl(struct resp_call *call, uint32_t tag, const struct session_item *item)
+{
+    struct exists *exists = call->state;
+    int outcome = key_exists_take(&exists->check, call, item);
+    if (outcome != KEY_EXISTS_READY) {
+        return outcome;
+    }
+    resp_write_integer(&call->reply, exists->check.exists ? -1 : -2);
+    return RESP_DONE;
+}
+
 static void end_exists(struct resp_call *call)
 {
     struct exists *exists = call->state;
@@ -59,6 +71,14 @@ const struct resp_handler RESP_EXISTS = {
 const struct resp_handler RESP_TYPE = {
     .run = run_exists,
     .take = take_type,
+    .end = end_exists,
+    .checks_existence = true,
+    .state_size = sizeof(struct exists),
+};
+
+const struct resp_handler RESP_TTL = {
+    .run = run_exists,
+    .take = take_ttl,
     .end = end_exists,
     .checks_existence = true,
     .state_size = sizeof(struct exists),

@@ -52,6 +52,13 @@ int resp_gate(struct resp_call *call)
     if (needs_token && session_denial(resp->session) != NULL) {
         return resp_fail_denied(call);
     }
+    // Some libraries ignore a refused SELECT, and would use the keys of another application. They
+    // can still finish connecting, so that the program gets this error from its first command.
+    if (resp->has_other_database && needs_token && call->command != NULL &&
+        call->command->right != RESP_RIGHT_TOKEN) {
+        return resp_fail(call, "ERR this connection's SELECT was refused, because weir has only "
+                               "database 0: configure database 0, or send SELECT 0");
+    }
     // A write that is under way when the node shuts down has an unknown outcome.
     bool is_write = call->command != NULL && call->command->pipeline == RESP_APPENDS;
     if (is_write && !resp->settings->has_stop_delay &&

@@ -37,6 +37,7 @@ extern const struct resp_handler RESP_CLIENT;
 extern const struct resp_handler RESP_RESET;
 extern const struct resp_handler RESP_QUIT;
 extern const struct resp_handler RESP_SELECT;
+extern const struct resp_handler RESP_READONLY;
 extern const struct resp_handler RESP_ECHO;
 extern const struct resp_handler RESP_PING;
 
@@ -54,6 +55,7 @@ extern const struct resp_handler RESP_XINFO;
 // exists.c
 extern const struct resp_handler RESP_EXISTS;
 extern const struct resp_handler RESP_TYPE;
+extern const struct resp_handler RESP_TTL;
 
 // scan.c
 extern const struct resp_handler RESP_SCAN;

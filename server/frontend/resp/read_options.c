@@ -41,6 +41,10 @@ static int parse_option(struct resp_call *call, bool is_group, uint32_t *at,
         *at += 2;
         return OPTION_TAKEN;
     }
+    if (is_group && resp_argument_is(words[0], "claim")) {
+        return resp_fail(call,
+                         "ERR weir does not support CLAIM, an option of Redis 8: use XAUTOCLAIM");
+    }
     bool names_group = resp_argument_is(words[0], "group") && values_count >= 2;
     if (!names_group && !resp_argument_is(words[0], "noack")) {
         return resp_fail_syntax(call);

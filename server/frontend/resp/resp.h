@@ -127,6 +127,7 @@ struct resp {
     unsigned protocol;              // 2 or 3
     bool has_token;                 // AUTH was accepted
     bool is_redis_library;          // it has sent HELLO or CLIENT, so its SUBSCRIBE means pub/sub
+    bool has_other_database;        // its last SELECT named a database other than 0
     struct buffer name;             // of CLIENT SETNAME
     struct resp_listener *listener; // owned; may be NULL
 

@@ -78,6 +78,28 @@ static bool take_trim(struct write_options *options, enum step_kind kind)
     return true;
 }
 
+// Returns false after answering the call with an error, if the word is an option of Redis 8.
+static bool check_newer_option(struct resp_call *call, struct bytes word)
+{
+    static const char ONCE[] = "to store an entry only once, produce it with a key over HTTP";
+    static const char PENDING[] = "leave it out; a trim ignores groups, and ends pending entries";
+    static const struct {
+        const char *name;
+        const char *remedy;
+    } OPTIONS[] = {
+        {"idmp", ONCE},      {"idmpauto", ONCE},   {"acked", PENDING},
+        {"delref", PENDING}, {"keepref", PENDING},
+    };
+    for (size_t i = 0; i < sizeof OPTIONS / sizeof *OPTIONS; i++) {
+        if (resp_argument_is(word, OPTIONS[i].name)) {
+            resp_fail(call, "ERR weir does not support %.*s, an option of Redis 8: %s",
+                      RESP_SHOWN(word), OPTIONS[i].remedy);
+            return false;
+        }
+    }
+    return true;
+}
+
 // Stops at the first word that is not an option.
 static bool take_options(struct write_options *options, bool is_add)
 {
@@ -97,7 +119,7 @@ static bool take_options(struct write_options *options, bool is_add)
             options->command.needs_key = true;
         } else {
             options->at--;
-            break;
+            return check_newer_option(options->call, word);
         }
     }
     return is_valid;

@@ -24,6 +24,7 @@ enum {
 struct wanted {
     struct event_number start; // inclusive
     bool is_new_only;          // "$": it has no start until its subscription delivers an entry
+    bool is_last;              // "+": the pass reads only the last entry; otherwise as "$"
 };
 
 // The subscription of a key has the tag 1 + the key's index.
@@ -77,13 +78,18 @@ static void begin_reading(struct resp_call *call, uint32_t key)
 {
     struct xread *xread = call->state;
     const struct wanted *wanted = &xread->wanted[key];
-    const struct range_query query = {
+    struct range_query query = {
         .key = xread->options.keys[key],
         .start = wanted->is_new_only ? ENTRY_ID_MAX : wanted->start,
         .end = ENTRY_ID_MAX,
         .count = xread->options.count,
         .bytes_max = REPLY_BYTES / xread->options.keys_count + 1,
     };
+    if (wanted->is_last) {
+        query.start = (struct event_number){0};
+        query.count = 1;
+        query.is_reverse = true;
+    }
     xread->key = key;
     xread->reader = (struct range_reader){.query = query};
     begin_key(call, key);
@@ -133,7 +139,8 @@ static bool find_wanted(struct wanted *wanted, struct entry_walk *walk, struct e
 {
     while (entry_next(walk, entry_out)) {
         if (wanted->is_new_only) {
-            *wanted = (struct wanted){.start = entry_out->id};
+            wanted->start = entry_out->id;
+            wanted->is_new_only = false;
         }
         if (event_number_compare(entry_out->id, wanted->start) >= 0 &&
             !(IS_PLANTED(PLANTED_XREAD_SKIPS) && entry_out->id.number == wanted->start.number)) {
@@ -187,7 +194,8 @@ static int parse_xread(struct resp_call *call)
             return resp_fail(call, "ERR The > ID can be specified only when calling XREADGROUP "
                                    "using the GROUP <group> <consumer> option.");
         }
-        wanted->is_new_only = resp_argument_is(options->ids[i], "$");
+        wanted->is_last = resp_argument_is(options->ids[i], "+");
+        wanted->is_new_only = wanted->is_last || resp_argument_is(options->ids[i], "$");
         if (!wanted->is_new_only && !entry_id_parse(options->ids[i], &wanted->start)) {
             return resp_fail_entry_id(call);
         }

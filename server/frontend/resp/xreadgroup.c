@@ -52,9 +52,11 @@ static int parse_arguments(struct resp_call *call, struct xreadgroup *state)
     }
     for (uint32_t i = 0; i < options->keys_count; i++) {
         struct event_number id;
-        if (resp_argument_is(options->ids[i], "$")) {
-            return resp_fail(call, "ERR The $ ID is meaningless in the context of XREADGROUP: use "
-                                   "> for new entries, or an id for the consumer's pending ones");
+        if (resp_argument_is(options->ids[i], "$") || resp_argument_is(options->ids[i], "+")) {
+            return resp_fail(call,
+                             "ERR The %c ID is meaningless in the context of XREADGROUP: use "
+                             "> for new entries, or an id for the consumer's pending ones",
+                             options->ids[i].data[0]);
         }
         if (!wants_new(state, i) && !entry_id_parse(options->ids[i], &id)) {
             return resp_fail_entry_id(call);

@@ -14,6 +14,9 @@ function connect(options) {
 const client = connect({ connectionName: "test" });
 same(await client.client("GETNAME"), "test");
 await rejects(connect({ password: "wrong", retryStrategy: null }).xlen(KEY), /WRONGPASS/);
+if ((await client.info()).includes("weir_version")) {
+    await rejects(connect({ db: 1 }).xadd(KEY, "*", "a", "b"), /only database 0/);
+}
 
 // Adding and reading
 const binary = Buffer.from([0, 13, 10, 255]);
