@@ -197,6 +197,7 @@ node_sources = files(
   'session/produce_queue.c',
   'session/query.c',
   'session/readiness.c',
+  'session/refusals.c',
   'session/selection.c',
   'session/service.c',
   'session/session.c',

@@ -61,6 +61,17 @@ groups:
           summary: "the disk of {{ $labels.instance }} is nearly full, or will be in 6 hours"
           description: Enlarge the disk, or remove events with `weir retention set` or `weir rm`.
 
+      - alert: WeirProducesRefused
+        expr: increase(weir_produces_refused_total{reason!="unavailable"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has refused produces over {{ $labels.protocol }}:
+            {{ $labels.reason }}
+          description: >-
+            Their sender may have dropped the events. The lines with "produce refused" in the node's
+            log name the client and the cause.
+
   - name: weir-subscriptions
     rules:
       - alert: WeirSubscriptionLagging

@@ -18,6 +18,7 @@
 #include "server/frontend/frontend.h"
 #include "server/frontend/output.h"
 #include "server/session/access.h"
+#include "server/session/refusals.h"
 #include "server/session/service.h"
 #include "server/turn.h"
 
@@ -321,11 +322,21 @@ static int take_request(struct native *native, const struct request *request, st
     return session_submit(native->session, request, now);
 }
 
+static void record_refusal(const struct native *native, const struct request *request,
+                           enum wire_error code, const char *text)
+{
+    if (native->has_hello &&
+        (request->kind == REQUEST_PRODUCE || request->kind == REQUEST_NUMBERED)) {
+        session_record_refusal(native->session, code, text);
+    }
+}
+
 // 0, SESSION_SATURATED: not taken; negative: the connection ends.
 static int take_message(struct native *native, struct bytes message, struct instant now)
 {
     struct request request;
     struct reason reason;
+    request.kind = REQUEST_HELLO; // decoding may fail before it knows the kind
     int outcome = request_decode(message, &request, &reason);
     if (outcome == 0) {
         return take_request(native, &request, now);
@@ -340,11 +351,17 @@ static int take_message(struct native *native, struct bytes message, struct inst
         enum wire_error code = outcome == MESSAGE_UNKNOWN_KIND ? WIRE_UNKNOWN_MESSAGE
                                : outcome == ERR_LIMIT          ? WIRE_INVALID_ARGUMENT
                                                                : WIRE_UNSUPPORTED;
-        return session_refuse(native->session, request.id, code, reason.text);
+        int err = session_refuse(native->session, request.id, code, reason.text);
+        if (err == 0) {
+            record_refusal(native, &request, outcome == ERR_LIMIT ? WIRE_TOO_LARGE : code,
+                           reason.text);
+        }
+        return err;
     }
     if (outcome == ERR_MEMORY) {
         return outcome;
     }
+    record_refusal(native, &request, WIRE_MALFORMED, reason.text);
     return end_with(native, request.id, WIRE_MALFORMED, ERR_INVALID, reason.text);
 }
 
@@ -359,6 +376,9 @@ static int end_at_frame(struct native *native, int err, size_t length, size_t le
     if (err == ERR_LIMIT) {
         reason_set(&reason, 0, "a frame is longer than %zu bytes, the maximum%s", length_max,
                    native->has_hello ? "" : " before hello");
+        if (native->has_hello) { // its kind may not have arrived, but only produces are so large
+            session_record_refusal(native->session, WIRE_FRAME_TOO_LARGE, reason.text);
+        }
         return end_with(native, 0, WIRE_FRAME_TOO_LARGE, err, reason.text);
     }
     return end_with(native, 0, WIRE_MALFORMED, err, "an empty frame is not a message");
@@ -443,6 +463,7 @@ static int native_refuse(struct frontend *frontend, struct bytes begun, const ch
                                       &reason) == 0) {
         request.id = 0;
     }
+    record_refusal(native, &request, WIRE_BUSY, why);
     if (!native->has_hello || request.id == 0 ||
         session_refuse(native->session, request.id, WIRE_BUSY, why) != 0) {
         return end_with(native, request.id, WIRE_BUSY, ERR_BUSY, why);

@@ -25,7 +25,7 @@ static void add_loop(struct node_metrics *sums, const struct loop_metrics *loop)
 
 void metrics_read(struct service *service, struct node_metrics *metrics_out)
 {
-    const struct node *node = service->node;
+    struct node *node = service->node;
     struct store_status store;
     store_status(node->store, &store);
     *metrics_out = (struct node_metrics){
@@ -40,6 +40,9 @@ void metrics_read(struct service *service, struct node_metrics *metrics_out)
     for (uint32_t i = 0; i < node->services_max; i++) {
         add_loop(metrics_out, &node->counters[i].metrics);
     }
+    pthread_mutex_lock(&node->why_lock);
+    metrics_out->refusals = node->refusals.counts;
+    pthread_mutex_unlock(&node->why_lock);
     status_fill(service, true, &metrics_out->status);
 }
 

@@ -3,6 +3,7 @@
 
 #include "proto/base/latency.h"
 #include "proto/model/subscription_event.h"
+#include "server/session/refusals.h"
 #include "server/session/service.h"
 
 struct queued_produce;
@@ -29,6 +30,7 @@ struct node_metrics {
     uint64_t bytes_received[PROTOCOLS_COUNT];
     uint64_t bytes_sent[PROTOCOLS_COUNT];
     uint64_t conflicts;
+    struct refusal_counts refusals;
     struct latency_totals plain_produces;
     struct latency_totals numbered_produces;
     struct latency_totals syncs;

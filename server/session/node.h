@@ -11,6 +11,7 @@
 #include "server/session/cluster_view.h"
 #include "server/session/metrics.h"
 #include "server/session/produce_pace.h"
+#include "server/session/refusals.h"
 #include "server/session/token_log.h"
 #include "storage/identity.h"
 
@@ -53,6 +54,7 @@ struct node {
     struct alarm_set alarms;      // under why_lock: raised by threads other than the loops
     struct buffer cluster_alarms; // under why_lock: lines, without the last newline
     struct token_log token_log;   // under why_lock
+    struct refusals refusals;     // under why_lock
     struct access *access;        // under why_lock; NULL: off, without tokens
     atomic_uint access_version;   // counts changes of it
     atomic_bool is_stable_told;   // what the driver knows of view.stable_readers

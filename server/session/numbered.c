@@ -11,6 +11,7 @@
 #include "server/session/node.h"
 #include "server/session/numbered_request.h"
 #include "server/session/produce_check.h"
+#include "server/session/refusals.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 
@@ -26,17 +27,18 @@ static_assert(offsetof(struct numbered_request, queued) == 0,
 static bool has_numbered_format(struct session *session, uint64_t id, bool is_barrier)
 {
     const struct cluster_view *view = &session->service->node->view;
+    void (*refuse)(struct session *, uint64_t, enum wire_error, const char *, ...)
+        PRINTF_LIKE(4, 5) = is_barrier ? session_answer_error : session_refuse_produce;
     if (!atomic_load_explicit(&view->has_cluster, memory_order_relaxed)) {
-        session_answer_error(session, id, WIRE_REFUSED,
-                             "this node only reads its own log, and has no link to a leader: use "
-                             "another node, or restart it without --read-only");
+        refuse(session, id, WIRE_REFUSED,
+               "this node only reads its own log, and has no link to a leader: use "
+               "another node, or restart it without --read-only");
         return false;
     }
     if (atomic_load_explicit(&view->format, memory_order_relaxed) < FORMAT_NUMBERED) {
-        session_answer_error(
-            session, id, WIRE_NEEDS_UPGRADE, "%s need format 2; run `weir cluster upgrade`",
-            is_barrier ? "linearizable reads"
-                       : "nothing was stored: expected versions, keys and producers");
+        refuse(session, id, WIRE_NEEDS_UPGRADE, "%s need format 2; run `weir cluster upgrade`",
+               is_barrier ? "linearizable reads"
+                          : "nothing was stored: expected versions, keys and producers");
         if (!is_barrier) {
             produces_break_pipeline(session); // the upgrade may come before the next produce
         }
@@ -138,7 +140,7 @@ static void submit_produce(struct session *session, uint64_t id,
     enum wire_error error =
         produce_check_numbered(session->service, &input, &numbered->conditions, &draft, &reason);
     if (error) {
-        session_answer_error(session, id, error, "%s", reason.text);
+        session_refuse_produce(session, id, error, "%s", reason.text);
         return;
     }
     struct numbered_request *request =
@@ -146,6 +148,7 @@ static void submit_produce(struct session *session, uint64_t id,
                     numbered->events.length + numbered->conditions.producer.length +
                         numbered->steps.length + (size_t)draft.steps_count * STEP_RESULT_LENGTH);
     if (!request) {
+        session_record_refusal(session, WIRE_BUSY, TEXT_NO_MEMORY);
         produces_break_pipeline(session);
         return;
     }
@@ -194,6 +197,9 @@ static enum wire_error answer_request(struct numbered_request *request)
     struct session *session = request->queued.session;
     struct answer answer = {.id = request->queued.id, .kind = REPLY_BARRIER};
     if (request->error) {
+        if (!request->is_barrier) {
+            session_record_refusal(session, request->error, request->text);
+        }
         answer.kind = REPLY_ERROR;
         answer.code = request->error;
         answer.text = request->text;

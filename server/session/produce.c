@@ -12,6 +12,7 @@
 #include "server/session/node.h"
 #include "server/session/produce_check.h"
 #include "server/session/produce_queue.h"
+#include "server/session/refusals.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 
@@ -195,10 +196,10 @@ static void answer_refused(struct produce *produce)
     struct reason why = {0};
     int err = store_refusal(produce->queued.session->service->node->store, &why);
     produces_refuse_next(produce->queued.session);
-    session_answer_error(produce->queued.session, produce->queued.id,
-                         err == 0 || err == ERR_FULL ? WIRE_DISK_FULL : WIRE_NOT_MEMBER,
-                         "nothing was stored: %s",
-                         err == 0 ? "the disk does not have enough space for them" : why.text);
+    session_refuse_produce(produce->queued.session, produce->queued.id,
+                           err == 0 || err == ERR_FULL ? WIRE_DISK_FULL : WIRE_NOT_MEMBER,
+                           "nothing was stored: %s",
+                           err == 0 ? "the disk does not have enough space for them" : why.text);
 }
 
 // The store has returned a produce. May free the session.
@@ -227,12 +228,12 @@ void produce_completed(struct append *append)
                              "the log failed while storing these events: they may or may not be "
                              "there after the restart");
     } else if (append->result == ERR_INVALID) {
-        session_answer_error(
+        session_refuse_produce(
             session, produce->queued.id, WIRE_NOT_MEMBER,
             "nothing was stored: this node is joining a cluster; produce on another node, or wait");
     } else {
-        session_answer_error(session, produce->queued.id, wire_error_of(append->result),
-                             "nothing was stored: %s", err_text(append->result));
+        session_refuse_produce(session, produce->queued.id, wire_error_of(append->result),
+                               "nothing was stored: %s", err_text(append->result));
     }
     produce_end(produce);
     produce_landed(session);
@@ -250,10 +251,11 @@ static bool cluster_allows(struct session *session, const struct request *reques
     uint32_t members = atomic_load_explicit(&view->members, memory_order_relaxed);
     uint32_t replicas = request->produce.replicas;
     if (replicas > REPLICAS_MAX || (replicas > 1 && replicas > members)) {
-        session_answer_error(session, request->id, WIRE_INVALID_ARGUMENT,
-                             "%u replicas were requested, but the cluster has %u member%s and the "
-                             "limit is %u: nothing was stored",
-                             replicas, members, members == 1 ? "" : "s", REPLICAS_MAX);
+        session_refuse_produce(
+            session, request->id, WIRE_INVALID_ARGUMENT,
+            "%u replicas were requested, but the cluster has %u member%s and the "
+            "limit is %u: nothing was stored",
+            replicas, members, members == 1 ? "" : "s", REPLICAS_MAX);
         return false;
     }
     return true;
@@ -280,11 +282,11 @@ void produce_submit(struct session *session, const struct request *request)
     }
     if (error) {
         buffer_deinit(&record);
-        session_answer_error(session, request->id, error, "%s", reason.text);
+        session_refuse_produce(session, request->id, error, "%s", reason.text);
         return;
     }
     if (draft.has_ttl && atomic_load(&service->node->view.format) < FORMAT_NUMBERED) {
-        session_answer_error(
+        session_refuse_produce(
             session, request->id, WIRE_NEEDS_UPGRADE,
             "nothing was stored: a time to live needs format 2; run `weir cluster upgrade`");
         return;
@@ -293,7 +295,8 @@ void produce_submit(struct session *session, const struct request *request)
     struct produce *produce = produce_new(session, request, events, &draft);
     buffer_deinit(&record);
     if (!produce) {
-        session_answer_error(session, request->id, WIRE_BUSY, "out of memory: nothing was stored");
+        session_refuse_produce(session, request->id, WIRE_BUSY,
+                               "out of memory: nothing was stored");
         return;
     }
     produce_enqueue(&produce->queued, &request->produce.after, &draft);

@@ -11,6 +11,7 @@
 #include "server/session/numbered_request.h"
 #include "server/session/produce_check.h"
 #include "server/session/produce_room.h"
+#include "server/session/refusals.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/waiter.h"
@@ -62,7 +63,7 @@ static void produce_refuse(struct queued_produce *queued, enum wire_error code, 
     if (!queued->append && code != WIRE_INVALID_CURSOR) {
         produces_break_pipeline(queued->session);
     }
-    session_answer_error(queued->session, queued->id, code, "%s", text);
+    session_refuse_produce(queued->session, queued->id, code, "%s", text);
     produce_discard(queued);
 }
 
@@ -95,14 +96,14 @@ bool produce_is_allowed(struct session *session, uint64_t id)
         struct reason why = {0};
         cluster_why_not(session->service->node, &why);
         enum wire_error error = is_refused_for_good(session) ? WIRE_REFUSED : WIRE_NOT_MEMBER;
-        session_answer_error(session, id, error, "%s", why.text);
+        session_refuse_produce(session, id, error, "%s", why.text);
         produces_refuse_next(session);
         return false;
     }
     if (!instant_reached(session->refuses_until, session->service->now)) {
-        session_answer_error(session, id, WIRE_NOT_MEMBER,
-                             "nothing was stored: an earlier produce on this connection was just "
-                             "refused; send them all again, in order");
+        session_refuse_produce(session, id, WIRE_NOT_MEMBER,
+                               "nothing was stored: an earlier produce on this connection was just "
+                               "refused; send them all again, in order");
         return false;
     }
     return true;
@@ -111,7 +112,7 @@ bool produce_is_allowed(struct session *session, uint64_t id)
 bool produce_is_allowed_numbered(struct session *session, uint64_t id)
 {
     if (session->has_numbered_failed) {
-        session_answer_error(session, id, WIRE_NO_LEADER, TEXT_PIPELINE_BROKEN);
+        session_refuse_produce(session, id, WIRE_NO_LEADER, TEXT_PIPELINE_BROKEN);
         return false;
     }
     if (produce_is_allowed(session, id)) {

@@ -12,6 +12,7 @@
 #include "server/session/produce_queue.h"
 #include "server/session/query.h"
 #include "server/session/readiness.h"
+#include "server/session/refusals.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/subscription.h"
@@ -55,6 +56,9 @@ static bool deny_request(struct session *session, const struct request *request)
     bool is_redirected = request->kind == REQUEST_ATTACH && denial->code == WIRE_BUSY;
     session_answer_error(session, request->id, is_redirected ? WIRE_REFUSED : denial->code, "%s",
                          denial->text);
+    if (is_produce(request)) {
+        session_record_refusal(session, denial->code, denial->text);
+    }
     if (request->kind == REQUEST_NUMBERED && denial->code == WIRE_BUSY) {
         produces_break_pipeline(session);
     } else if (is_produce(request) && denial->code == WIRE_BUSY) {
@@ -119,7 +123,9 @@ int session_submit(struct session *session, const struct request *request, struc
     if (err) {
         return err;
     }
-    if (service->is_shutting_down) {
+    if (service->is_shutting_down && is_produce(request)) {
+        session_refuse_produce(session, request->id, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+    } else if (service->is_shutting_down) {
         session_answer_error(session, request->id, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
     } else if ((session->subscriptions_count > 0 && session_subscription(session, request->id)) ||
                session_consumer(session, request->id)) {

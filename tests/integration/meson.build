@@ -103,6 +103,7 @@ integration_tests = {
   'redis_own_writes': 300,
   'redis_reads': 180,
   'redis_writes': 120,
+  'refusals': 60,
   'released_removals': 120,
   'released_tests': 300,
   'released_upgrade': 120,

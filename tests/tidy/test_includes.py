@@ -87,6 +87,7 @@ TABLE = {
         "server/session/metrics.h",
         "server/session/produce_room.h",
         "server/session/readiness.h",
+        "server/session/refusals.h",
         "server/session/service.h",
         "server/session/token_log.h",
         "server/turn.h",

@@ -15,6 +15,7 @@
 #include "proto/base/utf8.h"
 #include "proto/model/namespace.h"
 #include "proto/text/calendar.h"
+#include "server/session/refusals.h"
 
 enum {
     TEXT_LENGTH_MAX = 511,
@@ -164,6 +165,20 @@ void http_answer(struct http *http, unsigned status, const char *type, struct by
     http_finish(http);
 }
 
+static void record_refusal(struct http *http, unsigned status, const char *detail)
+{
+    enum wire_error code = WIRE_INVALID_ARGUMENT;
+    if (status == 413 || status == 431) {
+        code = WIRE_TOO_LARGE;
+    } else if (status == 401 || status == 403) {
+        code = WIRE_DENIED;
+    } else if (status == 408 || status == 503) {
+        code = WIRE_BUSY;
+    }
+    refusals_record(http->config.service, PROTOCOL_HTTP, http->config.peer_name, code,
+                    bytes_of_text(detail));
+}
+
 int http_answer_problem(struct http *http, const struct http_problem *problem, const char *format,
                         ...)
 {
@@ -175,6 +190,9 @@ int http_answer_problem(struct http *http, const struct http_problem *problem, c
     message_format_list(detail, sizeof detail, format, arguments);
     va_end(arguments);
     utf8_clean(detail); // it may hold what the client sent, and be cut
+    if (http->is_unsubmitted_produce) {
+        record_refusal(http, problem->status, detail);
+    }
     json_write_format(&to, "{\"type\":\"urn:weir:%s\",\"title\":\"%s\",\"status\":%u,\"detail\":",
                       problem->type, status_text(problem->status), problem->status);
     json_write_string(&to, bytes_of_text(detail));

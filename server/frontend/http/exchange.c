@@ -71,6 +71,7 @@ void http_finish(struct http *http)
 {
     http->since = service_now(http->config.service);
     http->is_receiving = false;
+    http->is_unsubmitted_produce = false;
     http->waiting_events_length = 0;
     http_end_route(http);
     if (http->session != NULL && !session_is_idle(http->session)) {

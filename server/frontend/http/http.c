@@ -351,6 +351,26 @@ static void limit_pause(struct http *http, struct instant now)
     http->since.ns -= too_long > 0 ? too_long : 0;
 }
 
+// A request may be refused before its head is parsed or its route is found.
+static bool begins_produce(struct bytes message)
+{
+    static const char START[] = "POST /events";
+    size_t length = sizeof START - 1;
+    return message.length > length && memcmp(message.data, START, length) == 0 &&
+           memchr("/? ", message.data[length], 3) != NULL;
+}
+
+static void begin_request(struct http *http, struct instant now)
+{
+    count_request(http, !readiness_is_stopping(http->config.service));
+    http->is_receiving = true;
+    http->since = now;
+    http->has_begun = false;
+    http->keeps_alive = false;
+    http->is_head = false;
+    http->is_waiting = false;
+}
+
 static int http_feed(struct frontend *frontend, struct bytes bytes, struct instant now,
                      size_t *taken_out, size_t *wanted_out)
 {
@@ -366,14 +386,9 @@ static int http_feed(struct frontend *frontend, struct bytes bytes, struct insta
         return 0; // one request after the other
     }
     if (!http->is_receiving) {
-        count_request(http, !readiness_is_stopping(http->config.service));
-        http->is_receiving = true;
-        http->since = now;
-        http->has_begun = false;
-        http->keeps_alive = false;
-        http->is_head = false;
-        http->is_waiting = false;
+        begin_request(http, now);
     }
+    http->is_unsubmitted_produce = begins_produce(bytes);
     bool had_head = http->receiver.has_head;
     int outcome = http_receive(&http->receiver, bytes, wanted_out, &reason);
     bool is_all = outcome == HTTP_ALL_HERE;

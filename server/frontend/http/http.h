@@ -77,6 +77,7 @@ struct http {
     bool is_waiting; // for the session, which did not take the request
     bool is_counted; // as a request under way, for which a node that stops waits
 
+    bool is_unsubmitted_produce;  // so the session does not know of it, if it is refused
     size_t waiting_events_length; // of the POST that waits for memory; 0 if it is not known
 
     // The request that is being answered.

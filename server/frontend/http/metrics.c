@@ -135,16 +135,30 @@ static void put_identity(struct json_writer *to, const struct reply_status *stat
     put_gauge(to, "weir_uptime_seconds", status->uptime_ms, "Time since this node started.");
 }
 
+static const char *const PROTOCOLS[PROTOCOLS_COUNT] = {[PROTOCOL_NATIVE] = "native",
+                                                       [PROTOCOL_HTTP] = "http",
+                                                       [PROTOCOL_PEER] = "peer",
+                                                       [PROTOCOL_RESP] = "redis"};
+
 static void put_by_protocol(struct json_writer *to, const char *name, const char *type,
                             const uint64_t values[PROTOCOLS_COUNT], const char *help)
 {
-    static const char *const PROTOCOLS[PROTOCOLS_COUNT] = {[PROTOCOL_NATIVE] = "native",
-                                                           [PROTOCOL_HTTP] = "http",
-                                                           [PROTOCOL_PEER] = "peer",
-                                                           [PROTOCOL_RESP] = "redis"};
     put_family(to, &(struct family){name, type, help});
     for (unsigned i = 0; i < PROTOCOLS_COUNT; i++) {
         json_write_format(to, "%s{protocol=\"%s\"} %" PRIu64 "\n", name, PROTOCOLS[i], values[i]);
+    }
+}
+
+static void put_refusals(struct json_writer *to, const struct refusal_counts *counts)
+{
+    static const struct family family = {"weir_produces_refused_total", "counter",
+                                         "Produces that this node refused."};
+    put_family(to, &family);
+    for (unsigned i = 0; i < PROTOCOLS_COUNT; i++) {
+        for (unsigned reason = 0; i != PROTOCOL_PEER && reason < REFUSAL_REASONS_COUNT; reason++) {
+            json_write_format(to, "%s{protocol=\"%s\",reason=\"%s\"} %" PRIu64 "\n", family.name,
+                              PROTOCOLS[i], refusal_reason_name(reason), counts->of[i][reason]);
+        }
     }
 }
 
@@ -165,6 +179,7 @@ static void put_traffic(struct json_writer *to, const struct node_metrics *metri
                     "Bytes sent, without the overhead of TLS.");
     put_counter(to, "weir_conflicts_total", metrics->conflicts,
                 "Produces that found a namespace at another version than they expected.");
+    put_refusals(to, &metrics->refusals);
     put_family(to, &produces);
     put_histogram(to, produces.name, "kind=\"plain\"", &metrics->plain_produces);
     put_histogram(to, produces.name, "kind=\"numbered\"", &metrics->numbered_produces);

@@ -108,7 +108,9 @@ static int submit_body(struct http *http, const struct produce_options *options,
     }
     http->note = notes_of(options, body);
     const struct request request = request_of(http, options, body);
-    return session_submit(http->session, &request, now);
+    int err = session_submit(http->session, &request, now);
+    http->is_unsubmitted_produce = err != 0;
+    return err;
 }
 
 // The service checks the rights for each event. This check comes earlier, because unpacking takes

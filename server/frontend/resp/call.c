@@ -66,7 +66,9 @@ static int submit_request(struct resp *resp, uint64_t serial, uint32_t tag, stru
 
 int resp_submit(struct resp_call *call, uint32_t tag, struct request *request)
 {
-    return submit_request(call->resp, call->serial, tag, request);
+    int outcome = submit_request(call->resp, call->serial, tag, request);
+    call->has_submitted_write |= outcome == RESP_WAITING && request->kind == REQUEST_NUMBERED;
+    return outcome;
 }
 
 int resp_submit_for_listener(struct resp *resp, uint32_t tag, struct request *request)

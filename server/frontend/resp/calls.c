@@ -66,6 +66,10 @@ static void finish_reply(struct resp_call *call, int outcome)
     if (outcome < 0 || call->reply.failure != 0) {
         fail_call(call, outcome < 0 ? outcome : call->reply.failure);
     }
+    if (call->command != NULL && call->command->right == RESP_RIGHT_PRODUCE &&
+        !call->has_submitted_write) {
+        resp_record_refusal(call);
+    }
     call->is_finished = true;
     call->closes = outcome == RESP_CLOSE || call->reply.failure != 0;
     call->resp->is_closing |= call->closes;

@@ -10,6 +10,7 @@
 #include "server/frontend/resp/calls.h"
 #include "server/frontend/resp/parser.h"
 #include "server/session/readiness.h"
+#include "server/session/refusals.h"
 
 enum {
     COMMAND_BYTES_MAX_BEFORE_AUTH = 16 * 1024,
@@ -203,6 +204,9 @@ static int take_command(struct resp_connection *connection, struct bytes bytes, 
         end_with(connection, "NOAUTH Authentication required before a long command: ", reason.text);
         return RESP_CLOSE;
     }
+    if (outcome == ERR_LIMIT) { // the command is not known yet, but only writes are so large
+        session_record_refusal(resp->session, WIRE_TOO_LARGE, reason.text);
+    }
     if (outcome < 0) {
         end_with(connection, "ERR Protocol error: ", reason.text);
         return RESP_CLOSE;
@@ -268,7 +272,9 @@ static bool resp_waits_for_cluster(const struct frontend *frontend)
 static int resp_refuse(struct frontend *frontend, struct bytes begun, const char *why,
                        struct instant now)
 {
-    end_with(connection_of(frontend), "TRYAGAIN ", why);
+    struct resp_connection *connection = connection_of(frontend);
+    session_record_refusal(connection->resp.session, WIRE_BUSY, why); // a large command is a write
+    end_with(connection, "TRYAGAIN ", why);
     return 0;
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "server/frontend/resp/resp.h"
+#include "server/session/refusals.h"
 
 enum { ERROR_BYTES_MAX = 1024 };
 
@@ -43,6 +44,28 @@ int resp_fail_with(struct resp_call *call, const struct reply *error)
     struct bytes text = error->error.text;
     return resp_fail(call, "%s %.*s", prefix_of(error->error.code), (int)text.length,
                      text.length > 0 ? (const char *)text.data : "");
+}
+
+void resp_record_refusal(const struct resp_call *call)
+{
+    static const struct {
+        const char *prefix;
+        enum wire_error code;
+    } CODES[] = {
+        {"-NOAUTH ", WIRE_DENIED},    {"-NOPERM ", WIRE_DENIED}, {"-DENIED ", WIRE_DENIED},
+        {"-TRYAGAIN ", WIRE_BUSY},    {"-LOADING ", WIRE_BUSY},  {"-OOM ", WIRE_BUSY},
+        {"-", WIRE_INVALID_ARGUMENT},
+    };
+    struct bytes reply = buffer_bytes(&call->reply.buffer);
+    for (size_t i = 0; i < sizeof CODES / sizeof *CODES; i++) {
+        size_t length = strlen(CODES[i].prefix);
+        if (reply.length >= length + 2 && memcmp(reply.data, CODES[i].prefix, length) == 0) {
+            const struct frontend_config *config = &call->resp->config;
+            refusals_record(config->service, PROTOCOL_RESP, config->peer_name, CODES[i].code,
+                            bytes_of(reply.data + 1, reply.length - 3));
+            return;
+        }
+    }
 }
 
 int resp_fail_syntax(struct resp_call *call)

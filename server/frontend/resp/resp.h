@@ -103,7 +103,8 @@ struct resp_call {
     bool has_passed_barrier; // one that began after the command had arrived
     bool is_repeated;        // after has_missed_group
     bool has_started;
-    bool is_queued; // `run` is due
+    bool has_submitted_write; // so the session records its refusal
+    bool is_queued;           // `run` is due
     bool is_finished;
     bool closes;
 };
@@ -209,6 +210,10 @@ int resp_fail(struct resp_call *call, const char *format, ...) PRINTF_LIKE(2, 3)
 
 // The same for a REPLY_ERROR of the service: NOPERM, TRYAGAIN, OOM or ERR, with the service's text.
 int resp_fail_with(struct resp_call *call, const struct reply *error);
+
+// Records the error in the call's reply as the refusal of a produce. Does nothing for other
+// replies.
+void resp_record_refusal(const struct resp_call *call);
 
 // "ERR syntax error", and "ERR value is not an integer or out of range".
 int resp_fail_syntax(struct resp_call *call);

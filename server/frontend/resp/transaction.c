@@ -58,6 +58,9 @@ static int add_commands(struct exec *exec, struct list_node **link, struct buffe
     struct place place = {.call = first, .step = batch->steps_count};
     struct write_command command;
     bool is_valid = write_command_parse(first, &command);
+    if (!is_valid && first->command->right == RESP_RIGHT_PRODUCE) {
+        resp_record_refusal(first);
+    }
     if (!is_valid || command.fields_at == 0) {
         place.kind = is_valid ? PLACE_TRIMMED : PLACE_ERROR;
         exec->places[exec->count++] = place;
@@ -102,7 +105,7 @@ static int write_replies(struct resp_call *call, const struct exec *exec, struct
         if (place->kind == PLACE_ERROR) {
             resp_write_raw(&call->reply, buffer_bytes(&place->call->reply.buffer));
         } else if (place->kind == PLACE_ADDED) {
-            write_added(&call->reply, step_result_at(results, place->step), place->offset);
+            write_added(call, step_result_at(results, place->step), place->offset);
         } else {
             write_trimmed(&call->reply, step_result_at(results, place->step));
         }

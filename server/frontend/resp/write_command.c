@@ -8,6 +8,8 @@
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/fields.h"
+#include "server/frontend/resp/key_state.h"
+#include "server/session/refusals.h"
 
 enum { OPTIONS_AT = 2 };
 
@@ -271,13 +273,15 @@ int write_command_add_steps(const struct write_command *command, struct bytes ke
     return command->has_trim ? write_batch_add_step(batch, &command->trim) : 0;
 }
 
-void write_added(struct resp_reply *reply, struct step_result result, uint32_t offset)
+void write_added(struct resp_call *call, struct step_result result, uint32_t offset)
 {
-    if (!write_step_error(reply, result.outcome)) {
-        assert(result.outcome == STEP_DONE);
-        entry_id_write(reply, (struct event_number){.number = result.number + offset,
-                                                    .time_ms = result.time_ms});
+    if (write_step_error(&call->reply, result.outcome)) {
+        session_record_refusal(call->resp->session, WIRE_REFUSED, TEXT_PLAIN_ONLY);
+        return;
     }
+    assert(result.outcome == STEP_DONE);
+    entry_id_write(&call->reply, (struct event_number){.number = result.number + offset,
+                                                       .time_ms = result.time_ms});
 }
 
 void write_trimmed(struct resp_reply *reply, struct step_result result)

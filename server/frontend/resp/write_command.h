@@ -32,7 +32,7 @@ int write_command_add_steps(const struct write_command *command, struct bytes ke
                             uint32_t events_count, struct write_batch *batch) MUST_CHECK;
 
 // Writes the reply to an XADD that is at `offset` among those that share the step.
-void write_added(struct resp_reply *reply, struct step_result result, uint32_t offset);
+void write_added(struct resp_call *call, struct step_result result, uint32_t offset);
 
 // Writes the reply to an XTRIM.
 void write_trimmed(struct resp_reply *reply, struct step_result result);

@@ -11,6 +11,7 @@
 #include "server/frontend/resp/handlers.h"
 #include "server/frontend/resp/key_groups.h"
 #include "server/frontend/resp/write_command.h"
+#include "server/session/refusals.h"
 
 enum {
     JOINED_EVENTS_MAX = 1024,
@@ -130,6 +131,7 @@ static int take_groups(struct resp_call *call, struct xadd *xadd, const struct s
 
 static int fail_all(struct resp_call *call, uint32_t count, const struct reply *error)
 {
+    const struct frontend_config *config = &call->resp->config;
     int outcome = write_batch_fail(call, error);
     size_t length = call->reply.buffer.length;
     for (uint32_t i = 1; i < count && length > 0; i++) {
@@ -137,6 +139,9 @@ static int fail_all(struct resp_call *call, uint32_t count, const struct reply *
         if (!out) {
             break;
         }
+        // The session has recorded only one refusal for all the joined commands.
+        refusals_record(config->service, PROTOCOL_RESP, config->peer_name, error->error.code,
+                        error->error.text);
         memcpy(out, call->reply.buffer.data, length);
         call->reply.buffer.length += length;
     }
@@ -164,7 +169,7 @@ static int xadd_take(struct resp_call *call, uint32_t tag, const struct session_
         return xadd->groups ? xadd_run(call) : ERR_MEMORY;
     }
     for (uint32_t i = 0; i < xadd->count; i++) {
-        write_added(&call->reply, result, i);
+        write_added(call, result, i);
     }
     return write_finish(call);
 }
