@@ -366,9 +366,10 @@ def half_frames_that_stall_delay_nobody(folder):
 
 
 @test
-def a_connection_without_hello_ends_by_itself(folder):
+def a_connection_with_half_a_hello_ends_by_itself(folder):
     server = Server(folder)
     with Connection(server, hello=False) as connection:
+        connection.send_bytes(b"\0\0")
         connection.expect_closed(20)  # after 10 s
     check_unharmed(server, 0)
 
