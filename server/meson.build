@@ -235,6 +235,7 @@ node = declare_dependency(link_with: node_library, dependencies: [group, storage
 
 frontend_sources = files(
   'frontend/choose.c',
+  'frontend/frontend.c',
   'frontend/native.c',
   'frontend/output.c',
   'frontend/peer.c',

@@ -95,6 +95,12 @@ extern const struct frontend_ops FRONTEND_PEER;
 extern const struct frontend_ops FRONTEND_HTTP;
 extern const struct frontend_ops FRONTEND_RESP;
 
+// Opens a session for the connection, with the rights that the token and the origin of the
+// connection give it now. An empty token is none; a refused one shows in session_denial.
+// ERR_MEMORY.
+int frontend_open_session(const struct frontend_config *config, enum protocol protocol,
+                          struct bytes token, struct session **session_out) MUST_CHECK;
+
 // What a connection speaks, by its first bytes: a peer's first message is PEER_HELLO. NULL: more
 // bytes are needed (at most FRONTEND_GREETING_BYTES).
 enum { FRONTEND_GREETING_BYTES = 8 };

@@ -20,7 +20,6 @@
 #include "server/session/access.h"
 #include "server/session/refusals.h"
 #include "server/session/service.h"
-#include "server/turn.h"
 
 enum {
     TLS_FIRST_BYTE = 0x16,
@@ -82,17 +81,11 @@ static int native_open(const struct frontend_config *config, struct frontend **f
     native->peer_name = config->peer_name;
     native->refusal = config->refusal;
     native->no_place = config->no_place;
-    service_adopt_access(config->service);
-    int err = session_open(config->service, config->owner, &native->session);
+    // The token comes with the hello.
+    int err = frontend_open_session(config, PROTOCOL_NATIVE, bytes_of(NULL, 0), &native->session);
     if (err) {
         free(native);
         return err;
-    }
-    if (config->is_local) {
-        session_set_local(native->session);
-    }
-    if (config->is_administrator) {
-        session_set_administrator(native->session);
     }
     *frontend_out = &native->frontend;
     return 0;

@@ -32,22 +32,13 @@ int http_use_token(struct http *http, struct bytes token)
     if (http->has_token) {
         memcpy(http->token, token.data, TOKEN_LENGTH);
     }
-    int err = session_open(config->service, config->owner, &http->session);
+    int err = frontend_open_session(config, PROTOCOL_HTTP, token, &http->session);
     if (err != 0) {
-        http->session = NULL;
         return err;
     }
-    session_set_protocol(http->session, PROTOCOL_HTTP);
     session_set_unpipelined(http->session);
     session_set_features(http->session, FEATURE_NUMBERS);
-    if (config->is_local) {
-        session_set_local(http->session);
-    }
-    if (config->is_administrator) {
-        session_set_administrator(http->session);
-    }
-    session_set_client(http->session, config->peer_name ? config->peer_name : "");
-    return session_set_token(http->session, token);
+    return 0;
 }
 
 void http_end_route(struct http *http)

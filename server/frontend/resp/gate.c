@@ -4,7 +4,6 @@
 
 #include "server/frontend/resp/resp.h"
 #include "server/session/readiness.h"
-#include "server/turn.h"
 
 // Returns why the node's configuration keeps the client out, or NULL.
 static const char *denial_of(const struct resp *resp)
@@ -92,31 +91,17 @@ void resp_drop_listener(struct resp *resp)
 
 int resp_use_token(struct resp *resp, struct bytes token, const struct denial **denial_out)
 {
-    const struct frontend_config *config = &resp->config;
     struct session *session;
-    service_adopt_access(config->service);
-    int err = session_open(config->service, config->owner, &session);
+    int err = frontend_open_session(&resp->config, PROTOCOL_RESP, token, &session);
     if (err != 0) {
         return err;
     }
-    session_set_protocol(session, PROTOCOL_RESP);
-    session_set_features(session, FEATURE_NUMBERS | FEATURE_GONE);
-    if (config->is_local) {
-        session_set_local(session);
-    }
-    if (config->is_administrator) {
-        session_set_administrator(session);
-    }
-    session_set_client(session, config->peer_name ? config->peer_name : "");
-    err = session_set_token(session, token);
-    if (err == 0 && token.length > 0 && session_denial(session) != NULL) {
+    if (token.length > 0 && session_denial(session) != NULL) {
         *denial_out = session_denial(session);
-        err = ERR_DENIED;
-    }
-    if (err != 0) {
         session_close(session);
-        return err;
+        return ERR_DENIED;
     }
+    session_set_features(session, FEATURE_NUMBERS | FEATURE_GONE);
     if (resp->session != NULL) {
         session_inherit_writes(session, resp->session);
     }

@@ -1,0 +1,29 @@
+#include "server/frontend/frontend.h"
+
+#include "server/turn.h"
+
+int frontend_open_session(const struct frontend_config *config, enum protocol protocol,
+                          struct bytes token, struct session **session_out)
+{
+    struct session *session;
+    service_adopt_access(config->service);
+    int err = session_open(config->service, config->owner, &session);
+    if (err) {
+        return err;
+    }
+    session_set_protocol(session, protocol);
+    if (config->is_local) {
+        session_set_local(session);
+    }
+    if (config->is_administrator) {
+        session_set_administrator(session);
+    }
+    session_set_client(session, config->peer_name ? config->peer_name : "");
+    err = session_set_token(session, token);
+    if (err) {
+        session_close(session);
+        return err;
+    }
+    *session_out = session;
+    return 0;
+}
