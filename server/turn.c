@@ -278,6 +278,7 @@ static void run_turn(struct service *service, struct instant now)
         numbered_flush(service);
         cluster_nudge(service->node);
     }
+    mailbox_flush(service);
     service->has_new_requests = false;
     if (IS_CHECKED) {
         subscriptions_check(service);

@@ -27,6 +27,19 @@ enum request_handler {
     HANDLER_NUMBERED,   // the leader of the series
 };
 
+// The part of the first loop that serves a call (server/session/call.h).
+enum request_route {
+    ROUTE_NONE = 0, // the request never becomes a call
+    ROUTE_CONSUMER,
+    ROUTE_SUBSCRIPTIONS,
+    ROUTE_LEASES,
+    ROUTE_CLUSTER,
+    ROUTE_ACCESS,
+    ROUTE_RETENTION,
+};
+
+enum { REQUEST_VIEWS_MAX = 8 };
+
 struct request_type {
     const char *name;      // for error messages; NULL: there is no such kind
     uint32_t elements;     // required on the wire, after kind and id
@@ -36,6 +49,14 @@ struct request_type {
     uint16_t after_offset; // see request_after_of; 0: the request has no `after`
     bool is_served_early;  // by a node that has not caught up with its cluster
     bool is_diagnostic;    // shows why a node is not ready, so clients do not wait until it is
+
+    // Only for calls. These are offsets in struct request; 0: the request has no such field.
+    enum request_route route;
+    uint16_t subscription_offset;      // the name of a durable subscription
+    uint16_t rights_offset;            // the session overwrites them with those of its token
+    uint16_t client_offset;            // the session overwrites it with the client's name
+    uint16_t definition_offset;        // a struct subscription_definition
+    uint16_t views[REQUEST_VIEWS_MAX]; // all its other struct bytes, except `after`
 };
 
 // docs/protocol.md reserves higher numbers for other messages.
@@ -54,3 +75,19 @@ struct request_after request_after_of(const struct request *request);
 
 // The request's kind must have an `after`.
 void request_set_after(struct request *request, struct request_after after);
+
+// Returns the field at an offset from the request's row, or NULL if that offset is 0.
+static inline void *request_field(struct request *request, uint16_t offset)
+{
+    return offset != 0 ? (char *)request + offset : NULL;
+}
+
+// Return the name of the durable subscription and the client's rights. They are empty if the
+// request's kind has no such field.
+struct bytes request_subscription_of(const struct request *request);
+struct bytes request_rights_of(const struct request *request);
+
+// Copies a request whose kind has a route. The views of the copy point into `data`, which has room
+// for request_views_length bytes.
+size_t request_views_length(const struct request *request);
+void request_copy(const struct request *request, uint8_t *data, struct request *copy_out);

@@ -15,7 +15,7 @@
 
 struct append;
 struct cluster;
-struct letter;
+struct call;
 struct service;
 
 struct cluster_access {
@@ -76,7 +76,7 @@ void cluster_access_warn_of_seed(const struct cluster_access *access);
 
 // --- access_requests.c -------------------------------------------------------------------------
 
-void cluster_access_take_request(struct cluster *cluster, struct letter *letter); // takes it over
+void cluster_access_take_request(struct cluster *cluster, struct call *call); // takes it over
 // Stores the events of admin_token_file that the log lacks, as soon as the cluster allows it.
 // Each turn, but not at the start: view.may_produce is not valid before the first turn.
 void cluster_access_store_seed(struct cluster *cluster);

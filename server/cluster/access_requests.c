@@ -22,7 +22,7 @@ enum {
 struct access_change {
     struct list_node link;
     struct cluster *cluster;
-    struct letter *letter; // NULL: the change is of admin_token_file
+    struct call *call; // NULL: the change is of admin_token_file
     struct buffer events;
     uint32_t events_count;
     struct append append;
@@ -33,17 +33,13 @@ struct access_change {
 
 // --- Answers -----------------------------------------------------------------------------------
 
-// With what was put into the letter, or with an error and its text.
-static void answer_letter(struct cluster *cluster, struct letter *letter, enum wire_error error,
-                          const char *text)
+// The text for people is in the call's `details`.
+static void answer_call(struct cluster *cluster, struct call *call)
 {
-    letter->kind = LETTER_ANSWERED;
-    letter->error = error;
-    reason_set(&letter->reason, 0, "%s", text);
-    letter->access.text = buffer_bytes(&letter->consumers);
-    letter->access.is_on = cluster->access.is_on || cluster->access.is_closed ||
-                           cluster_access_is_forced(&cluster->access);
-    letter_reply(cluster->node, letter);
+    call->reply.access.text = buffer_bytes(&call->details);
+    call->reply.access.is_on = cluster->access.is_on || cluster->access.is_closed ||
+                               cluster_access_is_forced(&cluster->access);
+    call_answer(cluster->node, call);
 }
 
 // Adds to the text for people. Without memory it is cut.
@@ -246,16 +242,16 @@ static int add_new_token(struct access_change *change, struct access_event *even
 {
     const struct cluster *cluster = change->cluster;
     const struct node_env *env = &cluster->service->env;
-    struct letter *letter = change->letter;
+    struct call *call = change->call;
     uint8_t token[TOKEN_LENGTH] = {0};
     event->kind = ACCESS_GRANTED;
     event->cluster = node_identity(cluster->node)->cluster;
-    event->name = letter->request.access.name;
-    change_token(&letter->request.access, event);
+    event->name = call->request.access.name;
+    change_token(&call->request.access, event);
     env->random(env->context, token, sizeof token);
     int err = sha256(bytes_of(token, sizeof token), event->hash);
-    err = err ? err : buffer_append(&letter->rows, bytes_of(token, sizeof token));
-    letter->access.token = buffer_bytes(&letter->rows);
+    err = err ? err : buffer_append(&call->rows, bytes_of(token, sizeof token));
+    call->reply.access.token = buffer_bytes(&call->rows);
     explicit_bzero(token, sizeof token);
     return err ? err : add_event(change, event);
 }
@@ -274,7 +270,7 @@ static int add_on(struct access_change *change, struct access_event *event)
 
 static int add_events(struct access_change *change)
 {
-    const struct request_access *request = &change->letter->request.access;
+    const struct request_access *request = &change->call->request.access;
     const struct cluster_access *access = &change->cluster->access;
     const struct node_env *env = &change->cluster->service->env;
     struct access_event event = {0};
@@ -322,18 +318,17 @@ static void change_done(struct access_change *change)
         [ACCESS_REMOVE] = "removed token ", [ACCESS_ON] = "access is on",
         [ACCESS_OFF] = "access is off",
     };
-    struct letter *letter = change->letter;
-    if (!letter) {
+    struct call *call = change->call;
+    if (!call) {
         change->cluster->access.seed_at = change->cluster->service->now;
         change_free(change);
         return;
     }
-    const struct request_access *request = &letter->request.access;
-    say_more(&letter->consumers, "%s%.*s", done[request->which], (int)request->name.length,
+    const struct request_access *request = &call->request.access;
+    say_more(&call->details, "%s%.*s", done[request->which], (int)request->name.length,
              (const char *)request->name.data);
-    say_who_knows(change->cluster, change->last, request->which == ACCESS_REMOVE,
-                  &letter->consumers);
-    answer_letter(change->cluster, letter, 0, "");
+    say_who_knows(change->cluster, change->last, request->which == ACCESS_REMOVE, &call->details);
+    answer_call(change->cluster, call);
     change_free(change);
 }
 
@@ -343,7 +338,7 @@ static void waited_enough(struct timer *timer)
 }
 
 // NULL: no memory.
-static struct access_change *change_new(struct cluster *cluster, struct letter *letter)
+static struct access_change *change_new(struct cluster *cluster, struct call *call)
 {
     struct access_change *change = calloc(1, sizeof *change);
     if (!change) {
@@ -351,7 +346,7 @@ static struct access_change *change_new(struct cluster *cluster, struct letter *
     }
     list_init(&change->link);
     change->cluster = cluster;
-    change->letter = letter;
+    change->call = call;
     change->timer.expired = waited_enough;
     return change;
 }
@@ -363,15 +358,15 @@ static void change_store(struct access_change *change)
                           buffer_bytes(&change->events), change->events_count, APPEND_OF_ACCESS);
 }
 
-static void change_begin(struct cluster *cluster, struct letter *letter)
+static void change_begin(struct cluster *cluster, struct call *call)
 {
-    struct access_change *change = change_new(cluster, letter);
+    struct access_change *change = change_new(cluster, call);
     if (!change) {
-        answer_letter(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        call_refuse(cluster->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
         return;
     }
     if (add_events(change)) {
-        answer_letter(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        call_refuse(cluster->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
         change_free(change);
         return;
     }
@@ -417,7 +412,7 @@ void cluster_access_appended(struct append *append)
     struct access_change *change = container_of(append, struct access_change, append);
     struct service *service = change->cluster->service;
     int err = append->result;
-    if (err && !change->letter) {
+    if (err && !change->call) {
         service_log(service, LOG_WARNING,
                     "cannot store the events of admin_token_file: %s: trying again",
                     err_text(err < 0 ? err : ERR_UNKNOWN));
@@ -425,9 +420,9 @@ void cluster_access_appended(struct append *append)
         return;
     }
     if (err) {
-        answer_letter(change->cluster, change->letter,
-                      err == ERR_FULL ? WIRE_DISK_FULL : WIRE_UNKNOWN_OUTCOME,
-                      err_text(err < 0 ? err : ERR_UNKNOWN));
+        call_refuse(service->node, change->call,
+                    err == ERR_FULL ? WIRE_DISK_FULL : WIRE_UNKNOWN_OUTCOME,
+                    err_text(err < 0 ? err : ERR_UNKNOWN));
         change_free(change);
         return;
     }
@@ -472,18 +467,18 @@ static int append_rows(const struct cluster *cluster, struct buffer *rows)
     return err;
 }
 
-void cluster_access_take_request(struct cluster *cluster, struct letter *letter)
+void cluster_access_take_request(struct cluster *cluster, struct call *call)
 {
-    const struct request_access *request = &letter->request.access;
+    const struct request_access *request = &call->request.access;
     const struct cluster_access *access = &cluster->access;
-    struct buffer *text = &letter->consumers;
+    struct buffer *text = &call->details;
     struct reason reason = {0};
     enum wire_error wrong = 0;
     if (request->which == ACCESS_SOCKET) {
         say_more(text, "%s", cluster->config.socket ? cluster->config.socket : "");
     } else if (request->which == ACCESS_LIST) {
-        wrong = append_rows(cluster, &letter->rows) ? WIRE_BUSY : 0;
-        letter->access.rows = buffer_bytes(&letter->rows);
+        wrong = append_rows(cluster, &call->rows) ? WIRE_BUSY : 0;
+        call->reply.access.rows = buffer_bytes(&call->rows);
         reason_set(&reason, 0, TEXT_NO_MEMORY);
     } else if (request->which == ACCESS_ON && access->is_on && !access->is_closed) {
         say_more(text, "access is on already");
@@ -493,9 +488,13 @@ void cluster_access_take_request(struct cluster *cluster, struct letter *letter)
     } else {
         wrong = check_change(cluster, request, &reason);
         if (!wrong) {
-            change_begin(cluster, letter);
+            change_begin(cluster, call);
             return;
         }
     }
-    answer_letter(cluster, letter, wrong, reason.text);
+    if (wrong) {
+        call_refuse(cluster->node, call, wrong, reason.text);
+    } else {
+        answer_call(cluster, call);
+    }
 }

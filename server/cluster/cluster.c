@@ -507,7 +507,7 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     cluster->are_ends_stale = true;
     list_init(&cluster->peers);
     list_init(&cluster->deferred);
-    list_init(&cluster->letters);
+    list_init(&cluster->commands);
     cluster_access_init(&cluster->access, service, cluster, config->access_on);
     cluster->actions = malloc(sizeof *cluster->actions);
     if (!cluster->actions || cluster_make_leader(cluster) ||
@@ -587,7 +587,7 @@ void cluster_shut_down(struct cluster *cluster)
     }
     timer_clear(&cluster->service->timers, &cluster->timer);
     leader_shut_down(cluster->leader);
-    cluster_refuse_letters(cluster);
+    cluster_refuse_commands(cluster);
     cluster_access_answer_due(cluster);
     retention_shut_down(cluster->retention);
     member_waits_shut_down(&cluster->member_waits);

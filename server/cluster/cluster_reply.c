@@ -195,16 +195,16 @@ static int fill_texts(struct cluster *cluster, struct reply_cluster *status, str
 }
 
 // ERR_MEMORY.
-static int fill_answer(struct cluster *cluster, struct letter *letter)
+static int fill_answer(struct cluster *cluster, struct call *call)
 {
     const struct identity *identity = node_identity(cluster->node);
-    struct reply_cluster *status = &letter->cluster;
-    if (fill_texts(cluster, status, &letter->rows)) {
+    struct reply_cluster *status = &call->reply.cluster_status;
+    if (fill_texts(cluster, status, &call->rows)) {
         return ERR_MEMORY;
     }
     fill_numbers(cluster, status);
     fill_voters(cluster, status);
-    if (letter->request.cluster.which == CLUSTER_VERIFY) {
+    if (call->request.cluster.which == CLUSTER_VERIFY) {
         status->checksum = replica_checksum(cluster->replica);
     }
     status->cluster_name = bytes_of_text(identity->cluster_name);
@@ -212,7 +212,6 @@ static int fill_answer(struct cluster *cluster, struct letter *letter)
     status->node = bytes_of(identity->node.bytes, sizeof identity->node.bytes);
     status->actor = identity->actor;
     status->format = identity_format(identity);
-    status->text = bytes_of_text(letter->reason.text);
     return 0;
 }
 
@@ -240,18 +239,18 @@ static enum cluster_command_kind command_of(enum cluster_request_kind which)
     return COMMAND_VERIFY;
 }
 
-static void letter_answer(struct cluster *cluster, struct letter *letter, enum wire_error error,
-                          const char *text)
+static void answer_call(struct cluster *cluster, struct call *call, enum wire_error error,
+                        const char *text)
 {
-    list_remove(&letter->link);
-    letter->kind = LETTER_ANSWERED;
-    letter->error = error;
-    reason_set(&letter->reason, 0, "%s", text);
-    if (!error && fill_answer(cluster, letter)) {
-        letter->error = WIRE_BUSY;
-        reason_set(&letter->reason, 0, TEXT_NO_MEMORY);
+    list_remove(&call->letter.link);
+    if (error) {
+        call_refuse(cluster->node, call, error, text);
+    } else if (fill_answer(cluster, call)) {
+        call_refuse(cluster->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
+    } else {
+        call->reply.cluster_status.text = call_keep_text(call, text);
+        call_answer(cluster->node, call);
     }
-    letter_reply(cluster->node, letter);
 }
 
 // Whether a range that is to be given up is held here, and nothing of it is known to be damaged.
@@ -267,19 +266,19 @@ static bool is_whole_here(struct cluster *cluster, const struct request_cluster 
     return is_whole;
 }
 
-static void take_upgrade(struct cluster *cluster, struct letter *letter)
+static void take_upgrade(struct cluster *cluster, struct call *call)
 {
     struct reason why_not = {0};
     bool has_risen;
     enum wire_error error = cluster_upgrade_begin(cluster, &has_risen, &why_not);
     if (error) {
-        letter_answer(cluster, letter, error, why_not.text);
+        answer_call(cluster, call, error, why_not.text);
         return;
     }
     if (has_risen) {
         peers_end(cluster, "the format of the cluster has changed");
     }
-    list_append(&cluster->letters, &letter->link);
+    list_append(&cluster->commands, &call->letter.link);
 }
 
 void cluster_answer_upgrades(struct cluster *cluster)
@@ -287,27 +286,27 @@ void cluster_answer_upgrades(struct cluster *cluster)
     if (cluster_upgrade_waits(cluster)) {
         return;
     }
-    LIST_FOR_EACH(&cluster->letters, link)
+    LIST_FOR_EACH(&cluster->commands, link)
     {
-        struct letter *letter = container_of(link, struct letter, link);
-        if (letter->request.cluster.which == CLUSTER_UPGRADE) {
+        struct call *call = call_of_link(link);
+        if (call->request.cluster.which == CLUSTER_UPGRADE) {
             struct reason text;
             cluster_upgrade_describe(cluster, &text);
-            letter_answer(cluster, letter, 0, text.text);
+            answer_call(cluster, call, 0, text.text);
         }
     }
     cluster->upgrade_until = INSTANT_NEVER;
 }
 
-static void tell_command(struct cluster *cluster, struct letter *letter)
+static void tell_command(struct cluster *cluster, struct call *call)
 {
-    const struct request_cluster *request = &letter->request.cluster;
-    letter->token = ++cluster->token_next;
+    const struct request_cluster *request = &call->request.cluster;
+    call->token = ++cluster->token_next;
     struct replica_event event = {
         .kind = REPLICA_COMMAND,
         .command =
             {
-                .token = letter->token,
+                .token = call->token,
                 .kind = command_of(request->which),
                 .actor = request->actor,
                 .first = request->first,
@@ -316,64 +315,64 @@ static void tell_command(struct cluster *cluster, struct letter *letter)
             },
     };
     if (cluster_tell(cluster, &event)) {
-        letter_answer(cluster, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        answer_call(cluster, call, WIRE_BUSY, TEXT_NO_MEMORY);
     }
 }
 
-void cluster_take_request(struct cluster *cluster, struct letter *letter)
+void cluster_take_request(struct cluster *cluster, struct call *call)
 {
-    const struct request_cluster *request = &letter->request.cluster;
+    const struct request_cluster *request = &call->request.cluster;
     if (request->which == CLUSTER_STATUS) {
-        letter_answer(cluster, letter, 0, "");
+        answer_call(cluster, call, 0, "");
         return;
     }
     if (request->which == CLUSTER_UPGRADE) {
-        take_upgrade(cluster, letter);
+        take_upgrade(cluster, call);
         return;
     }
     if (request->which == CLUSTER_LOST && is_whole_here(cluster, request)) {
-        letter_answer(cluster, letter, WIRE_REFUSED,
-                      "nothing was given up: no event in that range is missing or damaged on this "
-                      "node, and the other members fetch the events from here");
+        answer_call(cluster, call, WIRE_REFUSED,
+                    "nothing was given up: no event in that range is missing or damaged on this "
+                    "node, and the other members fetch the events from here");
         return;
     }
-    list_append(&cluster->letters, &letter->link);
+    list_append(&cluster->commands, &call->letter.link);
     if (request->which == CLUSTER_LEAVE && leader_has_judged(cluster->leader)) {
-        letter->token = 0;
+        call->token = 0;
         cluster->series.has_leave = true; // leaving ends the term
         return;
     }
-    tell_command(cluster, letter);
+    tell_command(cluster, call);
 }
 
-// The replica may answer other letters meanwhile, so each search starts at the beginning.
+// The replica may answer other calls meanwhile, so each search starts at the beginning.
 void cluster_tell_leave(struct cluster *cluster)
 {
-    struct list_node *link = cluster->letters.next;
-    while (link != &cluster->letters) {
-        struct letter *letter = container_of(link, struct letter, link);
+    struct list_node *link = cluster->commands.next;
+    while (link != &cluster->commands) {
+        struct call *call = call_of_link(link);
         link = link->next;
-        if (letter->request.cluster.which == CLUSTER_LEAVE && letter->token == 0) {
-            tell_command(cluster, letter);
-            link = cluster->letters.next;
+        if (call->request.cluster.which == CLUSTER_LEAVE && call->token == 0) {
+            tell_command(cluster, call);
+            link = cluster->commands.next;
         }
     }
 }
 
 void cluster_answer(struct cluster *cluster, uint64_t token, int result, const char *text)
 {
-    LIST_FOR_EACH(&cluster->letters, link)
+    LIST_FOR_EACH(&cluster->commands, link)
     {
-        struct letter *letter = container_of(link, struct letter, link);
-        if (letter->token != token) {
+        struct call *call = call_of_link(link);
+        if (call->token != token) {
             continue;
         }
-        if (result == 0 && letter->request.cluster.which == CLUSTER_VERIFY &&
+        if (result == 0 && call->request.cluster.which == CLUSTER_VERIFY &&
             cluster_counts_begin(cluster)) {
-            letter->token = 0; // it waits for cluster_answer_verifies
-            reason_set(&letter->reason, 0, "%s", text);
+            call->token = 0; // it waits for cluster_answer_verifies
+            call->reply.cluster_status.text = call_keep_text(call, text);
         } else {
-            letter_answer(cluster, letter, result ? WIRE_REFUSED : 0, text);
+            answer_call(cluster, call, result ? WIRE_REFUSED : 0, text);
         }
         return;
     }
@@ -384,24 +383,24 @@ void cluster_answer_verifies(struct cluster *cluster)
     if (!cluster_counts_are_ready(cluster)) {
         return;
     }
-    LIST_FOR_EACH(&cluster->letters, link)
+    LIST_FOR_EACH(&cluster->commands, link)
     {
-        struct letter *letter = container_of(link, struct letter, link);
-        if (letter->request.cluster.which == CLUSTER_VERIFY && letter->token == 0) {
+        struct call *call = call_of_link(link);
+        if (call->request.cluster.which == CLUSTER_VERIFY && call->token == 0) {
             struct reason text;
             reason_set(&text, 0, "%s; the counts of events were compared with %u",
-                       letter->reason.text, cluster->comparison.compared_count);
-            letter_answer(cluster, letter, 0, text.text);
+                       call->letter.reason.text, cluster->comparison.compared_count);
+            answer_call(cluster, call, 0, text.text);
         }
     }
     cluster_counts_end(cluster);
 }
 
-void cluster_refuse_letters(struct cluster *cluster)
+void cluster_refuse_commands(struct cluster *cluster)
 {
     struct list_node *link;
-    while ((link = list_first(&cluster->letters)) != NULL) {
-        letter_answer(cluster, container_of(link, struct letter, link), WIRE_SHUTTING_DOWN,
-                      "this node is stopping: the other members may still complete the request");
+    while ((link = list_first(&cluster->commands)) != NULL) {
+        answer_call(cluster, call_of_link(link), WIRE_SHUTTING_DOWN,
+                    "this node is stopping: the other members may still complete the request");
     }
 }

@@ -12,7 +12,7 @@
 #include "server/cluster/cluster.h"
 #include "server/cluster/member_waits.h"
 #include "server/cluster/peer_state.h"
-#include "server/session/letter.h"
+#include "server/session/call.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 
@@ -130,7 +130,7 @@ struct series_driver {
 
     // cluster_resign.c
     bool is_log_worse;           // the replica was not told yet, because it might resign
-    bool has_leave;              // a command to leave waits in `letters`, with the token 0
+    bool has_leave;              // a command to leave waits in `commands`, with the token 0
     bool is_finishing;           // the leader's service only finishes its slots
     struct instant finish_by;    // and has time until then
     bool awaits_successor;       // this node has resigned because it stops, and another can lead
@@ -211,8 +211,8 @@ struct cluster {
     struct series_driver series;
     struct damaged_chunk hollows[HOLLOWS_MAX]; // ranges that are lost everywhere
     uint32_t hollows_next;
-    bool cannot_give_up;      // what leads to a lost range is damaged here, too
-    struct list_node letters; // commands that the replica has
+    bool cannot_give_up;       // what leads to a lost range is damaged here, too
+    struct list_node commands; // calls that the replica has
     uint64_t token_next;
     struct instant
         upgrade_until; // UPGRADE waits for the members until then; INSTANT_NEVER: none does
@@ -459,12 +459,12 @@ void cluster_upgrade_describe(const struct cluster *cluster, struct reason *text
 
 // --- cluster_reply.c ---------------------------------------------------------------------------
 
-// Answers a CLUSTER request, or gives it to the replica. Takes over the letter.
-void cluster_take_request(struct cluster *cluster, struct letter *letter);
+// Answers a CLUSTER request, or gives it to the replica. Takes over the call.
+void cluster_take_request(struct cluster *cluster, struct call *call);
 void cluster_answer(struct cluster *cluster, uint64_t token, int result, const char *text);
 void cluster_answer_verifies(struct cluster *cluster); // once the counts are compared
 void cluster_answer_upgrades(struct cluster *cluster); // once the members have followed
-void cluster_refuse_letters(struct cluster *cluster);  // those that the replica has, at the end
+void cluster_refuse_commands(struct cluster *cluster); // those that the replica has, at the end
 
 // Where this node's copy of a strand ends, as of the port's last refresh; NULL: nothing is held.
 static inline const struct strand_end *cluster_end(const struct cluster *cluster, uint16_t actor)

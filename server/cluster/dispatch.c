@@ -1,7 +1,8 @@
-// Routes the letters that reach the first loop: requests about the cluster and about access stay
-// here, everything else is for the durable subscriptions. After the cluster has shut down, requests
-// are refused, but consumers must still be able to leave.
+// Routes the letters that reach the first loop: a call by its row in the table of requests, and the
+// others to the durable subscriptions. After the cluster has shut down, requests are refused, but
+// consumers must still be able to leave.
 
+#include "proto/model/request_type.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/attachments.h"
 #include "server/retention/retention.h"
@@ -11,34 +12,48 @@ enum {
     STATUS_COST = 64, // an answer about the cluster looks at all members: it counts as so many more
 };
 
-static void refuse_request(struct cluster *cluster, struct letter *letter)
+// Takes over the call. Returns its cost, in letters.
+static int route_call(struct cluster *cluster, struct call *call)
 {
-    letter->error = WIRE_SHUTTING_DOWN;
-    reason_set(&letter->reason, 0, TEXT_NODE_STOPPING);
-    letter->kind = LETTER_ANSWERED;
-    letter_reply(cluster->node, letter);
+    enum request_route route = request_type_of(call->request.kind)->route;
+    if (cluster->is_over && route != ROUTE_CONSUMER) {
+        call_refuse(cluster->node, call, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+        return 1;
+    }
+    if (call->awaited != AWAITED_NOTHING) {
+        member_waits_take_call(&cluster->member_waits, call);
+        return 1;
+    }
+    switch (route) {
+    case ROUTE_CONSUMER:
+        attachments_take_letter(cluster->attachments, &call->letter);
+        return 1;
+    case ROUTE_SUBSCRIPTIONS:
+    case ROUTE_LEASES:
+        attachments_take_call(cluster->attachments, call);
+        return 1;
+    case ROUTE_CLUSTER:
+        cluster_take_request(cluster, call);
+        return 1 + STATUS_COST;
+    case ROUTE_ACCESS:
+        cluster_access_take_request(cluster, call);
+        return 1;
+    case ROUTE_RETENTION:
+        retention_take_request(cluster->retention, call);
+        return 1;
+    case ROUTE_NONE:
+        break;
+    }
+    assert(!"a call has a route");
+    return 1;
 }
 
-// Takes over the letter. Returns its cost, in letters.
 static int route(struct cluster *cluster, struct letter *letter)
 {
-    if (letter->kind != LETTER_ASK) {
-        attachments_take_letter(cluster->attachments, letter);
-    } else if (cluster->is_over) {
-        refuse_request(cluster, letter);
-    } else if (letter->awaited != AWAITED_NOTHING) {
-        member_waits_take_letter(&cluster->member_waits, letter);
-    } else if (letter->request.kind == REQUEST_ACCESS) {
-        cluster_access_take_request(cluster, letter);
-    } else if (letter->request.kind == REQUEST_REMOVE || letter->request.kind == REQUEST_ERASE ||
-               letter->request.kind == REQUEST_RETENTION) {
-        retention_take_request(cluster->retention, letter);
-    } else if (letter->request.kind == REQUEST_CLUSTER) {
-        cluster_take_request(cluster, letter);
-        return 1 + STATUS_COST;
-    } else {
-        attachments_take_ask(cluster->attachments, letter);
+    if (letter->kind == LETTER_CALL) {
+        return route_call(cluster, letter_call(letter));
     }
+    attachments_take_letter(cluster->attachments, letter);
     return 1;
 }
 

@@ -8,7 +8,7 @@
 
 #include "replication/fitness.h"
 #include "replication/replica.h"
-#include "server/session/letter.h"
+#include "server/session/call.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 
@@ -16,7 +16,7 @@ enum { WAITS_MAX = 4096, WAIT_MS = 2000 };
 
 struct member_wait {
     struct list_node link;
-    struct letter *letter;
+    struct call *call;
     struct instant deadline;
     struct event_id own_last;     // MEMBERS_HOLD_OURS
     struct version_vector theirs; // WE_HOLD_THEIRS
@@ -35,19 +35,13 @@ void member_waits_init(struct member_waits *waits, struct service *service,
     list_init(&waits->waits);
 }
 
-static void answer_letter(struct member_waits *waits, struct letter *letter, enum wire_error error,
-                          const char *text)
-{
-    letter->kind = LETTER_ANSWERED;
-    letter->error = error;
-    reason_set(&letter->reason, 0, "%s", text);
-    letter_reply(waits->service->node, letter);
-}
-
 static void end_wait(struct member_waits *waits, struct member_wait *wait, enum wire_error error,
                      const char *text)
 {
-    answer_letter(waits, wait->letter, error, text);
+    if (error) {
+        call_set_error(wait->call, error, text);
+    }
+    call_answer(waits->service->node, wait->call);
     list_remove(&wait->link);
     waits->count--;
     version_vector_deinit(&wait->theirs);
@@ -89,25 +83,25 @@ static int find_theirs(const struct member_waits *waits, struct version_vector *
     return 0;
 }
 
-void member_waits_take_letter(struct member_waits *waits, struct letter *letter)
+void member_waits_take_call(struct member_waits *waits, struct call *call)
 {
     struct service *service = waits->service;
     if (waits->count == WAITS_MAX) {
-        answer_letter(waits, letter, WIRE_BUSY,
-                      "too many commands wait for other nodes: try again, or use another node");
+        call_refuse(service->node, call, WIRE_BUSY,
+                    "too many commands wait for other nodes: try again, or use another node");
         return;
     }
     struct member_wait *wait = calloc(1, sizeof *wait);
     if (!wait) {
-        answer_letter(waits, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        call_refuse(service->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
         return;
     }
-    wait->letter = letter;
+    wait->call = call;
     wait->deadline = instant_add(service->now, duration_ms(WAIT_MS));
     list_init(&wait->link);
     list_append(&waits->waits, &wait->link);
     waits->count++;
-    if (letter->awaited == MEMBERS_HOLD_OURS) {
+    if (call->awaited == MEMBERS_HOLD_OURS) {
         uint16_t actor = node_actor(service->node);
         wait->own_last = (struct event_id){
             .counter = version_vector_get(store_port_vector(service->port), actor), .actor = actor};
@@ -160,7 +154,7 @@ static bool cannot_catch_up(const struct member_waits *waits, const struct membe
 static bool is_satisfied(const struct member_waits *waits, const struct member_wait *wait,
                          const struct version_vector *seen)
 {
-    if (wait->letter->awaited == MEMBERS_HOLD_OURS) {
+    if (wait->call->awaited == MEMBERS_HOLD_OURS) {
         return members_hold(waits, wait->own_last);
     }
     return version_vector_includes(seen, &wait->theirs) || lacks_overdue(waits, wait, seen);
@@ -168,7 +162,7 @@ static bool is_satisfied(const struct member_waits *waits, const struct member_w
 
 static void note_overdue(struct member_waits *waits, struct member_wait *wait)
 {
-    if (wait->letter->awaited == MEMBERS_HOLD_OURS) {
+    if (wait->call->awaited == MEMBERS_HOLD_OURS) {
         waits->overdue_there = wait->own_last;
         return;
     }

@@ -6,7 +6,7 @@
 #include "proto/model/version_vector.h"
 #include "server/session/timer.h"
 
-struct letter;
+struct call;
 struct replica;
 struct service;
 
@@ -28,8 +28,8 @@ void member_waits_init(struct member_waits *waits, struct service *service,
 // Answers all requests, and frees their memory.
 void member_waits_shut_down(struct member_waits *waits);
 
-// Takes over the letter. member_waits_turn must follow in the same turn.
-void member_waits_take_letter(struct member_waits *waits, struct letter *letter);
+// Takes over the call. member_waits_turn must follow in the same turn.
+void member_waits_take_call(struct member_waits *waits, struct call *call);
 
 // Answers the requests that are due. `seen` covers the events that the groups have taken. A wait
 // for events that this node cannot store fails at once with WIRE_DISK_FULL.

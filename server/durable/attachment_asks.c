@@ -1,5 +1,5 @@
-// Requests about subscriptions, which no consumer makes. Changes are written here; what a node can
-// say of one that another coordinates is asked from that one.
+// Requests about subscriptions, which no consumer makes. Changes are written here; lease_calls.c
+// takes a SHOW to the coordinator.
 
 #include <stdlib.h>
 
@@ -52,29 +52,11 @@ static void show_past_hidden_events(const struct store_port *port, struct buffer
     version_vector_deinit(&cursor);
 }
 
-void attachments_answer_ask(struct attachments *attachments, struct letter *letter)
-{
-    if (letter->request.kind == REQUEST_SUBSCRIPTIONS &&
-        letter->request.subscriptions.which == SUBSCRIPTIONS_SHOW) {
-        show_past_hidden_events(attachments->service->port, &letter->rows);
-    }
-    letter->kind = LETTER_ANSWERED;
-    letter_reply(attachments->node, letter);
-}
-
-static void answer(struct attachments *attachments, struct letter *letter, enum wire_error error,
-                   const char *text)
-{
-    letter->error = error;
-    reason_set(&letter->reason, 0, "%s", text);
-    attachments_answer_ask(attachments, letter);
-}
-
 // --- Changes -----------------------------------------------------------------------------------
 
-static void change(struct attachments *attachments, struct letter *letter)
+static void change(struct attachments *attachments, struct call *call)
 {
-    const struct request_subscriptions *request = &letter->request.subscriptions;
+    const struct request_subscriptions *request = &call->request.subscriptions;
     bool is_new = request->which == SUBSCRIPTIONS_CREATE;
     enum subscription_event_kind kind = is_new ? SUBSCRIPTION_CREATED
                                         : request->which == SUBSCRIPTIONS_RESET
@@ -84,10 +66,10 @@ static void change(struct attachments *attachments, struct letter *letter)
     enum wire_error wrong = check_request(attachments, request->name, request->rights,
                                           is_new ? &request->definition : NULL, &reason);
     if (wrong) {
-        answer(attachments, letter, wrong, reason.text);
+        call_refuse(attachments->node, call, wrong, reason.text);
     } else {
         groups_change(attachments->groups, kind, request->name, &request->definition,
-                      &request->start, ask_hear_changed, letter);
+                      &request->start, ask_hear_changed, call);
     }
 }
 
@@ -136,9 +118,9 @@ static int look_at_next(struct groups *groups, const struct request_subscription
                : ERR_NOT_FOUND;
 }
 
-void attachments_look_up(struct attachments *attachments, struct letter *letter)
+static void look_up(struct attachments *attachments, struct call *call)
 {
-    const struct request_subscriptions *request = &letter->request.subscriptions;
+    const struct request_subscriptions *request = &call->request.subscriptions;
     bool is_list = request->which == SUBSCRIPTIONS_LIST;
     struct bytes name = is_list ? request->after_name : request->name;
     struct reason denial;
@@ -153,92 +135,75 @@ void attachments_look_up(struct attachments *attachments, struct letter *letter)
         if (is_hidden && !is_list) {
             err = ERR_DENIED;
         } else if (!is_hidden) {
-            err = err ? err : append_row(attachments, &row, &letter->rows);
+            err = err ? err : append_row(attachments, &row, &call->rows);
         }
         position_deinit(&row.position);
         name = row.name;
         shown += !is_hidden;
-        is_full = !is_list || shown == ROWS_PAGE_MAX || letter->rows.length >= ROWS_PAGE_BYTES;
-        letter->more = is_list && err == 0 && is_full;
+        is_full = !is_list || shown == ROWS_PAGE_MAX || call->rows.length >= ROWS_PAGE_BYTES;
+        call->reply.subscriptions.more = is_list && err == 0 && is_full;
     }
     if (err == 0 && !is_list) {
-        err = groups_append_consumers(attachments->groups, request->name, &letter->consumers);
+        err = groups_append_consumers(attachments->groups, request->name, &call->details);
     }
-    letter->error = 0;
     if (err == ERR_DENIED) {
-        letter->error = WIRE_DENIED;
-        letter->reason = denial;
+        call_set_error(call, WIRE_DENIED, denial.text);
     } else if (err == ERR_NOT_FOUND && !is_list) {
-        letter->error = WIRE_NOT_FOUND;
-        reason_set(&letter->reason, 0, "there is no subscription %.*s", (int)request->name.length,
+        reason_set(&denial, 0, "there is no subscription %.*s", (int)request->name.length,
                    (const char *)request->name.data);
+        call_set_error(call, WIRE_NOT_FOUND, denial.text);
     } else if (err && err != ERR_NOT_FOUND) {
-        letter->error = WIRE_BUSY;
-        reason_set(&letter->reason, 0, TEXT_NO_MEMORY);
+        call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
     }
 }
 
 // --- The lag -----------------------------------------------------------------------------------
 
-void attachments_answer_show(struct attachments *attachments, struct letter *letter)
+void attachments_answer_show(struct attachments *attachments, struct call *call)
 {
-    struct peer_forwards *peer =
-        letter->token != 0 ? attachments_peer(attachments, letter->token) : NULL;
-    if (letter->token == 0) {
-        attachments_answer_ask(attachments, letter);
-    } else if (peer) {
-        guest_answer(peer, letter);
+    if (!call_error(call)) {
+        if (call->token == 0 && call->request.subscriptions.which == SUBSCRIPTIONS_SHOW) {
+            show_past_hidden_events(attachments->service->port, &call->rows);
+        }
+        call->reply.subscriptions.rows = buffer_bytes(&call->rows);
+        call->reply.subscriptions.consumers = buffer_bytes(&call->details);
+        call->reply.subscriptions.gone = call->letter.gone.notice;
+    }
+    if (call->token == 0) {
+        call_answer(attachments->node, call);
     } else {
-        letter_free(letter);
+        guest_answer(attachments_peer(attachments, call->token), &call->letter);
     }
 }
 
-void attachments_show(struct attachments *attachments, struct letter *letter, link_id guest)
+void attachments_show(struct attachments *attachments, struct call *call, link_id guest)
 {
-    const struct request_subscriptions *request = &letter->request.subscriptions;
-    attachments_look_up(attachments, letter);
-    letter->token = guest;
-    letter->attachments = attachments;
-    if (request->which == SUBSCRIPTIONS_SHOW && !letter->error) {
-        groups_count_lag(attachments->groups, request->name, ask_hear_lag, letter);
+    const struct request_subscriptions *request = &call->request.subscriptions;
+    look_up(attachments, call);
+    call->token = guest;
+    call->attachments = attachments;
+    if (request->which == SUBSCRIPTIONS_SHOW && !call_error(call)) {
+        groups_count_lag(attachments->groups, request->name, ask_hear_lag, call);
     } else {
-        attachments_answer_show(attachments, letter);
+        attachments_answer_show(attachments, call);
     }
 }
 
-static void show(struct attachments *attachments, struct letter *letter)
+void attachments_serve(struct attachments *attachments, struct call *call)
 {
-    struct peer_forwards *peer =
-        attachments_coordinator(attachments, letter->request.subscriptions.name);
-    if (peer && peer->asks_count < FORWARD_CHANNELS_MAX) {
-        forward_ask(peer, letter);
+    if (call->wants_backlogs) {
+        groups_answer_backlogs(attachments->groups, &attachments->coordinators, call);
         return;
     }
-    attachments_show(attachments, letter, 0);
-}
-
-void attachments_take_ask(struct attachments *attachments, struct letter *letter)
-{
-    if (letter->request.kind != REQUEST_SUBSCRIPTIONS) {
-        lease_calls_take_letter(attachments, letter);
-        return;
-    }
-    if (letter->wants_backlogs) {
-        groups_answer_backlogs(attachments->groups, &attachments->coordinators, letter);
-        return;
-    }
-    switch (letter->request.subscriptions.which) {
+    switch (call->request.subscriptions.which) {
     case SUBSCRIPTIONS_LIST:
-        attachments_look_up(attachments, letter);
-        attachments_answer_ask(attachments, letter);
-        return;
     case SUBSCRIPTIONS_SHOW:
-        show(attachments, letter);
+        attachments_show(attachments, call, 0);
         return;
     case SUBSCRIPTIONS_CREATE:
     case SUBSCRIPTIONS_RESET:
     case SUBSCRIPTIONS_DELETE:
-        change(attachments, letter);
+        change(attachments, call);
         return;
     }
 }

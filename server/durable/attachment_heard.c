@@ -33,8 +33,7 @@ static void say_guest(struct recipient *recipient, struct letter *letter)
 {
     struct attachment *attachment = container_of(recipient, struct attachment, recipient);
     letter->channel = attachment->channel;
-    letter->request.id =
-        letter->kind == LETTER_ACKED ? letter->request.id : attachment->request->request.id;
+    letter->id = attachment->request->request.id;
     attachment->waiting += letter->length;
     guest_answer(attachment->peer, letter);
 }
@@ -65,28 +64,30 @@ void attachment_hear_created(void *context, int err, const char *text)
 
 void ask_hear_changed(void *context, int err, const char *text)
 {
-    struct letter *letter = context;
+    struct call *call = context;
     bool is_there =
-        letter->request.subscriptions.which == SUBSCRIPTIONS_CREATE && err == 0 && text[0] != '\0';
-    letter->kind = LETTER_ANSWERED;
-    letter->error = is_there ? WIRE_EXISTS : change_error(err);
-    reason_set(&letter->reason, 0, "%s", text);
-    letter_reply(letter->service->node, letter);
+        call->request.subscriptions.which == SUBSCRIPTIONS_CREATE && err == 0 && text[0] != '\0';
+    if (err || is_there) {
+        call_set_error(call, is_there ? WIRE_EXISTS : change_error(err), text);
+    } else {
+        call->reply.subscriptions.text = call_keep_text(call, text);
+    }
+    call_answer(call->letter.service->node, call);
 }
 
 void ask_hear_lag(void *context, int err, uint64_t events)
 {
-    struct letter *letter = context;
-    bool is_complete = err == 0 && !atomic_load(&letter->attachments->node->view.may_lack_events);
-    subscription_row_set_lag(&letter->rows, events, is_complete);
+    struct call *call = context;
+    struct attachments *attachments = call->attachments;
+    bool is_complete = err == 0 && !atomic_load(&attachments->node->view.may_lack_events);
+    subscription_row_set_lag(&call->rows, events, is_complete);
     const struct gone_notice *notice =
         err == ERR_CLOSED
             ? NULL
-            : groups_last_notice(letter->attachments->groups, letter->request.subscriptions.name);
-    if (notice && kept_notice_set(&letter->gone, notice)) {
-        letter->error = WIRE_BUSY;
-        reason_set(&letter->reason, 0, TEXT_NO_MEMORY);
+            : groups_last_notice(attachments->groups, call->request.subscriptions.name);
+    if (notice && kept_notice_set(&call->letter.gone, notice)) {
+        call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
     }
-    list_append(&letter->attachments->shown, &letter->link);
-    service_wake(letter->attachments->service);
+    list_append(&attachments->shown, &call->letter.link);
+    service_wake(attachments->service);
 }

@@ -50,7 +50,7 @@ static void retry_expired(struct timer *timer)
     attachment_look_soon(container_of(timer, struct attachment, retry));
 }
 
-struct attachment *attachment_new(struct attachments *attachments, struct letter *attach,
+struct attachment *attachment_new(struct attachments *attachments, struct call *attach,
                                   struct peer_forwards *peer, uint64_t channel)
 {
     const struct request_attach *request = &attach->request.attach;
@@ -64,9 +64,9 @@ struct attachment *attachment_new(struct attachments *attachments, struct letter
         .recipient =
             {
                 .ops = &ATTACHMENT_OPS,
-                .consumer = attach->consumer,
-                .service = attach->service,
-                .client = bytes_of_text(attach->reason.text),
+                .consumer = attach->letter.consumer,
+                .service = attach->letter.service,
+                .client = request->client,
                 .rights = request->rights,
                 .in_flight_max = in_flight < GROUP_IN_FLIGHT_MAX ? in_flight : GROUP_IN_FLIGHT_MAX,
                 .takes_chunks = attach->takes_chunks,
@@ -117,7 +117,7 @@ void attachment_free(struct attachment *attachment)
         consumer_set_attachment(attachment->recipient.consumer, NULL);
     }
     recipient_say(&attachment->recipient, attachment->gone, LETTER_GONE);
-    letter_free(attachment->request);
+    letter_free(&attachment->request->letter);
     letter_free(attachment->answer);
     free(attachment);
 }
@@ -143,7 +143,7 @@ void attachment_say_attached(struct attachment *attachment, struct event_id gene
     letter->generation = generation;
     letter->coordinator = *node;
     letter->is_created = attachment->is_created;
-    (void)!buffer_append(&letter->rows, cursor); // without memory it is left out
+    (void)!buffer_append(&letter->cursor, cursor); // without memory it is left out
     reason_set(&letter->reason, 0, "%s", remark);
     recipient_say(&attachment->recipient, letter,
                   attachment->has_begun ? LETTER_MOVED : LETTER_ATTACHED);
@@ -200,62 +200,54 @@ static struct bytes ranges_of(const struct request *request)
 }
 
 static void refuse_ack(struct attachments *attachments, struct attachment *attachment,
-                       struct letter *letter, enum wire_error error, const char *text)
+                       struct call *call, enum wire_error error, const char *text)
 {
-    letter->error = error;
-    reason_set(&letter->reason, 0, "%s", text);
+    call_set_error(call, error, text);
     if (attachment) {
-        recipient_say(&attachment->recipient, letter, LETTER_ACKED);
+        recipient_say(&attachment->recipient, &call->letter, LETTER_CALL);
     } else {
-        letter->kind = LETTER_ACKED;
-        letter_reply(attachments->node, letter);
+        call_answer(attachments->node, call);
     }
 }
 
 // --- Acknowledgements that are kept ------------------------------------------------------------
 
-static size_t bytes_of_letter(const struct letter *letter)
-{
-    return sizeof *letter + letter->text.capacity;
-}
-
 static const char ENDED[] =
     "this consumer has ended: its unacknowledged events will be delivered again";
 
-static void keep(struct attachment *attachment, struct letter *letter)
+static void keep(struct attachment *attachment, struct call *call)
 {
     struct attachments *attachments = attachment->attachments;
-    size_t bytes = bytes_of_letter(letter);
-    if (attachments->kept_bytes + bytes > FORWARD_KEPT_BYTES_MAX) {
-        refuse_ack(attachments, attachment, letter, WIRE_BUSY,
+    if (attachments->kept_bytes + call->size > FORWARD_KEPT_BYTES_MAX) {
+        refuse_ack(attachments, attachment, call, WIRE_BUSY,
                    "too many acknowledgements are waiting for other nodes: send it again later");
         return;
     }
-    attachments->kept_bytes += bytes;
-    list_append(&attachment->unsent, &letter->link);
+    attachments->kept_bytes += call->size;
+    list_append(&attachment->unsent, &call->letter.link);
     if (attachment->place == PLACE_FORWARDED) {
         forward_ready(attachment);
     }
 }
 
 // The first of the list, no longer kept. NULL: none.
-static struct letter *take_kept(struct attachment *attachment, struct list_node *list)
+static struct call *take_kept(struct attachment *attachment, struct list_node *list)
 {
     struct list_node *link = list_first(list);
     if (!link) {
         return NULL;
     }
-    struct letter *letter = container_of(link, struct letter, link);
+    struct call *call = call_of_link(link);
     list_remove(link);
-    attachment->attachments->kept_bytes -= bytes_of_letter(letter);
-    return letter;
+    attachment->attachments->kept_bytes -= call->size;
+    return call;
 }
 
-void attachment_ack_answer(struct attachment *attachment, struct letter *letter)
+void attachment_ack_answer(struct attachment *attachment, struct call *call)
 {
-    list_remove(&letter->link);
-    attachment->attachments->kept_bytes -= bytes_of_letter(letter);
-    recipient_say(&attachment->recipient, letter, LETTER_ACKED);
+    list_remove(&call->letter.link);
+    attachment->attachments->kept_bytes -= call->size;
+    recipient_say(&attachment->recipient, &call->letter, LETTER_CALL);
 }
 
 void attachment_keep_unanswered(struct attachment *attachment)
@@ -270,70 +262,69 @@ void attachment_keep_unanswered(struct attachment *attachment)
 
 void attachment_refuse_acks(struct attachment *attachment)
 {
-    struct letter *letter;
+    struct call *call;
     attachment_keep_unanswered(attachment);
-    while ((letter = take_kept(attachment, &attachment->unsent)) != NULL) {
-        refuse_ack(attachment->attachments, attachment, letter, WIRE_NOT_IN_FLIGHT, ENDED);
+    while ((call = take_kept(attachment, &attachment->unsent)) != NULL) {
+        refuse_ack(attachment->attachments, attachment, call, WIRE_NOT_IN_FLIGHT, ENDED);
     }
 }
 
 // --- Acknowledgements --------------------------------------------------------------------------
 
-void attachment_ack_alone(struct letter *letter)
+void attachment_ack_alone(struct call *call)
 {
-    struct request_ack *ack = &letter->request.ack;
-    if (letter->request.kind != REQUEST_ACK || event_id_is_none(ack->up_to)) {
+    struct request_ack *ack = &call->request.ack;
+    if (call->request.kind != REQUEST_ACK || event_id_is_none(ack->up_to)) {
         return;
     }
     if (ack->ranges.length == 0) { // a done_range, as it is encoded
-        store_be16(letter->alone, ack->up_to.actor);
-        store_be64(letter->alone + 2, ack->up_to.counter);
-        store_be64(letter->alone + 10, ack->up_to.counter);
-        ack->ranges = bytes_of(letter->alone, sizeof letter->alone);
+        store_be16(call->alone, ack->up_to.actor);
+        store_be64(call->alone + 2, ack->up_to.counter);
+        store_be64(call->alone + 10, ack->up_to.counter);
+        ack->ranges = bytes_of(call->alone, sizeof call->alone);
     }
     ack->up_to = (struct event_id){0};
 }
 
 void attachment_take_ack(struct attachments *attachments, struct attachment *attachment,
-                         struct letter *letter)
+                         struct call *call)
 {
-    const struct request *request = &letter->request;
+    const struct request *request = &call->request;
     bool is_leaving = request->kind == REQUEST_EXTEND && request->extend.is_leaving;
     if (!do_ascend(ranges_of(request))) {
-        refuse_ack(attachments, attachment, letter, WIRE_INVALID_ARGUMENT,
+        refuse_ack(attachments, attachment, call, WIRE_INVALID_ARGUMENT,
                    "the ranges of ids must be in ascending order and must not overlap");
         return;
     }
     if (!attachment || attachment->place == PLACE_OVER) {
-        refuse_ack(attachments, attachment, letter, WIRE_NOT_IN_FLIGHT, ENDED);
+        refuse_ack(attachments, attachment, call, WIRE_NOT_IN_FLIGHT, ENDED);
         return;
     }
     if (attachment->place != PLACE_HERE) {
-        keep(attachment, letter);
+        keep(attachment, call);
         return;
     }
     if (attachment->recipient.was_moved) {
-        attachment_ack_alone(letter);
+        attachment_ack_alone(call);
     }
-    letter->count = 0;
-    if (groups_ack(&attachment->recipient, request, ranges_of(request), &letter->count)) {
-        refuse_ack(attachments, attachment, letter, WIRE_BUSY,
+    if (groups_ack(&attachment->recipient, request, ranges_of(request), &call->reply.acked.count)) {
+        refuse_ack(attachments, attachment, call, WIRE_BUSY,
                    "the node is out of memory: send it again");
-    } else if (letter->count == 0 && !is_leaving) {
-        refuse_ack(attachments, attachment, letter, WIRE_NOT_IN_FLIGHT,
+    } else if (call->reply.acked.count == 0 && !is_leaving) {
+        refuse_ack(attachments, attachment, call, WIRE_NOT_IN_FLIGHT,
                    "already done, or delivered again and perhaps processed twice");
     } else {
-        recipient_say(&attachment->recipient, letter, LETTER_ACKED);
+        recipient_say(&attachment->recipient, &call->letter, LETTER_CALL);
     }
 }
 
 // What was kept for another node, now that it is attached here.
 static void take_kept_acks(struct attachment *attachment)
 {
-    struct letter *letter;
+    struct call *call;
     while (attachment->place == PLACE_HERE &&
-           (letter = take_kept(attachment, &attachment->unsent)) != NULL) {
-        attachment_take_ack(attachment->attachments, attachment, letter);
+           (call = take_kept(attachment, &attachment->unsent)) != NULL) {
+        attachment_take_ack(attachment->attachments, attachment, call);
     }
 }
 
@@ -432,14 +423,11 @@ void attachment_place(struct attachment *attachment)
     }
 }
 
-static void take_attach(struct attachments *attachments, struct letter *letter)
+static void take_attach(struct attachments *attachments, struct call *call)
 {
-    struct attachment *attachment = attachment_new(attachments, letter, NULL, 0);
+    struct attachment *attachment = attachment_new(attachments, call, NULL, 0);
     if (!attachment) {
-        letter->error = WIRE_BUSY;
-        reason_set(&letter->reason, 0, "the node is out of memory");
-        letter->kind = LETTER_ENDED;
-        letter_reply(attachments->node, letter);
+        call_refuse(attachments->node, call, WIRE_BUSY, "the node is out of memory");
         return; // DETACH comes from one that has no attachment: see take_detach
     }
     if (attachments->is_closed) {
@@ -454,7 +442,7 @@ static void take_attach(struct attachments *attachments, struct letter *letter)
 static void take_credit(struct letter *letter)
 {
     struct attachment *attachment = consumer_attachment(letter->consumer);
-    uint64_t bytes = letter->request.credit.bytes;
+    uint64_t bytes = letter->count;
     if (attachment) {
         groups_credit(&attachment->recipient, bytes);
         attachment->is_sending |= bytes == 0 && attachment->place == PLACE_FORWARDED;
@@ -501,24 +489,15 @@ static void take_detach(struct attachments *attachments, struct letter *letter)
 
 // --- Letters -----------------------------------------------------------------------------------
 
-static void refuse(struct attachments *attachments, struct letter *letter)
+static void take_call(struct attachments *attachments, struct call *call)
 {
-    if (letter->kind == LETTER_ATTACH) {
-        take_attach(attachments, letter); // GONE must follow
-        return;
+    if (call->request.kind == REQUEST_ATTACH) {
+        take_attach(attachments, call); // also after the stop, because GONE must follow
+    } else if (attachments->is_closed) {
+        call_refuse(attachments->node, call, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+    } else {
+        attachment_take_ack(attachments, consumer_attachment(call->letter.consumer), call);
     }
-    if (letter->kind == LETTER_DETACH) {
-        take_detach(attachments, letter);
-        return;
-    }
-    if (letter->kind == LETTER_CREDIT || letter->kind == LETTER_UNTAKEN) {
-        letter_free(letter);
-        return;
-    }
-    letter->error = WIRE_SHUTTING_DOWN;
-    reason_set(&letter->reason, 0, TEXT_NODE_STOPPING);
-    letter->kind = LETTER_ACKED;
-    letter_reply(attachments->node, letter);
 }
 
 void attachments_hear_groups(struct attachments *attachments)
@@ -530,27 +509,26 @@ void attachments_hear_groups(struct attachments *attachments)
     }
     while ((link = list_first(&attachments->shown)) != NULL) {
         list_remove(link);
-        attachments_answer_show(attachments, container_of(link, struct letter, link));
+        attachments_answer_show(attachments, call_of_link(link));
     }
     lease_calls_hear_groups(attachments);
 }
 
 void attachments_take_letter(struct attachments *attachments, struct letter *letter)
 {
-    if (letter->kind == LETTER_CANCEL || letter->kind == LETTER_RETURN) {
-        lease_calls_take_letter(attachments, letter);
+    if (letter->kind == LETTER_CALL) {
+        take_call(attachments, letter_call(letter));
+    } else if (letter->kind == LETTER_CANCEL) {
+        lease_calls_cancel_takes(attachments, letter);
+        letter_free(letter);
+    } else if (letter->kind == LETTER_DETACH) {
+        take_detach(attachments, letter);
     } else if (attachments->is_closed) {
-        refuse(attachments, letter);
-    } else if (letter->kind == LETTER_ACK || letter->kind == LETTER_NACK) {
-        attachment_take_ack(attachments, consumer_attachment(letter->consumer), letter);
+        letter_free(letter);
     } else if (letter->kind == LETTER_CREDIT) {
         take_credit(letter);
-    } else if (letter->kind == LETTER_ATTACH) {
-        take_attach(attachments, letter);
-    } else if (letter->kind == LETTER_UNTAKEN) {
-        take_untaken(letter);
     } else {
-        assert(letter->kind == LETTER_DETACH);
-        take_detach(attachments, letter);
+        assert(letter->kind == LETTER_UNTAKEN);
+        take_untaken(letter);
     }
 }

@@ -6,6 +6,7 @@
 #include "replication/replica.h"
 
 struct attachments;
+struct call;
 struct groups;
 struct letter;
 struct service;
@@ -18,12 +19,12 @@ void attachments_free(struct attachments *attachments); // closed, all letters t
 // Takes what groups have said of their consumers since the last time, and acts on it.
 void attachments_hear_groups(struct attachments *attachments);
 
-// Takes over a letter from a consumer: any kind but ASK. Also after attachments_stop.
+// Takes over a CANCEL, or a letter or call of a consumer. Also after attachments_stop.
 void attachments_take_letter(struct attachments *attachments, struct letter *letter);
 
-// Takes over an ASK with a SUBSCRIPTIONS, TAKE or SETTLE request, and answers it. Not after
+// Takes over a call with ROUTE_SUBSCRIPTIONS or ROUTE_LEASES, and answers it. Not after
 // attachments_stop.
-void attachments_take_ask(struct attachments *attachments, struct letter *letter);
+void attachments_take_call(struct attachments *attachments, struct call *call);
 
 // Moves consumers whose coordinator is another one; each turn of the driver. `links`: the members
 // that this node has a link to now; `fitness`: theirs, one by one.

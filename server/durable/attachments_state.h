@@ -5,16 +5,16 @@
 // groups say; attachment_moves.c: moving and leaving; attachment_asks.c: requests that no consumer
 // makes; attachment_wishes.c: what clients may ask for; forwards.c: consumers of this node that
 // another one coordinates; guests.c: consumers of others that this one does; peer_forwards.c: the
-// life of a link; peer_outbox.c: what the cluster is asked to do with it; lease_calls.c: TAKE and
-// SETTLE.
+// life of a link; peer_outbox.c: what the cluster is asked to do with it; lease_calls.c: calls
+// for the coordinator.
 #pragma once
 
 #include "server/durable/attachments.h"
 #include "server/durable/coordinators.h"
 #include "server/durable/groups_state.h"
 #include "server/durable/peer_forwards.h"
+#include "server/session/call.h"
 #include "server/session/consumer.h"
-#include "server/session/letter.h"
 
 enum {
     ATTACHMENTS_LOOKED_AT_PER_TURN_MAX = 256,
@@ -57,7 +57,7 @@ struct attachment {
     struct list_node ended_link;
     struct attachments *attachments;
     struct recipient recipient; // of the group in this node; without a consumer: a guest
-    struct letter *request;     // ATTACH
+    struct call *request;       // ATTACH
     struct letter *answer;      // made ahead for the next ATTACHED or ENDED
     struct letter *gone;        // made ahead
     enum place place;
@@ -125,8 +125,8 @@ static inline void peer_forwards_mark_ready(struct peer_forwards *peer)
 // --- attachments.c -----------------------------------------------------------------------------
 
 // An attachment with a place nowhere, for an ATTACH, which it takes over; `peer`: the node that
-// forwards it, or NULL. NULL: no memory; the letter is the caller's still.
-struct attachment *attachment_new(struct attachments *attachments, struct letter *attach,
+// forwards it, or NULL. NULL: no memory; the call is the caller's still.
+struct attachment *attachment_new(struct attachments *attachments, struct call *attach,
                                   struct peer_forwards *peer, uint64_t channel);
 void attachment_free(struct attachment *attachment); // with a last word to its consumer
 // `cursor`: of the subscription's position.
@@ -140,16 +140,16 @@ void attachment_end(struct attachment *attachment, uint32_t reason, enum wire_er
 void attachment_place(struct attachment *attachment); // one that is nowhere: here, or over a link
 
 void attachment_take_ack(struct attachments *attachments, struct attachment *attachment,
-                         struct letter *letter);
-// After a move "up to" may mean the order in which another coordinator handed out: the letter names
+                         struct call *call);
+// After a move "up to" may mean the order in which another coordinator handed out: the call names
 // that event alone then; or, where it names others too, these.
-void attachment_ack_alone(struct letter *letter);
+void attachment_ack_alone(struct call *call);
 // The coordinator is gone: to be sent again.
 void attachment_keep_unanswered(struct attachment *attachment);
 // What is kept: nobody answers it any more.
 void attachment_refuse_acks(struct attachment *attachment);
-// A letter is answered: it is no longer kept; takes it over.
-void attachment_ack_answer(struct attachment *attachment, struct letter *letter);
+// A call is answered: it is no longer kept; takes it over.
+void attachment_ack_answer(struct attachment *attachment, struct call *call);
 
 // --- attachment_wishes.c -----------------------------------------------------------------------
 
@@ -180,22 +180,22 @@ extern const struct recipient_ops ATTACHMENT_OPS;
 // Takes over the letter: it goes over the link. NULL: that has ended.
 void guest_answer(struct peer_forwards *peer, struct letter *letter);
 void attachment_hear_created(void *context, int err, const char *text); // an attachment
-void ask_hear_changed(void *context, int err, const char *text); // a letter, which it answers
-void ask_hear_lag(void *context, int err, uint64_t events);      // a letter
+void ask_hear_changed(void *context, int err, const char *text);        // a call, which it answers
+void ask_hear_lag(void *context, int err, uint64_t events);             // a call
 
 enum wire_error change_error(int err); // of groups_attach and groups_change
 
 // --- attachment_asks.c -------------------------------------------------------------------------
 
-// What is asked for, as this node sees it. Fills the letter, which is an answer then.
-void attachments_look_up(struct attachments *attachments, struct letter *letter);
-// The same, and answers it, once its lag is counted: to the node that asks over that link, or to a
-// client of this one (0). Takes over the letter.
-void attachments_show(struct attachments *attachments, struct letter *letter, link_id guest);
-// Once it is counted.
-void attachments_answer_show(struct attachments *attachments, struct letter *letter);
-// Takes over the letter.
-void attachments_answer_ask(struct attachments *attachments, struct letter *letter);
+// These functions take over a SUBSCRIPTIONS call.
+
+// Serves a call of this node's client on this node.
+void attachments_serve(struct attachments *attachments, struct call *call);
+// Answers a LIST or SHOW as this node sees it, once the lag is counted: to the node that asks over
+// that link, or to a client of this one (0).
+void attachments_show(struct attachments *attachments, struct call *call, link_id guest);
+// Answers a LIST or SHOW whose rows are complete.
+void attachments_answer_show(struct attachments *attachments, struct call *call);
 
 // --- forwards.c --------------------------------------------------------------------------------
 
@@ -203,9 +203,8 @@ void forward_begin(struct attachment *attachment, struct peer_forwards *peer);
 void forward_end(struct attachment *attachment);
 // Goes with the end.
 void forward_give_back(struct attachment *attachment, const struct done_range *range);
-void forward_ready(struct attachment *attachment);                   // it has something to say
-void forward_ask(struct peer_forwards *peer, struct letter *letter); // takes it over
-void forwards_close(struct peer_forwards *peer);                     // the link has ended
+void forward_ready(struct attachment *attachment); // it has something to say
+void forwards_close(struct peer_forwards *peer);   // the link has ended
 bool forwards_next(struct peer_forwards *peer,
                    struct forward_item *item_out); // to be sent: FORWARD
 void forwards_take_end(struct peer_forwards *peer, uint64_t channel);
@@ -223,14 +222,13 @@ void guests_take_end(struct peer_forwards *peer, const struct peer_forward_end *
 
 struct lease_call;
 
-// Takes over a CANCEL, a RETURN, or an ASK with a TAKE or SETTLE.
-void lease_calls_take_letter(struct attachments *attachments, struct letter *letter);
+void lease_calls_cancel_takes(struct attachments *attachments, const struct letter *cancel);
 void lease_calls_hear_groups(struct attachments *attachments);
 void lease_calls_move(struct attachments *attachments); // the coordinators have changed
 void lease_calls_stop(struct attachments *attachments); // answers all calls
 void lease_calls_close_link(struct peer_forwards *peer);
 bool lease_calls_next(struct peer_forwards *peer, struct forward_item *item_out);
-// Takes a forwarded TAKE, SETTLE or STOP. ERR_MEMORY.
+// Takes a forwarded STOP, or a request with ROUTE_LEASES. ERR_MEMORY.
 int lease_calls_take_request(struct peer_forwards *peer, uint64_t channel,
                              const struct request *request) MUST_CHECK;
 // Takes over `events`, a checked copy of the reply's slices; NULL without slices or memory.

@@ -1,13 +1,12 @@
 // Consumers of this node that another one coordinates. Each has a channel of the link; what is to
 // be said on it is made when the link asks for it: the ATTACH, then credit and acknowledgements, in
-// turns of one message. Requests without a consumer have a channel each, too.
+// turns of one message. Other requests take the way of lease_calls.c.
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "proto/model/event.h"
-#include "proto/model/subscription_row.h"
 #include "server/durable/attachments_state.h"
 
 // What a coordinator may send beyond the credit that the client has left: one delivery may begin
@@ -109,7 +108,6 @@ static void fill_attach(struct attachment *attachment, struct request *request)
         durable_find(attachment->attachments->groups, attachment->request->request.attach.name);
     bool is_known = durable && !event_id_is_none(subscription_fold_generation(durable->fold));
     *request = attachment->request->request;
-    attach->client = bytes_of_text(attachment->request->reason.text);
     attach->after = (struct request_after){0};
     attach->heartbeat_ms = 0; // is this node's matter
     attach->credit_bytes = attachment->recipient.credit > 0 ? (uint64_t)attachment->recipient.credit
@@ -135,35 +133,14 @@ static bool fill(struct attachment *attachment, struct request *request)
     } else if (link) {
         list_remove(link);
         list_append(&attachment->unanswered, link);
-        struct letter *letter = container_of(link, struct letter, link);
+        struct call *call = call_of_link(link);
         if (attachment->recipient.was_moved) {
-            attachment_ack_alone(letter);
+            attachment_ack_alone(call);
         }
-        *request = letter->request;
+        *request = call->request;
     } else {
         return false;
     }
-    return true;
-}
-
-static void give(struct peer_forwards *peer, uint64_t channel, struct forward_item *item_out)
-{
-    *item_out = (struct forward_item){.channel = channel, .request = &peer->request};
-}
-
-static bool next_ask(struct peer_forwards *peer, struct forward_item *item_out)
-{
-    struct list_node *link = list_first(&peer->asks);
-    if (!link) {
-        return false;
-    }
-    struct letter *letter = container_of(link, struct letter, link);
-    list_remove(link);
-    list_append(&peer->asked, link);
-    letter->channel = ++peer->channel_last;
-    peer->request = letter->request;
-    peer->request.subscriptions.after = (struct request_after){0};
-    give(peer, letter->channel, item_out);
     return true;
 }
 
@@ -175,63 +152,12 @@ bool forwards_next(struct peer_forwards *peer, struct forward_item *item_out)
         list_remove(link);
         if (fill(attachment, &peer->request)) {
             forward_ready(attachment); // behind the others
-            give(peer, attachment->channel, item_out);
+            *item_out =
+                (struct forward_item){.channel = attachment->channel, .request = &peer->request};
             return true;
         }
     }
-    return next_ask(peer, item_out);
-}
-
-// --- Requests without a consumer ---------------------------------------------------------------
-
-void forward_ask(struct peer_forwards *peer, struct letter *letter)
-{
-    peer->asks_count++;
-    list_append(&peer->asks, &letter->link);
-    peer_forwards_mark_ready(peer);
-}
-
-static struct letter *take_asked(struct peer_forwards *peer, uint64_t channel)
-{
-    LIST_FOR_EACH(&peer->asked, link)
-    {
-        struct letter *letter = container_of(link, struct letter, link);
-        if (letter->channel == channel) {
-            list_remove(link);
-            peer->asks_count--;
-            return letter;
-        }
-    }
-    return NULL;
-}
-
-// A coordinator counts the lag in its own log.
-static void doubt_lag(const struct peer_forwards *peer, struct buffer *rows)
-{
-    const struct attachments *attachments = peer->attachments;
-    struct bytes rest = buffer_bytes(rows);
-    struct subscription_row row;
-    if (coordinators_is_behind(&attachments->coordinators, peer->id, attachments->service->now) &&
-        rest.length > 0 && subscription_row_next(&rest, &row) == 0) {
-        subscription_row_set_lag(rows, row.lag_events, false);
-    }
-}
-
-static void take_ask_reply(struct peer_forwards *peer, struct letter *letter,
-                           const struct reply *reply)
-{
-    bool is_answer = reply->kind == REPLY_SUBSCRIPTIONS &&
-                     buffer_append(&letter->rows, reply->subscriptions.rows) == 0 &&
-                     buffer_append(&letter->consumers, reply->subscriptions.consumers) == 0 &&
-                     kept_notice_set(&letter->gone, &reply->subscriptions.gone) == 0;
-    if (!is_answer) { // it does not know it yet, or cannot say
-        buffer_clear(&letter->rows);
-        attachments_show(peer->attachments, letter, 0);
-        return;
-    }
-    doubt_lag(peer, &letter->rows);
-    letter->more = reply->subscriptions.more;
-    attachments_answer_ask(peer->attachments, letter);
+    return false;
 }
 
 // --- In ----------------------------------------------------------------------------------------
@@ -325,14 +251,17 @@ static void take_answer(struct attachment *attachment, const struct reply *reply
 {
     LIST_FOR_EACH(&attachment->unanswered, link)
     {
-        struct letter *letter = container_of(link, struct letter, link);
-        if (letter->request.id == reply->id) {
-            letter->count = reply->kind == REPLY_ACKED ? reply->acked.count : 0;
+        struct call *call = call_of_link(link);
+        if (call->request.id == reply->id) {
             if (reply->kind == REPLY_ERROR) {
-                letter->error = reply->error.code;
-                set_text(&letter->reason, reply->error.text);
+                struct reason text;
+                set_text(&text, reply->error.text);
+                call_set_error(call, reply->error.code != 0 ? reply->error.code : WIRE_INTERNAL,
+                               text.text);
+            } else {
+                call->reply.acked = reply->acked;
             }
-            attachment_ack_answer(attachment, letter);
+            attachment_ack_answer(attachment, call);
             break;
         }
     }
@@ -425,10 +354,6 @@ int forwards_take_reply(struct peer_forwards *peer, uint64_t channel, const stru
         return take_call_reply(peer, call, reply);
     }
     struct attachment *attachment = channel_find(&peer->own, channel);
-    struct letter *asked = attachment ? NULL : take_asked(peer, channel);
-    if (asked) {
-        take_ask_reply(peer, asked, reply);
-    }
     return attachment && attachment->is_attach_sent ? take(peer, attachment, reply)
                                                     : 0; // or it crossed with the end
 }
@@ -436,10 +361,6 @@ int forwards_take_reply(struct peer_forwards *peer, uint64_t channel, const stru
 void forwards_take_end(struct peer_forwards *peer, uint64_t channel)
 {
     struct attachment *attachment = channel_find(&peer->own, channel);
-    struct letter *asked = attachment ? NULL : take_asked(peer, channel);
-    if (asked) {
-        attachments_show(peer->attachments, asked, 0);
-    }
     if (attachment) {
         forget(attachment);
         attachment_refused(attachment, WIRE_SHUTTING_DOWN,
@@ -449,21 +370,9 @@ void forwards_take_end(struct peer_forwards *peer, uint64_t channel)
 
 // --- The end -----------------------------------------------------------------------------------
 
-static void answer_all(struct peer_forwards *peer, struct list_node *asks)
-{
-    struct list_node *link;
-    while ((link = list_first(asks)) != NULL) {
-        list_remove(link);
-        peer->asks_count--;
-        attachments_show(peer->attachments, container_of(link, struct letter, link), 0);
-    }
-}
-
 void forwards_close(struct peer_forwards *peer)
 {
     struct channel_table *own = &peer->own;
-    answer_all(peer, &peer->asks);
-    answer_all(peer, &peer->asked);
     while (own->count > 0) {
         struct attachment *attachment = own->channels[own->count - 1].owner;
         forget(attachment);

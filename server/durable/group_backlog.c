@@ -93,23 +93,23 @@ static int append_backlogs(struct groups *groups, struct buffer *out)
     return 0;
 }
 
-static void answer_scrape(struct groups *groups, struct letter *letter)
+static void answer_scrape(struct groups *groups, struct call *call)
 {
-    if (append_backlogs(groups, &letter->rows)) {
-        letter->error = WIRE_BUSY;
-        reason_set(&letter->reason, 0, TEXT_NO_MEMORY);
+    if (append_backlogs(groups, &call->rows)) {
+        call_refuse(groups->service->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
+        return;
     }
-    letter->kind = LETTER_ANSWERED;
-    letter_reply(groups->service->node, letter);
+    call->reply.subscriptions.rows = buffer_bytes(&call->rows);
+    call_answer(groups->service->node, call);
 }
 
 static void answer_waiting_scrape(struct groups *groups)
 {
     struct survey *survey = &groups->survey;
     timer_clear(&groups->service->timers, &survey->timer);
-    if (survey->letter) {
-        answer_scrape(groups, survey->letter);
-        survey->letter = NULL;
+    if (survey->call) {
+        answer_scrape(groups, survey->call);
+        survey->call = NULL;
     }
 }
 
@@ -173,7 +173,7 @@ static void survey_advance(struct groups *groups)
 }
 
 void groups_answer_backlogs(struct groups *groups, const struct coordinators *coordinators,
-                            struct letter *letter)
+                            struct call *call)
 {
     struct survey *survey = &groups->survey;
     struct service *service = groups->service;
@@ -182,10 +182,10 @@ void groups_answer_backlogs(struct groups *groups, const struct coordinators *co
     if (survey->current || !instant_reached(survey->next, service->now) ||
         timer_set(&service->timers, &survey->timer,
                   instant_add(service->now, duration_ms(SURVEY_WAIT_MS)))) {
-        answer_scrape(groups, letter);
+        answer_scrape(groups, call);
         return;
     }
-    survey->letter = letter;
+    survey->call = call;
     survey->begun = service->now;
     survey->steps_left = SURVEY_STEPS;
     list_init(&survey->queue);

@@ -9,7 +9,7 @@
 #include "proto/model/request.h"
 #include "proto/model/subscription_event.h"
 #include "server/durable/core/group.h"
-#include "server/session/letter.h"
+#include "server/session/call.h"
 
 struct append;
 struct coordinators;
@@ -176,10 +176,10 @@ typedef void groups_counted(void *context, int err, uint64_t events);
 void groups_count_lag(struct groups *groups, struct bytes name, groups_counted *counted,
                       void *context);
 
-// Takes over the letter of session_ask_backlogs, and answers it within a second. `coordinators`
+// Takes over the call of session_ask_backlogs, and answers it within a second. `coordinators`
 // must stay until groups_shut_down.
 void groups_answer_backlogs(struct groups *groups, const struct coordinators *coordinators,
-                            struct letter *letter);
+                            struct call *call);
 
 // Returns the last notice of removed events that this node has for the subscription, or NULL if
 // there is no such subscription. The notice's names are empty if it has had none.

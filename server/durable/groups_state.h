@@ -84,7 +84,7 @@ struct survey {
     struct lag_bounds bounds;
     uint32_t steps_left;
     bool is_advancing;
-    struct letter *letter; // the scrape that waits until `timer` expires, or NULL
+    struct call *call; // the scrape that waits until `timer` expires, or NULL
     struct timer timer;
     struct instant begun;
     struct instant next; // no survey begins earlier

@@ -6,6 +6,7 @@
 
 #include <assert.h>
 
+#include "proto/model/request_type.h"
 #include "server/durable/attachments_state.h"
 
 // --- Credit ------------------------------------------------------------------------------------
@@ -44,7 +45,7 @@ bool guests_next(struct peer_forwards *peer, struct forward_item *item_out)
     struct reply *reply = &peer->reply;
     list_remove(link);
     peer->taken = letter;
-    *reply = (struct reply){.id = letter->request.id};
+    *reply = (struct reply){.id = letter->id};
     letter_fill(letter, 0, reply);
     *item_out = (struct forward_item){.channel = letter->channel, .reply = reply};
     if (!letter->block) {
@@ -86,14 +87,15 @@ static int attach(struct peer_forwards *peer, uint64_t channel, const struct req
 {
     const struct bytes client = request->attach.client;
     int length = client.length < REASON_LENGTH_MAX ? (int)client.length : REASON_LENGTH_MAX;
-    struct letter *letter = letter_of(LETTER_ATTACH, request);
-    if (letter) {
-        reason_set(&letter->reason, 0, "%.*s", length, length > 0 ? (const char *)client.data : "");
-    }
+    struct reason name; // cut, and without control characters
+    struct request named = *request;
+    reason_set(&name, 0, "%.*s", length, length > 0 ? (const char *)client.data : "");
+    named.attach.client = bytes_of_text(name.text);
+    struct call *call = call_from(&named);
     struct attachment *attachment =
-        letter ? attachment_new(peer->attachments, letter, peer, channel) : NULL;
+        call ? attachment_new(peer->attachments, call, peer, channel) : NULL;
     if (!attachment) {
-        letter_free(letter);
+        letter_free(call ? &call->letter : NULL);
         send_end(peer, channel); // it is tried again
         return 0;
     }
@@ -116,36 +118,34 @@ static int look_up(struct peer_forwards *peer, uint64_t channel, const struct re
 {
     bool is_change = request->subscriptions.which != SUBSCRIPTIONS_LIST &&
                      request->subscriptions.which != SUBSCRIPTIONS_SHOW;
-    struct letter *letter = letter_of(LETTER_ANSWERED, request);
-    if (!letter) {
+    struct call *call = call_from(request);
+    if (!call) {
         return out_of_memory(peer);
     }
-    letter->channel = channel;
+    call->letter.channel = channel;
     if (is_change) {
-        letter->error = WIRE_UNSUPPORTED;
-        reason_set(&letter->reason, 0, "changes to a subscription are not forwarded");
+        call_set_error(call, WIRE_UNSUPPORTED, "changes to a subscription are not forwarded");
+        guest_answer(peer, &call->letter);
     } else {
-        attachments_show(peer->attachments, letter, peer->id);
-        return 0;
+        attachments_show(peer->attachments, call, peer->id);
     }
-    guest_answer(peer, letter);
     return 0;
 }
 
 static int acknowledge(struct peer_forwards *peer, struct attachment *attachment,
                        const struct request *request)
 {
-    struct letter *letter =
-        letter_of(request->kind == REQUEST_NACK ? LETTER_NACK : LETTER_ACK, request);
-    if (!letter) {
+    struct call *call = call_from(request);
+    if (!call) {
         return out_of_memory(peer);
     }
-    attachment_take_ack(attachment->attachments, attachment, letter);
+    attachment_take_ack(attachment->attachments, attachment, call);
     return 0;
 }
 
 int guests_take_request(struct peer_forwards *peer, uint64_t channel, const struct request *request)
 {
+    const struct request_type *type = request_type_of(request->kind);
     struct attachment *attachment = channel_find(&peer->guests, channel);
     if (peer->attachments->is_closed) {
         return 0;
@@ -161,15 +161,13 @@ int guests_take_request(struct peer_forwards *peer, uint64_t channel, const stru
     if (request->kind == REQUEST_SUBSCRIPTIONS) {
         return look_up(peer, channel, request);
     }
-    if (!attachment && (request->kind == REQUEST_TAKE || request->kind == REQUEST_SETTLE ||
-                        request->kind == REQUEST_PENDING || request->kind == REQUEST_STOP)) {
+    if (!attachment && (type->route == ROUTE_LEASES || request->kind == REQUEST_STOP)) {
         return lease_calls_take_request(peer, channel, request) ? out_of_memory(peer) : 0;
     }
     if (!attachment) {
         return 0; // it crossed with the end
     }
-    if (request->kind == REQUEST_ACK || request->kind == REQUEST_NACK ||
-        request->kind == REQUEST_EXTEND) {
+    if (type->handler == HANDLER_ACK) {
         return acknowledge(peer, attachment, request);
     }
     if (request->kind == REQUEST_CREDIT && request->credit.bytes == 0 &&
@@ -188,13 +186,13 @@ int guests_take_request(struct peer_forwards *peer, uint64_t channel, const stru
 int guests_refuse(struct peer_forwards *peer, uint64_t channel, uint64_t id, enum wire_error code,
                   const char *text)
 {
-    struct letter *letter = letter_new(LETTER_ANSWERED);
+    struct letter *letter = letter_new(LETTER_ENDED);
     if (!letter || peer->answers_count >= FORWARD_ANSWERS_MAX) {
         letter_free(letter);
         return out_of_memory(peer);
     }
     letter->channel = channel;
-    letter->request.id = id;
+    letter->id = id;
     letter->error = code;
     reason_set(&letter->reason, 0, "%s", text);
     guest_answer(peer, letter);
@@ -283,8 +281,8 @@ void guests_close(struct peer_forwards *peer)
         list_remove(link);
         if (attachment) {
             give_back(attachment, letter);
-        } else if (letter->kind == LETTER_ANSWERED) {
-            letter_return_events(peer->attachments->node, letter);
+        } else if (letter->kind == LETTER_CALL) {
+            call_return_events(peer->attachments->service, letter_call(letter));
         }
         letter_free(letter);
     }

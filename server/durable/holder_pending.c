@@ -35,7 +35,7 @@ static bool is_listing(const struct request_pending *request)
 
 bool pending_needs_reader(const struct lease_job *job)
 {
-    const struct request_pending *request = &job->letter->request.pending;
+    const struct request_pending *request = &job->call->request.pending;
     struct group *group = job->hosting->group;
     if (request->which == PENDING_SUMMARY) {
         return group_next_to_deliver(group).number == 0;
@@ -64,7 +64,7 @@ static int append_rows(struct pending_work *work, const struct group_numbered *f
         .holder = holder,
     };
     for (uint32_t i = 0; i < found->run.count; i++, row.id.number++) {
-        if (pending_row_append(&work->job->letter->rows, &row)) {
+        if (pending_row_append(&work->job->call->rows, &row)) {
             return ERR_MEMORY;
         }
     }
@@ -170,7 +170,7 @@ static int fill_summary(struct pending_work *work)
             .holder = name_of(holder),
         };
         work->answer->count += row.count;
-        if (pending_row_append(&work->job->letter->rows, &row)) {
+        if (pending_row_append(&work->job->call->rows, &row)) {
             return ERR_MEMORY;
         }
     }
@@ -252,11 +252,11 @@ static int apply_kind(struct pending_work *work)
 
 int pending_apply(struct lease_job *job, struct reason *reason)
 {
-    const struct request_pending *request = &job->letter->request.pending;
+    const struct request_pending *request = &job->call->request.pending;
     struct pending_work work = {
         .job = job,
         .request = request,
-        .answer = &job->letter->pending,
+        .answer = &job->call->reply.pending,
         .hosting = job->hosting,
         .now = job->hosting->groups->service->now,
         .holder = holder_find_named(job->hosting, request->holder),
@@ -264,7 +264,7 @@ int pending_apply(struct lease_job *job, struct reason *reason)
     assert(job->runs.length == 0 && request->ids.length % PENDING_ID_LENGTH == 0);
     *work.answer =
         (struct reply_pending){.count = request->which == PENDING_ADD_HOLDER && !work.holder};
-    buffer_clear(&job->letter->rows);
+    buffer_clear(&job->call->rows);
     if (creates_holder(request->which)) {
         int err = holder_admit_named(job, request->holder, &work.holder, reason);
         if (err) {

@@ -45,7 +45,7 @@ static uint64_t last_in_log(const struct hosting *hosting, uint16_t actor)
 // A node that has just started may coordinate before it has the events that its predecessor leased.
 bool settle_needs_log(const struct lease_job *job)
 {
-    const struct request_settle *request = &job->letter->request.settle;
+    const struct request_settle *request = &job->call->request.settle;
     bool keeps_events = request->which == SETTLE_ACK || request->which == SETTLE_EXTEND;
     struct bytes rest = request->leases;
     while (keeps_events && rest.length > 0) {
@@ -73,7 +73,7 @@ static bool has_unread(struct group *group, struct done_range left)
 
 bool settle_needs_reader(const struct lease_job *job)
 {
-    const struct request_settle *request = &job->letter->request.settle;
+    const struct request_settle *request = &job->call->request.settle;
     struct hosting *hosting = job->hosting;
     struct bytes rest = request->leases;
     while (request->which == SETTLE_EXTEND && rest.length > 0) {
@@ -125,7 +125,7 @@ static int ack_range(struct hosting *hosting, const struct holder *holder, enum 
 static int nack_range(const struct lease_job *job, const struct holder *holder,
                       const struct done_range *range)
 {
-    const struct request_settle *request = &job->letter->request.settle;
+    const struct request_settle *request = &job->call->request.settle;
     enum group_ack_result result =
         group_nack(job->hosting->group, id_of(holder), range, duration_ms(request->delay_ms),
                    request->reason, job->hosting->groups->service->now);
@@ -154,7 +154,7 @@ static int extend_range(const struct lease_job *job, struct holder *holder, uint
 // Shortens the range to the events to which the outcome applies.
 static int settle_range(const struct lease_job *job, uint64_t number, struct done_range *range)
 {
-    enum settle_kind which = job->letter->request.settle.which;
+    enum settle_kind which = job->call->request.settle.which;
     struct holder *holder = holder_find(job->hosting, number);
     enum group_lease state = group_lease(job->hosting->group, id_of(holder), range);
     if (state == GROUP_LEASE_OTHER) {
@@ -179,7 +179,7 @@ static int settle_range(const struct lease_job *job, uint64_t number, struct don
         return nack_range(job, holder, range);
     }
     // A RETURN with a reason comes from the worker itself, which knows the events that it gives up.
-    if (holder->state == HOLDER_NAMED || job->letter->request.settle.reason.length > 0) {
+    if (holder->state == HOLDER_NAMED || job->call->request.settle.reason.length > 0) {
         groups_give_back(&holder->recipient, range);
     } else if (holder->state == HOLDER_WORKING && !holder->was_repeated) {
         holder_give_back(holder);
@@ -210,8 +210,8 @@ static int settle_run(const struct lease_job *job, const struct lease_run *run,
 
 int settle_apply(struct lease_job *job)
 {
-    struct bytes rest = job->letter->request.settle.leases;
-    struct buffer *outcomes = &job->letter->rows;
+    struct bytes rest = job->call->request.settle.leases;
+    struct buffer *outcomes = &job->call->rows;
     assert(rest.length % LEASE_LENGTH == 0);
     buffer_clear(outcomes);
     int err = buffer_reserve(outcomes, rest.length / LEASE_LENGTH);

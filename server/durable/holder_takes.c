@@ -7,6 +7,7 @@
 
 #include "proto/base/hash.h"
 #include "proto/model/numbered.h"
+#include "proto/model/request_type.h"
 #include "server/durable/holders.h"
 
 enum {
@@ -21,13 +22,13 @@ static void finish_job(struct lease_job *job, enum wire_error error, const char 
 
 static bool is_named_take(const struct lease_job *job)
 {
-    return job->letter->request.kind == REQUEST_TAKE && job->letter->request.take.is_named;
+    return job->call->request.kind == REQUEST_TAKE && job->call->request.take.is_named;
 }
 
 static uint64_t holder_number(const struct lease_job *job)
 {
     return is_named_take(job) ? holder_unused_number(job->hosting)
-                              : hash64(job->letter->request.take.holder);
+                              : hash64(job->call->request.take.holder);
 }
 
 // --- Waiting for the reader --------------------------------------------------------------------
@@ -68,7 +69,7 @@ static bool has_seen_everything(const struct lease_job *job)
 // newest series of its node, and must be here before the job selects any event.
 static bool lacks_client_writes(const struct lease_job *job)
 {
-    const struct request *request = &job->letter->request;
+    const struct request *request = &job->call->request;
     bool selects_events = is_named_take(job) || (request->kind == REQUEST_PENDING &&
                                                  request->pending.which != PENDING_ACK);
     struct event_id newest = {0};
@@ -86,7 +87,7 @@ static bool lacks_client_writes(const struct lease_job *job)
 // comes from a node that is ahead, and lacks_client_writes needs that node's cursor unchanged.
 static int require_own_events(struct lease_job *job)
 {
-    if (job->is_early || job->letter->request.kind == REQUEST_SETTLE) {
+    if (job->is_early || job->call->request.kind == REQUEST_SETTLE) {
         return 0;
     }
     return version_vector_merge(&job->need, store_port_served(job->hosting->groups->service->port));
@@ -108,15 +109,23 @@ static uint32_t lease_ms(const struct holder *holder)
 static void finish_take(struct lease_job *job)
 {
     struct hosting *hosting = job->hosting;
-    struct letter *letter = job->letter;
-    letter->taken = (struct reply_taken){
+    struct call *call = job->call;
+    kept_notice_deinit(&call->letter.gone);
+    call->letter.gone = hosting->take_notice;
+    hosting->take_notice = (struct kept_notice){0};
+    call->reply.taken = (struct reply_taken){
         .generation = hosting->generation,
         .holder = job->holder->by_number.low,
         .ack_wait_ms = lease_ms(job->holder),
+        .attempts = buffer_bytes(&call->rows),
+        .gone = call->letter.gone.notice,
     };
-    kept_notice_deinit(&letter->gone);
-    letter->gone = hosting->take_notice;
-    hosting->take_notice = (struct kept_notice){0};
+    finish_job(job, 0, "");
+}
+
+static void finish_pending(struct lease_job *job)
+{
+    job->call->reply.pending.rows = buffer_bytes(&job->call->rows);
     finish_job(job, 0, "");
 }
 
@@ -127,14 +136,14 @@ static void answer_for_named(struct lease_job *job)
     struct hosting *hosting = job->hosting;
     struct holder *named;
     struct reason reason = {TEXT_NO_MEMORY};
-    if (holder_get_named(job, job->letter->request.take.holder, &named, &reason) ||
-        holder_fill_answer(collector, job->letter)) {
+    if (holder_get_named(job, job->call->request.take.holder, &named, &reason) ||
+        holder_fill_answer(collector, job->call)) {
         finish_job(job, WIRE_BUSY, reason.text);
         groups_give_back_last(&collector->recipient, UINT32_MAX);
         return;
     }
     finish_take(job);
-    job->letter->taken.holder = named->by_number.low;
+    job->call->reply.taken.holder = named->by_number.low;
     group_move_all(hosting->group, collector->recipient.id, named->recipient.id,
                    hosting->groups->service->now);
 }
@@ -142,9 +151,9 @@ static void answer_for_named(struct lease_job *job)
 static void answer_with_events(struct lease_job *job)
 {
     struct holder *holder = job->holder;
-    int err = holder_fill_answer(holder, job->letter);
-    if (err == 0 && job->letter->request.kind == REQUEST_PENDING) {
-        finish_job(job, 0, "");
+    int err = holder_fill_answer(holder, job->call);
+    if (err == 0 && job->call->request.kind == REQUEST_PENDING) {
+        finish_pending(job);
         return;
     }
     if (err == 0) {
@@ -210,7 +219,7 @@ static bool is_batch_complete(const struct holder *holder)
         return true;
     }
     return holder->recipient.redeliveries == 0 &&
-           (holder_in_flight(holder) >= job->letter->request.take.events_max ||
+           (holder_in_flight(holder) >= job->call->request.take.events_max ||
             instant_reached(instant_add(job->since, duration_ms(BATCH_PATIENCE_MS)),
                             holder->groups->service->now) ||
             has_seen_everything(job));
@@ -274,7 +283,7 @@ static int find_place(struct lease_job *job, struct reason *reason)
         return reason_set(reason, ERR_MEMORY, TEXT_NO_MEMORY);
     }
     if (!holder) {
-        int err = holder_new(job, holder_number(job), job->letter->request.take.events_max, &holder,
+        int err = holder_new(job, holder_number(job), job->call->request.take.events_max, &holder,
                              reason);
         if (err) {
             return err;
@@ -367,6 +376,7 @@ static struct instant try_settle(struct lease_job *job)
         return next_poll(job);
     }
     int err = settle_apply(job);
+    job->call->reply.settled.outcomes = buffer_bytes(&job->call->rows);
     finish_job(job, err ? WIRE_BUSY : 0, err ? TEXT_NO_MEMORY : "");
     return INSTANT_NEVER;
 }
@@ -399,7 +409,7 @@ static struct instant try_pending(struct lease_job *job)
     }
     int err = is_applied ? 0 : pending_apply(job, &reason);
     if (err == 0 && job->runs.length == 0) {
-        finish_job(job, 0, "");
+        finish_pending(job);
     } else if (err || holder_new_reading(job, &holder, &reason)) {
         finish_job(job, WIRE_BUSY, reason.text);
     } else {
@@ -412,8 +422,8 @@ static struct instant try_pending(struct lease_job *job)
 
 void holders_submit(struct groups *groups, struct lease_job *job)
 {
-    const struct request *request = &job->letter->request;
-    struct bytes name = lease_request_name(request);
+    const struct request *request = &job->call->request;
+    struct bytes name = request_subscription_of(request);
     struct reason reason;
     struct holder *named;
     assert(!job->hosting && !groups->is_over);
@@ -503,9 +513,9 @@ struct instant holders_turn(struct hosting *hosting)
         }
         if (job->is_early) {
             due = instant_earlier(due, wait_for_log(job));
-        } else if (job->letter->request.kind == REQUEST_SETTLE) {
+        } else if (job->call->request.kind == REQUEST_SETTLE) {
             due = instant_earlier(due, try_settle(job));
-        } else if (job->letter->request.kind == REQUEST_PENDING) {
+        } else if (job->call->request.kind == REQUEST_PENDING) {
             due = instant_earlier(due, try_pending(job));
         } else {
             due = instant_earlier(due, job->holder ? wait_for_events(job) : wait_for_place(job));

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
+#include "proto/model/request_type.h"
 
 enum { NAMED_HASH_KEY = 1 }; // so that a named holder and another holder can have the same name
 
@@ -79,7 +80,7 @@ int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max
                struct holder **holder_out, struct reason *reason)
 {
     struct hosting *hosting = job->hosting;
-    const struct request *request = &job->letter->request;
+    const struct request *request = &job->call->request;
     assert(!holder_find(hosting, number));
     if (hosting->groups->holders_count >= HOLDERS_MAX) {
         return reason_set(reason, ERR_BUSY,
@@ -333,21 +334,21 @@ static int append_attempts(struct buffer *attempts, const struct letter *deliver
     return 0;
 }
 
-int holder_fill_answer(struct holder *holder, struct letter *letter)
+int holder_fill_answer(struct holder *holder, struct call *call)
 {
-    assert(!list_is_empty(&holder->deliveries) && !letter->block);
+    assert(!list_is_empty(&holder->deliveries) && !call->letter.block);
     struct block *block = block_new(BLOCK_SLICES, trim_deliveries(holder));
     if (!block) {
         return ERR_MEMORY;
     }
-    buffer_clear(&letter->rows);
+    buffer_clear(&call->rows);
     LIST_FOR_EACH(&holder->deliveries, link)
     {
         const struct letter *delivery = container_of(link, struct letter, link);
-        int err = deliver_check_rights(holder->hosting, lease_request_rights(&letter->request),
+        int err = deliver_check_rights(holder->hosting, request_rights_of(&call->request),
                                        BLOCK_SLICES, slices_of(delivery));
-        if (err == 0 && letter->request.kind == REQUEST_TAKE) {
-            err = append_attempts(&letter->rows, delivery);
+        if (err == 0 && call->request.kind == REQUEST_TAKE) {
+            err = append_attempts(&call->rows, delivery);
         }
         if (err) {
             block_unref(block);
@@ -357,9 +358,9 @@ int holder_fill_answer(struct holder *holder, struct letter *letter)
         block->length += delivery->length;
         block->events += (uint32_t)delivery->count;
     }
-    letter->block = block;
-    letter->length = block->length;
-    letter->count = block->events;
+    call->letter.block = block;
+    call->letter.length = block->length;
+    call->letter.count = block->events;
     return 0;
 }
 

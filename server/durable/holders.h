@@ -17,11 +17,11 @@ enum {
 
 // A request at the coordinator. Its owner fills in the first part, and frees `runs`.
 struct lease_job {
-    struct letter *letter;      // has the checked request, and gets the answer or the error
+    struct call *call;          // has the checked request, and gets the answer or the error
     struct version_vector need; // the reader must pass it before an empty answer
     struct instant until;       // the end of the request's wait
     uint16_t actor;             // of the node that the client is connected to
-    struct list_node *finished; // the job is appended to this list when its letter is filled
+    struct list_node *finished; // the job is appended to this list when its call is filled
 
     struct list_node link;   // of hosting.jobs, then of `finished`
     struct hosting *hosting; // NULL: the job is not waiting
@@ -79,7 +79,7 @@ bool settle_needs_log(const struct lease_job *job);
 // Whether the job extends leases of events that the group's reader has not brought yet.
 bool settle_needs_reader(const struct lease_job *job);
 
-// Applies the request and writes the outcomes into its letter. ERR_MEMORY: a part was applied.
+// Applies the request and writes the outcomes into its call. ERR_MEMORY: a part was applied.
 int settle_apply(struct lease_job *job) MUST_CHECK;
 
 // --- holder_pending.c --------------------------------------------------------------------------
@@ -87,7 +87,7 @@ int settle_apply(struct lease_job *job) MUST_CHECK;
 // Whether the answer depends on events that the group's reader may not have brought yet.
 bool pending_needs_reader(const struct lease_job *job);
 
-// Applies the request, and writes the answer into its letter. If the answer has events, it fills
+// Applies the request, and writes the answer into its call. If the answer has events, it fills
 // the job's `runs`. ERR_BUSY; ERR_MEMORY: a part was applied; both with a reason.
 int pending_apply(struct lease_job *job, struct reason *reason) MUST_CHECK;
 
@@ -131,9 +131,9 @@ void holder_drop_deliveries(struct holder *holder);
 // Reads the holder's events from the log again, into its deliveries. ERR_MEMORY.
 int holder_resend(struct holder *holder) MUST_CHECK;
 
-// Copies the deliveries into the letter, as the events of its answer. ERR_MEMORY; ERR_DENIED: the
+// Copies the deliveries into the call, as the events of its answer. ERR_MEMORY; ERR_DENIED: the
 // request's rights do not cover a parked event.
-int holder_fill_answer(struct holder *holder, struct letter *letter) MUST_CHECK;
+int holder_fill_answer(struct holder *holder, struct call *call) MUST_CHECK;
 
 // Looks for leased events that new removals have taken, so that their leases end.
 void holders_watch_gone(struct hosting *hosting);
@@ -143,10 +143,7 @@ void holders_watch_gone(struct hosting *hosting);
 // Finishes all jobs before the group ends or is reset. The holders end as recipients.
 void lease_jobs_close(struct hosting *hosting);
 
-// Return the subscription's name and the client's rights in a TAKE, SETTLE or PENDING.
-struct bytes lease_request_name(const struct request *request);
-struct bytes lease_request_rights(const struct request *request);
-
-// Takes the job out of its group and appends it to its `finished` list. `error` may be 0.
+// Takes the job out of its group and appends it to its `finished` list. `error` is 0 if the
+// reply is filled.
 void lease_job_finish(struct lease_job *job, struct groups *groups, enum wire_error error,
                       const char *text);

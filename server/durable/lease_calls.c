@@ -1,13 +1,15 @@
-// A call is a TAKE, SETTLE or PENDING on its way to the coordinator, at the client's node and, if
-// it is forwarded, again at the coordinator. A forwarded call has a channel of the link, and gets
-// exactly one answer on it. STOP only asks for that answer at once, so an answer that crosses it
-// still finds its call, which gives the events back. Repeating a request loses no event, so a call
-// whose coordinator ends or changes is simply placed again.
+// A lease call takes a TAKE, SETTLE, PENDING or SHOW to the coordinator. It exists at the client's
+// node and, if a request about leases is forwarded, again at the coordinator. A forwarded call has
+// a channel of the link, and gets exactly one answer on it. STOP only asks for that answer at once,
+// so an answer that crosses it still finds its call, which gives the events back. Repeating a
+// request loses no event, so a call whose coordinator ends or changes is simply placed again. If
+// another node does not answer a SHOW, this node does.
 
 #include <assert.h>
 #include <stdlib.h>
 
 #include "proto/model/request_type.h"
+#include "proto/model/subscription_row.h"
 #include "server/durable/attachments_state.h"
 #include "server/durable/holders.h"
 
@@ -32,7 +34,7 @@ struct lease_call {
     struct tree_node by_session; // of attachments.calls: the session's address, a serial number
     struct list_node ready_link; // of peer.calls_ready
     struct attachments *attachments;
-    struct lease_job job; // has the letter
+    struct lease_job job; // has the request and its reply
     size_t bytes;
     enum call_place place;
     struct peer_forwards *asker; // the node that has forwarded the call, or NULL
@@ -41,14 +43,13 @@ struct lease_call {
     struct buffer cursor;        // job.need, encoded for `peer`
     struct timer retry;
     uint32_t retries;
-    bool is_hurried;              // its next retry does not pause
-    enum wire_error cancel_error; // 0: the call is not cancelled
-    const char *cancel_text;      // static
+    bool is_hurried;      // its next retry does not pause
+    struct denial cancel; // its text is static; the code 0: the call is not cancelled
 };
 
 static const struct request *request_of(const struct lease_call *call)
 {
-    return &call->job.letter->request;
+    return &call->job.call->request;
 }
 
 static bool is_take(const struct lease_call *call)
@@ -56,14 +57,19 @@ static bool is_take(const struct lease_call *call)
     return request_of(call)->kind == REQUEST_TAKE;
 }
 
+static bool is_show(const struct lease_call *call)
+{
+    return request_of(call)->kind == REQUEST_SUBSCRIPTIONS;
+}
+
 static struct bytes name_of(const struct lease_call *call)
 {
-    return lease_request_name(request_of(call));
+    return request_subscription_of(request_of(call));
 }
 
 static bool has_need(const struct lease_call *call)
 {
-    return request_of(call)->kind != REQUEST_SETTLE;
+    return is_take(call) || request_of(call)->kind == REQUEST_PENDING;
 }
 
 static bool is_for_named(const struct lease_call *call)
@@ -79,24 +85,20 @@ static struct lease_call *call_of(struct tree_node *by_session)
 
 // --- Ending ------------------------------------------------------------------------------------
 
-// Takes over the letter. A RETURN that this node has made gets no answer.
+// Takes over the call.
 static void send_answer(struct attachments *attachments, struct peer_forwards *asker,
-                        struct letter *letter)
+                        struct call *call)
 {
-    letter->kind = LETTER_ANSWERED;
     if (asker) {
-        guest_answer(asker, letter);
-    } else if (letter->session) {
-        letter_reply(attachments->node, letter);
+        guest_answer(asker, &call->letter);
+    } else if (call->request.kind != REQUEST_SUBSCRIPTIONS) {
+        call_answer(attachments->node, call);
+    } else if (call_error(call) && !attachments->is_closed) {
+        call_clear_reply(call); // the coordinator does not know it yet, or cannot say
+        attachments_show(attachments, call, 0);
     } else {
-        letter_free(letter);
+        attachments_answer_show(attachments, call);
     }
-}
-
-static void set_error(struct letter *letter, enum wire_error error, const char *text)
-{
-    letter->error = error;
-    reason_set(&letter->reason, 0, "%s", text);
 }
 
 static void call_unplace(struct lease_call *call)
@@ -114,15 +116,14 @@ static void call_unplace(struct lease_call *call)
     call->place = CALL_NOWHERE;
 }
 
-// Sends the answer that the letter has, and frees the call.
+// Sends the answer that the job has, and frees the lease call.
 static void call_end(struct lease_call *call)
 {
     struct attachments *attachments = call->attachments;
-    struct letter *letter = call->job.letter;
     call_unplace(call);
-    if (call->cancel_error) {
-        letter_return_events(attachments->node, letter);
-        set_error(letter, call->cancel_error, call->cancel_text);
+    if (call->cancel.code) {
+        call_return_events(attachments->service, call->job.call);
+        call_set_error(call->job.call, call->cancel.code, call->cancel.text);
     }
     if (call->asker) {
         channel_remove(&call->asker->guest_calls, call->channel);
@@ -130,7 +131,7 @@ static void call_end(struct lease_call *call)
     tree_remove(&attachments->calls, &call->by_session);
     list_remove(&call->link);
     attachments->calls_bytes -= call->bytes;
-    send_answer(attachments, call->asker, letter);
+    send_answer(attachments, call->asker, call->job.call);
     version_vector_deinit(&call->job.need);
     buffer_deinit(&call->cursor);
     buffer_deinit(&call->job.runs);
@@ -139,7 +140,7 @@ static void call_end(struct lease_call *call)
 
 static void call_fail(struct lease_call *call, enum wire_error error, const char *text)
 {
-    set_error(call->job.letter, error, text);
+    call_set_error(call->job.call, error, text);
     call_end(call);
 }
 
@@ -194,13 +195,14 @@ static void call_place(struct lease_call *call)
 {
     struct attachments *attachments = call->attachments;
     const struct request *request = request_of(call);
-    struct bytes rights = lease_request_rights(request);
+    struct bytes rights = request_rights_of(request);
     struct reason reason = {0};
     assert(call->place == CALL_NOWHERE);
     if (attachments->is_closed || attachments->groups->is_over) {
         call_fail(call, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
         return;
     }
+    call_clear_reply(call->job.call);
     enum wire_error wrong = check_request(attachments, name_of(call), rights, NULL, &reason);
     if (wrong) {
         call_fail(call, wrong, reason.text);
@@ -216,6 +218,10 @@ static void call_place(struct lease_call *call)
         call->asker ? NULL : attachments_coordinator(attachments, name_of(call));
     if (peer) {
         call_forward(call, peer);
+        return;
+    }
+    if (is_show(call)) {
+        call_fail(call, WIRE_SHUTTING_DOWN, "the coordinator has changed"); // see send_answer
         return;
     }
     // A node that has just started may not know what was acknowledged while it was away.
@@ -236,8 +242,8 @@ static void retry_expired(struct timer *timer)
 // Whether the error may pass: the coordinator changes, or has not heard of the subscription yet.
 static bool should_retry(const struct lease_call *call)
 {
-    enum wire_error error = call->job.letter->error;
-    if (call->asker || call->cancel_error || call->attachments->is_closed ||
+    enum wire_error error = call_error(call->job.call);
+    if (is_show(call) || call->asker || call->cancel.code || call->attachments->is_closed ||
         call->retries == CALL_RETRIES_MAX) {
         return false;
     }
@@ -250,7 +256,7 @@ static bool should_retry(const struct lease_call *call)
             !list_is_empty(&call->attachments->peers));
 }
 
-// The letter has an answer or an error.
+// The reply is filled, or is an error.
 static void call_answered(struct lease_call *call)
 {
     struct service *service = call->attachments->service;
@@ -313,6 +319,9 @@ static int check_pending(const struct request_pending *pending, struct reason *r
 static int check_arguments(const struct request *request, struct reason *reason)
 {
     const struct request_take *take = &request->take;
+    if (request->kind == REQUEST_SUBSCRIPTIONS) {
+        return 0;
+    }
     if (request->kind == REQUEST_PENDING) {
         return check_pending(&request->pending, reason);
     }
@@ -351,27 +360,27 @@ static int set_need(struct lease_call *call, struct bytes after)
     return err;
 }
 
-// Returns a call that has taken over the letter, or NULL without memory.
-static struct lease_call *call_new(struct attachments *attachments, struct letter *letter,
-                                   struct peer_forwards *asker)
+// Returns a lease call that has taken over `carried`, or NULL without memory.
+static struct lease_call *lease_call_new(struct attachments *attachments, struct call *carried,
+                                         struct peer_forwards *asker)
 {
     struct lease_call *call = calloc(1, sizeof *call);
     if (!call) {
         return NULL;
     }
-    uint32_t wait_ms = letter->request.kind == REQUEST_TAKE ? letter->request.take.wait_ms : 0;
+    uint32_t wait_ms = carried->request.kind == REQUEST_TAKE ? carried->request.take.wait_ms : 0;
     call->attachments = attachments;
     call->asker = asker;
-    call->channel = letter->channel;
+    call->channel = carried->letter.channel;
     call->retry.expired = retry_expired;
-    call->bytes = sizeof *call + sizeof *letter + letter->text.capacity;
-    call->job.letter = letter;
+    call->bytes = sizeof *call + carried->size;
+    call->job.call = carried;
     call->job.until = instant_add(attachments->service->now, duration_ms(wait_ms));
     call->job.actor = asker ? asker->actor : node_actor(attachments->node);
     call->job.finished = &attachments->finished_jobs;
     list_init(&call->job.link);
     list_init(&call->ready_link);
-    call->by_session.high = (uintptr_t)letter->session;
+    call->by_session.high = (uintptr_t)carried->letter.session;
     call->by_session.low = ++attachments->calls_serial;
     tree_insert(&attachments->calls, &call->by_session);
     list_init(&call->link);
@@ -380,15 +389,15 @@ static struct lease_call *call_new(struct attachments *attachments, struct lette
     return call;
 }
 
-static void call_begin(struct attachments *attachments, struct letter *letter,
+static void call_begin(struct attachments *attachments, struct call *carried,
                        struct peer_forwards *asker, struct bytes after)
 {
     struct reason reason;
-    struct lease_call *call = call_new(attachments, letter, asker);
+    struct lease_call *call = lease_call_new(attachments, carried, asker);
     if (!call) {
-        set_error(letter, WIRE_BUSY, TEXT_NO_MEMORY);
-        send_answer(attachments, asker, letter);
-    } else if (check_arguments(&letter->request, &reason)) {
+        call_set_error(carried, WIRE_BUSY, TEXT_NO_MEMORY);
+        send_answer(attachments, asker, carried);
+    } else if (check_arguments(&carried->request, &reason)) {
         call_fail(call, WIRE_INVALID_ARGUMENT, reason.text);
     } else if (attachments->calls_bytes > CALLS_BYTES_MAX) {
         call_fail(call, WIRE_BUSY, "too many requests for events are open: try again later");
@@ -400,12 +409,23 @@ static void call_begin(struct attachments *attachments, struct letter *letter,
     }
 }
 
+void attachments_take_call(struct attachments *attachments, struct call *call)
+{
+    const struct request *request = &call->request;
+    if (request->kind != REQUEST_SUBSCRIPTIONS ||
+        (request->subscriptions.which == SUBSCRIPTIONS_SHOW &&
+         attachments_coordinator(attachments, request->subscriptions.name))) {
+        call_begin(attachments, call, NULL, bytes_of(NULL, 0));
+    } else {
+        attachments_serve(attachments, call);
+    }
+}
+
 // --- Cancelling and moving ---------------------------------------------------------------------
 
 static void call_cancel(struct lease_call *call, enum wire_error error, const char *text)
 {
-    call->cancel_error = error;
-    call->cancel_text = text;
+    call->cancel = (struct denial){error, text};
     if (call->place == CALL_SENT) {
         mark_ready(call, CALL_STOP_UNSENT);
     } else if (call->place != CALL_STOP_UNSENT && call->place != CALL_STOP_SENT) {
@@ -428,35 +448,25 @@ static void call_place_again(struct lease_call *call)
 static void call_hurry(struct lease_call *call)
 {
     struct instant now = call->attachments->service->now;
-    if (!call->cancel_error && !instant_reached(call->job.until, now)) {
+    if (!call->cancel.code && !instant_reached(call->job.until, now)) {
         call->job.until = now;
         call->is_hurried = true;
         call_place_again(call);
     }
 }
 
-static void cancel_takes(struct attachments *attachments, const struct letter *cancel)
+void lease_calls_cancel_takes(struct attachments *attachments, const struct letter *cancel)
 {
     uint64_t session = (uintptr_t)cancel->session;
     struct tree_node *node = tree_at_or_below(&attachments->calls, session, UINT64_MAX);
     while (node && node->high == session) {
         struct lease_call *call = call_of(node);
         node = node->previous;
-        if (is_take(call) && cancel->error) {
-            call_cancel(call, cancel->error, cancel->cancel_text);
+        if (is_take(call) && cancel->cancel.code) {
+            call_cancel(call, cancel->cancel.code, cancel->cancel.text);
         } else if (is_take(call)) {
             call_hurry(call);
         }
-    }
-}
-
-void lease_calls_take_letter(struct attachments *attachments, struct letter *letter)
-{
-    if (letter->kind == LETTER_CANCEL) {
-        cancel_takes(attachments, letter);
-        letter_free(letter);
-    } else {
-        call_begin(attachments, letter, NULL, bytes_of(NULL, 0));
     }
 }
 
@@ -490,8 +500,8 @@ void lease_calls_close_link(struct peer_forwards *peer)
     }
     while (peer->calls.count > 0) {
         struct lease_call *call = peer->calls.channels[0].owner;
-        set_error(call->job.letter, WIRE_SHUTTING_DOWN,
-                  "the link to the coordinator has ended: try again");
+        call_set_error(call->job.call, WIRE_SHUTTING_DOWN,
+                       "the link to the coordinator has ended: try again");
         call_answered(call);
     }
 }
@@ -543,12 +553,12 @@ int lease_calls_take_request(struct peer_forwards *peer, uint64_t channel,
     if (request->kind == REQUEST_STOP || call) {
         return 0;
     }
-    struct letter *letter = letter_of(LETTER_ASK, request);
-    if (!letter) {
+    struct call *carried = call_from(request);
+    if (!carried) {
         return ERR_MEMORY;
     }
-    letter->channel = channel;
-    call_begin(peer->attachments, letter, peer, request_after_of(request).cursor);
+    carried->letter.channel = channel;
+    call_begin(peer->attachments, carried, peer, request_after_of(request).cursor);
     return 0;
 }
 
@@ -563,7 +573,7 @@ static size_t count_slices(const struct block *block)
     return count;
 }
 
-static int copy_pending(struct letter *letter, const struct reply_pending *pending)
+static int copy_pending(struct call *call, const struct reply_pending *pending)
 {
     struct pending_row row;
     for (struct bytes rest = pending->rows; rest.length > 0;) {
@@ -571,71 +581,117 @@ static int copy_pending(struct letter *letter, const struct reply_pending *pendi
             return ERR_INVALID;
         }
     }
-    if (pending->slices.length > 0 && !letter->block) {
+    if ((pending->slices.length > 0 && !call->letter.block) ||
+        buffer_append(&call->rows, pending->rows)) {
         return ERR_MEMORY;
     }
-    letter->pending = *pending;
-    letter->pending.rows = letter->pending.slices = bytes_of(NULL, 0);
-    return buffer_append(&letter->rows, pending->rows);
+    call->reply.pending = *pending;
+    call->reply.pending.rows = buffer_bytes(&call->rows);
+    call->reply.pending.slices = bytes_of(NULL, 0);
+    return 0;
+}
+
+static int copy_settled(struct call *call, struct bytes outcomes)
+{
+    if (outcomes.length * LEASE_LENGTH != call->request.settle.leases.length) {
+        return ERR_INVALID;
+    }
+    int err = buffer_append(&call->rows, outcomes);
+    call->reply.settled.outcomes = buffer_bytes(&call->rows);
+    return err;
+}
+
+static int copy_taken(struct call *call, const struct reply_taken *taken)
+{
+    call->reply.taken = (struct reply_taken){
+        .generation = taken->generation,
+        .holder = taken->holder,
+        .ack_wait_ms = taken->ack_wait_ms,
+    };
+    if (taken->slices.length > 0 && !call->letter.block) {
+        return ERR_MEMORY;
+    }
+    if (taken->attempts.length != 4 * count_slices(call->letter.block)) {
+        return ERR_INVALID;
+    }
+    if (kept_notice_set(&call->letter.gone, &taken->gone) ||
+        buffer_append(&call->rows, taken->attempts)) {
+        return ERR_MEMORY;
+    }
+    call->reply.taken.attempts = buffer_bytes(&call->rows);
+    call->reply.taken.gone = call->letter.gone.notice;
+    return 0;
+}
+
+// A coordinator counts the lag in its own log, so the count is in doubt if that node is behind.
+static int copy_shown(const struct peer_forwards *peer, struct call *call,
+                      const struct reply *reply)
+{
+    const struct attachments *attachments = peer->attachments;
+    struct bytes rest = reply->subscriptions.rows;
+    struct subscription_row row;
+    if (buffer_append(&call->rows, rest) ||
+        buffer_append(&call->details, reply->subscriptions.consumers) ||
+        kept_notice_set(&call->letter.gone, &reply->subscriptions.gone)) {
+        return ERR_MEMORY;
+    }
+    if (coordinators_is_behind(&attachments->coordinators, peer->id, attachments->service->now) &&
+        rest.length > 0 && subscription_row_next(&rest, &row) == 0) {
+        subscription_row_set_lag(&call->rows, row.lag_events, false);
+    }
+    return 0;
 }
 
 // Returns ERR_INVALID if the reply does not fit the request, or ERR_MEMORY.
-static int copy_answer(struct letter *letter, const struct reply *reply)
+static int copy_answer(const struct peer_forwards *peer, struct call *call,
+                       const struct reply *reply)
 {
-    const struct request *request = &letter->request;
-    buffer_clear(&letter->rows);
-    if (request->kind == REQUEST_SETTLE) {
-        bool fits = reply->kind == REPLY_SETTLED &&
-                    reply->settled.outcomes.length * LEASE_LENGTH == request->settle.leases.length;
-        return fits ? buffer_append(&letter->rows, reply->settled.outcomes) : ERR_INVALID;
-    }
-    if (request->kind == REQUEST_PENDING) {
-        return reply->kind == REPLY_PENDING ? copy_pending(letter, &reply->pending) : ERR_INVALID;
-    }
-    if (reply->kind != REPLY_TAKEN) {
+    if (reply->kind != call->reply.kind) {
         return ERR_INVALID;
     }
-    letter->taken = (struct reply_taken){
-        .generation = reply->taken.generation,
-        .holder = reply->taken.holder,
-        .ack_wait_ms = reply->taken.ack_wait_ms,
-    };
-    if (reply->taken.slices.length > 0 && !letter->block) {
-        return ERR_MEMORY;
+    if (reply->kind == REPLY_TAKEN) {
+        return copy_taken(call, &reply->taken);
     }
-    if (reply->taken.attempts.length != 4 * count_slices(letter->block)) {
-        return ERR_INVALID;
+    if (reply->kind == REPLY_SETTLED) {
+        return copy_settled(call, reply->settled.outcomes);
     }
-    if (kept_notice_set(&letter->gone, &reply->taken.gone)) {
-        return ERR_MEMORY;
+    if (reply->kind == REPLY_PENDING) {
+        return copy_pending(call, &reply->pending);
     }
-    return buffer_append(&letter->rows, reply->taken.attempts);
+    assert(reply->kind == REPLY_SUBSCRIPTIONS);
+    return copy_shown(peer, call, reply);
+}
+
+static void copy_error(struct call *call, const struct reply *reply)
+{
+    struct bytes text = reply->error.text;
+    struct reason reason;
+    if (reply->error.code == WIRE_UNSUPPORTED) {
+        text = bytes_of_text(
+            "the node that coordinates this subscription is too old for leases: upgrade all nodes");
+    }
+    reason_set(&reason, 0, "%.*s",
+               text.length < REASON_LENGTH_MAX ? (int)text.length : REASON_LENGTH_MAX,
+               text.length > 0 ? (const char *)text.data : "");
+    call_set_error(call, reply->error.code != 0 ? reply->error.code : WIRE_INTERNAL, reason.text);
 }
 
 void lease_call_take_reply(struct lease_call *call, const struct reply *reply, struct block *events)
 {
-    struct letter *letter = call->job.letter;
-    set_error(letter, 0, "");
-    letter->block = events;
-    letter->length = events ? events->length : 0;
-    letter->count = events ? events->events : 0;
-    if (reply->kind == REPLY_ERROR && reply->error.code == WIRE_UNSUPPORTED) {
-        set_error(
-            letter, WIRE_UNSUPPORTED,
-            "the node that coordinates this subscription is too old for leases: upgrade all nodes");
+    struct call *carried = call->job.call;
+    carried->letter.block = events;
+    carried->letter.length = events ? events->length : 0;
+    carried->letter.count = events ? events->events : 0;
+    int err = reply->kind == REPLY_ERROR ? 0 : copy_answer(call->peer, carried, reply);
+    if (err) {
+        call_return_events(call->attachments->service, carried);
+        block_unref(carried->letter.block); // those of a PENDING are not given back
+        carried->letter.block = NULL;
+        call_set_error(carried, err == ERR_MEMORY ? WIRE_BUSY : WIRE_INTERNAL,
+                       err == ERR_MEMORY ? TEXT_NO_MEMORY
+                                         : "the coordinator's answer is malformed");
     } else if (reply->kind == REPLY_ERROR) {
-        struct bytes text = reply->error.text;
-        letter->error = reply->error.code != 0 ? reply->error.code : WIRE_INTERNAL;
-        reason_set(&letter->reason, 0, "%.*s",
-                   text.length < REASON_LENGTH_MAX ? (int)text.length : REASON_LENGTH_MAX,
-                   text.length > 0 ? (const char *)text.data : "");
-    } else {
-        int err = copy_answer(letter, reply);
-        if (err) {
-            letter_return_events(call->attachments->node, letter);
-            set_error(letter, err == ERR_MEMORY ? WIRE_BUSY : WIRE_INTERNAL,
-                      err == ERR_MEMORY ? TEXT_NO_MEMORY : "the coordinator's answer is malformed");
-        }
+        copy_error(carried, reply);
     }
     call_answered(call);
 }

@@ -4,22 +4,6 @@
 
 static const char TEXT_MOVED[] = "the subscription moved to another node, or was reset: try again";
 
-struct bytes lease_request_name(const struct request *request)
-{
-    if (request->kind == REQUEST_PENDING) {
-        return request->pending.name;
-    }
-    return request->kind == REQUEST_TAKE ? request->take.name : request->settle.name;
-}
-
-struct bytes lease_request_rights(const struct request *request)
-{
-    if (request->kind == REQUEST_PENDING) {
-        return request->pending.rights;
-    }
-    return request->kind == REQUEST_TAKE ? request->take.rights : request->settle.rights;
-}
-
 void lease_job_finish(struct lease_job *job, struct groups *groups, enum wire_error error,
                       const char *text)
 {
@@ -28,8 +12,9 @@ void lease_job_finish(struct lease_job *job, struct groups *groups, enum wire_er
     }
     job->holder = NULL;
     job->hosting = NULL;
-    job->letter->error = error;
-    reason_set(&job->letter->reason, 0, "%s", text);
+    if (error) {
+        call_set_error(job->call, error, text);
+    }
     list_remove(&job->link);
     list_append(job->finished, &job->link);
     service_wake(groups->service);

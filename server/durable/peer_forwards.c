@@ -14,8 +14,6 @@ void peer_forwards_init(struct peer_forwards *peer, struct attachments *attachme
     list_init(&peer->link);
     list_init(&peer->ends);
     list_init(&peer->ready);
-    list_init(&peer->asks);
-    list_init(&peer->asked);
     list_init(&peer->calls_ready);
     list_init(&peer->outbox);
     list_append(&attachments->peers, &peer->link);

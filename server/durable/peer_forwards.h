@@ -37,14 +37,11 @@ struct peer_forwards {
     struct list_node ends; // outbox of struct channel_end, in order
     struct close_request close;
 
-    struct channel_table own;    // attachments of this node's consumers
-    struct channel_table guests; // attachments of the other side's
-    uint64_t channel_last;       // of this side
-    struct list_node ready;      // attachments of `own` that have something to say
-    struct list_node asks;       // letters: requests without a consumer, to be sent
-    struct list_node asked;      // and not answered
-    uint32_t asks_count;
-    struct channel_table calls;       // TAKE and SETTLE of this node's clients
+    struct channel_table own;         // attachments of this node's consumers
+    struct channel_table guests;      // attachments of the other side's
+    uint64_t channel_last;            // of this side
+    struct list_node ready;           // attachments of `own` that have something to say
+    struct channel_table calls;       // lease calls of this node's clients
     struct channel_table guest_calls; // those of the other side's clients
     struct list_node calls_ready;     // those of `calls` that have a message to send
     struct list_node outbox;          // letters to the other side's consumers

@@ -20,7 +20,7 @@ enum erase_stage {
 struct erasing {
     struct list_node link;
     struct retention *retention;
-    struct letter *letter;
+    struct call *call;
     enum erase_stage stage;
     struct retention_read reading;
     struct version_vector taken; // includes every event that the removal takes
@@ -42,14 +42,14 @@ static void fail_request(struct erasing *erasing, enum wire_error error, const c
 {
     struct reason text;
     reason_set(&text, 0, "the erasure is not confirmed: %s", why);
-    retention_refuse(erasing->retention, erasing->letter, error, text.text);
+    retention_refuse(erasing->retention, erasing->call, error, text.text);
     erasing_free(erasing);
 }
 
 static void check_sweep(struct erasing *erasing)
 {
     struct node *node = erasing->retention->service->node;
-    struct letter *letter = erasing->letter;
+    struct call *call = erasing->call;
     struct reason why;
     int result = store_erasure_result(node->store, erasing->serial, &why);
     if (result == STORE_ERASING) {
@@ -59,9 +59,8 @@ static void check_sweep(struct erasing *erasing)
         fail_request(erasing, WIRE_INTERNAL, why.text);
         return;
     }
-    letter->kind = LETTER_ANSWERED;
-    letter->removed = (struct reply_removed){.id = letter->request.erase.removal};
-    letter_reply(node, letter);
+    call->reply.removed.id = call->request.erase.removal;
+    call_answer(node, call);
     erasing_free(erasing);
 }
 
@@ -173,7 +172,7 @@ static void check_removal(struct erasing *erasing)
 {
     struct retention *retention = erasing->retention;
     const struct version_vector *held = store_port_vector(retention->service->port);
-    struct event_id id = erasing->letter->request.erase.removal;
+    struct event_id id = erasing->call->request.erase.removal;
     struct read *read = &erasing->reading.read;
     if (!version_vector_covers(held, id)) {
         if (!timer_is_set(&erasing->timer)) {
@@ -220,30 +219,30 @@ static void timed_out(struct timer *timer)
     service_wake(container_of(timer, struct erasing, timer)->retention->service);
 }
 
-void erases_take_request(struct retention *retention, struct letter *letter)
+void erases_take_request(struct retention *retention, struct call *call)
 {
-    const struct request_erase *request = &letter->request.erase;
+    const struct request_erase *request = &call->request.erase;
     struct service *service = retention->service;
     struct event_id id = request->removal;
-    assert(letter->request.kind == REQUEST_ERASE);
+    assert(call->request.kind == REQUEST_ERASE);
     if (id.counter == 0 || id.counter > COUNTER_MAX || id.actor == 0) {
-        retention_refuse(retention, letter, WIRE_INVALID_ID,
+        retention_refuse(retention, call, WIRE_INVALID_ID,
                          "an id needs a counter and an actor, both above 0");
         return;
     }
     if (retention->erases_count == ERASES_MAX) {
-        retention_refuse(retention, letter, WIRE_BUSY,
+        retention_refuse(retention, call, WIRE_BUSY,
                          "too many clients wait for an erasure at this node: try again");
         return;
     }
     struct erasing *erasing = malloc(sizeof *erasing);
     if (!erasing) {
-        retention_refuse(retention, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        retention_refuse(retention, call, WIRE_BUSY, TEXT_NO_MEMORY);
         return;
     }
     *erasing = (struct erasing){
         .retention = retention,
-        .letter = letter,
+        .call = call,
         .reading.done = removal_found,
         .timer.expired = timed_out,
     };

@@ -12,7 +12,7 @@ enum { POLICY_REQUESTS_MAX = 64, DRY_RUNS_MAX = 4 };
 struct policy_request {
     struct list_node link;
     struct retention *retention;
-    struct letter *letter;
+    struct call *call;
     struct enforcement *dry_run; // NULL for a change
     struct event_writer writer;
     struct timer timer; // is set while the answer waits for the members
@@ -29,17 +29,16 @@ static void request_free(struct policy_request *request)
 
 static void refuse_request(struct policy_request *request, enum wire_error error, const char *text)
 {
-    retention_refuse(request->retention, request->letter, error, text);
+    retention_refuse(request->retention, request->call, error, text);
     request_free(request);
 }
 
-// The letter's reason has the remark.
-static void send_reply(struct retention *retention, struct letter *letter)
+// The reason of the call's letter has the remark.
+static void send_reply(struct retention *retention, struct call *call)
 {
-    letter->kind = LETTER_ANSWERED;
-    letter->retention.text = bytes_of_text(letter->reason.text);
-    letter->retention.rows = buffer_bytes(&letter->rows);
-    letter_reply(retention->service->node, letter);
+    call->reply.retention.text = bytes_of_text(call->letter.reason.text);
+    call->reply.retention.rows = buffer_bytes(&call->rows);
+    call_answer(retention->service->node, call);
 }
 
 // --- Changes -------------------------------------------------------------------------------------
@@ -51,12 +50,12 @@ static void answer_change(struct policy_request *request)
     uint16_t actor = retention_next_unreached(request->retention, change, &next);
     if (actor != 0) {
         bool has_more = retention_next_unreached(request->retention, change, &next);
-        reason_set(&request->letter->reason, 0,
+        reason_set(&request->call->letter.reason, 0,
                    "the change has not reached actor %u%s yet. A member follows its old policies "
                    "until it is linked again; if its disk is full, run this command there too",
                    actor, has_more ? " and other members" : "");
     }
-    send_reply(request->retention, request->letter);
+    send_reply(request->retention, request->call);
     request_free(request);
 }
 
@@ -97,7 +96,7 @@ static void change_written(struct event_writer *writer, int err)
 
 static void begin_change(struct policy_request *request)
 {
-    const struct request_retention *asked = &request->letter->request.retention;
+    const struct request_retention *asked = &request->call->request.retention;
     const struct policy deletion = {.glob = asked->policy.glob};
     struct buffer data = {0};
     if (policy_encode(asked->which == RETENTION_SET ? &asked->policy : &deletion, &data) ||
@@ -114,7 +113,7 @@ static void begin_change(struct policy_request *request)
 static void step_dry_run(struct policy_request *request)
 {
     struct enforcement *dry_run = request->dry_run;
-    struct letter *letter = request->letter;
+    struct call *call = request->call;
     if (request->retention->is_over) {
         refuse_request(request, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
         return;
@@ -127,18 +126,19 @@ static void step_dry_run(struct policy_request *request)
         refuse_request(request, WIRE_BUSY, TEXT_NO_MEMORY);
         return;
     }
-    letter->retention.count = dry_run->count;
-    letter->retention.count.is_at_least |= dry_run->scan.was_cut_short;
+    call->reply.retention.count = dry_run->count;
+    call->reply.retention.count.is_at_least |= dry_run->scan.was_cut_short;
     // A log that cannot be counted must not keep an administrator from setting the policy.
     if (result != 0) {
-        letter->retention.count.is_at_least = true;
-        reason_set(&letter->reason, 0, "the count has ended early: %s", dry_run->scan.reason.text);
+        call->reply.retention.count.is_at_least = true;
+        reason_set(&call->letter.reason, 0, "the count has ended early: %s",
+                   dry_run->scan.reason.text);
     } else if (dry_run->policy.age_ms != 0 && dry_run->age.now_ms == 0) {
-        reason_set(&letter->reason, 0,
+        reason_set(&call->letter.reason, 0,
                    "the count leaves out the age, because this node does not trust its clock yet: "
                    "see `weir status`");
     }
-    send_reply(request->retention, letter);
+    send_reply(request->retention, call);
     request_free(request);
 }
 
@@ -209,17 +209,17 @@ static enum wire_error check_room(const struct retention *retention, bool is_dry
     return WIRE_BUSY;
 }
 
-static void begin_request(struct retention *retention, struct letter *letter)
+static void begin_request(struct retention *retention, struct call *call)
 {
-    const struct request_retention *asked = &letter->request.retention;
+    const struct request_retention *asked = &call->request.retention;
     struct policy_request *request = malloc(sizeof *request);
     if (!request) {
-        retention_refuse(retention, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        retention_refuse(retention, call, WIRE_BUSY, TEXT_NO_MEMORY);
         return;
     }
     *request = (struct policy_request){
         .retention = retention,
-        .letter = letter,
+        .call = call,
         .writer.done = change_written,
         .timer.expired = waited_enough,
     };
@@ -232,24 +232,22 @@ static void begin_request(struct retention *retention, struct letter *letter)
     }
 }
 
-static void answer_list(struct retention *retention, struct letter *letter)
+static void answer_list(struct retention *retention, struct call *call)
 {
-    if (policies_list(retention, letter->request.retention.policy.glob, &letter->rows)) {
-        retention_refuse(retention, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+    if (policies_list(retention, call->request.retention.policy.glob, &call->rows)) {
+        retention_refuse(retention, call, WIRE_BUSY, TEXT_NO_MEMORY);
     } else {
-        send_reply(retention, letter);
+        send_reply(retention, call);
     }
 }
 
-void policy_requests_take(struct retention *retention, struct letter *letter)
+void policy_requests_take(struct retention *retention, struct call *call)
 {
-    const struct request_retention *asked = &letter->request.retention;
+    const struct request_retention *asked = &call->request.retention;
     struct reason why_not;
     enum wire_error error = retention_check_node(retention, &why_not);
-    letter->retention = (struct reply_retention){0};
-    reason_clear(&letter->reason);
     if (asked->which == RETENTION_LIST && (!error || retention->policies.count > 0)) {
-        answer_list(retention, letter);
+        answer_list(retention, call);
         return;
     }
     if (!error) {
@@ -259,8 +257,8 @@ void policy_requests_take(struct retention *retention, struct letter *letter)
         error = check_room(retention, asked->is_dry_run, &why_not);
     }
     if (error) {
-        retention_refuse(retention, letter, error, why_not.text);
+        retention_refuse(retention, call, error, why_not.text);
     } else {
-        begin_request(retention, letter);
+        begin_request(retention, call);
     }
 }

@@ -34,7 +34,7 @@ enum remove_stage {
 struct removing {
     struct list_node link;
     struct retention *retention;
-    struct letter *letter;
+    struct call *call;
     enum remove_stage stage;
     struct retention_read reading;
     struct event_writer writer;
@@ -68,7 +68,7 @@ static void removing_free(struct removing *removing)
 
 static void refuse_request(struct removing *removing, enum wire_error error, const char *text)
 {
-    retention_refuse(removing->retention, removing->letter, error, text);
+    retention_refuse(removing->retention, removing->call, error, text);
     removing_free(removing);
 }
 
@@ -79,10 +79,9 @@ static void refuse_without_memory(struct removing *removing)
 
 static void answer_request(struct removing *removing)
 {
-    struct letter *letter = removing->letter;
-    letter->kind = LETTER_ANSWERED;
-    letter->removed.unreached = buffer_bytes(&letter->rows);
-    letter_reply(removing->retention->service->node, letter);
+    struct call *call = removing->call;
+    call->reply.removed.unreached = buffer_bytes(&call->rows);
+    call_answer(removing->retention->service->node, call);
     removing_free(removing);
 }
 
@@ -108,7 +107,7 @@ static int list_unreached(struct removing *removing)
         (actor = retention_next_unreached(removing->retention, written_removal(removing), &next))) {
         uint8_t bytes[2];
         store_be16(bytes, actor);
-        if (buffer_append(&removing->letter->rows, bytes_of(bytes, sizeof bytes))) {
+        if (buffer_append(&removing->call->rows, bytes_of(bytes, sizeof bytes))) {
             return ERR_MEMORY;
         }
     }
@@ -155,7 +154,7 @@ static void check_spreading(struct removing *removing)
         !retention_is_spread(retention, written_removal(removing))) {
         return;
     }
-    if (!removing->letter->request.remove.is_now) {
+    if (!removing->call->request.remove.is_now) {
         answer_written(removing);
         return;
     }
@@ -182,7 +181,7 @@ static void removal_written(struct event_writer *writer, int err)
         refuse_request(removing, WIRE_UNKNOWN_OUTCOME, text.text);
         return;
     }
-    removing->letter->removed.id = writer->first;
+    removing->call->reply.removed.id = writer->first;
     removing->stage = REMOVE_SPREADING;
     removing->serial = store_port_gone_serial(service->port);
     if (retention->is_over) {
@@ -206,7 +205,7 @@ static void write_removal(struct removing *removing)
     enum wire_error error = retention_check_removal(removing->retention, &why_not);
     if (error) {
         refuse_request(removing, error, why_not.text);
-    } else if (removing->letter->request.remove.is_dry_run) {
+    } else if (removing->call->request.remove.is_dry_run) {
         answer_request(removing);
     } else if (event_writer_add_removal(&removing->writer, &removing->removal) ||
                (!is_empty(&removing->behind_seals) &&
@@ -302,7 +301,7 @@ static void event_found(struct retention_read *reading)
     int err = slice_next(&rest, &slice);
     assert(err == 0);
     event_next_trusted(&slice.events, &event);
-    removing->letter->removed.count =
+    removing->call->reply.removed.count =
         (struct removal_count){.events = 1, .bytes = event.encoded.length};
     if (set_name(removing, event.name) ||
         counted_events_describe_one(&removing->counted, id, &removing->removal) ||
@@ -337,7 +336,7 @@ static void name_looked_up(struct retention_read *reading)
 // '?' and '[' are no such sign: they are common in real names, such as URLs.
 static bool may_be_pattern(const struct removing *removing)
 {
-    const struct removal_count *count = &removing->letter->removed.count;
+    const struct removal_count *count = &removing->call->reply.removed.count;
     struct bytes name = buffer_bytes(&removing->name);
     return memchr(name.data, '*', name.length) && count->events == 0 && !count->is_at_least &&
            removing->counted.repeated.count == 0;
@@ -362,7 +361,7 @@ static void look_up_name(struct removing *removing)
 static void count_step_done(struct retention_read *reading)
 {
     struct removing *removing = container_of(reading, struct removing, reading);
-    struct removal_count *count = &removing->letter->removed.count;
+    struct removal_count *count = &removing->call->reply.removed.count;
     struct read *read = &reading->read;
     bool is_done = read->result == 0 && read->done;
     if (counted_events_add(&removing->counted, read, count)) {
@@ -420,15 +419,16 @@ static int judge_tally(struct removing *removing, const struct tally *tally)
     if (version_vector_set(&removing->judged, tally->actor, last)) {
         return ERR_MEMORY;
     }
-    if (tally->timestamp_ms >= removing->letter->request.remove.before_time_ms) {
+    if (tally->timestamp_ms >= removing->call->request.remove.before_time_ms) {
         return 0;
     }
     if (position_add(position, tally->actor, first, last)) {
         return ERR_MEMORY;
     }
     if (version_vector_get(&position->vector, tally->actor) < last) { // count_events omits ranges
-        removing->letter->removed.count.events += (unsigned)__builtin_popcountll(tally->positions);
-        removing->letter->removed.count.bytes += tally->bytes;
+        removing->call->reply.removed.count.events +=
+            (unsigned)__builtin_popcountll(tally->positions);
+        removing->call->reply.removed.count.bytes += tally->bytes;
     }
     return 0;
 }
@@ -484,7 +484,7 @@ static void time_found(struct retention_read *reading)
     if (!may_go_on(removing)) {
         return;
     }
-    removing->behind_seals.due_ms = removing->letter->request.remove.before_time_ms;
+    removing->behind_seals.due_ms = removing->call->request.remove.before_time_ms;
     if (version_vector_copy(&removing->judged, &read->vector) ||
         cut_at_seals(retention, &removing->judged) ||
         position_cover(&removing->removal.position, &removing->judged) ||
@@ -581,7 +581,7 @@ static uint64_t members_time_ms(struct retention *retention)
 // Returns false after it has answered the request, because its time may come from a fast clock.
 static bool accepts_clock(struct removing *removing, uint64_t members_ms)
 {
-    uint64_t clock_ms = removing->letter->request.remove.clock_ms;
+    uint64_t clock_ms = removing->call->request.remove.clock_ms;
     if (clock_ms <= members_ms || clock_ms - members_ms <= CLOCK_LEAD_MS_MAX) {
         return true;
     }
@@ -606,7 +606,7 @@ static void find_time_when_caught_up(struct removing *removing)
 {
     struct retention *retention = removing->retention;
     struct service *service = retention->service;
-    const struct request_remove *request = &removing->letter->request.remove;
+    const struct request_remove *request = &removing->call->request.remove;
     struct read *read = &removing->reading.read;
     uint64_t members_ms = members_time_ms(retention);
     bool lags = !version_vector_includes(store_port_vector(service->port), &removing->awaited);
@@ -621,7 +621,7 @@ static void find_time_when_caught_up(struct removing *removing)
     }
     removing->stage = REMOVE_IN_STORE;
     removing->is_partial = lags;
-    removing->letter->removed.count.is_at_least = lags;
+    removing->call->reply.removed.count.is_at_least = lags;
     read_init(read, READ_START);
     read->start = START_TIME;
     read->time_ms = request->before_time_ms;
@@ -643,7 +643,7 @@ static void await_timestamps(struct removing *removing)
 
 static void find_events(struct removing *removing)
 {
-    const struct request_remove *request = &removing->letter->request.remove;
+    const struct request_remove *request = &removing->call->request.remove;
     struct read *read = &removing->reading.read;
     if (!event_id_is_none(request->event)) {
         read_init(read, READ_EVENT);
@@ -705,30 +705,30 @@ void removes_turn(struct retention *retention)
     }
 }
 
-void removes_take_request(struct retention *retention, struct letter *letter)
+void removes_take_request(struct retention *retention, struct call *call)
 {
     struct reason why_not;
-    enum wire_error error = check_request(&letter->request.remove, &why_not);
+    enum wire_error error = check_request(&call->request.remove, &why_not);
     if (!error) {
         error = retention_check_removal(retention, &why_not);
     }
     if (error) {
-        retention_refuse(retention, letter, error, why_not.text);
+        retention_refuse(retention, call, error, why_not.text);
         return;
     }
     if (retention->removes_count == REMOVES_MAX) {
-        retention_refuse(retention, letter, WIRE_BUSY,
+        retention_refuse(retention, call, WIRE_BUSY,
                          "too many removals are under way at this node: try again");
         return;
     }
     struct removing *removing = malloc(sizeof *removing);
     if (!removing) {
-        retention_refuse(retention, letter, WIRE_BUSY, TEXT_NO_MEMORY);
+        retention_refuse(retention, call, WIRE_BUSY, TEXT_NO_MEMORY);
         return;
     }
     *removing = (struct removing){
         .retention = retention,
-        .letter = letter,
+        .call = call,
         .writer.done = removal_written,
         .removal.is_erasure = true,
         .behind_seals = {.is_erasure = true, .is_behind_seals = true},

@@ -64,14 +64,14 @@ int retention_take_event(struct retention *retention, struct bytes name, struct 
     return 0;
 }
 
-void retention_take_request(struct retention *retention, struct letter *letter)
+void retention_take_request(struct retention *retention, struct call *call)
 {
-    if (letter->request.kind == REQUEST_REMOVE) {
-        removes_take_request(retention, letter);
-    } else if (letter->request.kind == REQUEST_ERASE) {
-        erases_take_request(retention, letter);
+    if (call->request.kind == REQUEST_REMOVE) {
+        removes_take_request(retention, call);
+    } else if (call->request.kind == REQUEST_ERASE) {
+        erases_take_request(retention, call);
     } else {
-        policy_requests_take(retention, letter);
+        policy_requests_take(retention, call);
     }
 }
 
@@ -142,13 +142,10 @@ enum wire_error retention_check_removal(const struct retention *retention, struc
     return WIRE_REFUSED; // a retry at another node could take another event with that id
 }
 
-void retention_refuse(struct retention *retention, struct letter *letter, enum wire_error error,
+void retention_refuse(struct retention *retention, struct call *call, enum wire_error error,
                       const char *text)
 {
-    letter->kind = LETTER_ANSWERED;
-    letter->error = error;
-    reason_set(&letter->reason, 0, "%s", text);
-    letter_reply(retention->service->node, letter);
+    call_refuse(retention->service->node, call, error, text);
 }
 
 static bool is_reached(const struct replica_member *member, struct spreading_event event)

@@ -7,7 +7,7 @@
 
 struct alarm_set;
 struct append;
-struct letter;
+struct call;
 struct read;
 struct replica;
 struct retention;
@@ -53,8 +53,8 @@ void retention_take_pace(struct retention *retention, uint16_t actor, uint64_t p
 
 void retention_raise_alarms(const struct retention *retention, struct alarm_set *set);
 
-// Takes over a letter with REMOVE or RETENTION, and answers it, now or later.
-void retention_take_request(struct retention *retention, struct letter *letter);
+// Takes over a call with REMOVE, ERASE or RETENTION, and answers it, now or later.
+void retention_take_request(struct retention *retention, struct call *call);
 
 // Call it in every turn of the first loop, after the log's news.
 // `is_repairing`: the store has a repaired chunk that this loop has not read yet.

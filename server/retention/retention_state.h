@@ -5,7 +5,7 @@
 #include "server/retention/event_writer.h"
 #include "server/retention/retention.h"
 #include "server/retention/retention_read.h"
-#include "server/session/letter.h"
+#include "server/session/call.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 
@@ -172,8 +172,8 @@ enum wire_error retention_check_node(const struct retention *retention, struct r
 // the branch name other events on the other nodes.
 enum wire_error retention_check_removal(const struct retention *retention, struct reason *why_not);
 
-// Answers the letter with an error, and gives it back to its loop.
-void retention_refuse(struct retention *retention, struct letter *letter, enum wire_error error,
+// Answers the call with an error, and gives it back to its loop.
+void retention_refuse(struct retention *retention, struct call *call, enum wire_error error,
                       const char *text);
 
 // A member is reached when it holds the event. A removal must also have taken effect there.
@@ -215,7 +215,7 @@ bool policies_are_known(const struct retention *retention);
 
 // --- policy_requests.c ---------------------------------------------------------------------------
 
-void policy_requests_take(struct retention *retention, struct letter *letter);
+void policy_requests_take(struct retention *retention, struct call *call);
 void policy_requests_turn(struct retention *retention);
 
 // --- keeper.c ------------------------------------------------------------------------------------
@@ -251,12 +251,12 @@ void keeper_clock_turn(struct retention *retention);
 
 // --- remove.c ------------------------------------------------------------------------------------
 
-void removes_take_request(struct retention *retention, struct letter *letter);
+void removes_take_request(struct retention *retention, struct call *call);
 void removes_turn(struct retention *retention);
 
 // --- erase.c -------------------------------------------------------------------------------------
 
-void erases_take_request(struct retention *retention, struct letter *letter);
+void erases_take_request(struct retention *retention, struct call *call);
 void erases_turn(struct retention *retention);
 
 // --- parked_copies.c -----------------------------------------------------------------------------

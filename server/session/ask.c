@@ -1,5 +1,5 @@
 // An ask waits in its session until the node holds its `after`. Then the first loop owns its
-// letter, and the session stays until that letter comes back as the answer.
+// call, and the session stays until that call comes back.
 
 #include "server/session/ask.h"
 
@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "proto/model/request_type.h"
+#include "server/session/metrics.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
@@ -15,7 +16,7 @@
 struct waiting_ask {
     struct list_node link; // of the session's
     struct waiter waiter;
-    struct letter *letter;
+    struct call *call;
 };
 
 void ask_answer_no_memory(struct session *session, uint64_t id)
@@ -42,15 +43,24 @@ static void ask_free(struct waiting_ask *ask)
 {
     list_remove(&ask->link);
     waiter_deinit(&ask->waiter);
-    letter_free(ask->letter);
+    if (ask->call) {
+        letter_free(&ask->call->letter);
+    }
     free(ask);
+}
+
+static void send_call(struct session *session, struct call *call)
+{
+    call->letter.session = session;
+    call_send(session->service, call);
+    session_launched(session);
 }
 
 static void post_ask(struct waiting_ask *ask)
 {
-    struct session *session = ask->letter->session;
-    uint64_t id = ask->letter->request.id;
-    bool is_take = ask->letter->request.kind == REQUEST_TAKE;
+    struct session *session = ask->waiter.session;
+    uint64_t id = ask->call->request.id;
+    bool is_take = ask->call->request.kind == REQUEST_TAKE;
     if (is_take && !session->takes_cancel) {
         session->takes_cancel = letter_new(LETTER_CANCEL);
     }
@@ -60,10 +70,10 @@ static void post_ask(struct waiting_ask *ask)
         session_answer_error(session, id, WIRE_BUSY,
                              "this connection has %d open TAKEs: wait for their answers",
                              SESSION_TAKES_MAX);
-    } else if (letter_send(session->service->node, ask->letter)) {
-        ask->letter = NULL;
+    } else if (session->service->node->mailbox) {
+        send_call(session, ask->call);
+        ask->call = NULL;
         session->takes_open += is_take;
-        session_launched(session);
     } else {
         ask_answer_closed(session, id);
     }
@@ -77,8 +87,8 @@ static void ask_resolved(struct waiter *waiter, int result)
         post_ask(ask);
         return;
     }
-    session_answer_error(ask->letter->session, ask->letter->request.id, ask_wait_error(result),
-                         "%s", ask_wait_text(result));
+    session_answer_error(waiter->session, ask->call->request.id, ask_wait_error(result), "%s",
+                         ask_wait_text(result));
     ask_free(ask);
 }
 
@@ -91,9 +101,9 @@ void ask_submit(struct session *session, const struct request *request)
     }
     list_init(&ask->link);
     waiter_init(&ask->waiter, session, ask_resolved);
-    ask->letter = letter_of_client(session, LETTER_ASK, request);
+    ask->call = ask_call_new(session, request);
     const struct request_after after = request_after_of(request);
-    int err = ask->letter ? waiter_take_after(&ask->waiter, &after) : ERR_MEMORY;
+    int err = ask->call ? waiter_take_after(&ask->waiter, &after) : ERR_MEMORY;
     bool waits = err == 0 && !waiter_is_covered(&ask->waiter);
     if (waits) {
         err = waiter_begin(&ask->waiter);
@@ -103,36 +113,46 @@ void ask_submit(struct session *session, const struct request *request)
         ask_answer_not_waiting(session, request->id, err);
         return;
     }
-    ask->letter->service = session->service;
-    ask->letter->session = session;
-    ask->letter->until = ask->waiter.deadline;
+    ask->call->until = ask->waiter.deadline;
     list_append(&session->asks, &ask->link);
     if (!waits) {
         post_ask(ask);
     }
 }
 
+// The server's own questions travel as a LIST, so that front ends get an ordinary reply.
+static int ask_inside(struct session *session, uint64_t id, enum awaited awaited,
+                      bool wants_backlogs)
+{
+    const struct request request = {
+        .kind = REQUEST_SUBSCRIPTIONS, .id = id, .subscriptions.which = SUBSCRIPTIONS_LIST};
+    if (session_admit(session)) {
+        return ERR_MEMORY;
+    }
+    if (!session->service->node->mailbox) {
+        ask_answer_closed(session, id);
+        return 0;
+    }
+    struct call *call = call_from(&request);
+    if (!call) {
+        session->open_requests--;
+        return ERR_MEMORY;
+    }
+    call->awaited = awaited;
+    call->wants_backlogs = wants_backlogs;
+    send_call(session, call);
+    return 0;
+}
+
 int session_await_members(struct session *session, uint64_t id, enum awaited awaited)
 {
     assert(awaited != AWAITED_NOTHING);
-    const struct request request = {
-        .kind = REQUEST_SUBSCRIPTIONS, .id = id, .subscriptions.which = SUBSCRIPTIONS_LIST};
-    struct letter *letter = letter_of(LETTER_ASK, &request);
-    if (!letter || session_admit(session)) {
-        letter_free(letter);
-        return ERR_MEMORY;
-    }
-    letter->service = session->service;
-    letter->session = session;
-    letter->until = INSTANT_NEVER;
-    letter->awaited = awaited;
-    if (letter_send(session->service->node, letter)) {
-        session_launched(session);
-    } else {
-        letter_free(letter);
-        ask_answer_closed(session, id);
-    }
-    return 0;
+    return ask_inside(session, id, awaited, false);
+}
+
+int session_ask_backlogs(struct session *session, uint64_t id)
+{
+    return ask_inside(session, id, AWAITED_NOTHING, true);
 }
 
 void asks_cancel_takes(struct session *session, enum wire_error error, const char *text)
@@ -143,9 +163,8 @@ void asks_cancel_takes(struct session *session, enum wire_error error, const cha
     }
     session->takes_cancel = NULL;
     letter->session = session;
-    letter->error = error;
-    letter->cancel_text = text;
-    if (!letter_send(session->service->node, letter)) {
+    letter->cancel = (struct denial){error, text};
+    if (!letter_send(session->service, letter)) {
         letter_free(letter); // the first loop has closed, and answers them anyway
     }
 }
@@ -159,7 +178,7 @@ void session_hurry_takes(struct session *session)
 {
     LIST_FOR_EACH(&session->asks, link)
     {
-        struct request *request = &container_of(link, struct waiting_ask, link)->letter->request;
+        struct request *request = &container_of(link, struct waiting_ask, link)->call->request;
         if (request->kind == REQUEST_TAKE) {
             request->take.wait_ms = 0;
         }
@@ -169,7 +188,7 @@ void session_hurry_takes(struct session *session)
         return; // without memory, they wait until the session is closed
     }
     letter->session = session;
-    if (!letter_send(session->service->node, letter)) {
+    if (!letter_send(session->service, letter)) {
         letter_free(letter);
     }
 }
@@ -179,7 +198,7 @@ void asks_deny(struct session *session, const struct denial *why)
     LIST_FOR_EACH(&session->asks, link)
     {
         struct waiting_ask *ask = container_of(link, struct waiting_ask, link);
-        session_answer_error(session, ask->letter->request.id, why->code, "%s", why->text);
+        session_answer_error(session, ask->call->request.id, why->code, "%s", why->text);
         ask_free(ask);
     }
     asks_cancel_takes(session, why->code, why->text);

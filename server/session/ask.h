@@ -1,7 +1,7 @@
 // Asks: the requests of a session that the first loop answers and that need no attached consumer.
 #pragma once
 
-#include "server/session/letter.h"
+#include "server/session/call.h"
 
 struct denial;
 
@@ -19,10 +19,9 @@ void asks_close(struct session *session);
 
 // --- Shared with consumer.c --------------------------------------------------------------------
 
-// Returns a letter with a copy of the request, or NULL without memory. The copy has the session's
+// Returns a call with a copy of the request, or NULL without memory. The copy has the session's
 // rights, whatever the client has sent. They are empty if the client needs no token.
-struct letter *letter_of_client(const struct session *session, enum letter_kind kind,
-                                const struct request *request);
+struct call *ask_call_new(const struct session *session, const struct request *request);
 
 void ask_answer_no_memory(struct session *session, uint64_t id);
 

@@ -8,9 +8,7 @@
 
 #include "proto/base/utf8.h"
 #include "proto/model/format.h"
-#include "proto/model/request_type.h"
 #include "server/session/ask.h"
-#include "server/session/letter.h"
 #include "server/session/node.h"
 #include "server/session/number_lookup.h"
 #include "server/session/readiness.h"
@@ -32,7 +30,7 @@ struct consumer {
     struct letter *last;    // DETACH, made ahead; NULL: it is on its way
     struct letter *end;     // ENDED, made ahead; NULL: it is in the inbox, or was
     struct waiter waiter;   // for what `after` names
-    struct letter *attach;  // until then
+    struct call *attach;    // until then
     uint64_t delivered;     // events
     uint64_t delivered_end; // of the last of them, in bytes of the connection's output
     uint64_t answers_ahead; // of the session: those that END follows
@@ -82,7 +80,7 @@ static void consumer_free(struct consumer *consumer)
     }
     timer_clear(&consumer->session->service->timers, &consumer->heartbeat);
     waiter_deinit(&consumer->waiter);
-    letter_free(consumer->attach);
+    letter_free(consumer->attach ? &consumer->attach->letter : NULL);
     letter_free(consumer->taken);
     letter_free(consumer->last);
     letter_free(consumer->end);
@@ -118,7 +116,7 @@ static void detach(struct consumer *consumer)
     }
     consumer->last = NULL;
     letter->farewell = consumer->farewell;
-    if (!letter_send(consumer->session->service->node, letter)) {
+    if (!letter_send(consumer->session->service, letter)) {
         // the first loop has closed: GONE is on its way, or has come
         letter_free(letter);
     }
@@ -133,7 +131,7 @@ static void give_back(struct consumer *consumer)
         if (letter->kind == LETTER_ASSIGNED && consumer->is_known) {
             list_remove(link);
             letter->kind = LETTER_UNTAKEN;
-            if (!letter_send(consumer->session->service->node, letter)) {
+            if (!letter_send(consumer->session->service, letter)) {
                 letter_free(letter);
             }
         }
@@ -307,41 +305,37 @@ static struct consumer *consumer_new(struct session *session, const struct reque
     waiter_init(&consumer->waiter, session, attach_resolved);
     consumer->last = letter_new(LETTER_DETACH);
     consumer->end = letter_new(LETTER_ENDED);
-    consumer->attach = letter_of_client(session, LETTER_ATTACH, request);
+    consumer->attach = ask_call_new(session, request);
     if (!consumer->last || !consumer->end || !consumer->attach) {
         consumer_free(consumer);
         return NULL;
     }
     consumer->last->service = session->service;
     consumer->last->consumer = consumer;
-    consumer->attach->service = session->service;
-    consumer->attach->consumer = consumer;
+    consumer->attach->letter.service = session->service;
+    consumer->attach->letter.consumer = consumer;
     // Stripping would decompress chunks, and send many times the consumer's window.
     consumer->attach->takes_chunks =
         session_takes_chunks(session) &&
         (session_takes_numbers(session) || !service_may_hold_numbers(session->service));
-    reason_set(&consumer->attach->reason, 0, "%s", session->client);
     uint64_t *credit = &consumer->attach->request.attach.credit_bytes;
     *credit = *credit > 0 ? sensible_credit(*credit) : SUBSCRIPTION_CREDIT_BYTES_DEFAULT;
     return consumer;
 }
 
-// The letter that was to attach it says why it does not.
+// The call that was to attach it says why it does not.
 static void end_attach(struct consumer *consumer, enum wire_error error, const char *text)
 {
-    struct letter *letter = consumer->attach;
+    call_set_error(consumer->attach, error, text);
+    list_append(&consumer->inbox, &consumer->attach->letter.link);
     consumer->attach = NULL;
-    letter->kind = LETTER_ENDED;
-    letter->error = error;
-    reason_set(&letter->reason, 0, "%s", text);
-    list_append(&consumer->inbox, &letter->link);
     make_ready(consumer);
 }
 
 static void post_attach(struct consumer *consumer)
 {
-    const struct service *service = consumer->session->service;
-    if (!letter_send(service->node, consumer->attach)) {
+    struct service *service = consumer->session->service;
+    if (!letter_send(service, &consumer->attach->letter)) {
         end_attach(consumer, ask_closed_error(service), ask_closed_text(service));
         return;
     }
@@ -399,10 +393,9 @@ static uint64_t attachment_of(const struct request *request)
                                            : request->extend.attachment;
 }
 
-// The answer comes back with the letter.
+// The call is sent at once. If it were refused later, it could come back after the consumer's GONE.
 void consumer_ack(struct session *session, const struct request *request)
 {
-    bool is_nack = request->kind == REQUEST_NACK;
     uint64_t id = attachment_of(request);
     struct consumer *consumer = session_consumer(session, id);
     if (!consumer || consumer->is_over || !consumer->is_known) {
@@ -412,14 +405,15 @@ void consumer_ack(struct session *session, const struct request *request)
             (unsigned long long)id);
         return;
     }
-    struct letter *letter = letter_of(is_nack ? LETTER_NACK : LETTER_ACK, request);
-    if (!letter) {
+    struct call *call = call_from(request);
+    if (!call) {
         ask_answer_no_memory(session, request->id);
         return;
     }
+    struct letter *letter = &call->letter;
     letter->service = session->service;
     letter->consumer = consumer;
-    if (letter_send(session->service->node, letter)) {
+    if (letter_send(session->service, letter)) {
         consumer->acks_open++;
     } else {
         letter_free(letter);
@@ -431,14 +425,13 @@ void consumer_ack(struct session *session, const struct request *request)
 static bool post_credit(struct consumer *consumer, uint64_t bytes)
 {
     struct session *session = consumer->session;
-    const struct request request = {
-        .kind = REQUEST_CREDIT, .id = consumer->id, .credit.bytes = bytes};
-    struct letter *letter = letter_of(LETTER_CREDIT, &request);
+    struct letter *letter = letter_new(LETTER_CREDIT);
     if (!letter) {
         return false;
     }
     letter->consumer = consumer;
-    if (!letter_send(session->service->node, letter)) {
+    letter->count = bytes;
+    if (!letter_send(session->service, letter)) {
         letter_free(letter);
     }
     return true;
@@ -480,20 +473,16 @@ void session_sending(struct session *session, uint64_t sent)
 
 // --- Letters -----------------------------------------------------------------------------------
 
-static void answer_request(struct session *session, struct letter *letter)
+static void answer_request(struct session *session, struct call *call)
 {
-    uint64_t id = letter->request.id;
-    if (letter->error) {
-        session_answer_error(session, id, letter->error, "%s", letter->reason.text);
-        letter_free(letter);
-        return;
+    const struct reply *reply = &call->reply;
+    if (reply->kind == REPLY_ERROR) {
+        session_answer_error(session, reply->id, call_error(call), "%s", call->letter.reason.text);
+        letter_free(&call->letter);
+    } else {
+        session_answer(session,
+                       &(struct answer){.id = reply->id, .kind = reply->kind, .call = call});
     }
-    struct answer answer = {
-        .id = id,
-        .kind = request_type_of(letter->request.kind)->reply,
-        .letter = letter,
-    };
-    session_answer(session, &answer);
 }
 
 static void take_gone(struct consumer *consumer, struct letter *letter)
@@ -542,32 +531,53 @@ static void take_notice(struct consumer *consumer, struct letter *letter)
     }
 }
 
+static void take_for_consumer(struct consumer *consumer, struct letter *letter)
+{
+    if (letter->kind == LETTER_GONE) {
+        take_gone(consumer, letter);
+    } else if (consumer->is_closed) {
+        letter_free(letter);
+    } else if (letter->kind == LETTER_NOTICE) {
+        take_notice(consumer, letter);
+    } else {
+        list_append(&consumer->inbox, &letter->link);
+        make_ready(consumer);
+    }
+}
+
+static void take_call(struct call *call)
+{
+    struct session *session = call->letter.session;
+    struct consumer *consumer = call->letter.consumer;
+    if (session) {
+        session->takes_open -= call->request.kind == REQUEST_TAKE;
+        answer_request(session, call);
+        session_landed(session);
+    } else if (call->request.kind == REQUEST_ATTACH) {
+        take_for_consumer(consumer, &call->letter);
+    } else {
+        answer_request(consumer->session, call);
+        consumer->acks_open--;
+        consumer->answers_ahead = consumer->session->answers_total;
+        if (waits_to_end(consumer)) {
+            end_if_answered(consumer);
+        }
+    }
+}
+
 void letters_deliver(struct service *service)
 {
-    struct letter *letter;
-    while ((letter = letters_take(service)) != NULL) {
-        struct consumer *consumer = letter->consumer;
-        struct session *session = letter->session;
-        if (letter->kind == LETTER_ANSWERED) {
-            session->takes_open -= letter->request.kind == REQUEST_TAKE;
-            answer_request(session, letter);
-            session_landed(session);
-        } else if (letter->kind == LETTER_GONE) {
-            take_gone(consumer, letter);
-        } else if (letter->kind == LETTER_ACKED) {
-            answer_request(consumer->session, letter);
-            consumer->acks_open--;
-            consumer->answers_ahead = consumer->session->answers_total;
-            if (waits_to_end(consumer)) {
-                end_if_answered(consumer);
-            }
-        } else if (consumer->is_closed) {
-            letter_free(letter);
-        } else if (letter->kind == LETTER_NOTICE) {
-            take_notice(consumer, letter);
+    struct list_node letters;
+    struct list_node *link;
+    list_init(&letters);
+    mailbox_take_replies(service, &letters);
+    while ((link = list_first(&letters)) != NULL) {
+        struct letter *letter = container_of(link, struct letter, link);
+        list_remove(link);
+        if (letter->kind == LETTER_CALL) {
+            take_call(letter_call(letter));
         } else {
-            list_append(&consumer->inbox, &letter->link);
-            make_ready(consumer);
+            take_for_consumer(letter->consumer, letter);
         }
     }
 }
@@ -618,7 +628,8 @@ bool consumer_take(struct list_node *ready_link, struct session_item *item_out)
     struct letter *letter = container_of(link, struct letter, link);
     list_remove(link);
     consumer->taken = letter;
-    consumer->is_over = letter->kind == LETTER_ENDED;
+    consumer->is_over =
+        letter->kind == LETTER_ENDED || letter->kind == LETTER_CALL; // a refused ATTACH
     letter_fill(letter, consumer->delivered, &item_out->head);
     if (letter->block) {
         item_out->block = letter->block; // the reference goes with it

@@ -1,10 +1,14 @@
+// One lock guards everything that crosses between the loops. The calls of sessions are collected
+// during a turn, both ways, and take that lock once. Other letters go at once, and take the
+// collected calls along, so that the order is kept.
+
 #include <assert.h>
 #include <pthread.h>
 #include <stdlib.h>
 
 #include "proto/model/request_type.h"
 #include "server/session/block_run.h"
-#include "server/session/letter.h"
+#include "server/session/call.h"
 #include "server/session/node.h"
 #include "server/session/numbered_request.h"
 #include "server/session/service_state.h"
@@ -16,6 +20,8 @@ struct mailbox {
     struct list_node latched; // the driver's: what came before its last refresh
     struct list_node numbered;
     struct list_node numbered_latched;
+    struct list_node answered; // the driver's: calls that go back at the end of its turn
+    bool is_in_turn;           // the driver's
     bool is_closed;
     struct service *driver; // the first service
 };
@@ -29,6 +35,7 @@ int mailbox_new(struct node *node)
     pthread_mutex_init(&mailbox->lock, NULL);
     list_init(&mailbox->letters);
     list_init(&mailbox->latched);
+    list_init(&mailbox->answered);
     list_init(&mailbox->numbered);
     list_init(&mailbox->numbered_latched);
     for (uint32_t i = 0; i < node->services_max && !mailbox->driver; i++) {
@@ -52,49 +59,61 @@ void mailbox_free(struct node *node)
     }
 }
 
-bool letter_send(struct node *node, struct letter *letter)
+// --- To the first loop -------------------------------------------------------------------------
+
+// Sends the collected calls and then the letter, which may be NULL. If the first loop has closed,
+// the calls come back with an error, and the result is false.
+static bool send_letters(struct service *service, struct letter *letter)
 {
-    struct mailbox *mailbox = node->mailbox;
-    if (!mailbox) {
-        return false;
-    }
+    struct mailbox *mailbox = service->node->mailbox;
     pthread_mutex_lock(&mailbox->lock);
     bool is_taken = !mailbox->is_closed;
-    if (is_taken) {
+    bool refuses_calls = !is_taken && !list_is_empty(&service->calls_outbox);
+    if (refuses_calls) {
+        LIST_FOR_EACH(&service->calls_outbox, link)
+        {
+            call_set_error(call_of_link(link), WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+        }
+    }
+    list_append_all(is_taken ? &mailbox->letters : &service->letters, &service->calls_outbox);
+    if (is_taken && letter) {
         list_append(&mailbox->letters, &letter->link);
     }
     pthread_mutex_unlock(&mailbox->lock);
-    if (is_taken) {
-        service_wake(mailbox->driver);
+    if (is_taken || refuses_calls) {
+        service_wake(is_taken ? mailbox->driver : service);
     }
     return is_taken;
 }
 
-void letter_reply(struct node *node, struct letter *letter)
+bool letter_send(struct service *service, struct letter *letter)
 {
-    struct service *service = letter->service;
-    pthread_mutex_lock(&node->mailbox->lock);
-    list_append(&service->letters, &letter->link);
-    // Under the lock: once the service has the last one it may be idle, and go.
-    service_wake(service);
-    pthread_mutex_unlock(&node->mailbox->lock);
+    return service->node->mailbox && send_letters(service, letter);
+}
+
+void call_send(struct service *service, struct call *call)
+{
+    assert(service->node->mailbox);
+    call->letter.service = service;
+    list_append(&service->calls_outbox, &call->letter.link);
+    service->has_new_requests = true;
 }
 
 // One lease gives back all events of its holder, unless that is a named holder.
-static int append_leases(const struct letter *letter, struct buffer *out)
+static int append_leases(const struct call *call, struct buffer *out)
 {
-    struct bytes slices = block_bytes(letter->block);
+    struct bytes slices = block_bytes(call->letter.block);
     while (slices.length > 0) {
         struct block_run run;
         block_run_next(BLOCK_SLICES, &slices, &run);
         for (uint64_t counter = run.first; counter < run.first + run.count; counter++) {
-            const struct lease lease = {letter->taken.generation,
-                                        letter->taken.holder,
+            const struct lease lease = {call->reply.taken.generation,
+                                        call->reply.taken.holder,
                                         {.counter = counter, .actor = run.actor}};
             uint8_t encoded[LEASE_LENGTH];
             lease_encode(&lease, encoded);
             int err = buffer_append(out, bytes_of(encoded, sizeof encoded));
-            if (err || !letter->request.take.is_named) {
+            if (err || !call->request.take.is_named) {
                 return err;
             }
         }
@@ -102,71 +121,96 @@ static int append_leases(const struct letter *letter, struct buffer *out)
     return 0;
 }
 
-void letter_return_events(struct node *node, struct letter *letter)
+void call_return_events(struct service *service, struct call *call)
 {
-    if (!letter->block || letter->request.kind != REQUEST_TAKE) {
+    if (!call->letter.block || call->reply.kind != REPLY_TAKEN) {
         return;
     }
     struct buffer leases = {0};
-    int err = append_leases(letter, &leases);
+    int err = append_leases(call, &leases);
     const struct request request = {
         .kind = REQUEST_SETTLE,
-        .id = letter->request.id,
-        .settle = {.name = letter->request.take.name,
+        .id = call->request.id,
+        .settle = {.name = call->request.take.name,
                    .which = SETTLE_RETURN,
                    .leases = buffer_bytes(&leases),
-                   .rights = letter->request.take.rights},
+                   .rights = call->request.take.rights},
     };
-    struct letter *returning = err ? NULL : letter_of(LETTER_RETURN, &request);
+    struct call *returning = err ? NULL : call_from(&request);
     buffer_deinit(&leases);
-    if (returning && !letter_send(node, returning)) {
-        letter_free(returning);
+    if (returning && !letter_send(service, &returning->letter)) {
+        letter_free(&returning->letter);
     }
-    block_unref(letter->block);
-    letter->block = NULL;
-    letter->length = 0;
+    block_unref(call->letter.block);
+    call->letter.block = NULL;
+    call->letter.length = 0;
 }
 
-static struct letter *take_first(struct mailbox *mailbox, struct list_node *list)
+// --- Back --------------------------------------------------------------------------------------
+
+static void return_answered(struct mailbox *mailbox)
 {
     pthread_mutex_lock(&mailbox->lock);
-    struct list_node *link = list_first(list);
-    if (link) {
+    LIST_FOR_EACH(&mailbox->answered, link)
+    {
+        struct service *service = container_of(link, struct letter, link)->service;
+        if (list_is_empty(&service->letters)) {
+            // Under the lock: once the service has the last one it may be idle, and go.
+            service_wake(service);
+        }
         list_remove(link);
+        list_append(&service->letters, link);
     }
     pthread_mutex_unlock(&mailbox->lock);
-    return link ? container_of(link, struct letter, link) : NULL;
 }
 
-void mailbox_latch(struct node *node)
+void letter_reply(struct node *node, struct letter *letter)
 {
-    struct mailbox *mailbox = node->mailbox;
-    if (!mailbox) {
-        return;
+    list_append(&node->mailbox->answered, &letter->link);
+    return_answered(node->mailbox);
+}
+
+void call_answer(struct node *node, struct call *call)
+{
+    if (!call->letter.service) {
+        letter_free(&call->letter);
+    } else if (node->mailbox->is_in_turn) {
+        list_append(&node->mailbox->answered, &call->letter.link);
+    } else {
+        letter_reply(node, &call->letter);
     }
+}
+
+void call_refuse(struct node *node, struct call *call, enum wire_error error, const char *text)
+{
+    call_set_error(call, error, text);
+    call_answer(node, call);
+}
+
+// --- Turns -------------------------------------------------------------------------------------
+
+static void latch(struct mailbox *mailbox)
+{
     pthread_mutex_lock(&mailbox->lock);
     list_append_all(&mailbox->latched, &mailbox->letters);
     list_append_all(&mailbox->numbered_latched, &mailbox->numbered);
     pthread_mutex_unlock(&mailbox->lock);
+    list_append_all(&mailbox->latched, &mailbox->driver->calls_outbox); // they need no wake-up
+}
+
+void mailbox_latch(struct node *node)
+{
+    if (node->mailbox) {
+        node->mailbox->is_in_turn = true;
+        latch(node->mailbox);
+    }
 }
 
 // A request with `after` waits until the driver has looked at what the loop that sent it has seen.
-static bool asks_for_after(const struct letter *letter)
+static bool asks_for_after(const struct call *call)
 {
-    const struct request *request = &letter->request;
-    bool is_durable = letter->kind == LETTER_ATTACH ||
-                      (letter->kind == LETTER_ASK &&
-                       (request->kind == REQUEST_SUBSCRIPTIONS || request->kind == REQUEST_TAKE ||
-                        request->kind == REQUEST_SETTLE || request->kind == REQUEST_PENDING));
-    return is_durable && request_after_of(request).cursor.length > 0;
-}
-
-static void refuse_late(struct node *node, struct letter *letter)
-{
-    letter->kind = letter->kind == LETTER_ATTACH ? LETTER_ENDED : LETTER_ANSWERED;
-    letter->error = WIRE_TIMEOUT;
-    reason_set(&letter->reason, 0, TEXT_AFTER_LATE);
-    letter_reply(node, letter);
+    return request_type_of(call->request.kind)->subscription_offset != 0 &&
+           request_after_of(&call->request).cursor.length > 0;
 }
 
 struct letter *mailbox_take(struct node *node, bool has_all_news)
@@ -176,14 +220,15 @@ struct letter *mailbox_take(struct node *node, bool has_all_news)
     LIST_FOR_EACH(&mailbox->latched, link)
     {
         struct letter *letter = container_of(link, struct letter, link);
-        bool waits = asks_for_after(letter) && !mailbox->is_closed && !has_all_news;
-        if (waits && !is_held_up && instant_reached(letter->until, mailbox->driver->now)) {
+        struct call *call = letter->kind == LETTER_CALL ? letter_call(letter) : NULL;
+        bool waits = call && !has_all_news && !mailbox->is_closed && asks_for_after(call);
+        if (waits && !is_held_up && instant_reached(call->until, mailbox->driver->now)) {
             list_remove(link);
-            refuse_late(node, letter);
+            call_refuse(node, call, WIRE_TIMEOUT, TEXT_AFTER_LATE);
             continue;
         }
         is_held_up |= waits;
-        if (!is_held_up || letter->request.kind == REQUEST_CLUSTER) {
+        if (!is_held_up || (call && call->request.kind == REQUEST_CLUSTER)) {
             list_remove(link);
             return letter;
         }
@@ -191,10 +236,29 @@ struct letter *mailbox_take(struct node *node, bool has_all_news)
     return NULL;
 }
 
-struct letter *letters_take(struct service *service)
+void mailbox_flush(struct service *service)
 {
     struct mailbox *mailbox = service->node->mailbox;
-    return mailbox ? take_first(mailbox, &service->letters) : NULL;
+    if (!list_is_empty(&service->calls_outbox)) {
+        (void)send_letters(service, NULL);
+    }
+    if (!mailbox || service != mailbox->driver) {
+        return;
+    }
+    mailbox->is_in_turn = false;
+    if (!list_is_empty(&mailbox->answered)) {
+        return_answered(mailbox);
+    }
+}
+
+void mailbox_take_replies(struct service *service, struct list_node *letters_out)
+{
+    struct mailbox *mailbox = service->node->mailbox;
+    if (mailbox) {
+        pthread_mutex_lock(&mailbox->lock);
+        list_append_all(letters_out, &service->letters);
+        pthread_mutex_unlock(&mailbox->lock);
+    }
 }
 
 void mailbox_close(struct node *node)
@@ -202,7 +266,7 @@ void mailbox_close(struct node *node)
     pthread_mutex_lock(&node->mailbox->lock);
     node->mailbox->is_closed = true;
     pthread_mutex_unlock(&node->mailbox->lock);
-    mailbox_latch(node);
+    latch(node->mailbox);
 }
 
 void mailbox_wake(struct node *node)
@@ -239,7 +303,7 @@ void mailbox_return_numbered(struct node *node, struct list_node *requests)
     {
         struct service *service = numbered_request_of(link)->queued.session->service;
         if (list_is_empty(&service->numbered_returned)) {
-            service_wake(service); // under the lock, as in letter_reply
+            service_wake(service); // under the lock, as in return_answered
         }
         list_remove(link);
         list_append(&service->numbered_returned, link);

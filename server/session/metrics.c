@@ -3,7 +3,6 @@
 
 #include "server/session/metrics.h"
 
-#include "server/session/letter.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
@@ -49,26 +48,4 @@ void metrics_read(struct service *service, struct node_metrics *metrics_out)
 bool session_may_lack_events(const struct session *session)
 {
     return atomic_load(&session->service->node->view.may_lack_events);
-}
-
-int session_ask_backlogs(struct session *session, uint64_t id)
-{
-    const struct request request = {
-        .kind = REQUEST_SUBSCRIPTIONS, .id = id, .subscriptions.which = SUBSCRIPTIONS_LIST};
-    struct letter *letter = letter_of(LETTER_ASK, &request);
-    if (!letter || session_admit(session)) {
-        letter_free(letter);
-        return ERR_MEMORY;
-    }
-    letter->service = session->service;
-    letter->session = session;
-    letter->until = INSTANT_NEVER;
-    letter->wants_backlogs = true;
-    if (letter_send(session->service->node, letter)) {
-        session_launched(session);
-        return 0;
-    }
-    letter_free(letter);
-    session_answer_error(session, id, WIRE_REFUSED, "this node coordinates no subscriptions");
-    return 0;
 }

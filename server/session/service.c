@@ -35,6 +35,7 @@ static void service_init(struct service *service, struct node *node, const struc
     list_init(&service->congested);
     list_init(&service->peers_ready);
     list_init(&service->letters);
+    list_init(&service->calls_outbox);
     list_init(&service->numbered_outbox);
     list_init(&service->numbered_returned);
     list_init(&service->frontier_readers);

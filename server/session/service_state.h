@@ -56,6 +56,7 @@ struct service {
     struct cluster *cluster;              // the first loop's, else NULL
     struct cluster_access *access_reader; // likewise, of a node that only reads
     struct list_node letters;             // under the lock of the mailbox
+    struct list_node calls_outbox;        // for the first loop, at the end of the turn
     struct timer congestion;
 
     // numbered produces and barriers of this loop's sessions

@@ -14,7 +14,7 @@
 
 #include "proto/base/message.h"
 #include "server/session/access.h"
-#include "server/session/letter.h"
+#include "server/session/call.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/subscription.h"
@@ -77,11 +77,9 @@ static void answer_release(struct answer *answer)
     case REPLY_RETENTION:
     case REPLY_SETTLED:
     case REPLY_PENDING:
-        letter_free(answer->letter);
-        break;
     case REPLY_TAKEN: // it still has its events if the front end has not taken it
-        letter_return_events(answer->letter->service->node, answer->letter);
-        letter_free(answer->letter);
+        call_return_events(answer->call->letter.service, answer->call);
+        letter_free(&answer->call->letter);
         break;
     case REPLY_VERSION:
         free(answer->version);
@@ -116,10 +114,10 @@ static size_t answer_bytes(const struct answer *answer)
         return answer->code;
     }
     if (answer->kind == REPLY_PENDING) {
-        return answer->letter->length + answer->letter->rows.length;
+        return answer->call->letter.length + answer->call->rows.length;
     }
     if (answer->kind == REPLY_TAKEN) {
-        return answer->letter->length;
+        return answer->call->letter.length;
     }
     return answer->kind == REPLY_NAMESPACES ? answer->rows.length : 0;
 }

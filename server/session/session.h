@@ -11,6 +11,7 @@
 #include "server/session/produce_pace.h"
 #include "server/session/service.h"
 
+struct call;
 struct letter;
 struct rights;
 struct subscription;
@@ -42,7 +43,7 @@ struct answer {
         struct buffer rows;              // NAMESPACES
         struct reply_version *version;   // VERSION
         struct produce_verdict *verdict; // NUMBERED; `code` bytes of results follow it
-        struct letter *letter;           // ACKED, SUBSCRIPTIONS, CLUSTER
+        struct call *call;               // the replies of the first loop
     };
 };
 

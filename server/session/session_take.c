@@ -5,8 +5,8 @@
 #include <assert.h>
 
 #include "server/session/access.h"
+#include "server/session/call.h"
 #include "server/session/consumer.h"
-#include "server/session/letter.h"
 #include "server/session/metrics.h"
 #include "server/session/query.h"
 #include "server/session/session.h"
@@ -72,14 +72,12 @@ static void fill_head(struct session *session, struct session_item *item)
     case REPLY_REMOVED:
     case REPLY_RETENTION:
     case REPLY_SETTLED:
-        letter_fill(answer->letter, 0, head);
-        return;
     case REPLY_TAKEN:
     case REPLY_PENDING:
-        letter_fill(answer->letter, 0, head);
-        item->block = answer->letter->block; // the reference goes with it
-        item->length = answer->letter->length;
-        answer->letter->block = NULL;
+        letter_fill(&answer->call->letter, 0, head);
+        item->block = answer->call->letter.block; // the reference goes with it
+        item->length = answer->call->letter.length;
+        answer->call->letter.block = NULL;
         return;
     case REPLY_ERROR:
         head->error.code = answer->code;

@@ -12,6 +12,7 @@
 #include "proto/model/removal.h"
 #include "proto/wire/frame.h"
 #include "server/cluster/access.h"
+#include "server/session/service_state.h"
 #include "server/turn.h"
 #include "tests/unit/check_main.h"
 
@@ -287,7 +288,7 @@ static bool node_step(struct cluster_node *node)
         service_tick(node->service, node->fixture->now);
         node->is_woken = true;
     }
-    if (node->is_woken) {
+    if (node->is_woken || !list_is_empty(&node->service->calls_outbox)) {
         node->is_woken = false;
         service_turn(node->service, node->fixture->now);
         cluster_check(node->service);

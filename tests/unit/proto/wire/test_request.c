@@ -73,6 +73,38 @@ START_TEST(every_request_survives_the_way_there_and_back)
 }
 END_TEST
 
+// It fails if a row of the table lacks one of the request's views.
+START_TEST(the_copy_of_a_call_shares_no_bytes_with_its_source)
+{
+    struct sample sample;
+    sample_init(&sample, test_seed());
+    for (size_t i = 0; i < 50 * REQUEST_KINDS_COUNT; i++) {
+        const struct request_type *type = request_type_of(REQUEST_KINDS[i % REQUEST_KINDS_COUNT]);
+        bool is_call = type->handler == HANDLER_FIRST_LOOP || type->handler == HANDLER_ATTACH ||
+                       type->handler == HANDLER_ACK;
+        ck_assert_msg(is_call == (type->route != ROUTE_NONE), "the route of %s", type->name);
+        if (!is_call) {
+            continue;
+        }
+        struct request request;
+        struct request decoded;
+        struct request copy;
+        struct buffer frame = {0};
+        sample_request(&sample, REQUEST_KINDS[i % REQUEST_KINDS_COUNT], &request);
+        ck_assert_int_eq(request_encode(&request, &frame), 0);
+        ck_assert_int_eq(request_decode(message_of(&frame), &decoded, NULL), 0);
+        uint8_t *data = malloc(request_views_length(&decoded) + 1);
+        ck_assert_ptr_nonnull(data);
+        request_copy(&decoded, data, &copy);
+        memset(frame.data, 0xa5, frame.length);
+        assert_same_request(&request, &copy);
+        free(data);
+        buffer_deinit(&frame);
+    }
+    sample_deinit(&sample);
+}
+END_TEST
+
 START_TEST(a_head_and_its_events_make_the_same_frame)
 {
     struct sample sample;
@@ -530,6 +562,7 @@ int main(void)
 {
     Suite *suite = suite_create("request");
     suite_add(suite, every_request_survives_the_way_there_and_back);
+    suite_add(suite, the_copy_of_a_call_shares_no_bytes_with_its_source);
     suite_add(suite, a_head_and_its_events_make_the_same_frame);
     suite_add(suite, every_prefix_is_refused);
     suite_add(suite, bytes_behind_the_array_are_refused);

@@ -1,7 +1,7 @@
 // Sessions: what one client can pile up, who is told when it may go on, how the node stops.
 
 #include "proto/base/limits.h"
-#include "server/session/letter.h"
+#include "server/session/call.h"
 #include "server/session/session.h"
 #include "server/turn.h"
 #include "tests/unit/check_main.h"
@@ -431,8 +431,8 @@ END_TEST
 static void answer_acked(uint64_t id)
 {
     struct answer answer = {.id = id, .kind = REPLY_ACKED};
-    answer.letter = letter_new(LETTER_ACKED);
-    ck_assert_ptr_nonnull(answer.letter);
+    answer.call = call_from(&(struct request){.kind = REQUEST_ACK, .id = id});
+    ck_assert_ptr_nonnull(answer.call);
     ck_assert_int_eq(session_admit(client.session), 0);
     session_answer(client.session, &answer);
 }

@@ -2,7 +2,7 @@
 // from the service before a turn would send them away.
 
 #include "proto/model/format.h"
-#include "server/session/letter.h"
+#include "server/session/call.h"
 #include "server/session/node.h"
 #include "server/session/numbered.h"
 #include "server/session/numbered_request.h"
@@ -187,10 +187,11 @@ static void answer_letter(enum wire_error error)
     mailbox_latch(fixture.node);
     struct letter *letter = mailbox_take(fixture.node, true);
     ck_assert_ptr_nonnull(letter);
-    letter->kind = LETTER_ANSWERED;
-    letter->error = error;
-    reason_set(&letter->reason, 0, TEXT_AFTER_LATE);
-    letter_reply(fixture.node, letter);
+    if (error) {
+        call_set_error(letter_call(letter), error, TEXT_AFTER_LATE);
+    }
+    call_answer(fixture.node, letter_call(letter));
+    mailbox_flush(fixture.service);
 }
 
 START_TEST(a_stored_reset_is_not_reported_as_refused)

@@ -1,5 +1,6 @@
-// Makes the letter for a client's request, and names the reasons for which it cannot be sent.
+// Makes the call for a client's request, and names the reasons for which it cannot be sent.
 
+#include "proto/model/request_type.h"
 #include "proto/model/rights.h"
 #include "server/session/ask.h"
 #include "server/session/node.h"
@@ -16,39 +17,37 @@ static void narrow_definition(const struct session *session,
     }
 }
 
-struct letter *letter_of_client(const struct session *session, enum letter_kind kind,
-                                const struct request *request)
+struct call *ask_call_new(const struct session *session, const struct request *request)
 {
     static const struct rights everything = {.is_admin = true};
     const struct rights *held = session->is_admin ? &everything : session->rights;
+    const struct request_type *type = request_type_of(request->kind);
     struct request own = *request;
-    struct buffer rights = {0};
+    struct bytes *rights = request_field(&own, type->rights_offset);
+    struct bytes *client = request_field(&own, type->client_offset);
+    struct subscription_definition *definition = request_field(&own, type->definition_offset);
+    struct buffer encoded = {0};
     uint8_t holder[16];
-    if (held && rights_encode(held, &rights)) {
+    if (rights && held && rights_encode(held, &encoded)) {
         return NULL;
     }
-    if (own.kind == REQUEST_ATTACH) {
-        narrow_definition(session, &own.attach.definition);
-        own.attach.rights = buffer_bytes(&rights);
-    } else if (own.kind == REQUEST_SUBSCRIPTIONS) {
-        narrow_definition(session, &own.subscriptions.definition);
-        own.subscriptions.rights = buffer_bytes(&rights);
-    } else if (own.kind == REQUEST_SETTLE) {
-        own.settle.rights = buffer_bytes(&rights);
-    } else if (own.kind == REQUEST_PENDING) {
-        own.pending.rights = buffer_bytes(&rights);
-    } else if (own.kind == REQUEST_TAKE) {
-        own.take.rights = buffer_bytes(&rights);
-        own.take.client = bytes_of_text(session->client);
+    if (rights) {
+        *rights = buffer_bytes(&encoded);
+    }
+    if (client) {
+        *client = bytes_of_text(session->client);
+    }
+    if (definition) {
+        narrow_definition(session, definition);
     }
     if (own.kind == REQUEST_TAKE && !own.take.is_named && own.take.holder.length == 0) {
         const struct node_env *env = &session->service->env;
         env->random(env->context, holder, sizeof holder);
         own.take.holder = bytes_of(holder, sizeof holder);
     }
-    struct letter *letter = letter_of(kind, &own);
-    buffer_deinit(&rights);
-    return letter;
+    struct call *call = call_from(&own);
+    buffer_deinit(&encoded);
+    return call;
 }
 
 enum wire_error ask_closed_error(const struct service *service)
