@@ -88,7 +88,7 @@ static void ask_resolved(struct waiter *waiter, int result)
         return;
     }
     session_answer_error(waiter->session, ask->call->request.id, ask_wait_error(result), "%s",
-                         ask_wait_text(result));
+                         ask_wait_text(waiter->session, result));
     ask_free(ask);
 }
 

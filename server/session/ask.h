@@ -32,5 +32,5 @@ void ask_answer_closed(struct session *session, uint64_t id);
 
 // A wait for `after` has ended with this result, or could not begin.
 enum wire_error ask_wait_error(int result);
-const char *ask_wait_text(int result);
+const char *ask_wait_text(const struct session *session, int result);
 void ask_answer_not_waiting(struct session *session, uint64_t id, int err);

@@ -65,7 +65,7 @@ enum wire_error ask_wait_error(int result)
     return result == ERR_CLOSED ? WIRE_SHUTTING_DOWN : WIRE_TIMEOUT;
 }
 
-const char *ask_wait_text(int result)
+const char *ask_wait_text(const struct session *session, int result)
 {
-    return result == ERR_CLOSED ? TEXT_NODE_STOPPING : TEXT_AFTER_LATE;
+    return result == ERR_CLOSED ? TEXT_NODE_STOPPING : session_late_text(session, TEXT_AFTER_LATE);
 }

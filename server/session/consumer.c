@@ -348,7 +348,7 @@ static void attach_resolved(struct waiter *waiter, int result)
 {
     struct consumer *consumer = container_of(waiter, struct consumer, waiter);
     if (result != 0) {
-        end_attach(consumer, ask_wait_error(result), ask_wait_text(result));
+        end_attach(consumer, ask_wait_error(result), ask_wait_text(waiter->session, result));
     } else {
         post_attach(consumer);
     }

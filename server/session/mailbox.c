@@ -224,7 +224,9 @@ struct letter *mailbox_take(struct node *node, bool has_all_news)
         bool waits = call && !has_all_news && !mailbox->is_closed && asks_for_after(call);
         if (waits && !is_held_up && instant_reached(call->until, mailbox->driver->now)) {
             list_remove(link);
-            call_refuse(node, call, WIRE_TIMEOUT, TEXT_AFTER_LATE);
+            call_refuse(node, call, WIRE_TIMEOUT,
+                        letter->session ? session_late_text(letter->session, TEXT_AFTER_LATE)
+                                        : TEXT_AFTER_LATE);
             continue;
         }
         is_held_up |= waits;

@@ -202,6 +202,7 @@ static enum wire_error answer_request(struct numbered_request *request)
         }
         answer.kind = REPLY_ERROR;
         answer.code = request->error;
+        answer.remarks = request->error == WIRE_REFUSED; // a leader refuses nothing else
         answer.text = request->text;
         request->text = NULL;
     } else if (!request->is_barrier) {

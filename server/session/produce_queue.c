@@ -195,7 +195,8 @@ static bool wait_is_settled(struct queued_produce *queued, int result)
         return false;
     }
     if (result == ERR_TIMEOUT && !version_vector_includes(here, &wait->after)) {
-        produce_refuse(queued, WIRE_TIMEOUT, "nothing was stored: " TEXT_AFTER_LATE);
+        produce_refuse(queued, WIRE_TIMEOUT,
+                       session_late_text(queued->session, "nothing was stored: " TEXT_AFTER_LATE));
         return false;
     }
     if (result == ERR_TIMEOUT) {

@@ -160,7 +160,7 @@ static void query_resolved(struct waiter *waiter, int result)
     if (result == ERR_CLOSED) {
         query_refuse(query, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
     } else if (result == ERR_TIMEOUT) {
-        query_refuse(query, WIRE_TIMEOUT, TEXT_AFTER_LATE);
+        query_refuse(query, WIRE_TIMEOUT, session_late_text(session, TEXT_AFTER_LATE));
     } else {
         list_append(&session->queries_queued, &query->queue_link);
         queries_start(session);

@@ -93,6 +93,10 @@ void session_set_protocol(struct session *session, enum protocol protocol);
 // The client's token, which decides what it may do; empty: none. Once, at hello. ERR_MEMORY.
 int session_set_token(struct session *session, struct bytes token) MUST_CHECK;
 
+// Replaces the text of the TIMEOUT for an `after` that was not reached, because that parameter has
+// another name in the client's protocol. The text must be static. Call it before any request.
+void session_set_late_text(struct session *session, const char *text);
+
 // The client is on this machine, and may ask for the node's own socket.
 void session_set_local(struct session *session);
 
@@ -180,6 +184,7 @@ struct session_item {
     size_t length;
     uint64_t *end_out; // gets where the item ends, in bytes of the whole output; NULL: need not
     const struct number_page *page; // of the EVENTS that answer a PAGE; otherwise NULL
+    bool is_plain_only; // a WIRE_REFUSED to NUMBERED: the namespace has only plain events
 };
 
 // The next item; false: nothing now. Call only while less than SESSION_OUT_BYTES_MAX taken bytes

@@ -152,6 +152,11 @@ void session_set_features(struct session *session, uint32_t features)
     session->features = features;
 }
 
+void session_set_late_text(struct session *session, const char *text)
+{
+    session->late_text = text;
+}
+
 void session_set_unpipelined(struct session *session)
 {
     session->is_unpipelined = true;

@@ -29,7 +29,7 @@ struct answer {
     uint64_t id;
     uint32_t kind;    // enum reply_kind
     uint32_t code;    // ERROR: enum wire_error; PRODUCED: how many events; NAMESPACES: more follow
-    uint32_t remarks; // PRODUCED, NUMBERED
+    uint32_t remarks; // PRODUCED, NUMBERED; ERROR: 1 for session_item.is_plain_only
     uint32_t nodes;   // PRODUCED: on how many it is durable
     uint32_t versions_length; // NAMESPACES: `rows` ends with their versions, then their flags
     uint32_t flags_length;
@@ -62,6 +62,7 @@ struct session {
     uint32_t features;
     enum protocol protocol;
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
+    const char *late_text; // see session_set_late_text; may be NULL
     bool is_closed;
     bool is_saturated;
     bool is_unpipelined;
@@ -161,6 +162,12 @@ static inline bool session_takes_chunks(const struct session *session)
 {
     const uint32_t needed = FEATURE_CHUNKS | FEATURE_LZ4;
     return (session->features & needed) == needed;
+}
+
+// The text for an `after` that was not reached: the front end's, or else `usual`. Any thread.
+static inline const char *session_late_text(const struct session *session, const char *usual)
+{
+    return session->late_text ? session->late_text : usual;
 }
 
 static inline uint64_t session_answers_taken(const struct session *session)

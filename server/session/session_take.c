@@ -80,6 +80,7 @@ static void fill_head(struct session *session, struct session_item *item)
         answer->call->letter.block = NULL;
         return;
     case REPLY_ERROR:
+        item->is_plain_only = answer->remarks != 0;
         head->error.code = answer->code;
         head->error.text = bytes_of_text(answer->text ? answer->text : "");
         return;

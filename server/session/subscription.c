@@ -391,7 +391,7 @@ static void subscription_resolved(struct waiter *waiter, int result)
                           lacks_start
                               ? "this node lacks events of the cursor, so its latest events may be "
                                 "outdated: use another node, or start without the cursor"
-                              : TEXT_AFTER_LATE);
+                              : session_late_text(subscription->session, TEXT_AFTER_LATE));
     } else {
         subscription_begin(subscription);
     }

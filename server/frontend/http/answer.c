@@ -246,12 +246,6 @@ void http_answer_error(struct http *http, enum wire_error code, struct bytes tex
     if (code == WIRE_DENIED && !http->has_token) {
         problem = HTTP_NO_TOKEN;
     }
-    // The service names the `after` cursor of the native protocol. Other timeouts keep their text.
-    if (code == WIRE_TIMEOUT && text.length > 0 &&
-        memmem(text.data, text.length, TEXT_AFTER_LATE, strlen(TEXT_AFTER_LATE)) != NULL) {
-        text = bytes_of_text("timed out: nothing was stored or read, because this node has not yet "
-                             "caught up with the cursor in wait-for");
-    }
     if (problem.status == 503 && http->is_event_source) {
         // It comes back after this, to where it was: no blank line follows, which would make it
         // forget its position.

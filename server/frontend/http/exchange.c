@@ -36,6 +36,8 @@ int http_use_token(struct http *http, struct bytes token)
     if (err != 0) {
         return err;
     }
+    session_set_late_text(http->session, "timed out: nothing was stored or read, because this node "
+                                         "has not yet caught up with the cursor in wait-for");
     session_set_unpipelined(http->session);
     session_set_features(http->session, FEATURE_NUMBERS);
     return 0;

@@ -148,19 +148,19 @@ static int answer_all(struct resp_call *call, struct del *del)
     return write_finish(call);
 }
 
-static int fail_trims(struct resp_call *call, struct del *del, const struct reply *error)
+static int fail_trims(struct resp_call *call, struct del *del, const struct session_item *item)
 {
     uint32_t joined = key_at(del, del->keys_count - 1)->command;
-    uint32_t code = error->error.code;
+    uint32_t code = item->head.error.code;
     if (joined > 0 && write_error_concerns_only_the_request(code)) {
         leave_out(del, 1);
         return del_run(call);
     }
     if (code != WIRE_UNKNOWN_OUTCOME) {
-        return write_batch_fail(call, error);
+        return write_batch_fail(call, item);
     }
     for (uint32_t i = 0; i <= joined; i++) {
-        (void)write_batch_fail(call, error);
+        (void)write_batch_fail(call, item);
         keep_reply(call, del);
     }
     return answer_all(call, del);
@@ -169,7 +169,7 @@ static int fail_trims(struct resp_call *call, struct del *del, const struct repl
 static int take_trims(struct resp_call *call, struct del *del, const struct session_item *item)
 {
     if (item->head.kind == REPLY_ERROR) {
-        return fail_trims(call, del, &item->head);
+        return fail_trims(call, del, item);
     }
     for (uint32_t i = 0; i < del->keys_count; i++) {
         key_at(del, i)->had_entries = step_result_at(item->head.numbered.results, i).number > 0;

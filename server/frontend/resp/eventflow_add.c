@@ -49,7 +49,7 @@ static int add_take(struct resp_call *call, uint32_t tag, const struct session_i
     (void)tag;
     const struct eventflow_argument *argument = call->state;
     if (item->head.kind == REPLY_ERROR) {
-        return write_fail_with(call, &item->head);
+        return write_fail_with(call, item);
     }
     const struct produce_verdict *verdict = &item->head.numbered.verdict;
     if (verdict->outcome == OUTCOME_CONFLICT) {

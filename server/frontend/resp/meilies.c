@@ -68,7 +68,7 @@ static int publish_take(struct resp_call *call, uint32_t tag, const struct sessi
 {
     (void)tag;
     if (item->head.kind == REPLY_ERROR) {
-        return write_fail_with(call, &item->head);
+        return write_fail_with(call, item);
     }
     assert(item->head.numbered.verdict.outcome == OUTCOME_STORED);
     resp_write_ok(&call->reply);

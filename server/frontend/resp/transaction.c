@@ -164,7 +164,7 @@ static int exec_run(struct resp_call *call)
 static int exec_take(struct resp_call *call, uint32_t tag, const struct session_item *item)
 {
     if (item->head.kind == REPLY_ERROR) {
-        return write_batch_fail(call, &item->head);
+        return write_batch_fail(call, item);
     }
     return write_replies(call, call->state, item->head.numbered.results);
 }

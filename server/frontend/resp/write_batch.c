@@ -91,15 +91,14 @@ bool write_error_concerns_only_the_request(uint32_t code)
     }
 }
 
-int write_fail_with(struct resp_call *call, const struct reply *error)
+int write_fail_with(struct resp_call *call, const struct session_item *item)
 {
+    const struct reply *error = &item->head;
     assert(error->kind == REPLY_ERROR);
     if (error->error.code == WIRE_UNKNOWN_OUTCOME) {
         return close_without_reply(call);
     }
-    struct bytes text = error->error.text;
-    if (error->error.code == WIRE_REFUSED && text.length > 0 &&
-        memmem(text.data, text.length, TEXT_HAS_PLAIN_ONLY, strlen(TEXT_HAS_PLAIN_ONLY))) {
+    if (item->is_plain_only) {
         return resp_fail(call, "WRONGTYPE this namespace has only plain events, so it cannot get "
                                "entries: use a new key, or add plain events with weir produce");
     }
@@ -109,8 +108,9 @@ int write_fail_with(struct resp_call *call, const struct reply *error)
 
 // Redis libraries repeat a whole pipeline after a close, also the writes that were stored. So the
 // connection stays open unless this node would refuse its next write too.
-int write_batch_fail(struct resp_call *call, const struct reply *error)
+int write_batch_fail(struct resp_call *call, const struct session_item *item)
 {
+    const struct reply *error = &item->head;
     assert(error->kind == REPLY_ERROR);
     if (error->error.code == WIRE_UNKNOWN_OUTCOME && IS_PLANTED(PLANTED_UNKNOWN_AS_TRYAGAIN)) {
         return resp_fail(call, "TRYAGAIN nothing was stored");
@@ -119,7 +119,7 @@ int write_batch_fail(struct resp_call *call, const struct reply *error)
         return resp_fail(call, "UNKNOWN the write may or may not be stored, because the leader did "
                                "not confirm it: read the stream before you repeat the command");
     }
-    int outcome = write_fail_with(call, error);
+    int outcome = write_fail_with(call, item);
     bool is_over =
         error->error.code == WIRE_SHUTTING_DOWN || session_refuses_numbered(call->resp->session);
     return is_over ? outcome : RESP_DONE;

@@ -35,11 +35,11 @@ int write_finish(struct resp_call *call);
 
 // Answers a REPLY_ERROR to a batch; with UNKNOWN if it may have been stored. Returns RESP_CLOSE if
 // the session accepts no further writes, else RESP_DONE.
-int write_batch_fail(struct resp_call *call, const struct reply *error);
+int write_batch_fail(struct resp_call *call, const struct session_item *item);
 
 // The same for the numbered requests of MeiliES and EventflowDB, whose clients take every error to
 // mean that nothing was stored. If the request may have been stored, it closes without a reply.
-int write_fail_with(struct resp_call *call, const struct reply *error);
+int write_fail_with(struct resp_call *call, const struct session_item *item);
 
 // Other failures make the session refuse all later writes, so that none overtakes the failed one.
 bool write_error_concerns_only_the_request(uint32_t code);

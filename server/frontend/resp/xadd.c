@@ -129,10 +129,10 @@ static int take_groups(struct resp_call *call, struct xadd *xadd, const struct s
     return xadd_run(call);
 }
 
-static int fail_all(struct resp_call *call, uint32_t count, const struct reply *error)
+static int fail_all(struct resp_call *call, uint32_t count, const struct session_item *item)
 {
     const struct frontend_config *config = &call->resp->config;
-    int outcome = write_batch_fail(call, error);
+    int outcome = write_batch_fail(call, item);
     size_t length = call->reply.buffer.length;
     for (uint32_t i = 1; i < count && length > 0; i++) {
         uint8_t *out = resp_reserve(&call->reply, length);
@@ -140,8 +140,8 @@ static int fail_all(struct resp_call *call, uint32_t count, const struct reply *
             break;
         }
         // The session has recorded only one refusal for all the joined commands.
-        refusals_record(config->service, PROTOCOL_RESP, config->peer_name, error->error.code,
-                        error->error.text);
+        refusals_record(config->service, PROTOCOL_RESP, config->peer_name, item->head.error.code,
+                        item->head.error.text);
         memcpy(out, call->reply.buffer.data, length);
         call->reply.buffer.length += length;
     }
@@ -155,7 +155,7 @@ static int xadd_take(struct resp_call *call, uint32_t tag, const struct session_
         return take_groups(call, xadd, item);
     }
     if (item->head.kind == REPLY_ERROR) {
-        return fail_all(call, xadd->count, &item->head);
+        return fail_all(call, xadd->count, item);
     }
     const struct reply_numbered *numbered = &item->head.numbered;
     struct step_result result = {.number = numbered->verdict.number,

@@ -75,7 +75,7 @@ static int xdel_run(struct resp_call *call)
 static int take_counts(struct resp_call *call, uint32_t tag, const struct session_item *item)
 {
     if (item->head.kind == REPLY_ERROR) {
-        return write_batch_fail(call, &item->head);
+        return write_batch_fail(call, item);
     }
     struct bytes results = item->head.numbered.results;
     struct step_result sum = {.outcome = STEP_DONE};

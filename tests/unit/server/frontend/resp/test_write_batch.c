@@ -20,16 +20,28 @@ START_TEST(answers_an_error_only_if_nothing_was_stored)
 {
     for (size_t i = 0; i < sizeof FAILURES / sizeof *FAILURES; i++) {
         struct resp_call call = {.reply.protocol = 2};
-        struct reply error = {
-            .kind = REPLY_ERROR,
-            .error = {.code = FAILURES[i].code, .text = bytes_of_text("why")},
-        };
+        const struct session_item error = {
+            .head = {
+                .kind = REPLY_ERROR,
+                .error = {.code = FAILURES[i].code, .text = bytes_of_text("why")},
+            }};
         ck_assert_int_eq(write_fail_with(&call, &error), FAILURES[i].outcome);
         ck_assert_msg(
             bytes_equal(buffer_bytes(&call.reply.buffer), bytes_of_text(FAILURES[i].reply)),
             "the reply to error %d differs", FAILURES[i].code);
         buffer_deinit(&call.reply.buffer);
     }
+}
+END_TEST
+
+START_TEST(wrongtype_does_not_depend_on_the_text)
+{
+    struct resp_call call = {.reply.protocol = 2};
+    const struct session_item error = {.head = {.kind = REPLY_ERROR, .error.code = WIRE_REFUSED},
+                                       .is_plain_only = true};
+    ck_assert_int_eq(write_fail_with(&call, &error), RESP_DONE);
+    ck_assert_mem_eq(call.reply.buffer.data, "-WRONGTYPE ", strlen("-WRONGTYPE "));
+    buffer_deinit(&call.reply.buffer);
 }
 END_TEST
 
@@ -49,6 +61,7 @@ int main(void)
 {
     Suite *suite = suite_create("write_batch");
     suite_add(suite, answers_an_error_only_if_nothing_was_stored);
+    suite_add(suite, wrongtype_does_not_depend_on_the_text);
     suite_add(suite, closes_if_a_stored_write_cannot_be_answered);
     return check_main(suite);
 }
