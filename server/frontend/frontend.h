@@ -51,7 +51,8 @@ struct frontend_ops {
                   struct instant now);
 
     // The client sends no more. It may be gone, or may still read its answers; TCP does not tell
-    // which. NULL: that changes nothing.
+    // which. It may be called again, and earlier bytes may still be fed. NULL: that changes
+    // nothing.
     void (*input_ended)(struct frontend *frontend);
 
     // See session_waits_for_cluster. NULL: never.

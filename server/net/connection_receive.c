@@ -16,12 +16,18 @@
 #include "server/frontend/frontend.h"
 #include "server/net/connection.h"
 #include "server/net/net_state.h"
+#include "server/net/vanished.h"
 
-static void end_input(struct connection *connection)
+static void tell_input_ended(struct connection *connection)
 {
     if (connection->state == CONNECTION_OPEN && connection->ops->input_ended != NULL) {
         connection->ops->input_ended(connection->frontend);
     }
+}
+
+static void end_input(struct connection *connection)
+{
+    tell_input_ended(connection);
     connection_end(connection, false);
 }
 
@@ -248,6 +254,10 @@ static void receive(struct connection *connection)
         // Stopped only now, when more comes although nothing is wanted: mostly it does not.
         if (connection->is_saturated || !upload_may_read(connection)) {
             ev_io_stop(connection->loop->ev, &connection->readable);
+            // A pipelined request may be held up by one that waits for events.
+            if (connection->is_saturated && socket_has_input_ended(connection->fd)) {
+                tell_input_ended(connection);
+            }
             break;
         }
         total +=

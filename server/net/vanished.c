@@ -6,6 +6,7 @@
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
@@ -35,6 +36,12 @@ bool socket_has_unread(int fd)
 {
     int unread = 0;
     return ioctl(fd, SIOCINQ, &unread) == 0 && unread > 0;
+}
+
+bool socket_has_input_ended(int fd)
+{
+    struct pollfd asked = {.fd = fd, .events = POLLRDHUP};
+    return poll(&asked, 1, 0) == 1;
 }
 
 int64_t socket_round_trip_ns(int fd)

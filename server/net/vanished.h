@@ -14,5 +14,8 @@ bool socket_has_unsent(int fd);
 // Whether received bytes wait to be read.
 bool socket_has_unread(int fd);
 
+// Whether the other side sends no more, even if earlier bytes wait to be read.
+bool socket_has_input_ended(int fd);
+
 // The kernel's estimate; 0 without TCP.
 int64_t socket_round_trip_ns(int fd);

@@ -212,6 +212,18 @@ def a_worker_that_closes_its_connection_waits_no_longer(folder):
     expect_wait_ends_with_the_input(server)
 
 
+@test
+def a_worker_that_leaves_with_a_pipelined_request_takes_no_job(folder):
+    server = Server(folder)
+    create(server, "s", attempts=1)
+    with server.connect() as left:
+        left.sendall(request("POST /subscriptions/s/next?wait=5m") + request("GET /livez"))
+        wait_until(lambda: show(server)["consumers"] == 1, "the waiting worker")
+    wait_until(lambda: show(server)["consumers"] == 0, "the end of the wait")
+    server.produce("/a", "x")
+    expect_equal([(one["data"], one["attempt"]) for one in take(server)], [("x", 1)])
+
+
 @slow_test
 def a_worker_that_closes_its_connection_waits_no_longer_at_any_member(folder):
     with Cluster(folder, 3) as cluster:

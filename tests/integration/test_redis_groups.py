@@ -2,6 +2,7 @@
 """Consumer groups over the Redis protocol. Most tests also run against Redis."""
 
 import json
+import socket
 
 from cluster import Cluster
 from redis_server import RedisServer, on_both
@@ -53,6 +54,19 @@ def block(observer, consumer, *keys):
 
     wait_until(is_waiting, "the reader waits")
     return client
+
+
+@test
+def a_blocked_reader_that_leaves_takes_no_entry(folder):
+    server = Server(folder)
+    with Resp(server.port) as client:
+        create(client, "/s")
+        with block(client, "left", "/s") as left:
+            left.socket.shutdown(socket.SHUT_WR)
+            expect_equal(left.socket.recv(1), b"", "the end of the connection")
+        ids = add(client, "/s", 1)
+        expect_equal(read(client, "w", "/s"), ids)
+        expect_equal(pending(client, "/s"), [(ids[0], b"w", 1)])
 
 
 @on_both
