@@ -117,14 +117,20 @@ enum wire_error check_request(const struct attachments *attachments, struct byte
                    "this cluster has no numbered events yet: run `weir cluster upgrade'");
         return WIRE_NEEDS_UPGRADE;
     }
-    if (definition) {
-        enum wire_error wrong = check_definition(definition, reason);
-        return wrong ? wrong : check_rights(attachments, name, rights, definition, reason);
+    enum wire_error wrong = definition ? check_definition(definition, reason) : 0;
+    if (definition && !wrong) {
+        wrong = check_rights(attachments, name, rights, definition, reason);
     }
     const struct durable *durable = durable_find(attachments->groups, name);
-    if (!durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
-        return 0; // whoever looks for it will not find it
+    if (wrong || !durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
+        return wrong; // if it is 0, whoever looks for the subscription will not find it
     }
     subscription_fold_definition(durable->fold, &known);
-    return check_rights(attachments, name, rights, &known, reason);
+    wrong = check_rights(attachments, name, rights, &known, reason);
+    if (wrong && definition) {
+        reason_set(reason, 0,
+                   "that name is taken by a subscription whose events this token has no right to "
+                   "read: choose another name, or ask an administrator for that right");
+    }
+    return wrong;
 }

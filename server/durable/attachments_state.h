@@ -154,7 +154,7 @@ void attachment_ack_answer(struct attachment *attachment, struct call *call);
 // --- attachment_wishes.c -----------------------------------------------------------------------
 
 // What is wrong with a request for the subscription of that name, or 0. With a definition, it is to
-// be made; without, it must want nothing, as far as this node knows, that the client may not read.
+// be made. As far as this node knows it, it must want nothing that the client may not read.
 // `rights`: the client's, encoded; empty: all, unless this node knows that tokens are needed.
 enum wire_error check_request(const struct attachments *attachments, struct bytes name,
                               struct bytes rights, const struct subscription_definition *definition,

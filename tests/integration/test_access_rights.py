@@ -3,6 +3,7 @@
 
 import os
 
+from http_requests import ask
 from weir_test import Server, expect, expect_equal, main, test
 
 
@@ -35,6 +36,25 @@ def a_client_stays_within_its_rights(folder):
     read = server.weir("consume", "--output", "json", env=shop)
     expect_equal([event["namespace"] for event in read.json_lines()], ["/orders/7"], "events")
     expect("may read: /orders/**" in read.stderr, "not told what it gets", read.stderr)
+
+
+@test
+def a_name_that_another_token_uses_is_taken(folder):
+    server, shop = open_shop(folder)
+    other = server.weir("access", "add", "other", "--consume", "/secret").stdout.strip()
+    server.weir("subscriptions", "create", "mail", "-n", "/secret", env={"WEIR_TOKEN": other})
+    for command in (
+        ("subscriptions", "create", "mail", "-n", "/orders/**"),
+        ("consume", "--subscription", "mail", "-n", "/orders/**"),
+        ("exec", "--subscription", "mail", "-n", "/orders/**", "--", "true"),
+    ):
+        said = refused(server, shop, *command)
+        expect("that name is taken" in said, f"{command[0]} does not name the cause", said)
+    bearer = {"Authorization": f"Bearer {shop['WEIR_TOKEN']}"}
+    answer = ask(server, "PUT", "/subscriptions/mail?namespace=/orders/**", None, bearer, 403)
+    expect("that name is taken" in answer.json()["detail"], "no cause", answer.body)
+    said = refused(server, shop, "subscriptions", "create", "other", "-n", "/secret")
+    expect("a right to read" in said, "a lack of rights is not named", said)
 
 
 @test

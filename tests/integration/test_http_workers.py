@@ -5,6 +5,7 @@ import http.client
 import json
 import socket
 from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import quote
 
 from cluster import Cluster
 from http_requests import ask, post
@@ -81,6 +82,26 @@ def subscriptions_are_managed_as_on_the_command_line(folder):
     ask(server, "DELETE", "/subscriptions/s", status=204)
     for method, path in (("GET", ""), ("DELETE", ""), ("POST", "/next"), ("POST", "/replay")):
         ask(server, method, f"/subscriptions/s{path}", status=404)
+
+
+@test
+def every_valid_name_works_over_http_and_on_the_command_line(folder):
+    server = Server(folder)
+    names = ["n" * 200, "ä" * 100, " a ", "%2F?#&+", "*", "[{,}]\\", "-x", "next", "a.replay", "@"]
+    server.produce("/a", "job")
+    for name in names:
+        path = f"/subscriptions/{quote(name, safe='')}"
+        server.weir("subscriptions", "create", "-n", "/a", "--attempts", "1", "--", name)
+        shown = server.weir("subscriptions", "show", "--output", "json", "--", name).json_lines()
+        expect_equal(shown[0]["name"], name)
+        server.weir("subscriptions", "delete", "--yes", "--", name)
+        made = create(server, quote(name, safe=""), namespace="/a", attempts=1)
+        expect_equal(made["name"], name)
+        lease = post(server, f"{path}/next", status=200).json()["events"][0]["lease"]
+        post(server, f"{path}/nack?lease={lease}", status=200)
+        wait_until(lambda at=path: ask(server, "GET", at).json()["parked"] == 1, "the parked job")
+    parked = [event["namespace"] for event in server.events("-n", "/$weir/parked/*")]
+    expect_equal(parked, [f"/$weir/parked/{name}" for name in names])
 
 
 @test
