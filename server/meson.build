@@ -259,6 +259,7 @@ frontend_sources = files(
   'frontend/http/media.c',
   'frontend/http/metrics.c',
   'frontend/http/next.c',
+  'frontend/http/next_request.c',
   'frontend/http/parameter.c',
   'frontend/http/parser.c',
   'frontend/http/produce.c',

@@ -137,6 +137,15 @@ unit_tests += {
 }
 
 unit_tests += {
+  'server/frontend/http/served': {
+    'folder': 'server/frontend/http',
+    'dependencies': [frontend, node, storage, replication, wire, text, model, base],
+    'names': ['replay'],
+    'sources': files('server/cluster_fixture.c'),
+  },
+}
+
+unit_tests += {
   'server/frontend/resp': {
     'dependencies': [frontend, node, storage, wire, text, model, base],
     'names': ['fields', 'parser'],

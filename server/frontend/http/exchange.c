@@ -48,6 +48,7 @@ void http_end_route(struct http *http)
     const struct http_route *route = http->route;
     http->route = NULL;
     buffer_deinit(&http->deferred_head);
+    buffer_deinit(&http->postponed);
     if (route != NULL && route->end != NULL) {
         route->end(http);
     }

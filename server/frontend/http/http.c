@@ -7,6 +7,7 @@
 #include "proto/base/list.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/media.h"
+#include "server/frontend/http/next_request.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/produce_options.h"
 #include "server/frontend/http/sender_check.h"
@@ -95,6 +96,7 @@ static size_t http_peek(struct frontend *frontend, struct iovec *out, size_t max
         if (awaits_body && readiness_is_shutting_down(http->config.service)) {
             http_answer_error(http, WIRE_SHUTTING_DOWN, bytes_of_text(TEXT_NODE_STOPPING));
         }
+        http_submit_postponed(http);
         while (http->out.length < HTTP_OUT_BYTES && make_some(http)) {
         }
         if (http->failure != 0 && !http->is_over) {

@@ -98,6 +98,7 @@ struct http {
     char date[30];        // "Sat, 21 Nov 2026 01:56:39 GMT"
     uint64_t date_second; // when that was
     struct buffer deferred_head; // of a request that waits for a barrier
+    struct buffer postponed;     // a frame with the request that waits: see http_submit_next
     struct buffer headers;       // that the answer gets besides the usual ones, "Name: value\r\n"
 
     struct buffer out;

@@ -11,6 +11,7 @@
 #include "proto/model/ttl.h"
 #include "proto/text/parked.h"
 #include "server/frontend/http/answer.h"
+#include "server/frontend/http/next_request.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/subscriptions.h"

@@ -10,6 +10,7 @@
 #include "server/frontend/http/cursor.h"
 #include "server/frontend/http/definition.h"
 #include "server/frontend/http/media.h"
+#include "server/frontend/http/next_request.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
 
@@ -38,19 +39,6 @@ int http_subscription_name_read(struct http *http, const struct http_request *re
     }
     buffer_deinit(&name);
     return err;
-}
-
-bool http_submit_next(struct http *http, const struct request *request)
-{
-    if (session_submit(http->session, request, service_now(http->config.service)) == 0) {
-        return true;
-    }
-    if (http->has_begun) {
-        http_cut(http);
-    } else {
-        http_answer_error(http, WIRE_BUSY, bytes_of_text(TEXT_NO_MEMORY));
-    }
-    return false;
 }
 
 void http_subscriptions_end(struct http *http)

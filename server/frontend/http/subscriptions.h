@@ -19,7 +19,3 @@ static inline struct bytes http_name_bytes(const struct http_subscription_name *
 // Decodes the name in the path. HTTP_ANSWERED if it is not valid; ERR_MEMORY.
 int http_subscription_name_read(struct http *http, const struct http_request *request,
                                 struct http_subscription_name *name_out) MUST_CHECK;
-
-// Submits the next request of a route that has kept its state. If that fails, it answers the
-// client, and returns false.
-bool http_submit_next(struct http *http, const struct request *request);
