@@ -366,6 +366,7 @@ int weir_result_subscription(const struct weir_result *result,
         .parked = row.parked,
         .gone = gone->names.length > 0 ? &asked->gone : NULL,
         .is_lag_unknown = row.flags & SUBSCRIPTION_ROW_LAG_UNKNOWN,
+        .is_at_open_limit = row.flags & SUBSCRIPTION_ROW_AT_OPEN_LIMIT,
     };
     *row_out = &asked->subscription;
     return 0;
@@ -464,7 +465,14 @@ int weir_result_policy(const struct weir_result *result, const struct weir_polic
         .events = policy.events,
         .bytes = policy.bytes,
         .last = policy.last,
+        .done_by = asked->policy_done_by,
+        .keep_ms = policy.keep_ms,
+        .obstacle = view(policy.obstacle),
     };
+    struct bytes name;
+    while (policy_next_name(&policy.done_by, &name)) {
+        asked->policy_done_by[asked->policy.done_by_count++] = view(name);
+    }
     *policy_out = &asked->policy;
     return 0;
 }

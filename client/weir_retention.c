@@ -101,12 +101,29 @@ static int check_retention(const struct request_retention *request, struct reaso
     bool has_limit = policy_has_limit(&request->policy);
     if (request->which == RETENTION_SET && !has_limit) {
         return reason_set(reason, ERR_INVALID,
-                          "a policy needs a limit: age, events, bytes or last");
+                          "a policy needs a limit: age, events, bytes, last or done-by");
     }
-    if (request->which != RETENTION_SET && (has_limit || request->is_dry_run)) {
+    if (request->which != RETENTION_SET &&
+        (has_limit || request->policy.keep_ms != 0 || request->is_dry_run)) {
         return reason_set(reason, ERR_INVALID, "only setting a policy takes limits or a dry run");
     }
     return request->which == RETENTION_LIST ? 0 : policy_check(&request->policy, reason);
+}
+
+static int keep_done_by(struct asked *asked, const struct weir_retention_action *action,
+                        struct reason *reason)
+{
+    struct buffer names = {0};
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < action->done_by_count; i++) {
+        const char *name = action->done_by && action->done_by[i] ? action->done_by[i] : "";
+        err = policy_append_name(&names, bytes_of_text(name), reason);
+    }
+    if (err == 0 && names.length > 0) {
+        err = asked_keep(asked, buffer_bytes(&names), &asked->request.retention.policy.done_by);
+    }
+    buffer_deinit(&names);
+    return err;
 }
 
 static int fill_retention(struct asked *asked, const struct weir_retention_action *given,
@@ -124,11 +141,16 @@ static int fill_retention(struct asked *asked, const struct weir_retention_actio
                    .age_ms = action.age_ms,
                    .events = action.events,
                    .bytes = action.bytes,
-                   .last = action.last},
+                   .last = action.last,
+                   .keep_ms = action.keep_ms},
         .is_dry_run = action.is_dry_run,
+        .lists_done_by = action.kind == WEIR_RETENTION_LIST,
     };
     asked->is_once = action.kind != WEIR_RETENTION_LIST && !action.is_dry_run;
-    err = check_retention(request, reason);
+    err = keep_done_by(asked, &action, reason);
+    if (err == 0) {
+        err = check_retention(request, reason);
+    }
     return err != 0 ? err : asked_keep(asked, request->policy.glob, &request->policy.glob);
 }
 

@@ -900,6 +900,9 @@ components:
         events: *integer_or_null
         bytes: *integer_or_null
         last: *integer_or_null
+        done_by: {type: array, items: {type: string}}
+        keep_ms: *integer_or_null
+        obstacle: {type: string, description: Why done_by removes nothing now.}
     Subscription:
       description: The object of weir subscriptions show --output json.
       type: object
@@ -933,6 +936,7 @@ components:
         redelivered: *integer_or_null
         acknowledged: *integer_or_null
         parked: *integer_or_null
+        at_open_limit: *boolean
         attached:
           type: array
           items:

@@ -56,6 +56,20 @@ static void add_limit(struct policy_words *words, const char *before, uint64_t l
              limit == unit->size ? unit->one : unit->many, after);
 }
 
+static void add_done_by(struct policy_words *words, const struct policy *policy)
+{
+    struct bytes rest = policy->done_by;
+    struct bytes name;
+    const char *start =
+        words->text[0] ? ", events until they are done by " : "events until they are done by ";
+    for (; policy_next_name(&rest, &name); start = " and ") {
+        size_t length = strlen(words->text);
+        snprintf(words->text + length, sizeof words->text - length, "%s%.*s", start,
+                 (int)name.length, (const char *)name.data);
+    }
+    add_limit(words, "and are", policy->keep_ms, TIME_UNITS, " old");
+}
+
 struct policy_words policy_words(const struct policy *policy)
 {
     struct policy_words words = {""};
@@ -63,7 +77,30 @@ struct policy_words policy_words(const struct policy *policy)
     add_limit(&words, "at most", policy->events, EVENT_UNITS, " in all");
     add_limit(&words, "at most", policy->bytes, SIZE_UNITS, " in all");
     add_limit(&words, "the last", policy->last, EVENT_UNITS, " of each namespace");
+    add_done_by(&words, policy);
     return words;
+}
+
+int policy_from_listed(const struct weir_policy *listed, struct buffer *names,
+                       struct policy *policy_out)
+{
+    struct reason ignored;
+    buffer_clear(names);
+    for (size_t i = 0; i < listed->done_by_count; i++) {
+        int err = policy_append_name(names, bytes_from(listed->done_by[i]), &ignored);
+        if (err != 0) {
+            return err;
+        }
+    }
+    *policy_out = (struct policy){.glob = bytes_from(listed->pattern),
+                                  .age_ms = listed->age_ms,
+                                  .events = listed->events,
+                                  .bytes = listed->bytes,
+                                  .last = listed->last,
+                                  .done_by = buffer_bytes(names),
+                                  .keep_ms = listed->keep_ms,
+                                  .obstacle = bytes_from(listed->obstacle)};
+    return 0;
 }
 
 // --- Other policies ------------------------------------------------------------------------------
@@ -79,12 +116,19 @@ struct comparison {
     struct rule rule;
     struct json_writer text;
     struct buffer related[RELATIONS_COUNT]; // policies in JSON, separated by commas
+    struct buffer names;                    // of the policy that is being compared
 };
 
 // Whether a limit allows at least as much as `other`, of the same kind. 0 is no limit.
 static bool allows(uint64_t limit, uint64_t other)
 {
     return limit == 0 || (other != 0 && other <= limit);
+}
+
+static bool allows_done_by(const struct policy *own, const struct policy *theirs)
+{
+    return own->done_by.length == 0 || (theirs->age_ms != 0 && theirs->age_ms <= own->keep_ms) ||
+           (bytes_equal(own->done_by, theirs->done_by) && theirs->keep_ms <= own->keep_ms);
 }
 
 // Whether `rule` may remove an event that `other` keeps. A limit for all namespaces together is
@@ -94,7 +138,7 @@ static bool cuts_short(const struct rule *rule, const struct rule *other)
     const struct policy *own = &rule->limits;
     const struct policy *theirs = &other->limits;
     bool counts_fewer = glob_covers(other->glob, rule->glob);
-    bool is_as_generous = allows(own->age_ms, theirs->age_ms) &&
+    bool is_as_generous = allows(own->age_ms, theirs->age_ms) && allows_done_by(own, theirs) &&
                           allows(own->events, counts_fewer ? theirs->events : 0) &&
                           allows(own->bytes, counts_fewer ? theirs->bytes : 0) &&
                           (allows(own->last, theirs->last) || allows(own->last, theirs->events));
@@ -132,15 +176,15 @@ static int add_relation(struct comparison *comparison, enum relation relation,
 
 static int compare_policy(struct comparison *comparison, const struct weir_policy *listed)
 {
-    struct rule other = {.limits = {.glob = bytes_from(listed->pattern),
-                                    .age_ms = listed->age_ms,
-                                    .events = listed->events,
-                                    .bytes = listed->bytes,
-                                    .last = listed->last}};
+    struct rule other = {0};
+    int err = policy_from_listed(listed, &comparison->names, &other.limits);
+    if (err != 0) {
+        return err;
+    }
     if (bytes_equal(other.limits.glob, comparison->rule.limits.glob)) {
         return add_relation(comparison, RELATION_REPLACES, &other.limits);
     }
-    int err = glob_compile(other.limits.glob, &other.glob, NULL);
+    err = glob_compile(other.limits.glob, &other.glob, NULL);
     if (err != 0) {
         return err;
     }
@@ -294,6 +338,7 @@ int policy_effects_find(struct policy_effects *effects, const struct cli *cli, s
     struct json_writer json = {.out = &effects->json};
     err = compare(&comparison, weir, list, &json);
     glob_free(comparison.rule.glob);
+    buffer_deinit(&comparison.names);
     for (size_t i = 0; i < RELATIONS_COUNT; i++) {
         buffer_deinit(&comparison.related[i]);
     }

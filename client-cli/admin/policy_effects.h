@@ -19,8 +19,12 @@ int policy_effects_find(struct policy_effects *effects, const struct cli *cli, s
                         const struct policy *policy);
 
 struct policy_words {
-    char text[256];
+    char text[4096]; // room for the longest names of POLICY_DONE_BY_MAX subscriptions
 };
 
 // Returns the limits in words: "events for 7 days, at most 10 GiB in all".
 struct policy_words policy_words(const struct policy *policy);
+
+// Converts a listed policy. Its `done_by` points into `names`, which is cleared first. ERR_MEMORY.
+int policy_from_listed(const struct weir_policy *listed, struct buffer *names,
+                       struct policy *policy_out) MUST_CHECK;

@@ -15,9 +15,20 @@
 #include "proto/text/parse.h"
 #include "proto/text/subscription_json.h"
 
-enum { OPTION_AGE = 0x200, OPTION_EVENTS, OPTION_BYTES, OPTION_LAST, OPTION_DRY_RUN, OPTION_JSON };
+enum {
+    OPTION_AGE = 0x200,
+    OPTION_EVENTS,
+    OPTION_BYTES,
+    OPTION_LAST,
+    OPTION_DONE_BY,
+    OPTION_KEEP,
+    OPTION_DRY_RUN,
+    OPTION_JSON
+};
 enum { LIMIT_TEXT_SIZE = 32, QUESTION_SIZE = PATTERN_BYTES_MAX + 512 };
 enum { LAST_MAX = 65536 }; // the limit of libweir
+
+#define DETAIL_INDENT "            " // of the lines below a policy in the list
 
 struct options {
     struct connection_options *connection;
@@ -25,6 +36,8 @@ struct options {
     enum format format;
     const char *word; // the action's; NULL: not given
     bool is_sure;
+    const char *done_by[POLICY_DONE_BY_MAX];
+    struct buffer names; // the same, as in struct policy
 };
 
 static const struct argp_option option_table[] = {
@@ -41,7 +54,12 @@ static const struct argp_option option_table[] = {
      "powers of 1024)",
      1},
     {"last", OPTION_LAST, "N", 0, "Keep the last N events of each namespace (at most 65536)", 1},
+    {"done-by", OPTION_DONE_BY, "NAME[,NAME]", 0,
+     "Keep events until all these durable subscriptions have finished them", 1},
+    {"keep", OPTION_KEEP, "DURATION", 0,
+     "With --done-by: keep finished events until they are this old", 1},
     {"dry-run", OPTION_DRY_RUN, NULL, 0, "Only count the events that would go now", 1},
+    {"d", OPTION_DRY_RUN, NULL, OPTION_HIDDEN, NULL, 1}, // a released abbreviation
     {"yes", 'y', NULL, 0, "Do not ask; needed without a terminal", 1},
 
     {NULL, 0, NULL, 0, "Connection:", 90},
@@ -77,12 +95,16 @@ static void set_word(struct options *options, const char *text, struct argp_stat
 static void check_together(const struct options *options, struct argp_state *state)
 {
     const struct weir_retention_action *action = &options->action;
-    bool has_limit = action->age_ms || action->events || action->bytes || action->last;
+    bool has_limit =
+        action->age_ms || action->events || action->bytes || action->last || action->done_by_count;
     if (action->kind != WEIR_RETENTION_LIST && !action->pattern) {
         argp_error(state, "%s: missing pattern", options->word);
     }
+    if (action->keep_ms != 0 && action->done_by_count == 0) {
+        argp_error(state, "--keep needs --done-by; to remove by age alone, use --age");
+    }
     if (action->kind == WEIR_RETENTION_SET && !has_limit) {
-        argp_error(state, "set: missing limit: --age, --events, --bytes or --last");
+        argp_error(state, "set: missing limit: --age, --events, --bytes, --last or --done-by");
     }
     if (action->kind != WEIR_RETENTION_SET && (has_limit || action->is_dry_run)) {
         argp_error(state, "limits and --dry-run cannot be used with %s", options->word);
@@ -96,6 +118,50 @@ static void refuse_second(uint64_t limit, const char *option, struct argp_state 
     }
 }
 
+// Ends the first name of the list in place, and returns the rest or NULL. "\," is a comma in a
+// name.
+static char *split_name(char *list)
+{
+    char *to = list;
+    for (; *list != '\0' && *list != ','; list++) {
+        list += list[0] == '\\' && list[1] == ',';
+        *to++ = *list;
+    }
+    char *rest = *list == ',' ? list + 1 : NULL;
+    *to = '\0';
+    return rest;
+}
+
+static void add_done_by(struct options *options, char *list, struct argp_state *state)
+{
+    struct weir_retention_action *action = &options->action;
+    action->done_by = options->done_by;
+    while (list) {
+        const char *name = list;
+        struct reason reason;
+        list = split_name(list);
+        if (action->done_by_count == POLICY_DONE_BY_MAX) {
+            argp_error(state, "--done-by takes at most %d subscriptions", POLICY_DONE_BY_MAX);
+            return;
+        }
+        int err = policy_append_name(&options->names, bytes_of_text(name), &reason);
+        if (err != 0) {
+            argp_error(state, "--done-by: %s", err == ERR_MEMORY ? err_text(err) : reason.text);
+        }
+        options->done_by[action->done_by_count++] = name;
+    }
+}
+
+static void set_duration(uint64_t *ms, const char *text, const char *option,
+                         struct argp_state *state)
+{
+    refuse_second(*ms, option, state);
+    if (!parse_duration_ms(text, ms) || *ms == 0) {
+        argp_error(state, "%s: '%s' is not a duration above 0 in ms, s, m, h or d (12h, 365d)",
+                   option, text);
+    }
+}
+
 static error_t parse_option(int key, char *argument, struct argp_state *state)
 {
     struct options *options = state->input;
@@ -105,12 +171,13 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
         state->child_inputs[0] = options->connection;
         return 0;
     case OPTION_AGE:
-        refuse_second(action->age_ms, "--age", state);
-        if (!parse_duration_ms(argument, &action->age_ms) || action->age_ms == 0) {
-            argp_error(state,
-                       "--age: '%s' is not a duration above 0 in ms, s, m, h or d (12h, 365d)",
-                       argument);
-        }
+        set_duration(&action->age_ms, argument, "--age", state);
+        return 0;
+    case OPTION_DONE_BY:
+        add_done_by(options, argument, state);
+        return 0;
+    case OPTION_KEEP:
+        set_duration(&action->keep_ms, argument, "--keep", state);
         return 0;
     case OPTION_EVENTS:
         refuse_second(action->events, "--events", state);
@@ -169,6 +236,7 @@ static const struct argp retention_argp = {
            "Examples:\n"
            "  weir retention set '/metrics/**' --age 7d\n"
            "  weir retention set '/state/*' --last 1 --yes\n"
+           "  weir retention set '/jobs/**' --done-by mail,audit --keep 1d\n"
            "  weir retention set '**' --bytes 50G --dry-run",
     .children = connection_children,
 };
@@ -200,54 +268,74 @@ static int print_limit(struct output *output, uint64_t limit, const struct unit 
     return output_text(output, "%10s  ", text);
 }
 
-static int print_policy(struct output *output, const struct weir_policy *policy)
+// Names of subscriptions have no control characters.
+static int print_done_by(struct output *output, const struct policy *policy)
 {
-    if (print_limit(output, policy->age_ms, TIME_UNITS) != 0 ||
-        print_limit(output, policy->events, NO_UNIT) != 0 ||
-        print_limit(output, policy->bytes, SIZE_UNITS) != 0 ||
-        print_limit(output, policy->last, NO_UNIT) != 0) {
-        return ERR_MEMORY;
+    const struct policy part = {.done_by = policy->done_by, .keep_ms = policy->keep_ms};
+    struct json_writer to = {.out = &output->buffer};
+    json_write(&to, DETAIL_INDENT "keep ");
+    json_write(&to, policy_words(&part).text);
+    json_write(&to, "\n");
+    if (policy->obstacle.length == 0) {
+        return to.err;
     }
-    return status_append_lines(&output->buffer, policy->pattern);
+    const struct weir_bytes obstacle = {policy->obstacle.data, policy->obstacle.length};
+    json_write(&to, DETAIL_INDENT "--done-by removes nothing now: ");
+    return to.err != 0 ? to.err : status_append_lines(&output->buffer, obstacle);
 }
 
-static int print_policy_json(struct output *output, const struct weir_policy *policy)
+static int print_policy(struct output *output, enum format format, const struct weir_policy *listed,
+                        struct buffer *names)
 {
-    const struct policy limits = {.glob = bytes_from(policy->pattern),
-                                  .age_ms = policy->age_ms,
-                                  .events = policy->events,
-                                  .bytes = policy->bytes,
-                                  .last = policy->last};
-    struct json_writer to = {.out = &output->buffer};
-    policy_json_write(&to, &limits);
-    json_write(&to, "\n");
-    return to.err;
+    struct policy policy;
+    int err = policy_from_listed(listed, names, &policy);
+    if (err != 0) {
+        return err;
+    }
+    if (format == FORMAT_JSON) {
+        struct json_writer to = {.out = &output->buffer};
+        policy_json_write(&to, &policy);
+        json_write(&to, "\n");
+        return to.err;
+    }
+    if (print_limit(output, policy.age_ms, TIME_UNITS) != 0 ||
+        print_limit(output, policy.events, NO_UNIT) != 0 ||
+        print_limit(output, policy.bytes, SIZE_UNITS) != 0 ||
+        print_limit(output, policy.last, NO_UNIT) != 0 ||
+        status_append_lines(&output->buffer, listed->pattern) != 0) {
+        return ERR_MEMORY;
+    }
+    return policy.done_by.length > 0 ? print_done_by(output, &policy) : 0;
 }
 
 static int print_list(struct output *output, enum format format, const struct weir_result *result)
 {
     const struct weir_policy *policy;
+    struct buffer names = {0};
     int err = 0;
     if (format != FORMAT_JSON) {
         err = output_text(output, "%10s  %10s  %10s  %10s  PATTERN\n", "AGE", "EVENTS", "BYTES",
                           "LAST");
     }
     while (err == 0 && (err = weir_result_policy(result, &policy)) == 0) {
-        err = format == FORMAT_JSON ? print_policy_json(output, policy)
-                                    : print_policy(output, policy);
+        err = print_policy(output, format, policy, &names);
     }
+    buffer_deinit(&names);
     return err == WEIR_NOTHING ? 0 : err;
 }
 
 // --- Changes -----------------------------------------------------------------------------------
 
-static struct policy policy_of(const struct weir_retention_action *action)
+static struct policy policy_of(const struct options *options)
 {
+    const struct weir_retention_action *action = &options->action;
     return (struct policy){.glob = bytes_of_text(action->pattern),
                            .age_ms = action->age_ms,
                            .events = action->events,
                            .bytes = action->bytes,
-                           .last = action->last};
+                           .last = action->last,
+                           .done_by = buffer_bytes(&options->names),
+                           .keep_ms = action->keep_ms};
 }
 
 static int print_change_json(struct output *output, const struct weir_retention_action *action,
@@ -265,10 +353,11 @@ static int print_change_json(struct output *output, const struct weir_retention_
 }
 
 // Patterns have no control characters, so they are printed as they are.
-static int print_change(struct output *output, const struct weir_retention_action *action,
+static int print_change(struct output *output, const struct options *options,
                         const struct weir_removed *removed, const struct policy_effects *effects)
 {
-    const struct policy policy = policy_of(action);
+    const struct weir_retention_action *action = &options->action;
+    const struct policy policy = policy_of(options);
     struct json_writer to = {.out = &output->buffer};
     if (action->is_dry_run) {
         json_write_format(&to, "would remove %s of ", removed_text(removed).text);
@@ -294,13 +383,19 @@ static int request_action(const struct cli *cli, struct weir *weir,
 {
     uint64_t ticket = 0;
     int err = weir_retention(weir, action, NULL, &ticket);
-    return cli_result(cli, weir, err, ticket, result_out);
+    *result_out = NULL;
+    int status = cli_result(cli, weir, err, ticket, result_out);
+    if (action->done_by_count > 0 && *result_out && (*result_out)->err == WEIR_ERR_UNSUPPORTED) {
+        cli_say("no policy was set: --done-by needs nodes newer than 0.3.0, and format 3");
+    }
+    return status;
 }
 
-static int confirm_policy(const struct cli *cli, struct weir *weir,
-                          struct weir_retention_action action, struct policy_effects *effects)
+static int confirm_policy(const struct cli *cli, struct weir *weir, const struct options *options,
+                          struct policy_effects *effects)
 {
-    const struct policy policy = policy_of(&action);
+    struct weir_retention_action action = options->action;
+    const struct policy policy = policy_of(options);
     const struct weir_result *result;
     char question[QUESTION_SIZE];
     int status = policy_effects_find(effects, cli, weir, &policy);
@@ -328,9 +423,9 @@ static int confirm_policy(const struct cli *cli, struct weir *weir,
 static int prepare_policy(const struct cli *cli, struct weir *weir, const struct options *options,
                           struct policy_effects *effects)
 {
-    const struct policy policy = policy_of(&options->action);
+    const struct policy policy = policy_of(options);
     bool asks = !options->action.is_dry_run && !options->is_sure;
-    int status = asks ? confirm_policy(cli, weir, options->action, effects) : 0;
+    int status = asks ? confirm_policy(cli, weir, options, effects) : 0;
     return status != 0 ? status : policy_effects_find(effects, cli, weir, &policy);
 }
 
@@ -342,7 +437,7 @@ static int print_result(struct output *output, const struct options *options,
     }
     return options->format == FORMAT_JSON
                ? print_change_json(output, &options->action, result->removed, effects)
-               : print_change(output, &options->action, result->removed, effects);
+               : print_change(output, options, result->removed, effects);
 }
 
 static int run_retention(struct cli *cli, int argc, char **argv)
@@ -372,6 +467,7 @@ static int run_retention(struct cli *cli, int argc, char **argv)
         output_deinit(&output);
     }
     policy_effects_deinit(&effects);
+    buffer_deinit(&options.names);
     weir_free(weir);
     return status;
 }

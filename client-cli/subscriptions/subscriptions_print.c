@@ -143,6 +143,12 @@ static int print_coordinated(struct output *output, const struct weir_subscripti
         err = err != 0 ? err : status_append_plain(&output->buffer, row->name);
         err = err != 0 ? err : output_text(output, ", replayed or not");
     }
+    if (err == 0 && row->is_at_open_limit) {
+        err = output_text(output,
+                          "\n  stopped      at its limit of %d unfinished events: no new event is "
+                          "delivered until some are acknowledged, parked or removed",
+                          GROUP_OPEN_MAX);
+    }
     return err != 0 ? err : output_text(output, "\n");
 }
 
@@ -305,7 +311,8 @@ int subscriptions_print_json(struct output *output, const struct weir_subscripti
         .voids = row->voids,
         .void_last = id_from(row->void_last),
         .flags = (row->is_coordinated ? (uint32_t)SUBSCRIPTION_ROW_COORDINATED : 0) |
-                 (row->is_lag_unknown ? (uint32_t)SUBSCRIPTION_ROW_LAG_UNKNOWN : 0),
+                 (row->is_lag_unknown ? (uint32_t)SUBSCRIPTION_ROW_LAG_UNKNOWN : 0) |
+                 (row->is_at_open_limit ? (uint32_t)SUBSCRIPTION_ROW_AT_OPEN_LIMIT : 0),
         .coordinator = row->coordinator,
         .consumers = row->consumers,
         .in_flight = row->in_flight,

@@ -253,6 +253,7 @@ struct weir_subscription_row {
     uint64_t parked;
     const struct weir_gone *gone; // from weir_subscriptions_show: its last notice; or NULL
     bool is_lag_unknown;          // lag_events is 0, but the node that counted may lack events
+    bool is_at_open_limit;        // it has 65,536 unfinished events, and delivers no further ones
 };
 
 // SUBSCRIPTIONS: takes the next row of a result, like weir_result_event.

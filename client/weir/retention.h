@@ -64,6 +64,11 @@ struct weir_retention_action {
     uint64_t bytes;  // of all matching namespaces together, uncompressed
     uint64_t last;   // events of each matching namespace; at most 65,536
     bool is_dry_run; // SET: count the events that would go, and change nothing
+    // The events go that all these durable subscriptions have finished; at most 16 names. It needs
+    // a cluster of format 3: otherwise the result is WEIR_ERR_UNSUPPORTED.
+    const char *const *done_by;
+    size_t done_by_count;
+    uint64_t keep_ms; // with `done_by`: finished events stay until they are this old
 };
 
 // Lists, sets or deletes retention policies, which hold on all nodes. The result has `removed`.
@@ -93,6 +98,10 @@ struct weir_policy {
     uint64_t events;
     uint64_t bytes;
     uint64_t last;
+    const struct weir_bytes *done_by;
+    size_t done_by_count;
+    uint64_t keep_ms;
+    struct weir_bytes obstacle; // for people: why `done_by` removes nothing now; may be empty
 };
 
 // RETENTION, from LIST: takes the next policy, like weir_result_event.

@@ -91,6 +91,25 @@ groups:
           summary: "the subscription {{ $labels.subscription }} has parked events in the last hour"
           description: Fix the consumer, then run `weir subscriptions replay`.
 
+      - alert: WeirUnfinishedEventsRemoved
+        expr: increase(weir_unfinished_events_removed_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has removed jobs that a subscription had not finished"
+          description: >-
+            The node's log names the subscription. Start more consumers, raise the policy's limit,
+            or use `weir retention set --done-by`.
+
+      - alert: WeirSubscriptionStopped
+        expr: max by (job, subscription) (weir_subscription_at_open_limit) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the subscription {{ $labels.subscription }} delivers no new events"
+          description: >-
+            It has 65,536 unfinished events. Fix the consumers, so that they acknowledge the events
+            that they have refused or still hold.
+
       - alert: WeirSubscriptionsOmitted
         expr: weir_subscriptions_omitted > 0
         for: 15m

@@ -6,12 +6,67 @@
 #include <assert.h>
 
 #include "proto/model/removal.h"
+#include "proto/model/subscription_event.h"
 
-enum { POLICY_VERSION = 1, FIXED_LENGTH = 36 };
+enum { POLICY_VERSION = 1, FIXED_LENGTH = 36, FLAG_DONE_BY = 1 << 0, TAIL_LENGTH = 12 };
 
 bool policy_has_limit(const struct policy *policy)
 {
-    return policy->age_ms != 0 || policy->events != 0 || policy->bytes != 0 || policy->last != 0;
+    return policy->age_ms != 0 || policy->events != 0 || policy->bytes != 0 || policy->last != 0 ||
+           policy->done_by.length > 0;
+}
+
+bool policy_next_name(struct bytes *rest, struct bytes *name_out)
+{
+    if (rest->length == 0) {
+        return false;
+    }
+    const uint8_t *end = memchr(rest->data, POLICY_NAME_SEPARATOR[0], rest->length);
+    *name_out = bytes_of(rest->data, end ? (size_t)(end - rest->data) : rest->length);
+    size_t used = name_out->length + (end != NULL);
+    *rest = bytes_of(rest->data + used, rest->length - used);
+    return true;
+}
+
+int policy_append_name(struct buffer *names, struct bytes name, struct reason *reason)
+{
+    if (!subscription_name_is_valid(name, reason)) {
+        return ERR_INVALID;
+    }
+    if (names->length > 0 && buffer_append(names, bytes_of_text(POLICY_NAME_SEPARATOR))) {
+        return ERR_MEMORY;
+    }
+    return buffer_append(names, name);
+}
+
+static int check_done_by(const struct policy *policy, struct reason *reason)
+{
+    struct bytes rest = policy->done_by;
+    struct bytes name;
+    if (rest.length == 0) {
+        return policy->keep_ms == 0
+                   ? 0
+                   : reason_set(reason, ERR_INVALID,
+                                "keep only delays done-by: name the subscriptions, or use an age");
+    }
+    if (namespace_is_system(policy->glob)) {
+        return reason_set(reason, ERR_INVALID,
+                          "done-by never takes parked copies or other events of /$weir: give them "
+                          "an age instead");
+    }
+    if (rest.data[rest.length - 1] == POLICY_NAME_SEPARATOR[0]) {
+        return reason_set(reason, ERR_INVALID, "the last name of done-by is empty");
+    }
+    for (unsigned count = 1; policy_next_name(&rest, &name); count++) {
+        if (!subscription_name_is_valid(name, reason)) {
+            return ERR_INVALID;
+        }
+        if (count > POLICY_DONE_BY_MAX) {
+            return reason_set(reason, ERR_LIMIT, "done-by can name at most %d subscriptions",
+                              POLICY_DONE_BY_MAX);
+        }
+    }
+    return 0;
 }
 
 int policy_check(const struct policy *policy, struct reason *reason)
@@ -22,20 +77,54 @@ int policy_check(const struct policy *policy, struct reason *reason)
                           "limit the events of all its namespaces instead",
                           POLICY_LAST_MAX);
     }
-    return removal_names_check(&(struct filter_entry){.text = policy->glob}, reason);
+    int err = check_done_by(policy, reason);
+    return err ? err : removal_names_check(&(struct filter_entry){.text = policy->glob}, reason);
+}
+
+static int encode_done_by(const struct policy *policy, struct buffer *out)
+{
+    assert(policy->done_by.length <= UINT16_MAX && policy->obstacle.length <= UINT16_MAX);
+    uint8_t tail[TAIL_LENGTH];
+    store_be64(tail, policy->keep_ms);
+    store_be16(tail + 8, (uint16_t)policy->done_by.length);
+    store_be16(tail + 10, (uint16_t)policy->obstacle.length);
+    bool has_failed = buffer_append(out, bytes_of(tail, sizeof tail)) ||
+                      buffer_append(out, policy->done_by) || buffer_append(out, policy->obstacle);
+    return has_failed ? ERR_MEMORY : 0;
+}
+
+// Takes the part after the glob off the front of *rest. Returns false if it is cut.
+static bool take_done_by(struct bytes *rest, struct policy *policy)
+{
+    if (rest->length < TAIL_LENGTH) {
+        return false;
+    }
+    size_t names_length = load_be16(rest->data + 8);
+    size_t obstacle_length = load_be16(rest->data + 10);
+    size_t used = TAIL_LENGTH + names_length + obstacle_length;
+    if (used > rest->length) {
+        return false;
+    }
+    policy->keep_ms = load_be64(rest->data);
+    policy->done_by = bytes_of(rest->data + TAIL_LENGTH, names_length);
+    policy->obstacle = bytes_of(rest->data + TAIL_LENGTH + names_length, obstacle_length);
+    *rest = bytes_of(rest->data + used, rest->length - used);
+    return true;
 }
 
 int policy_encode(const struct policy *policy, struct buffer *out)
 {
     assert(policy->glob.length <= UINT16_MAX);
-    uint8_t fixed[FIXED_LENGTH] = {POLICY_VERSION};
+    bool has_done_by = policy->done_by.length > 0;
+    uint8_t fixed[FIXED_LENGTH] = {POLICY_VERSION, has_done_by ? FLAG_DONE_BY : 0};
     store_be16(fixed + 2, (uint16_t)policy->glob.length);
     store_be64(fixed + 4, policy->age_ms);
     store_be64(fixed + 12, policy->events);
     store_be64(fixed + 20, policy->bytes);
     store_be64(fixed + 28, policy->last);
     size_t before = out->length;
-    if (buffer_append(out, bytes_of(fixed, sizeof fixed)) || buffer_append(out, policy->glob)) {
+    if (buffer_append(out, bytes_of(fixed, sizeof fixed)) || buffer_append(out, policy->glob) ||
+        (has_done_by && encode_done_by(policy, out))) {
         out->length = before;
         return ERR_MEMORY;
     }
@@ -59,13 +148,17 @@ int policy_next(struct bytes *rest, struct policy *policy_out)
         .bytes = load_be64(at + 20),
         .last = load_be64(at + 28),
     };
+    size_t used = FIXED_LENGTH + policy.glob.length;
+    struct bytes left = bytes_of(at + used, rest->length - used);
+    if ((at[1] & FLAG_DONE_BY) && !take_done_by(&left, &policy)) {
+        return ERR_INVALID;
+    }
     struct reason ignored;
     int err = policy_check(&policy, &ignored);
     if (err) {
         return err == ERR_MEMORY ? err : ERR_INVALID;
     }
-    size_t used = FIXED_LENGTH + policy.glob.length;
-    *rest = bytes_of(at + used, rest->length - used);
+    *rest = left;
     *policy_out = policy;
     return 0;
 }

@@ -2,15 +2,18 @@
 // `/$weir/retention`. For each glob the event with the highest id wins, and an event without any
 // limit deletes the policy.
 //
-// The encoding, big-endian: u8 version (1), u8 reserved, u16 length of the glob, u64 age, u64
-// events, u64 bytes, u64 last, the glob. In an event, bytes after the glob are ignored.
+// The encoding, big-endian: u8 version (1), u8 flags, u16 length of the glob, u64 age, u64
+// events, u64 bytes, u64 last, the glob. With flag 1 there follow: u64 keep, u16 length of
+// `done_by`, u16 length of `obstacle`, and these two. In an event, further bytes are ignored.
 #pragma once
 
 #include "proto/base/bytes.h"
 
 #define RETENTION_NAMESPACE "/$weir/retention"
 
-enum { POLICY_LAST_MAX = 65536 };
+enum { POLICY_LAST_MAX = 65536, POLICY_DONE_BY_MAX = 16 };
+
+#define POLICY_NAME_SEPARATOR "/" // no subscription has it in its name
 
 // A limit of 0 is not set.
 struct policy {
@@ -19,9 +22,20 @@ struct policy {
     uint64_t events; // of all matching namespaces together
     uint64_t bytes;  // of all matching namespaces together, uncompressed
     uint64_t last;   // events of each matching namespace
+    // A view of subscription names, with separators between them. An event goes when all of these
+    // subscriptions have finished it, and it is `keep_ms` old.
+    struct bytes done_by;
+    uint64_t keep_ms;
+    struct bytes obstacle; // a view; only in a list: why `done_by` removes nothing now, or empty
 };
 
 bool policy_has_limit(const struct policy *policy);
+
+// Takes the next name off the front of *rest, which begins as `done_by`. Returns false at the end.
+bool policy_next_name(struct bytes *rest, struct bytes *name_out);
+
+// Appends a name to a list for `done_by`. ERR_INVALID with a reason, or ERR_MEMORY.
+int policy_append_name(struct buffer *names, struct bytes name, struct reason *reason) MUST_CHECK;
 
 // Checks the glob and the limits. A policy without any limit passes, because it is a deletion.
 // ERR_INVALID or ERR_LIMIT, with a reason; ERR_MEMORY.

@@ -397,6 +397,7 @@ struct request_retention {
     enum retention_request_kind which;
     struct policy policy; // to be checked: policy_check
     bool is_dry_run;      // SET: count the events that would go, and change nothing
+    bool lists_done_by;   // LIST: the client can read rows with `done_by`
 };
 
 // `id` is the client's: unique among its open requests; a subscription keeps its id until its end.

@@ -145,7 +145,8 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
     [REQUEST_RETENTION] = {
         .name = "retention", .elements = 7, .reply = REPLY_RETENTION,
         .permission = PERMISSION_ADMINISTRATOR, .handler = HANDLER_FIRST_LOOP,
-        .route = ROUTE_RETENTION, .views = {AT(retention.policy.glob)},
+        .route = ROUTE_RETENTION,
+        .views = {AT(retention.policy.glob), AT(retention.policy.done_by)},
     },
     [REQUEST_TAKE] = {
         .name = "take", .elements = 8, .reply = REPLY_TAKEN,

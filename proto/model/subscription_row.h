@@ -10,6 +10,8 @@ enum subscription_row_flag {
     // Bit 1 belongs to the encoding; see subscription_row.c.
     // The lag is 0, but there may be events that are not done.
     SUBSCRIPTION_ROW_LAG_UNKNOWN = 1 << 2,
+    // It has GROUP_OPEN_MAX unfinished events, and reads no further until some are done.
+    SUBSCRIPTION_ROW_AT_OPEN_LIMIT = 1 << 3,
 };
 
 struct subscription_row {

@@ -124,6 +124,8 @@ void subscription_json_open(struct json_writer *to, const struct subscription_ro
     write_number(to, "redelivered", row->redelivered, is_known);
     write_number(to, "acknowledged", row->acked, is_known);
     write_number(to, "parked", row->parked, is_known);
+    json_write_format(to, ",\"at_open_limit\":%s",
+                      truth_text(row->flags & SUBSCRIPTION_ROW_AT_OPEN_LIMIT));
 }
 
 void subscription_json_write_consumer(struct json_writer *to,
@@ -165,5 +167,17 @@ void policy_json_write(struct json_writer *to, const struct policy *policy)
     write_number(to, "events", policy->events, policy->events != 0);
     write_number(to, "bytes", policy->bytes, policy->bytes != 0);
     write_number(to, "last", policy->last, policy->last != 0);
+    struct bytes name;
+    struct bytes rest = policy->done_by;
+    for (const char *start = ",\"done_by\":["; policy_next_name(&rest, &name); start = ",") {
+        json_write_field(to, start, name);
+    }
+    if (policy->done_by.length > 0) {
+        json_write(to, "]");
+        write_number(to, "keep_ms", policy->keep_ms, policy->keep_ms != 0);
+    }
+    if (policy->obstacle.length > 0) {
+        json_write_field(to, ",\"obstacle\":", policy->obstacle);
+    }
     json_write(to, "}");
 }

@@ -35,17 +35,44 @@ void unpack_remove(struct unpack *unpack, struct request_remove *remove)
 void unpack_retention(struct unpack *unpack, struct request_retention *retention)
 {
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
-    if (which > RETENTION_DELETE) {
+    if (which > RETENTION_SET_DONE_BY) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
         return;
     }
-    retention->which = (enum retention_request_kind)which;
+    bool has_done_by = which == RETENTION_SET_DONE_BY;
+    *retention = (struct request_retention){
+        .which = has_done_by ? RETENTION_SET : (enum retention_request_kind)which};
     retention->policy.glob = unpack_text(unpack, "glob");
     retention->policy.age_ms = unpack_uint(unpack, UINT64_MAX, "age");
     retention->policy.events = unpack_uint(unpack, UINT64_MAX, "events");
     retention->policy.bytes = unpack_uint(unpack, UINT64_MAX, "bytes");
     retention->policy.last = unpack_uint(unpack, UINT64_MAX, "last");
     retention->is_dry_run = unpack_bool(unpack, "dry run");
+    if (!has_done_by) {
+        return;
+    }
+    retention->policy.done_by = unpack_text(unpack, "done by");
+    retention->policy.keep_ms = unpack_uint(unpack, UINT64_MAX, "keep");
+    if (!unpack->err && retention->policy.done_by.length == 0) {
+        unpack_fail(unpack, ERR_INVALID, "done by", "is empty");
+    }
+}
+
+uint32_t unpack_retention_tail(struct unpack *unpack, uint32_t more,
+                               struct request_retention *retention)
+{
+    if (retention->policy.done_by.length > 0) {
+        if (more < DONE_BY_ELEMENTS) { // they were read from bytes after the array
+            unpack_fail(unpack, ERR_INVALID, "done by", "is missing");
+            return 0;
+        }
+        return DONE_BY_ELEMENTS;
+    }
+    if (retention->which != RETENTION_LIST || more == 0) {
+        return 0;
+    }
+    retention->lists_done_by = unpack_bool(unpack, "lists done-by");
+    return 1;
 }
 
 void unpack_erase(struct unpack *unpack, struct request_erase *erase)

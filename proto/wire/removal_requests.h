@@ -5,8 +5,15 @@
 #include "proto/model/request.h"
 #include "proto/wire/unpack.h"
 
+// On the wire, SET with `done_by` has its own number and two more elements. Version 0.3.0 ignores
+// unknown elements, and would confirm a policy without them.
+enum { RETENTION_SET_DONE_BY = 3, DONE_BY_ELEMENTS = 2 };
+
 void unpack_remove(struct unpack *unpack, struct request_remove *remove);
 void unpack_retention(struct unpack *unpack, struct request_retention *retention);
+// Call it afterwards. Returns how many of the `more` elements after the dry run are known.
+uint32_t unpack_retention_tail(struct unpack *unpack, uint32_t more,
+                               struct request_retention *retention);
 void unpack_erase(struct unpack *unpack, struct request_erase *erase);
 
 // Whether the request destroys something for good. An unknown element might be meant to narrow

@@ -719,6 +719,8 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
     } else if (request->kind == REQUEST_REMOVE && more >= 1) {
         request->remove.clock_ms = unpack_uint(unpack, UINT64_MAX, "the clock");
         taken = 1;
+    } else if (request->kind == REQUEST_RETENTION) {
+        taken = unpack_retention_tail(unpack, more, &request->retention);
     }
     return taken;
 }

@@ -7,6 +7,7 @@
 #include "proto/wire/envelope.h"
 #include "proto/wire/message.h"
 #include "proto/wire/numbered_fields.h"
+#include "proto/wire/removal_requests.h"
 
 static const uint8_t EMPTY_MAP[] = {0x80};
 
@@ -582,14 +583,22 @@ static void pack_remove(struct pack *pack, const struct request *request, struct
 static void pack_retention(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_retention *retention = &request->retention;
-    pack_envelope(pack, request, out, 0);
-    pack_uint(pack, retention->which);
+    bool has_done_by = retention->which == RETENTION_SET && retention->policy.done_by.length > 0;
+    bool lists_done_by = retention->which == RETENTION_LIST && retention->lists_done_by;
+    pack_envelope(pack, request, out, has_done_by ? DONE_BY_ELEMENTS : lists_done_by);
+    pack_uint(pack, has_done_by ? RETENTION_SET_DONE_BY : (unsigned)retention->which);
     pack_text(pack, retention->policy.glob);
     pack_uint(pack, retention->policy.age_ms);
     pack_uint(pack, retention->policy.events);
     pack_uint(pack, retention->policy.bytes);
     pack_uint(pack, retention->policy.last);
     pack_bool(pack, retention->is_dry_run);
+    if (has_done_by) {
+        pack_text(pack, retention->policy.done_by);
+        pack_uint(pack, retention->policy.keep_ms);
+    } else if (lists_done_by) {
+        pack_bool(pack, true);
+    }
 }
 
 // --- All of them -------------------------------------------------------------------------------

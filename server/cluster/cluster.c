@@ -536,9 +536,10 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
     if (err == 0 && config->admin_token_hash) {
         err = cluster_access_seed(&cluster->access, config->admin_token_hash);
     }
-    err = err ? err
-              : retention_new(service, cluster->replica, &cluster->scan.seen, &cluster->retention);
     err = err ? err : groups_new(service, &cluster->groups);
+    err = err ? err
+              : retention_new(service, cluster->replica, cluster->groups, &cluster->scan.seen,
+                              &cluster->retention);
     err = err ? err : attachments_new(service, cluster->groups, &cluster->attachments);
     err = err ? err : mailbox_new(service->node); // the last: cluster_free closes it
     if (err) {

@@ -89,6 +89,7 @@ static int append_row(const struct attachments *attachments, const struct group_
     };
     if (row->is_coordinated) {
         out.flags = SUBSCRIPTION_ROW_COORDINATED;
+        out.flags |= row->is_at_open_limit ? SUBSCRIPTION_ROW_AT_OPEN_LIMIT : 0U;
         out.coordinator = node_actor(attachments->node);
         out.lag_ms = row->lag_ms;
         out.consumers = row->consumers;

@@ -53,6 +53,8 @@ static int append_backlog(struct durable *durable, struct buffer *out)
         .acked = kept->acked + row.counts.acked,
         .redelivered = kept->redelivered + row.counts.redelivered,
         .parked = kept->parked + row.counts.parked,
+        .parked_waiting = kept->parked_version != 0 ? kept->parked_waiting : BACKLOG_UNKNOWN,
+        .is_at_open_limit = row.is_at_open_limit,
         .name_length = durable->name_length,
     };
     memcpy(backlog.name, durable->name, durable->name_length);
@@ -70,7 +72,7 @@ static int append_backlog(struct durable *durable, struct buffer *out)
 
 static int append_backlogs(struct groups *groups, struct buffer *out)
 {
-    struct backlogs head = {0};
+    struct backlogs head = {.removed_unfinished = groups->removed_unfinished};
     assert(out->length == 0);
     if (buffer_append(out, bytes_of(&head, sizeof head))) {
         return ERR_MEMORY;
@@ -122,20 +124,61 @@ static void wait_expired(struct timer *timer)
 
 static void survey_advance(struct groups *groups);
 
-static void lag_counted(void *context, int err, uint64_t events)
+static void spend_steps(struct survey *survey)
+{
+    uint32_t steps = survey->bounds.steps;
+    survey->steps_left -= steps < survey->steps_left ? steps : survey->steps_left;
+    survey->bounds = (struct lag_bounds){.steps_max = survey->steps_left / 2 + COUNT_STEPS_MIN,
+                                         .oldest_ms = UINT64_MAX};
+}
+
+static void end_current(struct groups *groups)
+{
+    groups->survey.current = NULL;
+    if (!groups->survey.is_advancing) {
+        survey_advance(groups);
+    }
+}
+
+// Returns a number that rises when the count of the subscription's parked events may have changed.
+static uint64_t parked_version(const struct durable *durable, bool has_parked)
+{
+    const struct groups *groups = durable->groups;
+    uint64_t removals = has_parked ? store_port_gone_serial(groups->service->port) : 0;
+    return 1 + groups->parkings_heard + removals;
+}
+
+// A count that has run out of steps is a lower bound.
+static void parked_counted(void *context, int err, uint64_t events)
 {
     struct groups *groups = context;
     struct survey *survey = &groups->survey;
     struct durable_metrics *kept = &survey->current->metrics;
+    if (err == 0 || (err == ERR_LIMIT && events > 0)) {
+        kept->parked_waiting = events;
+        kept->parked_version = survey->parked_versions[events > 0];
+    }
+    spend_steps(survey);
+    end_current(groups);
+}
+
+static void lag_counted(void *context, int err, uint64_t events)
+{
+    struct groups *groups = context;
+    struct survey *survey = &groups->survey;
+    struct durable *durable = survey->current;
+    struct durable_metrics *kept = &durable->metrics;
     kept->generation = survey->generation;
     kept->lag_events = events;
     kept->oldest_ms = survey->bounds.oldest_ms;
     kept->is_exact = err == 0;
-    uint32_t steps = survey->bounds.steps;
-    survey->steps_left -= steps < survey->steps_left ? steps : survey->steps_left;
-    survey->current = NULL;
-    if (!survey->is_advancing) {
-        survey_advance(groups);
+    spend_steps(survey);
+    survey->parked_versions[false] = parked_version(durable, false);
+    survey->parked_versions[true] = parked_version(durable, true);
+    if (kept->parked_version == survey->parked_versions[kept->parked_waiting > 0]) {
+        end_current(groups);
+    } else {
+        durable_count_parked(durable, &survey->bounds, parked_counted, groups);
     }
 }
 

@@ -72,6 +72,7 @@ void durable_note_event(struct durable *durable, const struct subscription_event
 void durable_free(struct durable *durable)
 {
     assert(!durable->hosting);
+    durable_drop_prefix(durable);
     list_remove(&durable->metrics.link);
     subscription_fold_free(durable->fold);
     subscription_fold_free(durable->next_fold);

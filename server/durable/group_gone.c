@@ -1,7 +1,7 @@
 // Removed and lost events in a group. The group's reader reports those that it has not brought yet.
-// Events that it has brought stay open until their turn comes. They are then read from the log
-// again, and count as done if the log lacks them. A consumer that has one in flight can therefore
-// still acknowledge it. A read of its own finds the notice for these events.
+// Events that it has brought are read from the log again (group_recheck.c), and count as done if
+// the log lacks them. An event in flight stays open, so that its consumer can still acknowledge
+// it. A read of its own finds the notice for these events.
 
 #include <stdlib.h>
 
@@ -162,6 +162,7 @@ static void check_open_events(struct hosting *hosting)
                                &serial)) {
         reader_distrust_held(hosting);
         check_launch(hosting, &done, hosting->gone_serial);
+        recheck_note_removals(hosting, hosting->gone_serial);
     }
     // The store may be ahead of the port, but the reader's next block is checked only up to here.
     hosting->gone_serial = store_port_gone_serial(port);

@@ -149,6 +149,7 @@ static void stop_group(struct hosting *hosting)
     lease_jobs_close(hosting);
     reader_close(hosting);
     deliver_close(hosting);
+    recheck_close(hosting);
     writer_close(hosting);
     host_unwatch_removals(hosting);
     if (hosting->group) {
@@ -284,6 +285,7 @@ void host_changed(struct hosting *hosting, const struct position *done)
         err = make_group(hosting);
         err = err ? err : rejoin(hosting);
     } else if (done) {
+        reader_note_done(hosting, done);
         err = group_merge(hosting->group, done, hosting->groups->service->now);
     }
     if (err) {
@@ -527,6 +529,9 @@ void host_arm(struct hosting *hosting, struct instant jobs_due)
     if (!hosting->session) {
         due = instant_earlier(due, hosting->open_at);
     }
+    if (hosting->recheck.is_put_off) {
+        due = instant_earlier(due, hosting->recheck.next);
+    }
     if (hosting->idle_since.ns != INSTANT_NEVER.ns) {
         due = instant_earlier(due, idle_until(hosting));
     }
@@ -578,6 +583,7 @@ bool host_turn(struct hosting *hosting)
         run_actions(hosting);
     }
     deliver_flush(hosting);
+    recheck_turn(hosting);
     reader_drop_held(hosting);
     tell_caught_up(hosting);
     return true;

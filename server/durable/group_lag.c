@@ -124,15 +124,14 @@ static int prepare(struct lag_count *count, const struct durable *durable)
     return version_vector_copy(&read->lower, group_read(hosting->group));
 }
 
-void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, groups_counted *counted,
-                       void *context)
+// Returns NULL if it has answered with an error.
+static struct lag_count *count_new(struct groups *groups, struct lag_bounds *bounds,
+                                   groups_counted *counted, void *context)
 {
-    struct groups *groups = durable->groups;
-    const struct version_vector *held = store_port_served(groups->service->port);
     struct lag_count *count = groups->is_over ? NULL : calloc(1, sizeof *count);
     if (!count) {
         counted(context, groups->is_over ? ERR_CLOSED : ERR_MEMORY, 0);
-        return;
+        return NULL;
     }
     count->groups = groups;
     count->bounds = bounds;
@@ -142,6 +141,40 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
     list_append(&groups->lag_counts, &count->link);
     read_init(&count->read, READ_CANONICAL);
     count->read.bytes_max = BLOCK_BYTES_MAX;
+    return count;
+}
+
+void durable_count_parked(struct durable *durable, struct lag_bounds *bounds,
+                          groups_counted *counted, void *context)
+{
+    struct service *service = durable->groups->service;
+    struct lag_count *count = count_new(durable->groups, bounds, counted, context);
+    if (!count) {
+        return;
+    }
+    enum { PREFIX_LENGTH = sizeof PARKED_NAMESPACE - 1 };
+    char name[PREFIX_LENGTH + SUBSCRIPTION_NAME_BYTES_MAX] = PARKED_NAMESPACE;
+    memcpy(name + PREFIX_LENGTH, durable->name, durable->name_length);
+    const struct filter_entry entry = {.text = bytes_of(name, PREFIX_LENGTH + durable->name_length),
+                                       .is_exact = true};
+    if (filter_new(&entry, 1, &count->read.filter, &count->read.reason) ||
+        version_vector_copy(&count->read.upper, store_port_served(service->port))) {
+        answer(count, ERR_MEMORY);
+        count_free(count);
+        return;
+    }
+    service_read(service, &count->read, READ_OF_LAG_COUNT);
+}
+
+void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, groups_counted *counted,
+                       void *context)
+{
+    struct groups *groups = durable->groups;
+    const struct version_vector *held = store_port_served(groups->service->port);
+    struct lag_count *count = count_new(groups, bounds, counted, context);
+    if (!count) {
+        return;
+    }
     count->read.tells_gone = !bounds;
     count->read.gone_serial = durable->told_serial;
     count->name_length = durable->name_length;

@@ -28,6 +28,19 @@ static void try_again(struct hosting *hosting, const char *why)
                 (int)hosting->durable->name_length, hosting->durable->name, why);
 }
 
+void reader_note_done(struct hosting *hosting, const struct position *done)
+{
+    struct subscription *subscription =
+        hosting->session ? session_subscription(hosting->session, READER_ID) : NULL;
+    for (uint32_t i = 0; subscription && i < position_spans_count(done); i++) {
+        const struct done_range span = position_span(done, i);
+        if (span.last > version_vector_get(&subscription->cursor, span.actor) &&
+            position_add(&subscription->finished, span.actor, span.first, span.last)) {
+            return;
+        }
+    }
+}
+
 static int subscribe(struct hosting *hosting)
 {
     const struct subscription_definition *definition = &hosting->definition;
@@ -54,6 +67,9 @@ static int subscribe(struct hosting *hosting)
         request.subscribe.timestamp_min_ms = definition->timestamp_min_ms;
         request.subscribe.number_min = definition->is_numbered ? 1 : 0;
         err = session_submit(hosting->session, &request, hosting->groups->service->now);
+    }
+    if (err == 0) {
+        reader_note_done(hosting, &position);
     }
     buffer_deinit(&cursor);
     position_deinit(&position);

@@ -41,6 +41,7 @@ void groups_end_refold(struct groups *groups)
         }
         durable_reset_gone(durable);
         durable_pin_key(durable);
+        durable_sort_by_prefix(durable);
         if (durable->hosting) {
             host_changed(durable->hosting, NULL);
         }

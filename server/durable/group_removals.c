@@ -47,13 +47,14 @@ void host_skip_removals(struct hosting *hosting)
     skip_from(hosting, &hosting->leases_serial);
 }
 
-// A removal may end leases in a group that has nothing else to do.
+// A removal may end leases or delays in a group that has nothing else to do.
 static void note_concerned(struct tree_node *node)
 {
     struct hosting *hosting = container_of(node, struct hosting, by_name);
     host_skip_removals(hosting);
     hosting->concerned_serial = store_port_gone_serial(hosting->groups->service->port);
-    if (hosting->holders.first) {
+    struct group_counts counts = group_counts(hosting->group);
+    if (hosting->holders.first || counts.waiting + counts.again > 0) {
         host_mark(hosting);
     }
 }

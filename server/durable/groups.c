@@ -75,6 +75,11 @@ static int make_room(struct groups *groups)
         return ERR_MEMORY;
     }
     groups->by_key = by_key;
+    struct durable **by_prefix = realloc(groups->by_prefix, capacity * sizeof(struct durable *));
+    if (!by_prefix) {
+        return ERR_MEMORY;
+    }
+    groups->by_prefix = by_prefix;
     groups->durables_capacity = capacity;
     return 0;
 }
@@ -163,6 +168,7 @@ static int take(struct groups *groups, struct durable *durable,
     if (event_id_compare(subscription_fold_generation(durable->fold), before) != 0) {
         durable_reset_gone(durable);
         durable_pin_key(durable);
+        durable_sort_by_prefix(durable);
     }
     if (!durable->hosting) {
         return 0;
@@ -194,6 +200,7 @@ int groups_fold_event(struct groups *groups, struct bytes space, struct event_id
     struct subscription_event event;
     struct reason reason;
     if (space.length < prefix || memcmp(space.data, SUBSCRIPTIONS_NAMESPACE, prefix) != 0) {
+        groups->parkings_heard += namespace_is_parked(space);
         return 0;
     }
     struct bytes name = bytes_of((const uint8_t *)space.data + prefix, space.length - prefix);
@@ -694,6 +701,7 @@ int groups_look(struct groups *groups, struct bytes name, bool after, struct gro
     const struct group_counts *counts = &row_out->counts;
     row_out->open = counts->waiting + counts->in_flight + counts->again;
     row_out->lag_ms = lag_ms_of(hosting);
+    row_out->is_at_open_limit = row_out->open >= GROUP_OPEN_MAX;
     return group_position(hosting->group, &row_out->position);
 }
 
@@ -784,5 +792,6 @@ void groups_free(struct groups *groups)
     }
     free(groups->durables);
     free(groups->by_key);
+    free(groups->by_prefix);
     free(groups);
 }

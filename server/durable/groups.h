@@ -155,8 +155,9 @@ struct group_row {
     bool is_coordinated; // here, with consumers or just now without
     uint32_t consumers;
     struct group_counts counts;
-    uint64_t open;   // events that were read and are not done; see groups_count_lag
-    uint64_t lag_ms; // how old the oldest event is that was read and is not done; 0: none is
+    uint64_t open;         // events that were read and are not done; see groups_count_lag
+    uint64_t lag_ms;       // how old the oldest event is that was read and is not done; 0: none is
+    bool is_at_open_limit; // it reads no further until some of the open events are done
 };
 
 // The subscription of that name, or with `after` the next one behind it in byte order.

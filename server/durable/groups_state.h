@@ -37,6 +37,7 @@ enum {
     HELD_SWEEP_BYTES = 64 * 1024, // held at least, before it is looked what of it still waits
 };
 
+enum { PREFIX_BYTES_MAX = 64 };     // a longer prefix is cut (progress.c)
 enum { DELETED_NAMES_KEPT = 4096 }; // the table has up to twice as many
 
 // The names in the table whose folds keep only a deletion (group_deleted.c).
@@ -66,6 +67,21 @@ struct durable_metrics {
     uint64_t acked; // this and the following: of the groups that this node has closed
     uint64_t redelivered;
     uint64_t parked;
+    uint64_t parked_waiting;   // in its namespace of parked events
+    uint64_t parked_version;   // see parked_version in group_backlog.c; 0 before the first count
+    uint64_t removed_unlogged; // see groups_note_removed
+    struct instant removed_log_at;
+};
+
+// The open events that removals may have taken (group_recheck.c).
+struct recheck {
+    struct position doubted; // for the next round
+    struct position round;   // empty between rounds
+    uint32_t span;           // of `round`
+    struct done_range left;  // of that span
+    struct instant began;
+    struct instant next; // no round begins earlier
+    bool is_put_off;     // the group needs a turn then
 };
 
 // Limits a count of the lag, and receives its details.
@@ -82,6 +98,8 @@ struct survey {
     struct durable *current; // NULL if no survey is running
     struct event_id generation;
     struct lag_bounds bounds;
+    uint64_t
+        parked_versions[2]; // when the count of parked events began: without any, and with some
     uint32_t steps_left;
     bool is_advancing;
     struct call *call; // the scrape that waits until `timer` expires, or NULL
@@ -106,6 +124,9 @@ struct durable {
     uint64_t deletion_serial; // 0 unless it is one of the deleted_names
     bool is_only_replayed;    // a refold has added it, and its live fold is empty
     bool has_pinned_key;
+    bool has_prefix; // it is in groups.by_prefix
+    uint8_t prefix_length;
+    uint8_t prefix[PREFIX_BYTES_MAX]; // of all namespaces that it wants
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];
 };
@@ -201,14 +222,17 @@ struct hosting {
 
     struct tree_node by_name;  // `low` is 0 while it is not in the tree
     uint64_t concerned_serial; // the removals above it, up to groups.gone_serial, do not concern it
+    struct recheck recheck;
 
     struct checkpoint *checkpoint; // that is being written; NULL: none
 };
 
 struct groups {
     struct service *service;
-    struct durable **durables; // sorted by name
-    struct durable **by_key;   // the same, in the order of group_keys.c
+    struct durable **durables;  // sorted by name
+    struct durable **by_key;    // the same, in the order of group_keys.c
+    struct durable **by_prefix; // some of them, in the order of progress.c
+    uint32_t by_prefix_count;
     uint32_t durables_count;
     uint32_t durables_capacity;
     struct deleted_names deleted;
@@ -227,6 +251,8 @@ struct groups {
     bool has_all_news;      // see groups_turn
     struct event_id branch; // likewise
     struct survey survey;
+    uint64_t parkings_heard;     // parked events that the log has brought in this run
+    uint64_t removed_unfinished; // see groups_note_removed
     consumer_id consumer_last;
     uint64_t start_ordinal; // of the log when the node started
     bool is_over;
@@ -295,6 +321,8 @@ void reader_run(struct hosting *hosting); // takes what there is, as far as the 
 bool reader_has_room(const struct hosting *hosting); // again, for what it had to leave
 void reader_close(struct hosting *hosting);
 void reader_note(struct hosting *hosting); // how far it has come, for whoever asks now
+// These events are done, so their removal needs no notice. Without memory there may be one.
+void reader_note_done(struct hosting *hosting, const struct position *done);
 // Returns a vector that includes every event that the reader has brought.
 const struct version_vector *reader_reach(const struct hosting *hosting);
 // Makes the events that wait go out from the log, and not from the blocks that are held now.
@@ -361,13 +389,26 @@ void durable_reset_gone(struct durable *durable);
 // Keeps a read's report for `subscriptions show`. Without memory the older notice stays.
 void durable_keep_report(struct durable *durable, const struct gone_report *report);
 
+// --- group_recheck.c ---------------------------------------------------------------------------
+
+// The removals above `serial` may have taken open events.
+void recheck_note_removals(struct hosting *hosting, uint64_t serial);
+void recheck_turn(struct hosting *hosting);
+void recheck_close(struct hosting *hosting);
+
+// --- progress.c --------------------------------------------------------------------------------
+
+// Call the first after the generation has changed, and the second before the name is freed.
+void durable_sort_by_prefix(struct durable *durable);
+void durable_drop_prefix(struct durable *durable);
+
 // --- group_removals.c --------------------------------------------------------------------------
 
 // Call them when the hosting has got a new group and filter, and when it loses that group.
 void host_watch_removals(struct hosting *hosting);
 void host_unwatch_removals(struct hosting *hosting);
 
-// Marks the groups with holders that new removals may concern.
+// Marks the groups with holders or open events that new removals may concern.
 void groups_take_removals(struct groups *groups);
 
 // Raises the group's serials past the removals of other namespaces.
@@ -379,4 +420,7 @@ void host_skip_removals(struct hosting *hosting);
 // with ERR_LIMIT, and does not look for removed events.
 void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, groups_counted *counted,
                        void *context);
+// Counts the events in its namespace of parked events, in the same way.
+void durable_count_parked(struct durable *durable, struct lag_bounds *bounds,
+                          groups_counted *counted, void *context);
 void lag_counts_close(struct groups *groups); // answers all

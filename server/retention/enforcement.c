@@ -1,6 +1,6 @@
-// A pass first finds the position that `events`, `bytes` and `age` take, and writes one removal of
-// the glob. That position only grows, so each such removal covers the one before, which the sweep
-// can then drop. `last` follows, with removals of single namespaces.
+// A pass first finds the position that `events`, `bytes`, `done_by` and `age` take, and writes one
+// removal of the glob. That position only grows, so each such removal covers the one before, which
+// the sweep can then drop. `last` follows, with removals of single namespaces.
 
 #include "server/retention/enforcement.h"
 
@@ -22,7 +22,8 @@ int enforcement_new(struct retention *retention, const struct policy *policy, bo
                     struct enforcement **enforcement_out)
 {
     assert(policy_has_limit(policy));
-    struct enforcement *enforcement = calloc(1, sizeof *enforcement + policy->glob.length);
+    struct enforcement *enforcement =
+        calloc(1, sizeof *enforcement + policy->glob.length + policy->done_by.length);
     struct reason ignored;
     if (!enforcement || glob_compile(policy->glob, &enforcement->glob, &ignored)) {
         free(enforcement);
@@ -32,8 +33,14 @@ int enforcement_new(struct retention *retention, const struct policy *policy, bo
     enforcement->retention = retention;
     enforcement->scan.retention = retention;
     enforcement->policy = *policy;
-    memcpy(enforcement->glob_text, policy->glob.data, policy->glob.length);
-    enforcement->policy.glob = bytes_of(enforcement->glob_text, policy->glob.length);
+    memcpy(enforcement->texts, policy->glob.data, policy->glob.length);
+    enforcement->policy.glob = bytes_of(enforcement->texts, policy->glob.length);
+    if (policy->done_by.length > 0) {
+        uint8_t *names = enforcement->texts + policy->glob.length;
+        memcpy(names, policy->done_by.data, policy->done_by.length);
+        enforcement->policy.done_by.data = names;
+    }
+    enforcement->policy.obstacle = bytes_of(NULL, 0);
     enforcement->is_dry_run = is_dry_run;
     last_limit_init(enforcement);
     *enforcement_out = enforcement;
@@ -44,6 +51,7 @@ void enforcement_reset(struct enforcement *enforcement)
 {
     tally_scan_end(&enforcement->scan);
     size_limit_deinit(&enforcement->size);
+    done_limit_deinit(&enforcement->done);
     age_limit_deinit(&enforcement->age);
     last_limit_deinit(&enforcement->last);
     last_limit_init(enforcement);
@@ -163,6 +171,13 @@ static int step_stages(struct enforcement *enforcement, struct event_writer *wri
     const struct policy *policy = &enforcement->policy;
     if (enforcement->stage == STAGE_SIZE) {
         int result = policy->events != 0 || policy->bytes != 0 ? size_limit_step(enforcement) : 0;
+        if (result != 0) {
+            return result;
+        }
+        enforcement->stage = STAGE_DONE_BY;
+    }
+    if (enforcement->stage == STAGE_DONE_BY) {
+        int result = policy->done_by.length > 0 ? done_limit_step(enforcement) : 0;
         if (result != 0) {
             return result;
         }

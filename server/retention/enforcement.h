@@ -39,6 +39,23 @@ struct age_limit {
     uint64_t next_ms;      // the next walk is due then
 };
 
+// The limit `done_by` (done_limit.c).
+struct done_limit {
+    struct position examined;     // its matching events are removed, or are in `taken`
+    struct position due;          // the finished events that the running pass still has to examine
+    struct version_vector passed; // the pass has ended with the events up to here
+    struct version_vector walked; // the progress of the running scan
+    struct version_vector joined; // the next range of `examined` begins after these counters
+    struct version_vector upper;  // of the running scan
+    uint64_t generations;         // a hash of those of the subscriptions, when the pass began
+    uint64_t now_ms;              // likewise; 0 without `keep_ms`
+    struct instant deadline;      // of the pass
+    struct instant next;          // no pass begins earlier
+    bool is_running;
+    bool has_spans; // the last scan had events to examine
+    bool has_found; // `taken` has events of this limit that the keeper has not submitted yet
+};
+
 // The limit `last` (last_limit.c).
 struct last_limit {
     struct newest_events table;
@@ -63,17 +80,18 @@ struct enforcement {
     bool is_behind;              // the running pass leaves work for later ones
     uint64_t judged_bytes;       // see pacer_note_judged
     struct instant next_warning; // no failed pass is logged before then
-    enum { STAGE_SIZE, STAGE_AGE, STAGE_PER_NAMESPACE } stage;
+    enum { STAGE_SIZE, STAGE_DONE_BY, STAGE_AGE, STAGE_PER_NAMESPACE } stage;
     struct tally_scan scan;
     struct position taken;   // by the limits that need one removal for the whole glob
     bool is_removal_due;     // `taken` has grown enough
     struct position removed; // by the removals of this glob that were heard of, from any node
     struct size_limit size;
+    struct done_limit done;
     struct age_limit age;
     struct last_limit last;
     struct removal_count count;    // the result of a dry run
     struct version_vector counted; // the events that `count` has considered
-    uint8_t glob_text[];
+    uint8_t texts[];               // of `policy`
 };
 
 // The policy must have a limit. ERR_MEMORY.
@@ -107,6 +125,15 @@ void size_limit_deinit(struct size_limit *size);
 
 int age_limit_step(struct enforcement *enforcement) MUST_CHECK;
 void age_limit_deinit(struct age_limit *age);
+
+int done_limit_step(struct enforcement *enforcement) MUST_CHECK;
+// Call it before the removals are submitted. Returns false if they must be dropped, because a
+// subscription was reset or deleted, or the time was set back, since the pass began.
+bool done_limit_confirm(struct enforcement *enforcement);
+// Returns whether something keeps the policy's `done_by` from removing any event, and says what.
+bool done_limit_has_obstacle(const struct retention *retention, const struct policy *policy,
+                             struct reason *obstacle);
+void done_limit_deinit(struct done_limit *done);
 
 void last_limit_init(struct enforcement *enforcement);
 int last_limit_step(struct enforcement *enforcement, struct event_writer *writer) MUST_CHECK;

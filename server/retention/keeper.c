@@ -11,6 +11,7 @@
 
 enum {
     ROUND_MS = 500,
+    COUNTING_MS = 500, // a round spends no longer on counting unfinished events
     WARNING_MS = 60000,
     CATCH_UP_STALL_MS = 5000, // a round waits no longer for events that have stopped coming
     CATCH_UP_LONG_MS = 2000,  // after that, slower producers would not help
@@ -30,7 +31,8 @@ static bool has_age_policy(const struct retention *retention)
 {
     LIST_FOR_EACH(&retention->enforcements, link)
     {
-        if (container_of(link, struct enforcement, link)->policy.age_ms != 0) {
+        const struct policy *policy = &container_of(link, struct enforcement, link)->policy;
+        if (policy->age_ms != 0 || policy->keep_ms != 0) {
             return true;
         }
     }
@@ -127,9 +129,10 @@ static const struct duty {
     // that it has added to the writer are stored before the next step.
     enum duty_outcome (*step)(struct retention *retention, struct event_writer *writer);
     void (*write_failed)(struct retention *retention); // the last step's removals may be lost
+    bool counts_unfinished; // subscriptions should not lose events to it (unfinished.c)
 } DUTIES[] = {
-    {has_policies, has_age_policy, step_policies, forget_policy_step},
-    {expiry_is_wanted, expiry_is_wanted, expiry_step, expiry_end_pass},
+    {has_policies, has_age_policy, step_policies, forget_policy_step, true},
+    {expiry_is_wanted, expiry_is_wanted, expiry_step, expiry_end_pass, false},
 };
 
 enum { DUTIES_COUNT = sizeof DUTIES / sizeof *DUTIES };
@@ -172,8 +175,15 @@ static void end_round(struct retention *retention)
         instant_add(service->now, duration_ms(ROUND_MS - (int64_t)(phase_ms % ROUND_MS)));
 }
 
+static void drop_count(struct keeper *keeper)
+{
+    unfinished_free(keeper->unfinished);
+    keeper->unfinished = NULL;
+}
+
 static void abandon_round(struct retention *retention)
 {
+    drop_count(&retention->keeper);
     event_writer_clear(&retention->keeper.writer);
     DUTIES[retention->keeper.writing_duty].write_failed(retention);
     pacer_note_judged(retention, retention->keeper.round_bytes);
@@ -190,13 +200,37 @@ static void removals_written(struct event_writer *writer, int err)
     retention->keeper.write_error = err;
     if (err) {
         abandon_round(retention);
+    } else if (retention->keeper.unfinished && !retention->is_over) {
+        unfinished_report(retention->keeper.unfinished);
+    }
+    drop_count(&retention->keeper);
+}
+
+// Submits the writer once the unfinished events are counted. Its policy may have ended meanwhile.
+static void submit_removals(struct retention *retention)
+{
+    struct keeper *keeper = &retention->keeper;
+    struct reason ignored;
+    keeper->is_counting = keeper->unfinished && !unfinished_step(keeper->unfinished);
+    if (keeper->is_counting) {
+        return;
+    }
+    keeper->counting_left.ns = keeper->counting_end.ns - retention->service->now.ns;
+    if (keeper->writer.count == 0 || retention_check_removal(retention, &ignored) ||
+        (keeper->current && !done_limit_confirm(keeper->current))) {
+        abandon_round(retention);
+    } else {
+        event_writer_submit(&keeper->writer, retention->service);
     }
 }
 
 static void step_duties(struct retention *retention)
 {
     struct keeper *keeper = &retention->keeper;
-    struct reason ignored;
+    if (keeper->is_counting) {
+        submit_removals(retention);
+        return;
+    }
     while (keeper->duty < DUTIES_COUNT) {
         const struct duty *duty = &DUTIES[keeper->duty];
         enum duty_outcome outcome = duty->step(retention, &keeper->writer);
@@ -208,11 +242,12 @@ static void step_duties(struct retention *retention)
         if (keeper->writer.count == 0) {
             continue;
         }
-        if (retention_check_removal(retention, &ignored)) {
-            abandon_round(retention);
-        } else {
-            event_writer_submit(&keeper->writer, retention->service);
+        keeper->counting_end = instant_add(retention->service->now, keeper->counting_left);
+        if (duty->counts_unfinished && keeper->current) {
+            keeper->unfinished = unfinished_new(retention, buffer_bytes(&keeper->writer.events),
+                                                &keeper->current->removed, keeper->counting_end);
         }
+        submit_removals(retention);
         return;
     }
     pacer_note_judged(retention, find_judged_bytes(retention));
@@ -271,6 +306,7 @@ static void begin_round(struct retention *retention)
     keeper->stage = is_full ? KEEPER_WORKING : KEEPER_CATCHING_UP;
     keeper->lag = UINT64_MAX;
     keeper->round++;
+    keeper->counting_left = duration_ms(COUNTING_MS);
     keeper->duty = 0;
 }
 
@@ -368,6 +404,7 @@ void keeper_deinit(struct retention *retention)
 {
     timer_clear(&retention->service->timers, &retention->keeper.timer);
     expiry_end_pass(retention);
+    drop_count(&retention->keeper);
     event_writer_deinit(&retention->keeper.writer);
     version_vector_deinit(&retention->keeper.awaited);
 }

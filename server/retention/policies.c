@@ -246,13 +246,27 @@ bool policies_have(const struct retention *retention, struct bytes glob)
     return entry && entry->enforcement;
 }
 
-int policies_list(const struct retention *retention, struct bytes name, struct buffer *rows)
+static int append_row(const struct enforcement *enforcement, bool lists_done_by,
+                      struct buffer *rows)
+{
+    struct policy row = enforcement->policy;
+    struct reason obstacle;
+    if (!lists_done_by) {
+        row.done_by.length = 0;
+    } else if (done_limit_has_obstacle(enforcement->retention, &row, &obstacle)) {
+        row.obstacle = bytes_of_text(obstacle.text);
+    }
+    return policy_encode(&row, rows);
+}
+
+int policies_list(const struct retention *retention, struct bytes name, bool lists_done_by,
+                  struct buffer *rows)
 {
     LIST_FOR_EACH(&retention->policies.entries, link)
     {
         const struct enforcement *enforcement = entry_of(link)->enforcement;
         bool is_listed = enforcement && (name.length == 0 || glob_matches(enforcement->glob, name));
-        if (is_listed && policy_encode(&enforcement->policy, rows)) {
+        if (is_listed && append_row(enforcement, lists_done_by, rows)) {
             return ERR_MEMORY;
         }
     }

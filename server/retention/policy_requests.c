@@ -43,6 +43,16 @@ static void send_reply(struct retention *retention, struct call *call)
 
 // --- Changes -------------------------------------------------------------------------------------
 
+// Says why the policy would remove nothing, unless the answer has another remark.
+static void remark_obstacle(struct retention *retention, struct call *call)
+{
+    struct reason obstacle;
+    if (call->letter.reason.text[0] == '\0' &&
+        done_limit_has_obstacle(retention, &call->request.retention.policy, &obstacle)) {
+        reason_set(&call->letter.reason, 0, "done-by removes nothing now: %s", obstacle.text);
+    }
+}
+
 static void answer_change(struct policy_request *request)
 {
     const struct spreading_event change = {.id = request->writer.last};
@@ -55,6 +65,7 @@ static void answer_change(struct policy_request *request)
                    "until it is linked again; if its disk is full, run this command there too",
                    actor, has_more ? " and other members" : "");
     }
+    remark_obstacle(request->retention, request->call);
     send_reply(request->retention, request->call);
     request_free(request);
 }
@@ -138,6 +149,7 @@ static void step_dry_run(struct policy_request *request)
                    "the count leaves out the age, because this node does not trust its clock yet: "
                    "see `weir status`");
     }
+    remark_obstacle(request->retention, call);
     send_reply(request->retention, call);
     request_free(request);
 }
@@ -179,8 +191,14 @@ static enum wire_error check_policy(const struct retention *retention,
         return WIRE_NOT_FOUND;
     }
     if (asked->which == RETENTION_SET && !policy_has_limit(policy)) {
-        reason_set(why_not, 0, "a policy needs a limit: age, events, bytes or last");
+        reason_set(why_not, 0, "a policy needs a limit: age, events, bytes, last or done-by");
         return WIRE_INVALID_ARGUMENT;
+    }
+    // An older member would ignore that limit, and take a policy without another for a deletion.
+    if (policy->done_by.length > 0 &&
+        atomic_load(&retention->service->node->view.format) < FORMAT_COMPACT) {
+        reason_set(why_not, 0, "done-by needs format 3: run `weir cluster upgrade`");
+        return WIRE_NEEDS_UPGRADE;
     }
     if (!exists && retention->policies.count >= POLICIES_MAX) {
         reason_set(why_not, 0,
@@ -234,7 +252,8 @@ static void begin_request(struct retention *retention, struct call *call)
 
 static void answer_list(struct retention *retention, struct call *call)
 {
-    if (policies_list(retention, call->request.retention.policy.glob, &call->rows)) {
+    const struct request_retention *asked = &call->request.retention;
+    if (policies_list(retention, asked->policy.glob, asked->lists_done_by, &call->rows)) {
         retention_refuse(retention, call, WIRE_BUSY, TEXT_NO_MEMORY);
     } else {
         send_reply(retention, call);

@@ -8,7 +8,7 @@
 #include "replication/fitness.h"
 #include "server/retention/retention_state.h"
 
-int retention_new(struct service *service, const struct replica *replica,
+int retention_new(struct service *service, const struct replica *replica, struct groups *groups,
                   const struct version_vector *heard, struct retention **retention_out)
 {
     struct retention *retention = calloc(1, sizeof *retention);
@@ -17,6 +17,7 @@ int retention_new(struct service *service, const struct replica *replica,
     }
     retention->service = service;
     retention->replica = replica;
+    retention->groups = groups;
     retention->heard = heard;
     list_init(&retention->removes);
     list_init(&retention->erases);

@@ -8,6 +8,7 @@
 struct alarm_set;
 struct append;
 struct call;
+struct groups;
 struct read;
 struct replica;
 struct retention;
@@ -15,8 +16,8 @@ struct service;
 struct version_vector;
 
 // The caller raises `heard` to the events that it has passed to retention_take_event. That vector
-// and the replica must outlive the result. ERR_MEMORY.
-int retention_new(struct service *service, const struct replica *replica,
+// and the replica must outlive the result, and the groups its last turn. ERR_MEMORY.
+int retention_new(struct service *service, const struct replica *replica, struct groups *groups,
                   const struct version_vector *heard, struct retention **retention_out) MUST_CHECK;
 void retention_free(struct retention *retention); // NULL is fine; nothing may be in the store
 

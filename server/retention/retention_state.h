@@ -11,6 +11,7 @@
 
 struct enforcement;
 struct expiry_pass;
+struct unfinished;
 
 enum {
     MEMBERS_WAIT_MS = 2000, // an answer waits this long for the linked members to hold the change
@@ -74,7 +75,11 @@ struct keeper {
     size_t writing_duty;         // the duty that filled the writer
     struct enforcement *current; // of the policy that made the last step; may be NULL
     struct event_writer writer;
-    int write_error; // of the last append
+    int write_error;               // of the last append
+    struct unfinished *unfinished; // the count for the removals in the writer, or NULL
+    bool is_counting;              // the writer waits for that count
+    struct duration counting_left; // in this round
+    struct instant counting_end;
 };
 
 // The removal of events whose time to live has ended (expiry.c).
@@ -145,6 +150,7 @@ struct superseded {
 struct retention {
     struct service *service;
     const struct replica *replica;
+    struct groups *groups;
     const struct version_vector *heard; // retention_take_event was called for these events
     bool is_over;
     struct list_node removes; // requests under way (remove.c)
@@ -205,7 +211,7 @@ int policies_take_removal(struct retention *retention, struct bytes data) MUST_C
 bool policies_have(const struct retention *retention, struct bytes glob);
 // Appends the policies in force, sorted by glob. ERR_MEMORY.
 // With a name, only the policies that match this namespace.
-int policies_list(const struct retention *retention, struct bytes name,
+int policies_list(const struct retention *retention, struct bytes name, bool lists_done_by,
                   struct buffer *rows) MUST_CHECK;
 void policies_deinit(struct retention *retention);
 void policies_turn(struct retention *retention);
@@ -228,6 +234,21 @@ void keeper_wake(struct retention *retention, bool is_urgent);
 // Drops the removals of a policy that is changed or deleted, unless they are in the store already.
 void keeper_note_ended(struct retention *retention, const struct enforcement *enforcement);
 bool keeper_needs_clock(const struct retention *retention);
+
+// --- unfinished.c --------------------------------------------------------------------------------
+
+// Prepares to count the events that the removals among `events` take, and that subscriptions have
+// not finished. `known` has events that earlier removals of the policy's pattern took, and is
+// copied. The count ends early at the deadline. Returns NULL without memory.
+struct unfinished *unfinished_new(struct retention *retention, struct bytes events,
+                                  const struct position *known, struct instant deadline);
+void unfinished_free(struct unfinished *unfinished); // NULL is fine; no read may be under way
+
+// Goes on counting. Returns false while it waits for a read.
+bool unfinished_step(struct unfinished *unfinished);
+
+// Tells the subscriptions of the result. Call it once the removals are stored.
+void unfinished_report(const struct unfinished *unfinished);
 
 // --- pacer.c -------------------------------------------------------------------------------------
 

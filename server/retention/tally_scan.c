@@ -19,9 +19,21 @@ static void step_returned(struct retention_read *reading)
 int tally_scan_begin(struct tally_scan *scan, const struct filter_entry *names, bool tells_events,
                      struct version_vector *lower, const struct version_vector *upper)
 {
+    struct filter *filter;
+    struct reason ignored;
+    if (filter_new(names, 1, &filter, &ignored)) {
+        return ERR_MEMORY;
+    }
+    return tally_scan_begin_with(scan, filter, tells_events, lower, upper);
+}
+
+int tally_scan_begin_with(struct tally_scan *scan, struct filter *filter, bool tells_events,
+                          struct version_vector *lower, const struct version_vector *upper)
+{
     struct read *read = &scan->reading.read;
     assert(scan->state == SCAN_IDLE);
     read_init(read, READ_TALLY);
+    read->filter = filter;
     read->tells_events = tells_events;
     read->chunks_max = STEP_CHUNKS_MIN;
     read->bytes_max = STEP_BYTES;
@@ -31,8 +43,7 @@ int tally_scan_begin(struct tally_scan *scan, const struct filter_entry *names, 
     scan->is_cut_short = false;
     scan->deadline = INSTANT_NEVER;
     scan->state = SCAN_DUE;
-    if (filter_new(names, 1, &read->filter, &read->reason) ||
-        version_vector_copy(&read->upper, upper)) {
+    if (version_vector_copy(&read->upper, upper)) {
         tally_scan_end(scan);
         return ERR_MEMORY;
     }

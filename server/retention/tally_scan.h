@@ -32,6 +32,11 @@ struct tally_scan {
 int tally_scan_begin(struct tally_scan *scan, const struct filter_entry *names, bool tells_events,
                      struct version_vector *lower, const struct version_vector *upper) MUST_CHECK;
 
+// The same for the events that a filter matches. It takes over the reference, also if it fails.
+int tally_scan_begin_with(struct tally_scan *scan, struct filter *filter, bool tells_events,
+                          struct version_vector *lower,
+                          const struct version_vector *upper) MUST_CHECK;
+
 // Gives the next tally, and its name if it has one. Returns 0, SCAN_WAITS, SCAN_END or an error.
 // The caller must go on until the result is not 0. After an error the next call tries again.
 int tally_scan_next(struct tally_scan *scan, struct tally *tally_out,

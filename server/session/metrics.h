@@ -68,13 +68,18 @@ struct backlog {
     uint64_t acked;
     uint64_t redelivered;
     uint64_t parked;
+    uint64_t parked_waiting;   // in its namespace of parked events; BACKLOG_UNKNOWN until counted
+    uint64_t is_at_open_limit; // 1 or 0
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];
 };
 
+#define BACKLOG_UNKNOWN UINT64_MAX
+
 // The answer to session_ask_backlogs. It never leaves the process.
 struct backlogs {
-    uint32_t omitted_count; // subscriptions beyond BACKLOGS_MAX
+    uint64_t removed_unfinished; // see groups_note_removed
+    uint32_t omitted_count;      // subscriptions beyond BACKLOGS_MAX
     uint32_t count;
     struct backlog items[];
 };

@@ -46,6 +46,7 @@ void subscription_free(struct subscription *subscription)
     latest_free(subscription->latest);
     kept_notice_deinit(&subscription->notice);
     accounted_deinit(&subscription->accounted);
+    position_deinit(&subscription->finished);
     shared_filter_put(subscription->filter);
     free(subscription->sleeper.keys);
     free(subscription);

@@ -78,6 +78,7 @@ struct subscription {
     uint64_t gone_serial;         // removals and losses up to this serial need no notice
     uint64_t began_serial;        // the newest one when the subscription began
     struct accounted accounted;   // neither do these; the client gets them with its cursor
+    struct position finished;     // nor do these events, which a group has done already
     uint32_t searches_repeated;   // for the start, because of removals
     uint64_t delivered;
     uint64_t passed;

@@ -25,6 +25,17 @@ int subscription_account_start(struct subscription *subscription, bool is_fresh)
     return 0;
 }
 
+static bool has_passed_finished(const struct subscription *subscription)
+{
+    for (uint32_t i = position_spans_count(&subscription->finished); i-- > 0;) {
+        const struct done_range span = position_span(&subscription->finished, i);
+        if (span.last > version_vector_get(&subscription->cursor, span.actor)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 int subscription_watch_gone(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
@@ -35,5 +46,12 @@ int subscription_watch_gone(struct subscription *subscription)
     read->tells_gone = true;
     read->gone_serial = subscription->gone_serial;
     read->began_serial = subscription->began_serial;
+    if (has_passed_finished(subscription)) {
+        position_clear(&subscription->finished);
+    }
+    position_clear(&read->finished);
+    if (position_merge(&read->finished, &subscription->finished)) {
+        return ERR_MEMORY;
+    }
     return accounted_copy(&read->accounted, &subscription->accounted);
 }

@@ -64,7 +64,7 @@ enum reach { REACH_NONE, REACH_LATER, REACH_NOW };
 static bool is_finished(const struct search *search, uint16_t actor, uint64_t first, uint64_t last)
 {
     bool is_done = false;
-    return search->finished && search->finished->ranges_count > 0 &&
+    return search->finished && position_spans_count(search->finished) > 0 &&
            position_run(search->finished, actor, first, last, &is_done) > last - first && is_done;
 }
 

@@ -79,14 +79,16 @@ static int tally_chunk(struct read *read, struct tallying *tallying,
 {
     const struct chunk_header *header = &chunk->header;
     bool is_system = (header->flags & CHUNK_HAS_SYSTEM) != 0;
-    if (chunk->positions == 0 || (is_system && !filter_wants_system(read->filter))) {
+    if (chunk->positions == 0 || (is_system && !filter_wants_system(read->filter)) ||
+        filter_excludes_time(read->filter, header->timestamp_ms)) {
         return 0;
     }
     struct tally tally = {.first = header->first,
                           .positions = chunk->positions,
                           .timestamp_ms = header->timestamp_ms,
                           .actor = header->actor};
-    bool is_matched = chunk->is_exact_match || (!is_system && filter_is_everything(read->filter));
+    bool is_matched = (chunk->is_exact_match && !filter_has_conditions(read->filter)) ||
+                      (!is_system && filter_is_everything(read->filter));
     if (is_matched && chunk->positions == chunk_positions(header) && !read->tells_events) {
         tally.bytes = header->plain_length;
         return tally_append(&read->names, &tally, bytes_of(NULL, 0));
@@ -147,7 +149,7 @@ static int tally_chunks(struct read *read, struct tallying *tallying)
 
 int read_step_tally(struct store *store, struct read *read)
 {
-    assert(read->filter && !filter_has_conditions(read->filter) && read->chunks_max > 0);
+    assert(read->filter && read->chunks_max > 0);
     buffer_clear(&read->names);
     read->done = false;
     int err = version_vector_copy(&read->vector, &read->lower);

@@ -65,6 +65,7 @@ TABLE = {
     "server/retention": MODEL
     + ["storage/store.h", "storage/removal/expired.h", "replication/replica.h", "server/session/"]
     + ["replication/fitness.h"]  # a node with a forked branch removes nothing
+    + ["server/durable/progress.h"]  # policies ask what the subscriptions have finished
     + ["storage/row_lookup.h"],  # a removal asks whether a namespace exists
     "server/cluster": MODEL
     + [

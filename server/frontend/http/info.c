@@ -102,6 +102,7 @@ int http_retention(struct http *http, struct http_request *asked)
         .kind = REQUEST_RETENTION,
         .id = http->request_id,
         .retention = {.which = RETENTION_LIST,
+                      .lists_done_by = true,
                       .policy.glob = name ? name->value : (struct bytes){0}},
     };
     int err = http_parameters_end(http, &asked->target);

@@ -359,6 +359,11 @@ static const struct backlog_family {
      offsetof(struct backlog, redelivered)},
     {{"weir_subscription_parked_events_total", "counter", "Events that were parked."},
      offsetof(struct backlog, parked)},
+    {{"weir_subscription_parked_waiting_events", "gauge", "Parked events that are not removed."},
+     offsetof(struct backlog, parked_waiting)},
+    {{"weir_subscription_at_open_limit", "gauge",
+      "1 if too many unfinished events keep new ones from being delivered, otherwise 0."},
+     offsetof(struct backlog, is_at_open_limit)},
 };
 
 static const struct backlogs *backlogs_of(const struct scrape *scrape)
@@ -379,6 +384,9 @@ static void put_backlogs(struct json_writer *to, const struct backlog_family *co
         }
         uint64_t value;
         memcpy(&value, (const char *)backlog + column->offset, sizeof value);
+        if (value == BACKLOG_UNKNOWN) {
+            continue;
+        }
         json_write_format(to, "%s{subscription=", column->family.name);
         put_label_value(to, bytes_of(backlog->name, backlog->name_length));
         json_write(to, "}");
@@ -437,6 +445,9 @@ void http_metrics_begin(struct http *http)
     if (backlogs != NULL) {
         put_gauge(&to, "weir_subscriptions_omitted", backlogs->omitted_count,
                   "Subscriptions that this node coordinates, but has no room to report.");
+        put_counter(
+            &to, "weir_unfinished_events_removed_total", backlogs->removed_unfinished,
+            "Events that this node's policies removed before a subscription had finished them.");
     }
     http_piece_end(http, &to);
 }

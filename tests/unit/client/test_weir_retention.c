@@ -131,6 +131,9 @@ START_TEST(unclear_removals_and_policies_are_refused)
         {sizeof *actions, WEIR_RETENTION_SET, "/a/[", .last = 1},
         {sizeof *actions, WEIR_RETENTION_SET, "/$weir/**", .last = 1},
         {sizeof *actions, WEIR_RETENTION_DELETE, "/a/**", .is_dry_run = true},
+        {sizeof *actions, WEIR_RETENTION_SET, "/a/**", .last = 1, .keep_ms = 1},
+        {sizeof *actions, WEIR_RETENTION_SET, "/a/**", .done_by_count = 1},
+        {sizeof *actions, WEIR_RETENTION_SET, "/a/**", .done_by = (const char *[]){"a/b"}, 1},
     };
     const struct weir_retention_action large = {sizeof large, WEIR_RETENTION_SET, "/a",
                                                 .last = POLICY_LAST_MAX + 1};
@@ -150,7 +153,8 @@ END_TEST
 START_TEST(policies_are_listed_until_a_row_is_cut)
 {
     const struct weir_retention_action list = {sizeof list, WEIR_RETENTION_LIST};
-    const struct policy sent = {bytes_of_text("/a/**"), 1, 2, 3, 4};
+    const struct policy sent = {bytes_of_text("/a/**"), 1, 2, 3, 4, bytes_of_text("a/bc"), 5,
+                                bytes_of_text("why")};
     const struct weir_policy *policy;
     struct buffer rows = {0};
     ck_assert(policy_encode(&sent, &rows) == 0 && policy_encode(&sent, &rows) == 0);
@@ -164,6 +168,8 @@ START_TEST(policies_are_listed_until_a_row_is_cut)
     ck_assert(bytes_equal(bytes_of(policy->pattern.data, policy->pattern.length), sent.glob));
     ck_assert(policy->age_ms == 1 && policy->events == 2 && policy->bytes == 3);
     ck_assert_uint_eq(policy->last, 4);
+    ck_assert(policy->done_by_count == 2 && policy->done_by[1].length == 2);
+    ck_assert(policy->keep_ms == 5 && policy->obstacle.length == 3);
     ck_assert_int_eq(weir_result_policy(result, &policy), WEIR_ERR_CORRUPT);
     buffer_deinit(&rows);
     cluster_deinit(&cluster);

@@ -18,6 +18,9 @@ function describeLimits(policy) {
     policy.events && counted(policy.events, "event"),
     policy.bytes && bytes(policy.bytes),
     policy.last && `last ${count(policy.last)} each`,
+    policy.done_by && `until done by ${policy.done_by.join(" and ")}`,
+    policy.keep_ms && `and ${duration(policy.keep_ms)} old`,
+    policy.obstacle && `but ${policy.obstacle}`,
   ].filter(Boolean).join(", ");
 }
 

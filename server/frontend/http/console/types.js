@@ -85,6 +85,9 @@
  * @property {number | null} events
  * @property {number | null} bytes
  * @property {number | null} last
+ * @property {string[]} [done_by]
+ * @property {number | null} [keep_ms]
+ * @property {string} [obstacle]
  */
 
 /**

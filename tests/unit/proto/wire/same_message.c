@@ -279,6 +279,9 @@ static void assert_same_retention(const struct request_retention *a,
     ck_assert_uint_eq(a->policy.events, b->policy.events);
     ck_assert_uint_eq(a->policy.bytes, b->policy.bytes);
     ck_assert_uint_eq(a->policy.last, b->policy.last);
+    assert_same_bytes(a->policy.done_by, b->policy.done_by);
+    ck_assert_uint_eq(a->policy.keep_ms, b->policy.keep_ms);
+    ck_assert_int_eq(a->lists_done_by, b->lists_done_by);
     ck_assert_int_eq(a->is_dry_run, b->is_dry_run);
 }
 

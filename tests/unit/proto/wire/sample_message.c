@@ -322,6 +322,10 @@ static void sample_retention(struct sample *sample, struct request_retention *re
     retention->policy.bytes = number(sample, 64);
     retention->policy.last = number(sample, 64);
     retention->is_dry_run = toss(sample);
+    bool has_done_by = retention->which == RETENTION_SET && toss(sample);
+    retention->policy.done_by = bytes_of_text(has_done_by ? "mail/audit" : "");
+    retention->policy.keep_ms = has_done_by ? number(sample, 64) : 0;
+    retention->lists_done_by = retention->which == RETENTION_LIST && toss(sample);
 }
 
 static void sample_take(struct sample *sample, struct request_take *take)

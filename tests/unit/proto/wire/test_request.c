@@ -158,6 +158,7 @@ static size_t optional_elements(struct bytes message)
     case REQUEST_SUBSCRIPTIONS: // rights
     case REQUEST_NUMBERED:      // steps
     case REQUEST_REMOVE:        // clock
+    case REQUEST_RETENTION:     // LIST: the client reads done-by
         return 1;
     default:
         return 0;
@@ -166,7 +167,11 @@ static size_t optional_elements(struct bytes message)
 
 static size_t required_elements(struct bytes message)
 {
+    struct request request;
     switch (message.data[1]) {
+    case REQUEST_RETENTION:
+        ck_assert_int_eq(request_decode(message, &request, NULL), 0);
+        return request.retention.policy.done_by.length > 0 ? 11 : 9;
     case REQUEST_SUBSCRIBE:
         return 4;
     case REQUEST_PRODUCE:

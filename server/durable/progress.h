@@ -1,0 +1,34 @@
+// How far the durable subscriptions have got, as retention needs to know it.
+#pragma once
+
+#include "proto/model/subscription_event.h"
+
+struct groups;
+
+struct progress {
+    struct event_id generation;
+    struct subscription_definition definition; // views, valid until the next turn
+    struct position done;                      // to be freed by the caller
+};
+
+// Returns false while the log is read again, because a subscription may have an outdated state.
+bool groups_are_folded(const struct groups *groups);
+
+// Gives the start and the checkpoints in this node's log, united. ERR_NOT_FOUND and ERR_MEMORY
+// leave nothing to free.
+int groups_stored_progress(struct groups *groups, struct bytes name,
+                           struct progress *progress_out) MUST_CHECK;
+
+// The same, but a group that this node coordinates adds the events that no checkpoint has yet.
+int groups_live_progress(struct groups *groups, struct bytes name,
+                         struct progress *progress_out) MUST_CHECK;
+
+// Visits the names of the subscriptions that may want a namespace with this prefix, or exactly this
+// namespace, until `visit` returns false. Leaves out the transient ones.
+typedef bool subscription_visit(void *context, struct bytes name);
+void groups_visit_by_prefix(const struct groups *groups, struct bytes prefix, bool is_exact,
+                            subscription_visit *visit, void *context);
+
+// Counts and logs that a policy has removed events that the subscription had not finished.
+void groups_note_removed(struct groups *groups, struct bytes name, struct bytes pattern,
+                         uint64_t count, bool is_at_least);
