@@ -165,6 +165,9 @@ bool ledger_was_held_up(struct world *world, unsigned coordinator, unsigned mach
 // --- ledger_written.c
 // -----------------------------------------------------------------------------
 
+// Returns NULL if no ledger has this name.
+struct ledger *ledger_named(struct world *world, struct bytes name);
+
 // An event of the system that some machine holds for the first time.
 void ledgers_take_event(struct world *world, struct event_id id, uint32_t chunk,
                         const struct event *event);
@@ -194,6 +197,10 @@ void ledger_position(const struct ledger *ledger, const struct ledger_record *ge
 // that generation was made, and that `position` says is done (NULL: whatever it says). False: none.
 bool ledger_first_undone(struct ledger *ledger, const struct ledger_record *generation,
                          const struct position *position, struct event_id *id_out);
+// Whether the event was acknowledged or parked in a generation, or lies before its start. The
+// machine must not have held a reset that replaces this generation since before `before_ns`.
+bool ledger_has_finished(struct ledger *ledger, unsigned machine, int64_t before_ns,
+                         struct ledger_place place);
 // Whether all that matches is done in the position; if not, which event is not.
 bool ledger_is_all_in(const struct ledger *ledger, const struct position *position,
                       struct event_id *id_out);

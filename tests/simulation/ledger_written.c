@@ -21,7 +21,11 @@ static struct ledger *ledger_of(struct world *world, struct bytes space, const c
     if (space.length <= length || memcmp(space.data, prefix, length) != 0) {
         return NULL;
     }
-    struct bytes name = bytes_of((const uint8_t *)space.data + length, space.length - length);
+    return ledger_named(world, bytes_of(space.data + length, space.length - length));
+}
+
+struct ledger *ledger_named(struct world *world, struct bytes name)
+{
     for (unsigned i = 0; i < world->ledgers_count; i++) {
         if (bytes_equal(name, bytes_of_text(world->ledgers[i]->name))) {
             return world->ledgers[i];
@@ -398,6 +402,29 @@ bool ledger_first_undone(struct ledger *ledger, const struct ledger_record *gene
                 !machines_have_lost(ledger->world, place.actor, i)) {
                 return true;
             }
+        }
+    }
+    return false;
+}
+
+bool ledger_has_finished(struct ledger *ledger, unsigned machine, int64_t before_ns,
+                         struct ledger_place place)
+{
+    struct history *history = &ledger->world->history;
+    const struct ledger_record *known = ledger_generation(ledger, machine, before_ns);
+    // A seal may have taken the reset back.
+    bool has_reset = known && known->kind == SUBSCRIPTION_RESET &&
+                     !history_strand(history, known->id.actor)->is_sealed;
+    if (ledger->definition.is_transient ||
+        !ledger_matches(ledger, &history_strand(history, place.actor)->events[place.index])) {
+        return false;
+    }
+    for (uint32_t i = 0; i < ledger->changes.count; i++) {
+        const struct ledger_record *generation = &ledger->changes.items[i];
+        if (generation->kind != SUBSCRIPTION_DELETED &&
+            !(has_reset && event_id_compare(generation->id, known->id) < 0) &&
+            doneness(ledger, generation, place) != UNDONE) {
+            return true;
         }
     }
     return false;

@@ -63,6 +63,7 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_NAME_EMPTIED] = "the index marks an emptied namespace",
     [RARE_ERASED_NOW] = "an erasure is awaited and checked",
     [RARE_TTL_ENDED] = "a time to live ends",
+    [RARE_FINISHED_REMOVED] = "a policy removes a finished job",
     [RARE_TRIMMED] = "the leader trims or deletes an event",
     [RARE_REDIS_TRIMMED] = "XDEL or XTRIM removes an entry",
     [RARE_REDIS_GAP_READ] = "a Redis client reads across a gap",

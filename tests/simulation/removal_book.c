@@ -14,6 +14,7 @@
 #include "storage/commit/commit.h"
 #include "storage/removal/gone_records.h"
 #include "tests/simulation/branch.h"
+#include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 
@@ -381,6 +382,9 @@ static void take_policy(struct removal_book *book, struct event_id id, uint32_t 
     memory_must(policy_next(&data, &known.policy));
     known.names = names_matching(&(struct filter_entry){.text = known.policy.glob});
     known.policy.glob = bytes_of(NULL, 0);
+    for (struct bytes name; policy_next_name(&known.policy.done_by, &name);) {
+        known.done_by |= 1U << ledger_named(book->world, name)->index;
+    }
     book->policies = memory_grow(book->policies, &book->policies_capacity, book->policies_count + 1,
                                  sizeof known);
     book->policies[book->policies_count++] = known;

@@ -36,7 +36,8 @@ struct known_removal {
 
 struct known_policy {
     struct event_id id;
-    struct policy policy; // without its glob
+    struct policy policy; // without its glob and `done_by`
+    uint32_t done_by;     // a bit for each ledger
     uint32_t chunk;       // of its strand; UINT32_MAX on a branch
     uint32_t names;
     int64_t came_ns[HOSTS_WITH_PATHS_MAX]; // by machine: when it last arrived there, or 0

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "tests/simulation/branch.h"
+#include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/removal_book.h"
@@ -193,6 +194,29 @@ static bool reaches_size(const struct policy *policy, struct survivors survivors
            (policy->bytes > 0 && survivors.bytes >= policy->bytes);
 }
 
+static bool is_finished(const struct judging *judging, const struct known_policy *known,
+                        struct event_id id, const struct history_event *event)
+{
+    const struct machine *writer = judging->writer;
+    struct world *world = judging->book->world;
+    int64_t before_ns = writer->sweeping.queued_ns - (int64_t)HEARD_MS * 1000000;
+    uint64_t keep_ms = known->policy.keep_ms;
+    if (known->done_by == 0 || (keep_ms != 0 && event->timestamp_ms + keep_ms > judging->now_ms)) {
+        return false;
+    }
+    for (unsigned i = 0; i < world->ledgers_count; i++) {
+        struct ledger_place place;
+        if ((known->done_by >> i & 1) &&
+            !(ledger_find(world->ledgers[i], id, &place) &&
+              ledger_has_finished(world->ledgers[i], writer->index,
+                                  writer->frozen_until.ns < before_ns ? before_ns : 0, place))) {
+            return false;
+        }
+    }
+    world_note(world, RARE_FINISHED_REMOVED);
+    return true;
+}
+
 static bool is_over_limit(const struct judging *judging, const struct known_policy *known,
                           struct event_id id, const struct history_event *event)
 {
@@ -203,6 +227,9 @@ static bool is_over_limit(const struct judging *judging, const struct known_poli
     }
     if (known->names != judging->known->names) {
         return false;
+    }
+    if (is_finished(judging, known, id, event)) {
+        return true;
     }
     if (policy->age_ms == 0) {
         return reaches_size(policy, judging->survivors);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "tests/simulation/checks.h"
+#include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -23,8 +24,9 @@ struct remover {
     struct random random;
     struct happening next;
     struct request request;
-    struct buffer steps;  // of the request
-    uint32_t steps_first; // their place in the removal book
+    struct buffer steps;   // of the request
+    struct buffer done_by; // likewise
+    uint32_t steps_first;  // their place in the removal book
     uint32_t steps_count;
     int64_t sent_ns;
     struct version_vector held; // by the machine when the request was sent
@@ -136,11 +138,52 @@ static struct request choose_retention(struct remover *remover)
     return request;
 }
 
+// Mostly returns a pattern for which the subscription's position counts, if there is one.
+static const char *choose_glob_of(struct remover *remover, const struct ledger *ledger)
+{
+    enum { GLOBS_COUNT = sizeof GLOBS / sizeof *GLOBS };
+    for (unsigned i = 0; i < GLOBS_COUNT; i++) {
+        for (uint32_t k = 0; k < ledger->definition.entries_count; k++) {
+            if (bytes_equal(ledger->definition.entries[k].text, bytes_of_text(GLOBS[i])) &&
+                below(remover, 8) > 0) {
+                return GLOBS[i];
+            }
+        }
+    }
+    return GLOBS[below(remover, GLOBS_COUNT)];
+}
+
+static struct request choose_done_by(struct remover *remover)
+{
+    const struct world *world = remover->client.world;
+    const struct ledger *first = world->ledgers[below(remover, world->ledgers_count)];
+    struct request request = {.kind = REQUEST_RETENTION, .retention.which = RETENTION_SET};
+    struct reason reason;
+    buffer_clear(&remover->done_by);
+    for (unsigned i = 0; i < world->ledgers_count; i++) {
+        if (world->ledgers[i] == first || below(remover, 4) == 0) {
+            memory_must(policy_append_name(&remover->done_by,
+                                           bytes_of_text(world->ledgers[i]->name), &reason));
+        }
+    }
+    request.retention.policy = (struct policy){
+        .glob = bytes_of_text(choose_glob_of(remover, first)),
+        .done_by = buffer_bytes(&remover->done_by),
+        .keep_ms = below(remover, 3) == 0 ? 300 + below(remover, 4000) : 0,
+        .age_ms = below(remover, 8) == 0 ? 2000 + below(remover, 4000) : 0,
+    };
+    request.retention.is_dry_run = below(remover, 10) == 0;
+    return request;
+}
+
 static struct request choose_request(struct remover *remover, const struct machine *machine)
 {
     const struct world *world = machine->world;
     if (world->numbered_count > 0 && below(remover, 3) == 0) {
         return choose_steps(remover);
+    }
+    if (world->options.policies && world->ledgers_count > 0 && below(remover, 4) == 0) {
+        return choose_done_by(remover);
     }
     return world->options.policies && below(remover, 4) == 0 ? choose_retention(remover)
                                                              : choose_remove(remover, machine);
@@ -273,6 +316,7 @@ void remover_free(struct remover *remover)
     plain_client_deinit(&remover->client);
     version_vector_deinit(&remover->held);
     buffer_deinit(&remover->steps);
+    buffer_deinit(&remover->done_by);
     free(remover);
 }
 
