@@ -7,6 +7,7 @@
 
 #include <jansson.h>
 
+#include "proto/model/policy.h"
 #include "tests/simulation/http_exchange.h"
 #include "tests/simulation/redis_connection.h"
 
@@ -40,6 +41,9 @@ void dialogue_run(struct world *world);
 void dialogue_about_log(struct dialogue *dialogue);
 void dialogue_about_queue(struct dialogue *dialogue);
 void dialogue_about_streams(struct dialogue *dialogue);
+
+// Only the native protocol sets policies. One without a limit is deleted (dialogue_log.c).
+void dialogue_set_policy(struct dialogue *dialogue, const struct policy *policy, int64_t wait_ms);
 
 static inline unsigned dialogue_below(struct dialogue *dialogue, unsigned bound)
 {

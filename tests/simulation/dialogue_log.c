@@ -546,18 +546,17 @@ static void on_closed(struct plain_client *client)
 {
 }
 
-// Only the native protocol sets policies. One without a limit is deleted.
-static void set_policy(struct log *log, const struct policy *policy, int64_t wait_ms)
+void dialogue_set_policy(struct dialogue *dialogue, const struct policy *policy, int64_t wait_ms)
 {
     static const struct plain_client_ops OPS = {.take = on_reply, .closed = on_closed};
-    struct world *world = log->dialogue->world;
+    struct world *world = dialogue->world;
     struct plain_client client;
     struct request request = {.kind = REQUEST_RETENTION, .id = 2};
     request.retention.policy = *policy;
     request.retention.which = policy_has_limit(policy) ? RETENTION_SET : RETENTION_DELETE;
     world_trace(world, "policy", policy->age_ms, policy->events, policy->last);
     plain_client_init(&client, world, &OPS, "dialogue");
-    if (plain_client_connect(&client, dialogue_below(log->dialogue, world->machines_count))) {
+    if (plain_client_connect(&client, dialogue_below(dialogue, world->machines_count))) {
         plain_client_send(&client, &request);
     }
     world_pass(world, wait_ms);
@@ -635,7 +634,7 @@ static void apply_policy(struct log *log)
     } else {
         policy.age_ms = set_ms + KEEPER_MS - log->records[choose_record(log)].time_ms;
     }
-    set_policy(log, &policy, KEEPER_MS);
+    dialogue_set_policy(log->dialogue, &policy, KEEPER_MS);
     log->has_policy = true;
     bool stays = policy.events >= BATCH_MAX || policy.last >= BATCH_MAX;
     for (unsigned i = 0; stays && i < ROUNDS_MAX && dialogue_goes_on(dialogue); i++) {
@@ -645,7 +644,7 @@ static void apply_policy(struct log *log)
         world_pass(dialogue->world, KEEPER_MS);
     }
     log->has_policy = false;
-    set_policy(log, &(struct policy){.glob = policy.glob}, MARGIN_MS);
+    dialogue_set_policy(log->dialogue, &(struct policy){.glob = policy.glob}, MARGIN_MS);
     take_survivors(log, &policy, selection->names, set_ms);
 }
 

@@ -19,6 +19,8 @@ enum {
     SHORT_WAIT_MS = 1500,
     FULL_MS = 3000, // a node notices within this time that its disk has room again
     HEALED_MS = 6000,
+    RECHECK_MS = 200, // a group learns within this time that an open event was removed
+    KEEPER_MS = 4000, // for a checkpoint, and some rounds of the keeper
     LONG_WAIT_MS = 3600000,
 };
 
@@ -169,6 +171,26 @@ static void remove_job(struct queue *queue)
         dialogue_call(dialogue, 200);
         dialogue_spread(dialogue);
         job->is_removed = queue->has_removals = true;
+        world_pass(dialogue->world, RECHECK_MS);
+    }
+}
+
+// Exactly the finished jobs go. Their parked copies stay, which `show` checks.
+static void remove_finished(struct queue *queue)
+{
+    struct dialogue *dialogue = queue->dialogue;
+    const struct policy policy = {.glob = bytes_of_text("/jobs/*"), .done_by = bytes_of_text("q")};
+    dialogue_set_policy(dialogue, &policy, KEEPER_MS);
+    dialogue_set_policy(dialogue, &(struct policy){.glob = policy.glob}, RECHECK_MS);
+    for (struct job *job = queue->jobs; job < queue->jobs + queue->jobs_count; job++) {
+        if (job->is_removed || !dialogue_goes_on(dialogue)) {
+            continue;
+        }
+        job->is_removed = job->state == JOB_DONE && job->key < KEYS;
+        dialogue_begin(dialogue, "GET /event/%s", job->id);
+        dialogue_http(dialogue, "", bytes_of(NULL, 0));
+        dialogue_require(dialogue, (dialogue->status == 200) != job->is_removed,
+                         "has the status %u", dialogue->status);
     }
 }
 
@@ -182,27 +204,24 @@ static void restart(struct queue *queue)
     }
 }
 
-// A removed event counts until its next turn, and takes its parked copies with it.
+// An erased event takes its parked copies with it.
 static void show(struct queue *queue)
 {
     struct dialogue *dialogue = queue->dialogue;
     unsigned open_count = 0;
-    unsigned removed_count = 0;
     unsigned leased_count = 0;
     for (const struct job *job = queue->jobs; job < queue->jobs + queue->jobs_count; job++) {
         open_count += is_open(job);
-        removed_count += job->is_removed;
         leased_count += is_open(job) && job->state == JOB_LEASED;
     }
     dialogue_begin(dialogue, "GET /subscriptions/q");
     dialogue_call(dialogue, 200);
     uint64_t lag = member_number(dialogue->answer, "lag_events");
     uint64_t in_flight = member_number(dialogue->answer, "in_flight");
-    dialogue_require(dialogue, lag >= open_count && lag <= open_count + removed_count,
-                     "has the lag %" PRIu64 ", not %u", lag, open_count);
-    dialogue_require(dialogue,
-                     in_flight >= leased_count && in_flight <= leased_count + removed_count,
-                     "has %" PRIu64 " in flight, not %u", in_flight, leased_count);
+    dialogue_require(dialogue, lag == open_count, "has the lag %" PRIu64 ", not %u", lag,
+                     open_count);
+    dialogue_require(dialogue, in_flight == leased_count, "has %" PRIu64 " in flight, not %u",
+                     in_flight, leased_count);
     dialogue_begin(dialogue, "GET /events/$weir/parked/q?on-gone=continue");
     dialogue_http(dialogue, "Accept: application/json\r\n", bytes_of(NULL, 0));
     size_t parked = json_array_size(json_object_get(dialogue->answer, "events"));
@@ -234,13 +253,13 @@ static void check_saved(struct queue *queue)
 
 // --- Getting events ----------------------------------------------------------------------------
 
-// Whether the job would go to a new holder for certain. A removed job may still hold its key.
+// Whether the job would go to a new holder for certain.
 static bool is_ready(const struct queue *queue, const struct job *job)
 {
     uint64_t now_ms = dialogue_now_ms(queue->dialogue);
     for (const struct job *other = queue->jobs; other < queue->jobs + queue->jobs_count; other++) {
         bool matters = other == job || (queue->has_key && other->key == job->key);
-        if (matters && other->state != JOB_DONE &&
+        if (matters && is_open(other) &&
             (other->state == JOB_LEASED || other->overdue_ms >= now_ms)) {
             return false;
         }
@@ -523,6 +542,8 @@ static void take_step(struct queue *queue)
         settle(queue);
     } else if (kind < 170) {
         take_again(queue);
+    } else if (kind < 173) {
+        remove_finished(queue);
     } else if (kind < 184) {
         world_pass(dialogue->world, dialogue_below(dialogue, SHORT_WAIT_MS));
         check_saved(queue);
