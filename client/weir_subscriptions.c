@@ -74,3 +74,62 @@ int weir_subscriptions_delete(struct weir *weir, const char *name,
 {
     return ask(weir, SUBSCRIPTIONS_DELETE, name, (struct bytes){0}, NULL, options, ticket_out);
 }
+
+static_assert(WEIR_PARKED_IDS_MAX == (int)PARKED_IDS_MAX, "the node takes as many");
+
+static int fill_parked(struct asked *asked, const char *name, const struct weir_id *ids,
+                       size_t ids_count, struct reason *reason)
+{
+    uint8_t keys[PARKED_IDS_MAX * EVENT_ID_KEY_LENGTH];
+    if (!subscription_name_is_valid(bytes_of_text(name ? name : ""), reason)) {
+        return ERR_INVALID;
+    }
+    // An empty selection must not mean all events.
+    if ((ids == NULL) != (ids_count == 0) || ids_count > PARKED_IDS_MAX) {
+        return reason_set(reason, ERR_INVALID, "pass 1 to %d ids, or NULL for all parked events",
+                          PARKED_IDS_MAX);
+    }
+    for (size_t i = 0; i < ids_count; i++) {
+        if (!weir_is_event_id(ids[i])) {
+            return reason_set(reason, ERR_INVALID, "the id is not valid");
+        }
+        event_id_encode_key((struct event_id){.counter = ids[i].counter, .actor = ids[i].actor},
+                            keys + i * EVENT_ID_KEY_LENGTH);
+    }
+    struct request_parked *request = &asked->request.parked;
+    int err = asked_keep(asked, bytes_of_text(name), &request->name);
+    return err ? err
+               : asked_keep(asked, bytes_of(keys, ids_count * EVENT_ID_KEY_LENGTH), &request->ids);
+}
+
+static int ask_about_parked(struct weir *weir, enum parked_request_kind which, const char *name,
+                            const struct weir_id *ids, size_t ids_count,
+                            const struct weir_request_options *options, uint64_t *ticket_out)
+{
+    struct reason reason = {0};
+    struct asked *asked = NULL;
+    if (weir->err != 0) {
+        return weir->err;
+    }
+    int err = asked_new(REQUEST_PARKED, options, &asked, &reason);
+    if (err == 0) {
+        asked->request.parked.which = which;
+        asked->is_once = true; // another node may not know yet what the first has done
+        err = fill_parked(asked, name, ids, ids_count, &reason);
+    }
+    return weir_ask(weir, err, asked, ticket_out, &reason);
+}
+
+int weir_subscriptions_retry(struct weir *weir, const char *name, const struct weir_id *ids,
+                             size_t ids_count, const struct weir_request_options *options,
+                             uint64_t *ticket_out)
+{
+    return ask_about_parked(weir, PARKED_RETRY, name, ids, ids_count, options, ticket_out);
+}
+
+int weir_subscriptions_discard(struct weir *weir, const char *name, const struct weir_id *ids,
+                               size_t ids_count, const struct weir_request_options *options,
+                               uint64_t *ticket_out)
+{
+    return ask_about_parked(weir, PARKED_DISCARD, name, ids, ids_count, options, ticket_out);
+}

@@ -454,11 +454,63 @@ paths:
       requestBody: *options
       responses: *subscription_responses
 
+  /subscriptions/{name}/retry:
+    parameters: *subscription_name
+    post:
+      operationId: retryParkedEvents
+      summary: Give parked events back to this subscription only
+      description: Needs an administrator. Without ids, all parked events are meant.
+      parameters: &parked_parameters
+        - name: id
+          in: query
+          description: A parked event, or its original. It may be repeated.
+          schema: {type: array, items: {$ref: "#/components/schemas/Id"}}
+        - name: ids
+          in: query
+          description: The same as `id`.
+          schema: {type: array, items: {$ref: "#/components/schemas/Id"}}
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      requestBody: &parked_ids
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [ids]
+              properties:
+                ids: {type: array, minItems: 1, items: {$ref: "#/components/schemas/Id"}}
+      responses:
+        "200":
+          description: The subscription gets the events again.
+          content:
+            application/json:
+              schema: {type: object, required: [retried], properties: {retried: {type: integer}}}
+        default: *problem
+
+  /subscriptions/{name}/discard:
+    parameters: *subscription_name
+    post:
+      operationId: discardParkedEvents
+      summary: Drop parked events
+      description: Needs an administrator. Without ids, all parked events are meant.
+      parameters: *parked_parameters
+      requestBody: *parked_ids
+      responses:
+        "200":
+          description: The events are no longer parked.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [discarded]
+                properties: {discarded: {type: integer}}
+        default: *problem
+
   /subscriptions/{name}/replay:
     parameters: *subscription_name
     post:
       operationId: replayParkedEvents
-      summary: Put parked events back
+      summary: Produce parked events again, for every reader
       parameters:
         - $ref: "#/components/parameters/limit"
       requestBody: *options

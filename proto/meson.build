@@ -44,6 +44,7 @@ model_sources = files(
   'model/page_walk.c',
   'model/peer_message.c',
   'model/policy.c',
+  'model/parked_event.c',
   'model/position.c',
   'model/removal.c',
   'model/removal_details.c',

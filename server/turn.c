@@ -151,6 +151,9 @@ static void give_back_read(struct service *service, struct read *read)
     case READ_OF_PARKING:
         groups_parking_read(read);
         break;
+    case READ_OF_RETRIES:
+        groups_retries_read(read);
+        break;
     case READ_OF_LAG_COUNT:
         groups_lag_read(read);
         break;
@@ -202,6 +205,9 @@ static void give_back_append(struct service *service, struct append *append)
         break;
     case APPEND_OF_PARKING:
         groups_parking_appended(append);
+        break;
+    case APPEND_OF_RETRY_REMOVAL:
+        groups_retry_removal_appended(append);
         break;
     case APPEND_OF_CHANGE:
         groups_change_appended(append);

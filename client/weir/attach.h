@@ -230,6 +230,23 @@ WEIR_API int weir_subscriptions_delete(struct weir *weir, const char *name,
                                        const struct weir_request_options *options,
                                        uint64_t *ticket_out) WEIR_MUST_CHECK;
 
+enum { WEIR_PARKED_IDS_MAX = 1000 };
+
+// Gives parked events back to this subscription only, with fresh attempts. `ids` names parked
+// copies or their originals; with NULL and 0, all parked events are meant. Ids that are not parked
+// are ignored, so the request may be repeated. It needs an administrator. The result is REMOVED,
+// and `removed->events` counts the events that are no longer parked. It may be WEIR_ERR_NOT_FOUND.
+WEIR_API int weir_subscriptions_retry(struct weir *weir, const char *name,
+                                      const struct weir_id *ids, size_t ids_count,
+                                      const struct weir_request_options *options,
+                                      uint64_t *ticket_out) WEIR_MUST_CHECK;
+
+// The same, but the events are dropped for good.
+WEIR_API int weir_subscriptions_discard(struct weir *weir, const char *name,
+                                        const struct weir_id *ids, size_t ids_count,
+                                        const struct weir_request_options *options,
+                                        uint64_t *ticket_out) WEIR_MUST_CHECK;
+
 struct weir_subscription_row {
     struct weir_bytes name;
     struct weir_id generation;                // the event that created or reset it

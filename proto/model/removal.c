@@ -27,15 +27,16 @@ void removal_deinit(struct removal *removal)
 
 static bool is_removable(struct bytes name)
 {
-    return !namespace_is_system(name) || namespace_is_parked(name) || namespace_is_imports(name);
+    return !namespace_is_system(name) || namespace_is_parked(name) || namespace_is_retry(name) ||
+           namespace_is_imports(name);
 }
 
 int removal_names_check(const struct filter_entry *names, struct reason *reason)
 {
     if (!is_removable(names->text)) {
         return reason_set(reason, ERR_INVALID,
-                          "events of the system cannot be removed, except those in %s and %s",
-                          PARKED_NAMESPACE, IMPORTS_NAMESPACE);
+                          "events of the system cannot be removed, except those in %s, %s and %s",
+                          PARKED_NAMESPACE, RETRY_NAMESPACE, IMPORTS_NAMESPACE);
     }
     if (names->is_exact) {
         return namespace_validate(names->text, reason);

@@ -43,6 +43,7 @@ enum request_kind {
     REQUEST_TAKE = 26,      // lease events of a durable subscription
     REQUEST_SETTLE = 27,    // acknowledge, refuse or extend leases
     REQUEST_PENDING = 28,   // list, claim or acknowledge the events of named holders
+    REQUEST_PARKED = 29,    // retry or discard the parked events of a durable subscription
     REQUEST_ERASE = 30,     // wait until the bytes of a removal have left this node's files
 };
 
@@ -387,6 +388,22 @@ struct request_erase {
     uint32_t timeout_ms;     // for the removal to reach this node; 0: the default (10 s)
 };
 
+enum parked_request_kind {
+    PARKED_RETRY = 0,
+    PARKED_DISCARD = 1,
+};
+
+enum { PARKED_IDS_MAX = 1000 };
+
+struct request_parked {
+    struct request_after after;
+    enum parked_request_kind which;
+    struct bytes name; // of the subscription; to be checked
+    // Of parked copies or of their originals, back to back (event_id_encode_key); to be checked.
+    // Empty means all parked events.
+    struct bytes ids;
+};
+
 enum retention_request_kind {
     RETENTION_LIST = 0,
     RETENTION_SET = 1,    // policy, which needs a limit
@@ -426,6 +443,7 @@ struct request {
         struct request_page page;
         struct request_remove remove;
         struct request_erase erase;
+        struct request_parked parked;
         struct request_retention retention;
         struct request_take take;
         struct request_settle settle;

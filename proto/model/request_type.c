@@ -170,6 +170,12 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
         .route = ROUTE_LEASES, .subscription_offset = AT(pending.name),
         .rights_offset = AT(pending.rights), .views = {AT(pending.holder), AT(pending.ids)},
     },
+    [REQUEST_PARKED] = {
+        .name = "parked", .elements = 4, .reply = REPLY_REMOVED,
+        .permission = PERMISSION_ADMINISTRATOR, .handler = HANDLER_FIRST_LOOP,
+        .after_offset = AFTER(parked),
+        .route = ROUTE_PARKED, .views = {AT(parked.name), AT(parked.ids)},
+    },
     [REQUEST_ERASE] = {
         .name = "erase", .elements = 2, .reply = REPLY_REMOVED,
         .permission = PERMISSION_ADMINISTRATOR, .handler = HANDLER_FIRST_LOOP,

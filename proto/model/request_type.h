@@ -36,6 +36,7 @@ enum request_route {
     ROUTE_CLUSTER,
     ROUTE_ACCESS,
     ROUTE_RETENTION,
+    ROUTE_PARKED,
 };
 
 enum { REQUEST_VIEWS_MAX = 8 };

@@ -9,8 +9,10 @@
 
 #define SUBSCRIPTIONS_NAMESPACE "/$weir/subscriptions/"
 #define PARKED_NAMESPACE "/$weir/parked/"
-#define PARKED_FROM "from" // attribute of a parked event: its namespace before
-#define PARKED_WAS "was"   // likewise: its id before
+#define PARKED_FROM "from"         // attribute of a parked event: its namespace before
+#define PARKED_WAS "was"           // likewise: its id before
+#define PARKED_LEFT_OUT "left_out" // how many attributes had no room; the last of them
+#define RETRY_NAMESPACE "/$weir/retry/"
 
 enum { SUBSCRIPTION_NAME_BYTES_MAX = 200 };
 
@@ -18,6 +20,12 @@ static inline bool namespace_is_parked(struct bytes name)
 {
     size_t prefix = sizeof PARKED_NAMESPACE - 1;
     return name.length >= prefix && memcmp(name.data, PARKED_NAMESPACE, prefix) == 0;
+}
+
+static inline bool namespace_is_retry(struct bytes name)
+{
+    size_t prefix = sizeof RETRY_NAMESPACE - 1;
+    return name.length >= prefix && memcmp(name.data, RETRY_NAMESPACE, prefix) == 0;
 }
 
 static inline bool namespace_is_subscription(struct bytes name)

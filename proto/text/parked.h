@@ -4,8 +4,7 @@
 #include "proto/model/event.h"
 #include "proto/model/subscription_event.h"
 
-#define PARKED_LEFT_OUT "left_out" // how many attributes had no room; the last of them
-enum { PARKED_ATTRIBUTES = 4 };    // was, from, attempts and reason are before its own
+enum { PARKED_ATTRIBUTES = 4 }; // was, from, attempts and reason are before its own
 
 // Whether the attribute says which event this one was before it was parked: the id as 10 bytes,
 // which nobody can read. Only the node writes to namespaces of parked events.

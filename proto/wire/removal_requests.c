@@ -75,6 +75,19 @@ uint32_t unpack_retention_tail(struct unpack *unpack, uint32_t more,
     return 1;
 }
 
+void unpack_parked(struct unpack *unpack, struct request_parked *parked)
+{
+    envelope_unpack_after(unpack, &parked->after);
+    uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
+    if (which > PARKED_DISCARD) {
+        unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
+        return;
+    }
+    parked->which = (enum parked_request_kind)which;
+    parked->name = unpack_text(unpack, "name");
+    parked->ids = unpack_bin(unpack, "ids");
+}
+
 void unpack_erase(struct unpack *unpack, struct request_erase *erase)
 {
     erase->removal = envelope_unpack_event_id(unpack, "the removal's id");
@@ -88,7 +101,7 @@ bool request_is_irreversible(const struct request *request)
         return request->subscriptions.which == SUBSCRIPTIONS_RESET ||
                request->subscriptions.which == SUBSCRIPTIONS_DELETE;
     }
-    return kind == REQUEST_REMOVE ||
+    return kind == REQUEST_REMOVE || kind == REQUEST_PARKED ||
            (kind == REQUEST_NUMBERED && request->numbered.steps.length > 0) || // they may trim
            (kind == REQUEST_RETENTION && request->retention.which != RETENTION_LIST) ||
            (kind == REQUEST_CLUSTER && request->cluster.which > CLUSTER_VERIFY) ||

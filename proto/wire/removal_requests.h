@@ -1,4 +1,4 @@
-// Decodes the elements of REMOVE, RETENTION and ERASE, for request_decode.c. Errors stay in
+// Decodes the elements of REMOVE, RETENTION, PARKED and ERASE, for request_decode.c. Errors stay in
 // `unpack`.
 #pragma once
 
@@ -14,6 +14,7 @@ void unpack_retention(struct unpack *unpack, struct request_retention *retention
 // Call it afterwards. Returns how many of the `more` elements after the dry run are known.
 uint32_t unpack_retention_tail(struct unpack *unpack, uint32_t more,
                                struct request_retention *retention);
+void unpack_parked(struct unpack *unpack, struct request_parked *parked);
 void unpack_erase(struct unpack *unpack, struct request_erase *erase);
 
 // Whether the request destroys something for good. An unknown element might be meant to narrow

@@ -598,8 +598,12 @@ static void unpack_other(struct unpack *unpack, struct request *request)
 {
     if (request->kind == REQUEST_REMOVE) {
         unpack_remove(unpack, &request->remove);
+    } else if (request->kind == REQUEST_PARKED) {
+        unpack_parked(unpack, &request->parked);
     } else if (request->kind == REQUEST_ERASE) {
         unpack_erase(unpack, &request->erase);
+    } else if (request->kind == REQUEST_STRAND) {
+        unpack_strand(unpack, &request->strand);
     } else if (request->kind == REQUEST_ACCESS) {
         unpack_access(unpack, &request->access);
     } else if (request->kind == REQUEST_TAKE) {
@@ -672,10 +676,9 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
         unpack_subscriptions(unpack, &request->subscriptions);
         return;
     case REQUEST_STRAND:
-        unpack_strand(unpack, &request->strand);
-        return;
     case REQUEST_ACCESS:
     case REQUEST_REMOVE:
+    case REQUEST_PARKED:
     case REQUEST_ERASE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:

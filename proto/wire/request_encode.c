@@ -607,10 +607,18 @@ static void pack_other(struct pack *pack, const struct request *request, struct 
 {
     if (request->kind == REQUEST_REMOVE) {
         pack_remove(pack, request, out);
+    } else if (request->kind == REQUEST_PARKED) {
+        pack_envelope(pack, request, out, 0);
+        pack_after(pack, &request->parked.after);
+        pack_uint(pack, request->parked.which);
+        pack_text(pack, request->parked.name);
+        pack_bin(pack, request->parked.ids);
     } else if (request->kind == REQUEST_ERASE) {
         pack_envelope(pack, request, out, 0);
         envelope_pack_event_id(pack, request->erase.removal);
         pack_uint(pack, request->erase.timeout_ms);
+    } else if (request->kind == REQUEST_STRAND) {
+        pack_strand(pack, request, out);
     } else if (request->kind == REQUEST_ACCESS) {
         pack_access(pack, request, out);
     } else if (request->kind == REQUEST_TAKE) {
@@ -684,10 +692,9 @@ static void pack_request(struct pack *pack, const struct request *request, struc
         pack_subscriptions(pack, request, out);
         break;
     case REQUEST_STRAND:
-        pack_strand(pack, request, out);
-        break;
     case REQUEST_ACCESS:
     case REQUEST_REMOVE:
+    case REQUEST_PARKED:
     case REQUEST_ERASE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:

@@ -356,6 +356,20 @@ static void move_consumers(struct cluster *cluster)
     peers_flush_forwards(cluster);
 }
 
+static void tell_peers(struct cluster *cluster)
+{
+    LIST_FOR_EACH(&cluster->peers, link)
+    {
+        struct peer *peer = container_of(link, struct peer, link);
+        peer_must_check_tokens(peer);
+        peer_return_credit(peer);
+        peer_tell_access(peer);
+        peer_tell_alarms(peer);
+        peer_tell_flags(peer);
+        peer_tell_clock(peer);
+    }
+}
+
 void cluster_turn(struct cluster *cluster)
 {
     if (cluster->is_over) {
@@ -384,6 +398,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_dispatch(cluster); // behind the news, which `after` may name
     cluster_answer_upgrades(cluster);
     retention_turn(cluster->retention, cluster->repair.is_appending);
+    retention_turn_parked(cluster->retention);
     member_waits_turn(&cluster->member_waits, &cluster->scan.seen);
     tell_wants(cluster);
     cluster_repair(cluster);
@@ -406,16 +421,7 @@ void cluster_turn(struct cluster *cluster)
     groups_turn(cluster->groups, cluster_has_all_news(cluster),
                 replica_own_branch(cluster->replica));
     attachments_hear_groups(cluster->attachments);
-    LIST_FOR_EACH(&cluster->peers, link)
-    {
-        struct peer *peer = container_of(link, struct peer, link);
-        peer_must_check_tokens(peer);
-        peer_return_credit(peer);
-        peer_tell_access(peer);
-        peer_tell_alarms(peer);
-        peer_tell_flags(peer);
-        peer_tell_clock(peer);
-    }
+    tell_peers(cluster);
     if (!cluster->is_over) {
         publish_catching_up(cluster);
         publish_why_not(cluster);
@@ -591,6 +597,7 @@ void cluster_shut_down(struct cluster *cluster)
     cluster_refuse_commands(cluster);
     cluster_access_answer_due(cluster);
     retention_shut_down(cluster->retention);
+    retention_turn_parked(cluster->retention);
     member_waits_shut_down(&cluster->member_waits);
     groups_shut_down(cluster->groups);
     attachments_stop(cluster->attachments);

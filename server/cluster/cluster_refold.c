@@ -43,6 +43,9 @@ static int fold_event(struct cluster *cluster, struct bytes name, struct event_i
             return 0;
         }
     }
+    if (namespace_is_retry(name)) {
+        groups_note_retry(cluster->groups, name);
+    }
     int err = retention_take_event(cluster->retention, name, id, data);
     return err ? err : groups_fold_event(cluster->groups, name, id, data, is_replayed);
 }

@@ -5,12 +5,29 @@
 #include "proto/model/request_type.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/attachments.h"
+#include "server/durable/groups.h"
 #include "server/retention/retention.h"
+#include "server/session/service.h"
 
 enum {
     LETTERS_PER_TURN_MAX = 4096,
     STATUS_COST = 64, // an answer about the cluster looks at all members: it counts as so many more
 };
+
+// Parked events belong to a subscription, but retention removes them.
+static void route_parked(struct cluster *cluster, struct call *call)
+{
+    struct subscription_definition definition;
+    struct position replayed = {0};
+    int err =
+        groups_look_at_parked(cluster->groups, call->request.parked.name, &definition, &replayed);
+    if (err == ERR_MEMORY) {
+        call_refuse(cluster->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
+    } else {
+        retention_take_parked(cluster->retention, call, err ? NULL : &definition, &replayed);
+    }
+    position_deinit(&replayed);
+}
 
 // Takes over the call. Returns its cost, in letters.
 static int route_call(struct cluster *cluster, struct call *call)
@@ -40,6 +57,9 @@ static int route_call(struct cluster *cluster, struct call *call)
         return 1;
     case ROUTE_RETENTION:
         retention_take_request(cluster->retention, call);
+        return 1;
+    case ROUTE_PARKED:
+        route_parked(cluster, call);
         return 1;
     case ROUTE_NONE:
         break;

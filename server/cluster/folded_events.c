@@ -16,7 +16,7 @@ struct visitor {
 static int visit_if_folded(void *context, struct bytes space, struct event_id id, struct bytes data)
 {
     const struct visitor *visitor = context;
-    bool is_folded = namespace_is_subscription(space) ||
+    bool is_folded = namespace_is_subscription(space) || namespace_is_retry(space) ||
                      bytes_equal(space, bytes_of_text(TERMS_NAMESPACE)) ||
                      bytes_equal(space, bytes_of_text(ACCESS_NAMESPACE)) ||
                      bytes_equal(space, bytes_of_text(RETENTION_NAMESPACE));

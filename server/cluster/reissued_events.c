@@ -6,6 +6,7 @@
 #include "proto/model/chunk.h"
 #include "proto/model/event.h"
 #include "proto/model/removal.h"
+#include "proto/model/subscription_event.h"
 #include "server/cluster/cluster_state.h"
 
 // The event's attributes and one more; the parent has a place of its own. An event that has no room
@@ -117,9 +118,11 @@ static bool is_removal(const struct event *event)
     return bytes_equal(event->name, bytes_of_text(REMOVALS_NAMESPACE));
 }
 
+// A retry copy must go with the removal of its parked copy, or the job would be lost.
 static bool is_kept_system_event(const struct event *event)
 {
-    return is_removal(event) || bytes_equal(event->name, bytes_of_text(ACCESS_NAMESPACE));
+    return is_removal(event) || namespace_is_retry(event->name) ||
+           bytes_equal(event->name, bytes_of_text(ACCESS_NAMESPACE));
 }
 
 // These events get no `was`, because a second copy of them changes nothing.
@@ -156,8 +159,9 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
         struct event_id id = {.counter = header->first + i, .actor = header->actor};
         err = event_next(&body, &event);
         if (err == 0 && !(header->gone >> i & 1)) {
-            err = is_system ? add_system_event(reissue, &event)
-                            : add_event(reissue, &event, id, header->timestamp_ms);
+            err = is_system && !namespace_is_retry(event.name)
+                      ? add_system_event(reissue, &event)
+                      : add_event(reissue, &event, id, header->timestamp_ms);
         }
     }
     return err;

@@ -20,6 +20,7 @@ struct redelivery {
     bool is_dropped; // its group is gone
     bool is_behind;  // one of its key before it was given back, and so is this
     bool is_check;   // see deliver_check; it has no consumer
+    bool is_retry;   // the run is a retry copy
     consumer_id consumer;
     uint32_t attempt;
     struct group_run run;
@@ -376,6 +377,11 @@ static void redelivered(struct redelivery *redelivery)
         group_credit(hosting->group, redelivery->consumer, redelivery->run.bytes);
         return;
     }
+    if (redelivery->is_retry && retry_unwrap(hosting, &redelivery->read.block)) {
+        take_back_in_order(redelivery);
+        return;
+    }
+    block = redelivery->read.block;
     settle(hosting, recipient, redelivery->run.bytes, block->length);
     deliver_piece(hosting, recipient,
                   &(struct piece){
@@ -427,7 +433,10 @@ static int prepare(struct redelivery *redelivery)
         err = version_vector_set(&read->lower, run->actor, run->first - 1);
     }
     // Without a filter a read brings no events of the system.
-    read->filter = filter_wants_system(hosting->filter) ? filter_ref(hosting->filter) : NULL;
+    redelivery->is_retry =
+        group_is_retry(hosting->group, (struct event_id){run->first, run->actor});
+    struct filter *filter = redelivery->is_retry ? hosting->retry_filter : hosting->filter;
+    read->filter = filter_wants_system(filter) ? filter_ref(filter) : NULL;
     read->bytes_max = BLOCK_BYTES_MAX;
     read->slices_only = true;
     if (err || version_vector_set(&read->upper, run->actor, run->first + run->count - 1)) {

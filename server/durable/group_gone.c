@@ -198,6 +198,10 @@ bool host_may_be_gone(const struct hosting *hosting, struct done_range range, ui
     struct version_entry last = {.actor = range.actor, .counter = range.last};
     const struct version_vector lower = {.entries = &before, .count = range.first > 1};
     const struct version_vector upper = {.entries = &last, .count = 1};
-    return serial < store_port_gone_serial(port) &&
-           store_port_may_be_gone(port, hosting->filter, &lower, &upper, &serial);
+    if (serial >= store_port_gone_serial(port)) {
+        return false;
+    }
+    bool is_retry = group_is_retry(hosting->group, (struct event_id){range.first, range.actor});
+    return store_port_may_be_gone(port, is_retry ? hosting->retry_filter : hosting->filter, &lower,
+                                  &upper, &serial);
 }

@@ -22,6 +22,7 @@ static void free_if_idle(struct hosting *hosting)
     list_remove(&hosting->link);
     list_remove(&hosting->ready_link);
     filter_unref(hosting->filter);
+    filter_unref(hosting->retry_filter);
     buffer_deinit(&hosting->definition_text);
     free(hosting);
 }
@@ -151,6 +152,7 @@ static void stop_group(struct hosting *hosting)
     deliver_close(hosting);
     recheck_close(hosting);
     writer_close(hosting);
+    retries_close(hosting);
     host_unwatch_removals(hosting);
     if (hosting->group) {
         struct group_counts counts = group_counts(hosting->group);
@@ -507,6 +509,7 @@ static bool is_to_be_let_go(struct hosting *hosting)
 {
     if (hosting->idle_since.ns == INSTANT_NEVER.ns || hosting->in_flight > 0 ||
         !list_is_empty(&hosting->jobs) || !group_is_covered(hosting->group) ||
+        !retries_are_settled(hosting) ||
         !instant_reached(idle_until(hosting), hosting->groups->service->now)) {
         return false;
     }
@@ -551,7 +554,7 @@ void host_arm(struct hosting *hosting, struct instant jobs_due)
 static void tell_caught_up(struct hosting *hosting)
 {
     if (!hosting->has_caught_up || hosting->untold_count == 0 ||
-        group_counts(hosting->group).waiting > 0) {
+        group_counts(hosting->group).waiting > 0 || retries_are_awaited(hosting)) {
         return;
     }
     hosting->untold_count = 0;

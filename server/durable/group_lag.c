@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/model/parked_event.h"
 #include "server/durable/groups_state.h"
 
 struct lag_count {
@@ -16,6 +17,8 @@ struct lag_count {
     groups_counted *counted;
     void *context;
     struct read read;
+    bool has_retries;                     // their copies are counted after the other events
+    struct version_vector retries_cursor; // the copies up to here are counted already
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];
 };
@@ -33,6 +36,7 @@ static void count_free(struct lag_count *count)
 {
     read_deinit(&count->read);
     position_deinit(&count->done);
+    version_vector_deinit(&count->retries_cursor);
     free(count);
 }
 
@@ -65,6 +69,26 @@ static void keep_report(struct lag_count *count)
     }
 }
 
+// Every retry copy in the log is open, whatever the position says. ERR_MEMORY.
+static int begin_retries(struct lag_count *count)
+{
+    struct read *read = &count->read;
+    struct copies_namespace room;
+    const struct filter_entry entry =
+        copies_namespace(RETRY_NAMESPACE, bytes_of(count->name, count->name_length), &room);
+    count->has_retries = false;
+    position_clear(&count->done);
+    read_deinit(read);
+    read_init(read, READ_CANONICAL);
+    read->bytes_max = BLOCK_BYTES_MAX;
+    if (filter_new(&entry, 1, &read->filter, &read->reason) ||
+        version_vector_copy(&read->lower, &count->retries_cursor) ||
+        version_vector_copy(&read->upper, store_port_served(count->groups->service->port))) {
+        return ERR_MEMORY;
+    }
+    return 0;
+}
+
 void groups_lag_read(struct read *read)
 {
     struct lag_count *count = container_of(read, struct lag_count, read);
@@ -77,6 +101,9 @@ void groups_lag_read(struct read *read)
     }
     block_unref(read->block);
     read->block = NULL;
+    if (err == 0 && read->done && count->has_retries && !list_is_empty(&count->link)) {
+        err = begin_retries(count);
+    }
     if (count->bounds && ++count->bounds->steps >= count->bounds->steps_max && !read->done) {
         err = ERR_LIMIT;
     }
@@ -117,6 +144,7 @@ static int prepare(struct lag_count *count, const struct durable *durable)
     reader_note(durable->hosting);
     int err = group_position(hosting->group, &count->done);
     if (err || hosting->offering.held) {
+        count->events = group_open_retries(hosting->group);
         return err ? err : version_vector_copy(&read->lower, &count->done.vector);
     }
     struct group_counts counts = group_counts(hosting->group);
@@ -180,6 +208,10 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
     count->name_length = durable->name_length;
     memcpy(count->name, durable->name, durable->name_length);
     int err = prepare(count, durable);
+    count->has_retries = durable_retry_arrivals(durable) > 0;
+    if (err == 0 && count->has_retries) {
+        err = retries_copy_cursor(durable->hosting, &count->retries_cursor);
+    }
     if (err == 0 && !version_vector_includes(&count->read.lower, held)) {
         bool has_failed = version_vector_copy(&count->read.upper, held) ||
                           position_merge(&count->read.finished, &count->done);
@@ -189,6 +221,10 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
             service_read(groups->service, &count->read, READ_OF_LAG_COUNT);
             return;
         }
+    }
+    if (err == 0 && count->has_retries && (err = begin_retries(count)) == 0) {
+        service_read(groups->service, &count->read, READ_OF_LAG_COUNT);
+        return;
     }
     answer(count, err);
     count_free(count);

@@ -9,7 +9,8 @@ static void run_turn(struct hosting *hosting)
     if (!host_turn(hosting)) {
         return;
     }
-    host_arm(hosting, hosting->has_leased ? holders_turn(hosting) : INSTANT_NEVER);
+    struct instant due = hosting->has_leased ? holders_turn(hosting) : INSTANT_NEVER;
+    host_arm(hosting, instant_earlier(due, retries_turn(hosting)));
     if (IS_CHECKED) {
         group_check(hosting->group);
     }

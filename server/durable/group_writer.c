@@ -6,6 +6,7 @@
 
 #include "proto/base/planted.h"
 #include "proto/model/event.h"
+#include "proto/model/parked_event.h"
 #include "proto/model/slice.h"
 #include "proto/model/ttl.h"
 #include "server/durable/groups_state.h"
@@ -137,6 +138,7 @@ struct parking {
     struct list_node link;
     struct hosting *hosting;
     bool is_dropped;
+    bool is_retry;
     struct event_id id;
     uint32_t attempts;
     struct reason reason;
@@ -222,14 +224,14 @@ static int attributes_keep(struct parked_attributes *parked, struct bytes encode
 }
 
 static int parked_attributes(const struct parking *parking, const struct event *event,
-                             uint64_t ttl_ms, struct buffer *out)
+                             struct event_id was, uint64_t ttl_ms, struct buffer *out)
 {
     struct parked_attributes parked = {0};
     uint8_t ttl[TTL_LENGTH];
     uint8_t key[EVENT_ID_KEY_LENGTH];
     char attempts[DECIMAL_DIGITS_MAX + 1];
     char left_out[DECIMAL_DIGITS_MAX + 1];
-    event_id_encode_key(parking->id, key);
+    event_id_encode_key(was, key);
     (void)snprintf(attempts, sizeof attempts, "%u", parking->attempts);
     const struct attribute added[] = {
         {.key = bytes_of_text(ATTRIBUTE_WAS), .value = bytes_of(key, sizeof key)},
@@ -270,7 +272,12 @@ static int build_parked(struct parking *parking)
         const struct service *service = parking->hosting->groups->service;
         uint64_t ttl_ms = ttl_left_ms(event_ttl_ms(&event), slice.timestamp_ms,
                                       service->env.wall_ms(service->env.context));
-        err = parked_attributes(parking, &event, ttl_ms, &attributes);
+        struct event_id was = parking->id;
+        if (parking->is_retry) {
+            const struct event copy = event;
+            (void)!retry_copy_decode(&copy, &event, &was); // a malformed copy is parked as it is
+        }
+        err = parked_attributes(parking, &event, was, ttl_ms, &attributes);
     }
     err = err ? err
               : writer_event(&parking->event, PARKED_NAMESPACE,
@@ -312,9 +319,13 @@ void writer_park(struct hosting *hosting, const struct group_action *action)
     }
     parking->hosting = hosting;
     parking->id = id;
+    parking->is_retry = group_is_retry(hosting->group, id);
     parking->attempts = action->attempt;
     reason_set(&parking->reason, 0, "%.*s", (int)action->reason.length,
                action->reason.length > 0 ? (const char *)action->reason.data : "");
+    if (parking->is_retry && parking->attempts == 0) {
+        reason_set(&parking->reason, 0, "the subscription was reset or deleted during the retry");
+    }
     list_init(&parking->link);
     list_append(&hosting->parkings, &parking->link);
     read_init(&parking->read, READ_EVENT);

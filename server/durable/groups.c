@@ -702,7 +702,9 @@ int groups_look(struct groups *groups, struct bytes name, bool after, struct gro
     row_out->open = counts->waiting + counts->in_flight + counts->again;
     row_out->lag_ms = lag_ms_of(hosting);
     row_out->is_at_open_limit = row_out->open >= GROUP_OPEN_MAX;
-    return group_position(hosting->group, &row_out->position);
+    int err = group_position(hosting->group, &row_out->position);
+    retries_hold_back(hosting, &row_out->position);
+    return err;
 }
 
 // Numbers of consumers, by their ids.

@@ -32,10 +32,12 @@ void groups_turn(struct groups *groups, bool has_all_news, struct event_id branc
 // What the log has done for the groups. Called by service_turn alone.
 void groups_redelivery_read(struct read *read);
 void groups_parking_read(struct read *read);
+void groups_retries_read(struct read *read);
 void groups_lag_read(struct read *read);
 void groups_gone_check_read(struct read *read);
 void groups_checkpoint_appended(struct append *append);
 void groups_parking_appended(struct append *append);
+void groups_retry_removal_appended(struct append *append);
 void groups_change_read(struct read *read);
 void groups_change_appended(struct append *append);
 
@@ -46,6 +48,9 @@ int groups_take_event(struct groups *groups, struct bytes space, struct event_id
 // The same. `is_replayed`: a refold has read the event, in canonical order.
 int groups_fold_event(struct groups *groups, struct bytes space, struct event_id id,
                       struct bytes data, bool is_replayed) MUST_CHECK;
+
+// Takes the namespace of a retry copy, at a start or as the copy comes.
+void groups_note_retry(struct groups *groups, struct bytes space);
 
 // Whether an event has come that a forgotten deletion may void. The caller then clears the flag,
 // reads the log, and gives groups_take_event each event for which groups_is_deletion is true.
@@ -164,6 +169,12 @@ struct group_row {
 // ERR_NOT_FOUND, ERR_MEMORY. Views are valid until the next turn.
 int groups_look(struct groups *groups, struct bytes name, bool after,
                 struct group_row *row_out) MUST_CHECK;
+
+// Finds the definition of a subscription, and adds the parked events that its replay has put back
+// to `replayed`. ERR_NOT_FOUND, ERR_MEMORY. Views are valid until the next turn.
+int groups_look_at_parked(struct groups *groups, struct bytes name,
+                          struct subscription_definition *definition_out,
+                          struct position *replayed) MUST_CHECK;
 
 // Moves *name, which is empty at first, to the next subscription GROUP@KEY whose key is in the
 // range. They come in the order of their keys. Returns false at the end. Valid until the next turn.

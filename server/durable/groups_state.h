@@ -38,6 +38,8 @@ enum {
 };
 
 enum { PREFIX_BYTES_MAX = 64 };     // a longer prefix is cut (progress.c)
+enum { RETRY_SLOTS = 1024 };
+
 enum { DELETED_NAMES_KEPT = 4096 }; // the table has up to twice as many
 
 // The names in the table whose folds keep only a deletion (group_deleted.c).
@@ -209,6 +211,10 @@ struct hosting {
     uint32_t redeliveries_reading;
     struct list_node parkings;
 
+    struct retries *retries;       // group_retries.c; NULL until it looks for retry copies
+    struct filter *retry_filter;   // of their namespace; NULL likewise
+    uint32_t retry_removals_count; // being written, also for earlier generations
+
     // leases (holders.h)
     bool has_leased;                // a TAKE, SETTLE or PENDING has come
     struct tree holders;            // by number
@@ -254,7 +260,9 @@ struct groups {
     uint64_t parkings_heard;     // parked events that the log has brought in this run
     uint64_t removed_unfinished; // see groups_note_removed
     consumer_id consumer_last;
-    uint64_t start_ordinal; // of the log when the node started
+    bool has_retries;                     // a retry copy has arrived
+    uint64_t retry_arrivals[RETRY_SLOTS]; // how many, by a hash of the subscription's name
+    uint64_t start_ordinal;               // of the log when the node started
     bool is_over;
 };
 
@@ -362,6 +370,31 @@ void writer_close(struct hosting *hosting);
 int writer_event(struct buffer *out, const char *prefix, struct bytes name, struct bytes data,
                  struct bytes attributes) MUST_CHECK;
 bool writer_may_write(const struct groups *groups);
+
+// --- group_retries.c ---------------------------------------------------------------------------
+
+// Reads new copies and removes finished ones. Returns when it needs its next turn.
+struct instant retries_turn(struct hosting *hosting);
+
+// --- group_retry_copies.c ----------------------------------------------------------------------
+
+// 0 if the subscription surely has no retry copies.
+uint64_t durable_retry_arrivals(const struct durable *durable);
+
+// Whether the group will soon get copies that it has not read yet.
+bool retries_are_awaited(const struct hosting *hosting);
+// Whether all finished copies are removed.
+bool retries_are_settled(const struct hosting *hosting);
+// Lowers the position to before the unread copies, for a client that waits until all is done.
+void retries_hold_back(const struct hosting *hosting, struct position *position);
+// Sets `out` to the vector up to which the copies are read. `hosting` may be NULL. ERR_MEMORY.
+int retries_copy_cursor(const struct hosting *hosting, struct version_vector *out) MUST_CHECK;
+// Removes the finished copies, if it can. Call it before the group is freed.
+void retries_close(struct hosting *hosting);
+
+// Replaces a block with one retry copy by a block with its original, under the copy's id.
+// ERR_MEMORY, or ERR_DENIED if the subscription does not want that event.
+int retry_unwrap(const struct hosting *hosting, struct block **block) MUST_CHECK;
 
 // --- group_gone.c ------------------------------------------------------------------------------
 

@@ -60,7 +60,7 @@ static bool has_seen_everything(const struct lease_job *job)
 {
     struct hosting *hosting = job->hosting;
     reader_note(hosting);
-    return hosting->groups->has_all_news && !hosting->is_short &&
+    return hosting->groups->has_all_news && !hosting->is_short && !retries_are_awaited(hosting) &&
            (is_reader_blocked(hosting) ||
             version_vector_includes(group_read(hosting->group), &job->need));
 }

@@ -2,7 +2,6 @@
 
 #include "server/retention/event_writer.h"
 
-#include "server/retention/retention.h"
 #include "server/session/service_state.h"
 
 // A larger append would hold up the commit, which decodes every removal.
@@ -16,20 +15,21 @@ void event_writer_deinit(struct event_writer *writer)
     buffer_deinit(&writer->data);
 }
 
-int event_writer_add(struct event_writer *writer, const char *name, struct bytes data)
+int event_writer_add_event(struct event_writer *writer, struct bytes name, struct bytes data,
+                           struct bytes attributes)
 {
     struct append_run run = {0};
     size_t before = writer->events.length;
-    assert(!writer->is_writing && !event_writer_is_full(writer));
+    assert(!writer->is_writing);
     if (buffer_reserve(&writer->runs, sizeof run) ||
-        event_append_plain(&writer->events, bytes_of_text(name), data)) {
+        event_append(&writer->events, name, data, attributes)) {
         return ERR_MEMORY;
     }
     uint32_t length = (uint32_t)(writer->events.length - before);
     if (writer->count > 0) {
         memcpy(&run, writer->runs.data + writer->runs.length - sizeof run, sizeof run);
     }
-    if (run.count == 0 || run.count == CHUNK_EVENTS_MAX ||
+    if (run.count == 0 || writer->has_ended_chunk || run.count == CHUNK_EVENTS_MAX ||
         run.length + length > CHUNK_BODY_BYTES_CLOSE) {
         run = (struct append_run){0};
         writer->runs.length += sizeof run;
@@ -38,7 +38,19 @@ int event_writer_add(struct event_writer *writer, const char *name, struct bytes
     run.length += length;
     memcpy(writer->runs.data + writer->runs.length - sizeof run, &run, sizeof run);
     writer->count++;
+    writer->has_ended_chunk = false;
     return 0;
+}
+
+int event_writer_add(struct event_writer *writer, const char *name, struct bytes data)
+{
+    assert(writer->has_ended_chunk || !event_writer_is_full(writer));
+    return event_writer_add_event(writer, bytes_of_text(name), data, bytes_of(NULL, 0));
+}
+
+void event_writer_end_chunk(struct event_writer *writer)
+{
+    writer->has_ended_chunk = true;
 }
 
 int event_writer_add_removal(struct event_writer *writer, const struct removal *removal)
@@ -73,17 +85,4 @@ void event_writer_submit(struct event_writer *writer, struct service *service)
         .events = writer->count,
     };
     service_append(service, &writer->append, APPEND_OF_RETENTION);
-}
-
-void retention_append_done(struct append *append)
-{
-    struct event_writer *writer = container_of(append, struct event_writer, append);
-    if (append->result == 0) {
-        writer->first = (struct event_id){.counter = append->first, .actor = append->actor};
-        writer->last =
-            (struct event_id){.counter = append->first + writer->count - 1, .actor = append->actor};
-    }
-    writer->is_writing = false;
-    event_writer_clear(writer);
-    writer->done(writer, append->result);
 }

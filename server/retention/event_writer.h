@@ -14,6 +14,7 @@ struct event_writer {
     struct event_id first; // of the last append that succeeded
     struct event_id last;
     bool is_writing;
+    bool has_ended_chunk;
     uint32_t count;
     struct buffer events;
     struct buffer runs; // struct append_run
@@ -27,6 +28,13 @@ void event_writer_deinit(struct event_writer *writer);
 int event_writer_add(struct event_writer *writer, const char *name, struct bytes data) MUST_CHECK;
 // The same, and ERR_LIMIT as removal_encode.
 int event_writer_add_removal(struct event_writer *writer, const struct removal *removal) MUST_CHECK;
+
+// The same for any event, even if the writer is full: the caller bounds the append. ERR_MEMORY.
+int event_writer_add_event(struct event_writer *writer, struct bytes name, struct bytes data,
+                           struct bytes attributes) MUST_CHECK;
+
+// The next event begins a new chunk. It may be added even if the writer is full.
+void event_writer_end_chunk(struct event_writer *writer);
 
 // Drops the events that it has collected. It must not be writing.
 void event_writer_clear(struct event_writer *writer);

@@ -1,9 +1,10 @@
-// Erases the parked copies of erased events. Every node searches its own log: all parked events
-// after an erasure and after a start, and otherwise only the new ones. So a copy is found even if
-// a member parked it before the erasure reached that member.
+// Erases the parked and retry copies of erased events. Every node searches its own log: all parked
+// events after an erasure and after a start, and otherwise only the new ones. So a copy is found
+// even if a member parked it before the erasure reached that member.
 
 #include "proto/base/planted.h"
 #include "proto/model/subscription_event.h"
+#include "server/retention/erased_copies.h"
 #include "server/retention/retention_state.h"
 
 enum {
@@ -12,6 +13,7 @@ enum {
 };
 
 static const char PARKED_PATTERN[] = PARKED_NAMESPACE "*";
+static const char RETRY_PATTERN[] = RETRY_NAMESPACE "*";
 
 static void schedule_search(struct retention *retention, uint32_t delay_ms)
 {
@@ -68,21 +70,6 @@ static void removal_written(struct event_writer *writer, int err)
     go_on(retention);
 }
 
-static int add_removal(struct event_writer *writer, struct bytes ranges)
-{
-    struct removal removal = {.names.text = bytes_of_text(PARKED_PATTERN), .is_erasure = true};
-    struct done_range range;
-    int err = 0;
-    while (err == 0 && done_range_next(&ranges, &range) == 0) {
-        err = position_add(&removal.position, range.actor, range.first, range.last);
-    }
-    if (err == 0) {
-        err = event_writer_add_removal(writer, &removal);
-    }
-    removal_deinit(&removal);
-    return err;
-}
-
 static void step_done(struct retention_read *reading)
 {
     struct retention *retention = container_of(reading, struct retention, parked.reading);
@@ -96,7 +83,7 @@ static void step_done(struct retention_read *reading)
     if (err == 0) {
         err = retention_check_removal(retention, &ignored)
                   ? ERR_CLOSED
-                  : add_removal(&retention->parked.writer, ranges);
+                  : erased_copies_add_removals(&retention->parked.writer, &reading->read);
     }
     if (err) {
         end_search(retention, err);
@@ -109,7 +96,8 @@ static void begin_search(struct retention *retention)
 {
     struct parked_copies *parked = &retention->parked;
     struct read *read = &parked->reading.read;
-    const struct filter_entry entry = {.text = bytes_of_text(PARKED_PATTERN)};
+    const struct filter_entry entries[] = {{.text = bytes_of_text(PARKED_PATTERN)},
+                                           {.text = bytes_of_text(RETRY_PATTERN)}};
     if (parked->has_new_erasure) {
         version_vector_clear(&parked->checked);
         parked->searching_serial = store_port_gone_serial(retention->service->port);
@@ -119,7 +107,7 @@ static void begin_search(struct retention *retention)
     parked->is_running = true;
     read_init(read, READ_ERASED_COPIES);
     read->slices_only = true;
-    if (filter_new(&entry, 1, &read->filter, &read->reason) ||
+    if (filter_new(entries, sizeof entries / sizeof *entries, &read->filter, &read->reason) ||
         version_vector_copy(&read->lower, &parked->checked) ||
         version_vector_copy(&read->upper, store_port_vector(retention->service->port))) {
         end_search(retention, ERR_MEMORY);

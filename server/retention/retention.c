@@ -21,6 +21,7 @@ int retention_new(struct service *service, const struct replica *replica, struct
     retention->heard = heard;
     list_init(&retention->removes);
     list_init(&retention->erases);
+    list_init(&retention->unparks);
     list_init(&retention->policies.entries);
     list_init(&retention->enforcements);
     list_init(&retention->policy_requests);
@@ -38,7 +39,7 @@ void retention_free(struct retention *retention)
         return;
     }
     assert(list_is_empty(&retention->removes) && list_is_empty(&retention->policy_requests));
-    assert(list_is_empty(&retention->erases));
+    assert(list_is_empty(&retention->erases) && list_is_empty(&retention->unparks));
     policies_deinit(retention);
     keeper_deinit(retention);
     parked_copies_deinit(retention);
@@ -50,7 +51,7 @@ void retention_free(struct retention *retention)
 int retention_take_event(struct retention *retention, struct bytes name, struct event_id id,
                          struct bytes data)
 {
-    if (namespace_is_parked(name)) {
+    if (namespace_is_parked(name) || namespace_is_retry(name)) {
         parked_copies_note_parking(retention);
     } else if (namespace_is_subscription(name)) {
         retention->superseded.events_count++;
@@ -103,12 +104,6 @@ void retention_read_step(struct retention *retention, struct retention_read *rea
     block_unref(read->read.block);
     read->read.block = NULL;
     service_read(retention->service, &read->read, READ_OF_RETENTION);
-}
-
-void retention_read_done(struct read *read)
-{
-    struct retention_read *reading = container_of(read, struct retention_read, read);
-    reading->done(reading);
 }
 
 enum wire_error retention_check_node(const struct retention *retention, struct reason *why_not)

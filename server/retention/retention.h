@@ -9,10 +9,12 @@ struct alarm_set;
 struct append;
 struct call;
 struct groups;
+struct position;
 struct read;
 struct replica;
 struct retention;
 struct service;
+struct subscription_definition;
 struct version_vector;
 
 // The caller raises `heard` to the events that it has passed to retention_take_event. That vector
@@ -57,12 +59,21 @@ void retention_raise_alarms(const struct retention *retention, struct alarm_set 
 // Takes over a call with REMOVE, ERASE or RETENTION, and answers it, now or later.
 void retention_take_request(struct retention *retention, struct call *call);
 
+// The same for PARKED. `definition` is NULL if there is no such subscription. `replayed` has the
+// parked events that a replay has put back. Both are copied.
+void retention_take_parked(struct retention *retention, struct call *call,
+                           const struct subscription_definition *definition,
+                           const struct position *replayed);
+
 // Call it in every turn of the first loop, after the log's news.
 // `is_repairing`: the store has a repaired chunk that this loop has not read yet.
 void retention_turn(struct retention *retention, bool is_repairing);
 
 // Answers every request that does not wait for the store, and begins nothing new.
 void retention_shut_down(struct retention *retention);
+
+// The turn of PARKED requests. Call it after retention_turn, and after retention_shut_down.
+void retention_turn_parked(struct retention *retention);
 
 // Completions of READ_OF_RETENTION and APPEND_OF_RETENTION.
 void retention_read_done(struct read *read);

@@ -157,6 +157,8 @@ struct retention {
     uint32_t removes_count;
     struct list_node erases; // requests under way (erase.c)
     uint32_t erases_count;
+    struct list_node unparks; // requests under way (unpark.c)
+    uint32_t unparks_count;
     struct parked_copies parked;
     struct lost_removals lost;
     struct superseded superseded;

@@ -1,7 +1,8 @@
-// Finds parked events whose original was erased. A parked event names its original by the
+// Finds parked and retry copies whose original was erased. A copy names its original by the
 // attributes `from` and `was`, and erasures have exact names, so each costs one look-up by name.
 // An original that is itself a parked copy was erased under the pattern of all parked events.
 
+#include "proto/model/parked_event.h"
 #include "proto/model/slice.h"
 #include "proto/model/subscription_event.h"
 #include "storage/read/steps.h"
@@ -16,27 +17,23 @@ struct original {
     uint64_t parked_ms; // the timestamp of the copy, which stands in for that of the original
 };
 
-// The node writes these two attributes in front of those that the event had.
-static bool find_original(const struct event *event, uint64_t timestamp_ms,
-                          struct original *original_out)
+// The node writes these two attributes in front of those that the event had. Takes them, and all
+// before them, off the `left` attributes in `rest`.
+static bool next_original(struct bytes *rest, size_t *left, struct original *original)
 {
-    struct original original = {.parked_ms = timestamp_ms};
-    struct bytes rest = event->attributes;
     struct attribute attribute;
-    size_t left = 0;
-    if (rest.length == 0 || attributes_begin(&rest, &left)) {
-        return false;
-    }
-    for (; left > 0 && attributes_next(&rest, &attribute) == 0; left--) {
+    original->name = bytes_of(NULL, 0);
+    original->id = (struct event_id){0};
+    while (*left > 0 && attributes_next(rest, &attribute) == 0) {
+        --*left;
         if (bytes_equal(attribute.key, bytes_of_text(PARKED_FROM))) {
-            original.name = attribute.value;
+            original->name = attribute.value;
         } else if (bytes_equal(attribute.key, bytes_of_text(PARKED_WAS)) &&
                    attribute.value.length == EVENT_ID_KEY_LENGTH) {
-            original.id = event_id_decode_key(attribute.value.data);
+            original->id = event_id_decode_key(attribute.value.data);
         }
-        if (original.name.length > 0 && !event_id_is_none(original.id)) {
-            *original_out = original;
-            return original.name.length <= NAMESPACE_BYTES_MAX;
+        if (original->name.length > 0 && !event_id_is_none(original->id)) {
+            return original->name.length <= NAMESPACE_BYTES_MAX;
         }
     }
     return false;
@@ -70,16 +67,43 @@ static int check_original(struct store *store, struct original *original)
                        : gone_each_settled(store->log, &copies, true, check_removal, original);
 }
 
+// A copy of a parked copy names that copy's original too. The copy between them may have been
+// retried or discarded, and then nobody erases it.
+static int check_attributes(struct store *store, struct bytes rest, uint64_t timestamp_ms)
+{
+    struct original original = {.parked_ms = timestamp_ms};
+    size_t left = 0;
+    if (rest.length == 0 || attributes_begin(&rest, &left)) {
+        return 0;
+    }
+    while (next_original(&rest, &left, &original)) {
+        int result = check_original(store, &original);
+        if (result != 0 || !namespace_is_parked(original.name)) {
+            return result;
+        }
+    }
+    return 0;
+}
+
+static int check_copy(struct store *store, const struct event *copy, uint64_t timestamp_ms)
+{
+    struct event wrapped;
+    struct event_id id;
+    int result = check_attributes(store, copy->attributes, timestamp_ms);
+    if (result == 0 && retry_copy_decode(copy, &wrapped, &id) == 0 &&
+        namespace_is_parked(wrapped.name)) {
+        result = check_attributes(store, wrapped.attributes, timestamp_ms);
+    }
+    return result;
+}
+
 static int check_slice(struct store *store, struct slice slice, struct buffer *ranges)
 {
     int result = 0;
     for (uint64_t counter = slice.first; result == 0 && slice.events.length > 0; counter++) {
         struct event event;
-        struct original original;
         event_next_trusted(&slice.events, &event);
-        result = find_original(&event, slice.timestamp_ms, &original)
-                     ? check_original(store, &original)
-                     : 0;
+        result = check_copy(store, &event, slice.timestamp_ms);
         if (result == IS_ERASED) {
             const struct done_range copy = {
                 .actor = slice.actor, .first = counter, .last = counter};

@@ -272,6 +272,7 @@ def a_replay_puts_each_parked_event_back_once(folder):
     copies = server.events("-n", "/a")[3:]
     expect_equal(sorted(data_of(copies)), ["one", "three", "two"])
     for copy in copies:
+        expect(copy["attributes"].pop("replay_of") < copy["id"], "it names no original", copy)
         expect_equal((copy["attributes"], copy["parent"]), ({"from": "me"}, parent))
         expect(0 < copy["ttl_ms"] < 3600000, "the time to live begins again", copy)
 

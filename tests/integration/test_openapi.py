@@ -275,6 +275,8 @@ def work(call):
         call("POST", f"/subscriptions/s/{action}", leases)
     call("POST", "/subscriptions/s/extend", leases, status=409)
     call("POST", "/subscriptions/s/replay")
+    call("POST", "/subscriptions/s/retry")
+    call("POST", "/subscriptions/s/discard?id=1.1")
     call("POST", "/subscriptions/s/reset?from=end")
     call("POST", "/subscriptions/s/next")
 

@@ -101,6 +101,17 @@ bool group_has_waiting(struct group *group, uint16_t actor, uint64_t first, uint
 uint64_t group_key_hash(const struct subscription_definition *definition, struct bytes space,
                         struct bytes attributes);
 
+// --- Retries -----------------------------------------------------------------------------------
+
+// Opens one event that the reader never brings, even if the group's position has it as done.
+// group_merge does not finish it. An event that is not wanted is parked at once. It must not be
+// open already. ERR_MEMORY changes nothing.
+int group_offer_retry(struct group *group, const struct group_run *run, bool is_wanted) MUST_CHECK;
+
+bool group_has_retry_room(const struct group *group);
+bool group_is_retry(struct group *group, struct event_id event); // and is not done
+uint32_t group_open_retries(const struct group *group);
+
 // --- What consumers say ------------------------------------------------------------------------
 
 enum group_ack_result {

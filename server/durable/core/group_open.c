@@ -147,7 +147,7 @@ static struct segment *continued(const struct group *group, const struct lane *l
 {
     struct list_node *node = list_last(&lane->waiting);
     struct segment *last = node ? container_of(node, struct segment, list) : NULL;
-    bool goes_on = last && segment_actor(last) == run->actor &&
+    bool goes_on = last && !last->is_retry && segment_actor(last) == run->actor &&
                    segment_last(last) + 1 == run->first &&
                    last->sequence + last->count == group->sequence && numbers_go_on(last, run);
     bool fits = goes_on && is_small(last) && run->count <= JOINED_RUN_MAX &&
@@ -158,7 +158,8 @@ static struct segment *continued(const struct group *group, const struct lane *l
     return fits ? last : NULL;
 }
 
-static void new_segment(struct group *group, struct lane *lane, const struct group_run *run)
+static struct segment *new_segment(struct group *group, struct lane *lane,
+                                   const struct group_run *run)
 {
     struct segment *segment = segment_take(group);
     *segment = (struct segment){
@@ -176,6 +177,17 @@ static void new_segment(struct group *group, struct lane *lane, const struct gro
     set_number(group, segment, run->id);
     list_append(&lane->waiting, &segment->list);
     lane->segments++;
+    return segment;
+}
+
+static void count_offered(struct group *group, struct lane *lane, const struct group_run *run)
+{
+    group->sequence += run->count;
+    group->open_events += run->count;
+    group->takeable += run->count;
+    group->first_waiting += run->count;
+    group->first_waiting_bytes += run->bytes;
+    lane_changed(group, lane);
 }
 
 void segment_offer(struct group *group, struct lane *lane, const struct group_run *run)
@@ -188,12 +200,16 @@ void segment_offer(struct group *group, struct lane *lane, const struct group_ru
     } else {
         new_segment(group, lane, run);
     }
-    group->sequence += run->count;
-    group->open_events += run->count;
-    group->takeable += run->count;
-    group->first_waiting += run->count;
-    group->first_waiting_bytes += run->bytes;
-    lane_changed(group, lane);
+    count_offered(group, lane, run);
+}
+
+struct segment *segment_offer_retry(struct group *group, struct lane *lane,
+                                    const struct group_run *run)
+{
+    struct segment *segment = new_segment(group, lane, run);
+    segment->is_retry = true;
+    count_offered(group, lane, run);
+    return segment;
 }
 
 static void land(struct group *group, struct segment *segment)
@@ -267,7 +283,7 @@ void segment_hand_out(struct group *group, struct segment *segment, struct consu
 
 static bool is_to_park(const struct group *group, const struct segment *segment)
 {
-    return group->attempts > 0 && segment->failures >= group->attempts;
+    return segment->is_unwanted || (group->attempts > 0 && segment->failures >= group->attempts);
 }
 
 void segment_return(struct group *group, struct segment *segment)
@@ -417,6 +433,8 @@ void segment_done(struct group *group, struct segment *segment)
     segment_leave_state(group, segment);
     reason_unref(segment->reason);
     group->open_events -= segment->count;
+    group->open_retries -= segment->is_retry;
+    segment->is_retry = false;
     if (segment->by_number.low != 0) {
         tree_remove(&group->numbered, &segment->by_number);
         segment->by_number = (struct tree_node){0};

@@ -82,7 +82,7 @@ static int merge_range(struct group *group, uint16_t actor, uint64_t first, uint
     struct segment *segment;
     while (at <= last && (segment = segment_find(group, actor, at, last)) != NULL) {
         at = segment_last(segment) + 1;
-        if (segment->state == SEGMENT_DONE || segment->is_done_elsewhere) {
+        if (segment->state == SEGMENT_DONE || segment->is_done_elsewhere || segment->is_retry) {
             continue;
         }
         int err = pool_reserve(&group->segments_pool, SEGMENTS_PER_RANGE);

@@ -102,6 +102,8 @@ struct segment {
     bool is_worked;         // IN_FLIGHT: its consumer has said that it works on it
     bool is_claimed;        // IN_FLIGHT: it had it from somewhere else, and never from here
     bool is_joined;         // of several runs
+    bool is_retry;          // see group_offer_retry; it has one event, and is not done
+    bool is_unwanted;       // a retry that is only to be parked
 };
 
 // Events between which order is kept: those of one key. Without a key there is one lane, and no
@@ -185,7 +187,8 @@ struct group {
     struct pool segments_pool;
     uint64_t done_segments; // how many of them are DONE
     uint64_t open_events;   // in the others
-    uint64_t sequence;      // of the next event that the reader brings
+    uint32_t open_retries;
+    uint64_t sequence; // of the next event that the reader brings
 
     struct lane plain;         // without a key
     struct lane plain_suspect; // the same, of what is to be handed out alone
@@ -317,6 +320,9 @@ void segment_claim(struct group *group, struct segment *segment, struct consumer
 
 // Waits now: as a new one, or as the end of the last that waits. The segment must be reserved.
 void segment_offer(struct group *group, struct lane *lane, const struct group_run *run);
+// The same for a retry, which gets a segment of its own.
+struct segment *segment_offer_retry(struct group *group, struct lane *lane,
+                                    const struct group_run *run);
 
 // Into the states, from none.
 void segment_hand_out(struct group *group, struct segment *segment, struct consumer *consumer,

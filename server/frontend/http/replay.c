@@ -6,17 +6,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/model/parked_event.h"
 #include "proto/model/slice.h"
 #include "proto/model/subscription_row.h"
 #include "proto/model/ttl.h"
-#include "proto/text/parked.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/next_request.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/subscriptions.h"
-
-#define PROGRESS_SUFFIX ".replay"
 
 // Each names the request that is under way.
 enum replay_stage {
@@ -83,9 +81,10 @@ int http_replay(struct http *http, struct http_request *asked)
         return err;
     }
     struct bytes name = http_name_bytes(&replay->name);
+    struct replay_name progress;
     if (buffer_append(&replay->parked, bytes_of_text(PARKED_NAMESPACE)) ||
-        buffer_append(&replay->parked, name) || buffer_append(&replay->progress, name) ||
-        buffer_append(&replay->progress, bytes_of_text(PROGRESS_SUFFIX))) {
+        buffer_append(&replay->parked, name) ||
+        buffer_append(&replay->progress, replay_name(name, &progress))) {
         return ERR_MEMORY;
     }
     const struct request last = {
@@ -206,7 +205,7 @@ static void check_progress(struct http *http, struct bytes rows)
     }
     answer_replay(http, WIRE_EXISTS,
                   bytes_of_text("nothing was replayed: a replay keeps its position in the "
-                                "subscription NAME" PROGRESS_SUFFIX
+                                "subscription NAME" REPLAY_SUFFIX
                                 ", but one of that name reads other events"));
 }
 
@@ -231,47 +230,42 @@ static void check_end(struct http *http, struct bytes rows)
     }
 }
 
-// The event as it was before it was parked.
-struct unparked {
-    struct bytes name;
-    struct attribute attributes[ATTRIBUTES_MAX];
-    size_t count;
-};
-
-static int find_original(const struct event *parked, struct unparked *original)
+// Adds the attribute that tells a replayed event from a new one. An event keeps the mark of an
+// earlier replay, and goes without a mark if it has no room.
+static void mark_replayed(struct original_event *original, bool has_ttl,
+                          char id[EVENT_ID_TEXT_LENGTH + 1])
 {
-    struct bytes rest = parked->attributes;
-    size_t left = 0;
-    size_t added = PARKED_ATTRIBUTES;
-    int err = attributes_begin(&rest, &left);
-    for (; err == 0 && left > 0 && original->count < ATTRIBUTES_MAX; left--) {
-        struct attribute *attribute = &original->attributes[original->count];
-        err = attributes_next(&rest, attribute);
-        if (err != 0 || attribute_key_is_system(attribute->key) ||
-            bytes_are(attribute->key, ATTRIBUTE_PARENT)) {
-            continue;
+    size_t bytes = 0;
+    for (size_t i = 0; i < original->attributes_count; i++) {
+        if (bytes_are(original->attributes[i].key, REPLAY_ATTRIBUTE)) {
+            return;
         }
-        if (added == 0) {
-            original->count++;
-            continue;
-        }
-        added--;
-        original->name = bytes_are(attribute->key, PARKED_FROM) ? attribute->value : original->name;
+        bytes += original->attributes[i].key.length + original->attributes[i].value.length;
     }
-    return err;
+    if (replay_mark_fits(original->attributes_count + !event_id_is_none(original->parent) + has_ttl,
+                         bytes)) {
+        event_id_format(original->id, id);
+        original->attributes[original->attributes_count++] =
+            (struct attribute){.key = bytes_of_text(REPLAY_ATTRIBUTE),
+                               .value = bytes_of_text(id),
+                               .value_is_text = true};
+    }
 }
 
 static void produce_original(struct http *http, const struct event *parked, uint64_t timestamp_ms,
-                             const struct unparked *original)
+                             struct original_event *original)
 {
     struct buffer attributes = {0};
     struct buffer event = {0};
     struct event_id parent = event_parent(parked);
     uint64_t ttl_ms =
         ttl_left_ms(event_ttl_ms(parked), timestamp_ms, service_wall_ms(http->config.service));
-    bool has_attributes = original->count > 0 || ttl_ms != 0 || !event_id_is_none(parent);
-    if ((has_attributes && attributes_append_ttl(&attributes, original->attributes, original->count,
-                                                 parent, ttl_ms)) ||
+    char id[EVENT_ID_TEXT_LENGTH + 1];
+    mark_replayed(original, ttl_ms != 0, id);
+    bool has_attributes =
+        original->attributes_count > 0 || ttl_ms != 0 || !event_id_is_none(parent);
+    if ((has_attributes && attributes_append_ttl(&attributes, original->attributes,
+                                                 original->attributes_count, parent, ttl_ms)) ||
         event_append(&event, original->name, parked->data, buffer_bytes(&attributes))) {
         give_back(http, WIRE_BUSY, bytes_of_text(TEXT_NO_MEMORY));
     } else {
@@ -288,7 +282,7 @@ static void put_back(struct http *http, const struct session_item *item)
 {
     struct replay *replay = http->kept;
     struct bytes slices = bytes_of(item->block->data + item->offset, item->length);
-    struct unparked original = {0};
+    struct original_event original;
     struct slice slice;
     struct event parked;
     if (slice_next(&slices, &slice) != 0 || event_next(&slice.events, &parked) != 0) {
@@ -301,12 +295,10 @@ static void put_back(struct http *http, const struct session_item *item)
     lease_encode(&lease, replay->lease);
     if (!version_vector_covers(&replay->held, lease.event)) {
         give_back(http, 0, bytes_of_text(""));
-    } else if (find_original(&parked, &original) != 0 || original.name.length == 0 ||
-               namespace_is_system(original.name)) {
+    } else if (parked_event_decode(&parked, &original) != 0 || namespace_is_system(original.name)) {
         replay->skipped++;
         ask_to_settle(http, REPLAY_ACKING, SETTLE_ACK);
-    } else if (original.count > 0 &&
-               bytes_are(original.attributes[original.count - 1].key, PARKED_LEFT_OUT)) {
+    } else if (original.may_lack_attributes) {
         give_back(http, WIRE_UNSUPPORTED,
                   bytes_of_text("the next event was parked without some of its attributes: replay "
                                 "it with `weir subscriptions replay`, which fetches them"));

@@ -30,6 +30,8 @@ static const struct http_route routes[] = {
      http_subscriptions_end, .suffix = ""},
     {"/subscriptions/", HTTP_VERB_POST, http_subscription_reset, http_subscriptions_take, NULL,
      http_subscriptions_end, .suffix = "/reset"},
+    {"/subscriptions/", HTTP_VERB_POST, http_retry, http_retry_take, .suffix = "/retry"},
+    {"/subscriptions/", HTTP_VERB_POST, http_discard, http_discard_take, .suffix = "/discard"},
     {"/subscriptions/", HTTP_VERB_POST, http_replay, http_replay_take, NULL, http_replay_end,
      .suffix = "/replay"},
     {"/subscriptions/", HTTP_VERB_POST, http_next, http_next_take, http_next_make_more,

@@ -37,6 +37,12 @@ int http_subscription_delete(struct http *http, struct http_request *request);
 void http_subscriptions_take(struct http *http, struct session_item *item);
 void http_subscriptions_end(struct http *http);
 
+// parked.c: POST /subscriptions/NAME/retry and /discard
+int http_retry(struct http *http, struct http_request *request);
+void http_retry_take(struct http *http, struct session_item *item);
+int http_discard(struct http *http, struct http_request *request);
+void http_discard_take(struct http *http, struct session_item *item);
+
 // replay.c: POST /subscriptions/NAME/replay
 int http_replay(struct http *http, struct http_request *request);
 void http_replay_take(struct http *http, struct session_item *item);

@@ -289,6 +289,11 @@ static void assert_same_removing(const struct request *a, const struct request *
 {
     if (a->kind == REQUEST_REMOVE) {
         assert_same_remove(&a->remove, &b->remove);
+    } else if (a->kind == REQUEST_PARKED) {
+        assert_same_after(&a->parked.after, &b->parked.after);
+        ck_assert_int_eq(a->parked.which, b->parked.which);
+        ck_assert(bytes_equal(a->parked.name, b->parked.name));
+        ck_assert(bytes_equal(a->parked.ids, b->parked.ids));
     } else if (a->kind == REQUEST_ERASE) {
         ck_assert_int_eq(event_id_compare(a->erase.removal, b->erase.removal), 0);
         ck_assert_uint_eq(a->erase.timeout_ms, b->erase.timeout_ms);
@@ -339,6 +344,8 @@ static void assert_same_other(const struct request *a, const struct request *b)
 {
     if (a->kind == REQUEST_TAKE) {
         assert_same_take(&a->take, &b->take);
+    } else if (a->kind == REQUEST_STRAND) {
+        assert_same_strand(&a->strand, &b->strand);
     } else if (a->kind == REQUEST_ACCESS) {
         assert_same_access_request(&a->access, &b->access);
     } else if (a->kind == REQUEST_PENDING) {
@@ -409,10 +416,9 @@ static void assert_same_fields(const struct request *a, const struct request *b)
         assert_same_page(&a->page, &b->page);
         return;
     case REQUEST_STRAND:
-        assert_same_strand(&a->strand, &b->strand);
-        return;
     case REQUEST_ACCESS:
     case REQUEST_REMOVE:
+    case REQUEST_PARKED:
     case REQUEST_ERASE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:

@@ -18,7 +18,7 @@ const enum request_kind REQUEST_KINDS[] = {
     REQUEST_STATUS,        REQUEST_CLUSTER, REQUEST_ATTACH,  REQUEST_ACK,       REQUEST_NACK,
     REQUEST_SUBSCRIPTIONS, REQUEST_EXTEND,  REQUEST_ACCESS,  REQUEST_STRAND,    REQUEST_NUMBERED,
     REQUEST_BARRIER,       REQUEST_VERSION, REQUEST_PAGE,    REQUEST_REMOVE,    REQUEST_RETENTION,
-    REQUEST_TAKE,          REQUEST_SETTLE,  REQUEST_PENDING, REQUEST_ERASE,
+    REQUEST_TAKE,          REQUEST_SETTLE,  REQUEST_PENDING, REQUEST_ERASE,     REQUEST_PARKED,
 };
 const size_t REQUEST_KINDS_COUNT = sizeof REQUEST_KINDS / sizeof REQUEST_KINDS[0];
 
@@ -370,8 +370,16 @@ static void sample_other(struct sample *sample, struct request *request_out)
 {
     if (request_out->kind == REQUEST_REMOVE) {
         sample_remove(sample, &request_out->remove);
+    } else if (request_out->kind == REQUEST_PARKED) {
+        request_out->parked = (struct request_parked){
+            .which = (enum parked_request_kind)random_below(&sample->random, PARKED_DISCARD + 1),
+            .name = bytes_of_text("mail"),
+            .ids = ranges(sample), // the codec takes any bytes
+        };
     } else if (request_out->kind == REQUEST_ERASE) {
         request_out->erase = (struct request_erase){event_id(sample), number32(sample)};
+    } else if (request_out->kind == REQUEST_STRAND) {
+        sample_strand(sample, request_out);
     } else if (request_out->kind == REQUEST_ACCESS) {
         sample_access(sample, &request_out->access);
     } else if (request_out->kind == REQUEST_TAKE) {
@@ -444,10 +452,9 @@ static void sample_fields(struct sample *sample, struct request *request_out)
         sample_page(sample, &request_out->page);
         return;
     case REQUEST_STRAND:
-        sample_strand(sample, request_out);
-        return;
     case REQUEST_ACCESS:
     case REQUEST_REMOVE:
+    case REQUEST_PARKED:
     case REQUEST_ERASE:
     case REQUEST_RETENTION:
     case REQUEST_TAKE:
