@@ -40,7 +40,10 @@ static bool is_ready(struct world *world)
 static void start_machines(struct world *world)
 {
     for (unsigned i = 0; i < world->machines_count; i++) {
-        schedule_set(&world->schedule, &world->machines[i]->start, world_after_ms(world, 1 + i));
+        if (!world->machines[i]->is_up) {
+            schedule_set(&world->schedule, &world->machines[i]->start,
+                         world_after_ms(world, 1 + i));
+        }
     }
     if (world_pass_until(world, is_ready, START_MS, 100) < 0) {
         world_violation(world, "dialogue", "the nodes are not ready after %d ms", START_MS);
@@ -64,6 +67,17 @@ void dialogue_restart(struct dialogue *dialogue)
         machine_crash(world->machines[i], false);
     }
     start_machines(world);
+}
+
+void dialogue_part_first_machine(struct dialogue *dialogue, bool is_parted)
+{
+    struct world *world = dialogue->world;
+    for (unsigned i = 1; i < world->machines_count; i++) {
+        network_path(&world->network, 0, i)->is_blocked = is_parted;
+        network_path(&world->network, i, 0)->is_blocked = is_parted;
+        network_sever(&world->network, 0, i, true);
+    }
+    network_paths_changed(&world->network);
 }
 
 static unsigned choose_machine(struct dialogue *dialogue)
@@ -273,6 +287,20 @@ bool dialogue_http_while_stopping(struct dialogue *dialogue, unsigned machine, c
     return await_answer(dialogue);
 }
 
+void dialogue_http_with_crash(struct dialogue *dialogue)
+{
+    enum { CRASH_NS_MAX = 32000000 };
+    struct world *world = dialogue->world;
+    send_request(dialogue, world->machines[choose_machine(dialogue)], "", bytes_of(NULL, 0));
+    unsigned delay_ns = dialogue_below(dialogue, CRASH_NS_MAX);
+    struct instant until = world_after(world, delay_ns >> dialogue_below(dialogue, 6));
+    while (schedule_step(&world->schedule, until)) {
+    }
+    machine_crash(world->machines[choose_machine(dialogue)], false);
+    (void)await_answer(dialogue);
+    start_machines(world);
+}
+
 void dialogue_call(struct dialogue *dialogue, unsigned status)
 {
     dialogue_http(dialogue, "", bytes_of(NULL, 0));
@@ -365,6 +393,7 @@ void dialogue_run(struct world *world)
 {
     static void (*const SUBJECTS[])(struct dialogue *) = {dialogue_about_log, dialogue_about_queue,
                                                           dialogue_about_streams};
+    enum { RETRY_SEEDS = 7 }; // one of so many
     struct dialogue dialogue = {.world = world, .endpoint.ops = &HTTP_OPS};
     random_init(&dialogue.random, world->options.seed ^ RANDOM_SALT);
     for (unsigned i = 0; i < 2; i++) {
@@ -373,7 +402,11 @@ void dialogue_run(struct world *world)
     }
     world_trace(world, "dialogue", world->machines_count, 0, 0);
     start_machines(world);
-    SUBJECTS[dialogue_below(&dialogue, sizeof SUBJECTS / sizeof *SUBJECTS)](&dialogue);
+    if (world->options.seed % RETRY_SEEDS == RETRY_SEEDS - 1) {
+        dialogue_about_retries(&dialogue);
+    } else {
+        SUBJECTS[dialogue_below(&dialogue, sizeof SUBJECTS / sizeof *SUBJECTS)](&dialogue);
+    }
     for (unsigned i = 0; i < 2; i++) {
         redis_connection_deinit(&dialogue.lines[i].connection);
         buffer_deinit(&dialogue.lines[i].replies);

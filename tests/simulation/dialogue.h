@@ -2,7 +2,7 @@
 // can say exactly what the answer must be. The checkers of runs with faults cannot be that exact.
 //
 // dialogue.c has the cluster and the connections. Each subject has its model: dialogue_log.c,
-// dialogue_queue.c, and dialogue_streams.c with dialogue_groups.c.
+// dialogue_queue.c, and dialogue_streams.c with dialogue_groups.c. dialogue_retry.c adds faults.
 #pragma once
 
 #include <jansson.h>
@@ -40,6 +40,7 @@ void dialogue_run(struct world *world);
 
 void dialogue_about_log(struct dialogue *dialogue);
 void dialogue_about_queue(struct dialogue *dialogue);
+void dialogue_about_retries(struct dialogue *dialogue);
 void dialogue_about_streams(struct dialogue *dialogue);
 
 // Only the native protocol sets policies. One without a limit is deleted (dialogue_log.c).
@@ -71,6 +72,9 @@ void dialogue_spread(struct dialogue *dialogue);
 // Waits for the checkpoints, cuts the power of all nodes, and waits until they are healthy again.
 void dialogue_restart(struct dialogue *dialogue);
 
+// Blocks or opens the paths between the first machine and the others.
+void dialogue_part_first_machine(struct dialogue *dialogue, bool is_parted);
+
 // Fails the run unless the last answer is right. The text says what is wrong with it.
 void dialogue_require(struct dialogue *dialogue, bool is_right, const char *format, ...)
     PRINTF_LIKE(3, 4);
@@ -89,6 +93,10 @@ void dialogue_call(struct dialogue *dialogue, unsigned status);
 // Sends `request` to this machine, which begins to stop a moment later. Returns whether the answer
 // is complete.
 bool dialogue_http_while_stopping(struct dialogue *dialogue, unsigned machine, const char *headers);
+
+// Sends `request` to any node, and cuts the power of any node a moment later. Waits until the
+// cluster is healthy again. The answer may be missing.
+void dialogue_http_with_crash(struct dialogue *dialogue);
 
 // Sends `request` as a Redis command.
 void dialogue_send(struct dialogue *dialogue, struct dialogue_line *line);

@@ -490,28 +490,18 @@ static void settle_with_full_disk(struct queue *queue)
     check_saved(queue);
 }
 
-static void part_first_machine(struct world *world, bool is_parted)
-{
-    for (unsigned i = 1; i < world->machines_count; i++) {
-        network_path(&world->network, 0, i)->is_blocked = is_parted;
-        network_path(&world->network, i, 0)->is_blocked = is_parted;
-        network_sever(&world->network, 0, i, true);
-    }
-    network_paths_changed(&world->network);
-}
-
 // Both sides of a partition change the subscription. In the end all nodes must list the same one.
 static void change_on_both_sides(struct dialogue *dialogue)
 {
     static const char *const CHANGES[] = {"DELETE /subscriptions/q", "PUT /subscriptions/q",
                                           "POST /subscriptions/q/reset?from=end"};
     char first[DIALOGUE_ID_LENGTH] = "";
-    part_first_machine(dialogue->world, true);
+    dialogue_part_first_machine(dialogue, true);
     for (unsigned i = 0; i < 5; i++) {
         dialogue_begin(dialogue, "%s", CHANGES[dialogue_below(dialogue, 3)]);
         dialogue_http(dialogue, "", bytes_of(NULL, 0));
     }
-    part_first_machine(dialogue->world, false);
+    dialogue_part_first_machine(dialogue, false);
     world_pass(dialogue->world, HEALED_MS);
     for (unsigned i = 0; i < 6; i++) {
         dialogue_begin(dialogue, "GET /subscriptions");

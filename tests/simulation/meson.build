@@ -50,6 +50,7 @@ simulation = executable(
     'dialogue_groups.c',
     'dialogue_log.c',
     'dialogue_queue.c',
+    'dialogue_retry.c',
     'dialogue_streams.c',
     'disk_copy.c',
     'exceptions.c',
