@@ -98,6 +98,7 @@ cli_library = static_library(
     'subscriptions/subscription_options.c',
     'subscriptions/subscriptions.c',
     'subscriptions/subscriptions_print.c',
+    'subscriptions/unpark.c',
     'transfer/backup.c',
     'transfer/backup_dir.c',
     'transfer/backup_fetch.c',

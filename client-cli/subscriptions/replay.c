@@ -19,9 +19,10 @@
 #include "client-cli/subscriptions/definition_found.h"
 #include "client-cli/subscriptions/group_member.h"
 #include "proto/base/limits.h"
+#include "proto/model/parked_event.h"
 #include "proto/model/ttl.h"
 
-enum { NAME_SIZE = 256, PRODUCED_TIMEOUT_MS = 10000 };
+enum { PRODUCED_TIMEOUT_MS = 10000 };
 
 struct replay {
     const struct cli *cli;
@@ -31,7 +32,7 @@ struct replay {
     struct backlog backlog;
     char parked[NAMESPACE_BYTES_MAX + 1]; // where the events are
     const char *parked_name;
-    char progress[NAME_SIZE]; // the subscription that remembers what was put back
+    struct replay_name progress; // the subscription that remembers what was put back
     uint64_t replayed;
     uint64_t skipped;
 };
@@ -51,6 +52,7 @@ struct draft {
     char name[NAMESPACE_BYTES_MAX + 1];
     struct weir_attribute attributes[ATTRIBUTES_MAX];
     struct weir_draft draft;
+    char original[WEIR_ID_TEXT_SIZE];
 };
 
 static bool has_key(const struct weir_attribute *attribute, const char *key)
@@ -130,6 +132,33 @@ static int restore(struct replay *replay, const struct weir_event *event, struct
                                : take_attributes(draft, original, 0);
 }
 
+// Adds the attribute that tells a replayed event from a new one. An event keeps the mark of an
+// earlier replay, and goes without a mark if it has no room.
+static void mark_replayed(struct draft *draft, const struct weir_event *event)
+{
+    struct weir_draft *made = &draft->draft;
+    struct weir_attribute was;
+    struct weir_id id;
+    size_t bytes = 0;
+    for (size_t i = 0; i < made->attributes_count; i++) {
+        if (has_key(&draft->attributes[i], REPLAY_ATTRIBUTE)) {
+            return;
+        }
+        bytes += draft->attributes[i].key.length + draft->attributes[i].value.length;
+    }
+    size_t count = made->attributes_count + (made->parent.actor != 0) + (made->ttl_ms != 0);
+    if (!replay_mark_fits(count, bytes) || weir_event_find(event, PARKED_WAS, &was) != 0 ||
+        !event_was(event, &was, &id)) {
+        return;
+    }
+    weir_id_format(id, draft->original);
+    draft->attributes[made->attributes_count++] = (struct weir_attribute){
+        .key = {(const uint8_t *)REPLAY_ATTRIBUTE, strlen(REPLAY_ATTRIBUTE)},
+        .value = {(const uint8_t *)draft->original, strlen(draft->original)},
+        .is_text = true,
+    };
+}
+
 static int acknowledge(struct replay *replay, struct weir_id id, int *status_out)
 {
     struct acknowledgement what = {.kind = ACK_ONE, .id = id};
@@ -175,6 +204,7 @@ static int put_back(struct replay *replay, const struct weir_event *event, int *
                                             : weir_err_text(outcome),
                     status_out);
     }
+    mark_replayed(&draft, event);
     outcome = weir_produce(weir, &draft.draft, 1, NULL, &ticket);
     if (outcome == WEIR_ERR_INVALID || outcome == WEIR_ERR_LIMIT) {
         return skip(replay, event, weir_reason_text(weir), status_out);
@@ -248,12 +278,12 @@ static void note_reading(void *context, const struct weir_definition *definition
 static int check_progress(const struct replay *replay)
 {
     struct reading reading = {.name = replay->parked_name};
-    int status =
-        definition_find(replay->cli, replay->member.weir, replay->progress, note_reading, &reading);
+    int status = definition_find(replay->cli, replay->member.weir, replay->progress.text,
+                                 note_reading, &reading);
     if (status == 0 && reading.is_other) {
         cli_say("a replay keeps its position in a subscription called \"%s\", but one of that name "
                 "exists and reads other events; nothing was replayed",
-                replay->progress);
+                replay->progress.text);
         return STATUS_FAILURE;
     }
     return status;
@@ -269,7 +299,7 @@ static int put_all_back(struct replay *replay)
     };
     const struct weir_attach_options attach = {
         .size = sizeof attach,
-        .name = replay->progress,
+        .name = replay->progress.text,
         .definition = &definition,
         .ack_batch_max = 1,
     };
@@ -277,7 +307,7 @@ static int put_all_back(struct replay *replay)
     if (status != 0) {
         return status;
     }
-    backlog_init(&replay->backlog, replay->progress);
+    backlog_init(&replay->backlog, replay->progress.text);
     while (turn(replay, &status) == 0) {
     }
     group_member_unread(&replay->member, 0, (struct weir_id){0});
@@ -294,7 +324,7 @@ static int find_start(struct replay *replay, struct buffer *cursor)
     const struct weir_result *result;
     const struct weir_subscription_row *row;
     uint64_t ticket = 0;
-    int err = weir_subscriptions_show(replay->member.weir, replay->progress, NULL, &ticket);
+    int err = weir_subscriptions_show(replay->member.weir, replay->progress.text, NULL, &ticket);
     int outcome = err != 0 ? err : weir_wait_result(replay->member.weir, ticket, -1, &result);
     if (outcome == WEIR_WOKEN) {
         return cli_status_of_signal(replay->cli);
@@ -422,9 +452,9 @@ int replay_run(const struct cli *cli, const struct replay_options *options)
     replay->options = options;
     replay->parked_name = replay->parked;
     snprintf(replay->parked, sizeof replay->parked, "%s%s", PARKED_NAMESPACE, options->name);
-    snprintf(replay->progress, sizeof replay->progress, "%s.replay", options->name);
+    (void)replay_name(bytes_of_text(options->name), &replay->progress);
     output_init(&output, cli->signal);
-    const struct weir_attach_options attach = {.name = replay->progress};
+    const struct weir_attach_options attach = {.name = replay->progress.text};
     int status = group_member_open(&replay->member, &replay->silent, cli->wake_fd, true, &attach);
     bool is_open = status == 0;
     status = status != 0 ? status : look(replay, &has_parked);

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "client-cli/common/administrator.h"
 #include "client-cli/common/after_options.h"
 #include "client-cli/common/ambiguous_id.h"
 #include "client-cli/common/command.h"
@@ -13,6 +14,7 @@
 #include "client-cli/subscriptions/replay.h"
 #include "client-cli/subscriptions/replay_count.h"
 #include "client-cli/subscriptions/subscriptions_print.h"
+#include "client-cli/subscriptions/unpark.h"
 
 enum { OPTION_YES = 0x200, OPTION_DRY_RUN };
 enum { QUESTION_LENGTH = 512, SHOWN_AT_ONCE = 64, STATUS_WAIT_MS = 2000 };
@@ -24,6 +26,8 @@ enum action_kind {
     ACTION_RESET,
     ACTION_REPLAY,
     ACTION_DELETE,
+    ACTION_RETRY,
+    ACTION_DISCARD,
 };
 
 struct options {
@@ -34,6 +38,7 @@ struct options {
     const char *word; // the action's; NULL: not given
     enum action_kind action;
     const char *name;
+    struct buffer ids; // of retry and discard: struct weir_id
     bool is_sure;
     struct replay_options replay;
     const char *replay_option; // one of those; NULL: none
@@ -42,7 +47,7 @@ struct options {
 static const struct argp_option option_table[] = {
     {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (one object per line) (default: human)",
      0},
-    {"yes", OPTION_YES, NULL, 0, "delete: do not ask for confirmation", 0},
+    {"yes", OPTION_YES, NULL, 0, "delete, discard: do not ask for confirmation", 0},
     {"dry-run", OPTION_DRY_RUN, NULL, 0, "replay: only list what it would put back", 0},
     {"limit", 'l', "N", 0, "replay: put back at most N events", 0},
 
@@ -61,8 +66,26 @@ static const struct action actions[] = {
     [ACTION_RESET] = {"reset", OPERAND_SUBSCRIPTION},
     [ACTION_REPLAY] = {"replay", OPERAND_SUBSCRIPTION},
     [ACTION_DELETE] = {"delete", OPERAND_SUBSCRIPTION},
+    [ACTION_RETRY] = {"retry", OPERAND_SUBSCRIPTION},
+    [ACTION_DISCARD] = {"discard", OPERAND_SUBSCRIPTION},
     {0},
 };
+
+static bool is_about_parked(const struct options *options)
+{
+    return options->action == ACTION_RETRY || options->action == ACTION_DISCARD;
+}
+
+static void add_id(struct options *options, const char *text, struct argp_state *state)
+{
+    struct weir_id id;
+    struct weir_reason reason = {0};
+    if (weir_id_parse(text, &id, &reason) != 0) {
+        argp_error(state, "%s", reason.text);
+    } else if (buffer_append(&options->ids, bytes_of(&id, sizeof id)) != 0) {
+        argp_failure(state, STATUS_FAILURE, 0, "out of memory");
+    }
+}
 
 static void set_word(struct options *options, const char *text, struct argp_state *state)
 {
@@ -71,6 +94,8 @@ static void set_word(struct options *options, const char *text, struct argp_stat
         options->word = text;
     } else if (options->action != ACTION_LIST && !options->name) {
         options->name = text;
+    } else if (is_about_parked(options)) {
+        add_id(options, text, state);
     } else {
         argp_error(state, "unexpected argument '%s'", text);
     }
@@ -99,7 +124,7 @@ static void check_together(const struct options *options, struct argp_state *sta
     if (options->action != ACTION_RESET && options->action != ACTION_CREATE && given) {
         argp_error(state, "%s cannot be used with %s", given, options->word);
     }
-    if (options->is_sure && options->action != ACTION_DELETE) {
+    if (options->is_sure && options->action != ACTION_DELETE && options->action != ACTION_DISCARD) {
         argp_error(state, "--yes cannot be used with %s, which needs no confirmation",
                    options->word);
     }
@@ -156,6 +181,8 @@ static const struct argp subscriptions_argp = {
                 "show NAME\n"
                 "create NAME [START] [WHAT] [HOW]\n"
                 "reset NAME START\n"
+                "retry NAME [ID...]\n"
+                "discard NAME [ID...] [--yes]\n"
                 "replay NAME [--dry-run] [--limit N]\n"
                 "delete NAME [--yes]",
     .doc = "Manage durable subscriptions, whose position the cluster keeps.\v"
@@ -163,17 +190,22 @@ static const struct argp subscriptions_argp = {
            "show    show one in detail\n"
            "create  create one; `consume --subscription' and `exec' do so by themselves\n"
            "reset   move it to another start; its consumers continue from there\n"
-           "replay  put parked events back where they came from; events that were put\n"
-           "        back before are left out. With tokens, only for administrators.\n"
-           "        Parked copies outlive a policy on their old namespace and Redis' DEL,\n"
-           "        so this also brings back events that those have removed\n"
+           "retry   give parked events back to this subscription only, with fresh\n"
+           "        attempts. An ID names a parked event or its original; default: all\n"
+           "discard drop parked events; without IDs, all of them\n"
+           "replay  produce parked events again, as new events for EVERY reader of their\n"
+           "        namespaces, with the attribute replay_of. Events that were replayed\n"
+           "        before are left out. With tokens, only for administrators\n"
            "delete  delete it with its position, and stop its consumers\n\n"
+           "Parked copies outlive a policy on their old namespace and Redis' DEL, so retry and "
+           "replay also bring back events that those have removed.\n\n"
+           "retry and discard: " ADMINISTRATOR_HELP "\n\n"
            "Examples:\n"
            "  weir subscriptions list\n"
            "  weir subscriptions create mail -n '/orders/**' --group-key 2 --attempts 5\n"
            "  weir subscriptions show mail --output json | jq .lag_events\n"
            "  weir subscriptions reset mail --since 1h\n"
-           "  weir subscriptions replay mail --dry-run",
+           "  weir subscriptions retry mail",
     .children = children,
 };
 
@@ -380,6 +412,8 @@ static int request(struct weir *weir, const struct options *options, uint64_t *t
     switch (options->action) {
     case ACTION_LIST:
     case ACTION_REPLAY:
+    case ACTION_RETRY:
+    case ACTION_DISCARD:
         break;
     case ACTION_SHOW:
         return weir_subscriptions_show(weir, options->name, &how, ticket_out);
@@ -406,7 +440,7 @@ static int print_replay_count(struct output *output, struct weir *weir, const ch
     if (!replay_count_find(weir, name, &count)) {
         return 0;
     }
-    return output_text(output, "  to replay    %s%" PRIu64 " parked event%s\n",
+    return output_text(output, "  to retry     %s%" PRIu64 " parked event%s\n",
                        count.is_at_most ? "at most " : "", count.events,
                        count.events == 1 ? "" : "s");
 }
@@ -456,6 +490,12 @@ static int make_sure(const struct cli *cli, const struct options *options)
             return err == WEIR_ERR_INVALID ? STATUS_USAGE : cli_status(err);
         }
     }
+    if (options->action == ACTION_DISCARD && options->ids.length == 0) {
+        snprintf(question, sizeof question,
+                 "This drops all events that subscription \"%s\" has parked. Continue?",
+                 options->name);
+        return confirm(cli, question, options->is_sure);
+    }
     if (options->action != ACTION_DELETE) {
         return ambiguous_id_check(cli, options->definition.start,
                                   options->definition.start_id_text);
@@ -474,6 +514,18 @@ static int run(struct cli *cli, int argc, char **argv)
     command_parse(&command_subscriptions, argc, argv, &options, &options.format);
     struct weir *weir = NULL;
     int status = make_sure(cli, &options);
+    if (is_about_parked(&options)) {
+        const struct unpark_options unpark = {
+            .name = options.name,
+            .is_discard = options.action == ACTION_DISCARD,
+            .ids = buffer_bytes(&options.ids),
+            .format = options.format,
+            .request = request_options(&options),
+        };
+        status = status != 0 ? status : unpark_run(cli, &unpark);
+        buffer_deinit(&options.ids);
+        return status;
+    }
     if (status == 0 && options.action == ACTION_REPLAY) {
         options.replay.name = options.name;
         options.replay.format = options.format;
@@ -494,7 +546,7 @@ static int run(struct cli *cli, int argc, char **argv)
 
 const struct command command_subscriptions = {
     .name = "subscriptions",
-    .summary = "manage durable subscriptions; replay parked events",
+    .summary = "manage durable subscriptions; retry parked events",
     .argp = &subscriptions_argp,
     .actions = actions,
     .run = run,

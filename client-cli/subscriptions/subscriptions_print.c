@@ -141,7 +141,7 @@ static int print_coordinated(struct output *output, const struct weir_subscripti
     if (err == 0 && row->parked > 0) {
         err = output_text(output, " in /$weir/parked/");
         err = err != 0 ? err : status_append_plain(&output->buffer, row->name);
-        err = err != 0 ? err : output_text(output, ", replayed or not");
+        err = err != 0 ? err : output_text(output, ", retried or not");
     }
     if (err == 0 && row->is_at_open_limit) {
         err = output_text(output,

@@ -253,6 +253,13 @@ export class Weir {
   /** Deletes a durable subscription, if it exists. */
   unsubscribe(name: string, options?: Abortable): Promise<void>;
   /**
+   * Gives parked events back to this subscription only, and resolves to their number. `ids` names
+   * parked events or their originals; without it, all are meant. It needs an administrator.
+   */
+  retry(name: string, ids?: readonly string[], options?: Abortable): Promise<number>;
+  /** Drops parked events for good. Otherwise like `retry`. */
+  discard(name: string, ids?: readonly string[], options?: Abortable): Promise<number>;
+  /**
    * Yields the jobs of a subscription, and extends their leases. A job that is unsettled when the
    * loop moves on has failed.
    */

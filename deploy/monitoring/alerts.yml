@@ -89,7 +89,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the subscription {{ $labels.subscription }} has parked events in the last hour"
-          description: Fix the consumer, then run `weir subscriptions replay`.
+          description: Fix the consumer, then run `weir subscriptions retry`.
 
       - alert: WeirUnfinishedEventsRemoved
         expr: increase(weir_unfinished_events_removed_total[1h]) > 0

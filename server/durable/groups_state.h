@@ -37,7 +37,7 @@ enum {
     HELD_SWEEP_BYTES = 64 * 1024, // held at least, before it is looked what of it still waits
 };
 
-enum { PREFIX_BYTES_MAX = 64 };     // a longer prefix is cut (progress.c)
+enum { PREFIX_BYTES_MAX = 64 }; // a longer prefix is cut (progress.c)
 enum { RETRY_SLOTS = 1024 };
 
 enum { DELETED_NAMES_KEPT = 4096 }; // the table has up to twice as many

@@ -238,6 +238,8 @@ def parked_events_go_back_as_they_were(folder):
     run = server.weir("subscriptions", "replay", "s")
     expect_equal((run.lines, run.stderr), (["replayed 2 events"], ""), "what it says")
     after = server.events("-n", "/a/s")
+    marks = [event["attributes"].pop("replay_of") for event in after[2:]]
+    expect_equal(marks, [event["id"] for event in before], "the originals that the copies name")
     expect_equal([same(event) for event in after[2:]], [same(event) for event in before], "events")
     server.stop()
 
@@ -265,7 +267,7 @@ def show_counts_the_parked_events_that_wait_for_a_replay(folder):
 
     def waiting():
         lines = server.weir("subscriptions", "show", "s").lines
-        return [line.split(maxsplit=2)[2] for line in lines if "to replay" in line]
+        return [line.split(maxsplit=2)[2] for line in lines if "to retry" in line]
 
     park(server, "s", *"abc")
     expect_equal(waiting(), ["3 parked events"], "before a replay")

@@ -272,7 +272,7 @@ def names_are_completed_from_the_node(folder):
         ("weir subscriptions show o", ["other"]),
         (f"weir -p {server.port} subscriptions replay ma", ["mail", "main"]),
         ("weir help su", ["subscriptions"]),
-        ("weir subscriptions re", ["reset", "replay"]),
+        ("weir subscriptions re", ["reset", "replay", "retry"]),
     ):
         expect_equal(completed(server, line), expected, line)
     expect_equal(completed(server, "weir -n ")[:1] != [], True, "without a command")

@@ -140,6 +140,7 @@ def parked_and_replayed_copies_are_plain(folder):
     expect(b"paid" in stored and b"$n" not in stored and b"$by" not in stored, "the copy", stored)
     server.weir("subscriptions", "replay", "s")
     events = server.events("-n", NAME)
+    expect_equal(events[1]["attributes"].pop("replay_of"), events[0]["id"], "the mark")
     expect_equal([(e.get("number"), e["attributes"]) for e in events],
                  [(1, {"type": "paid"}), (None, {"type": "paid"})])  # fmt: skip
 

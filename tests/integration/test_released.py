@@ -20,6 +20,11 @@ CORRECTED["6bf7308"] = {
     ("weir subscriptions show mail --output json", ".lag_events"): LAG,
     ("weir subscriptions list --output json", ".lag_events"): LAG,
 }
+REPLAYED = 'curl -s -X POST "127.0.0.1:$WEIR_PORT/subscriptions/post/next?wait=20s" > job; '
+REPLAYED += "jq -c '.events[].lease |= type' job"
+CORRECTED["3ccab51"] = {
+    (REPLAYED, ".events[0].attributes"): "a replayed event could not be told from a new one",
+}
 
 # DELETE was a wrong method. Now it is refused because the script is no administrator.
 DELETE = "curl -s -w '\\n%{http_code} %{content_type}\\n' -X DELETE "

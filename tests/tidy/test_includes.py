@@ -113,6 +113,7 @@ TABLE = {
     "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
     "client-cli/produce": COPYING_COMMAND + ["proto/model/import_record.h"],
     "client-cli/subscriptions": COPYING_COMMAND
+    + ["proto/model/parked_event.h"]  # a replay names its progress as the node does
     + ["proto/model/glob.h"],  # exec must not receive its own replies
     "client-cli/run": COMMAND
     + ["client-cli/subscriptions/"]

@@ -8,6 +8,7 @@ import {
   attributeList, checkOptions, checkText, checkTimeout, duration, namespaceTarget,
   subscriptionTarget, textList, withParameters,
 } from "./options.js";
+import { unpark } from "./parked.js";
 import { produce } from "./produce.js";
 import { Reader } from "./reader.js";
 import { handle, work } from "./worker.js";
@@ -182,6 +183,16 @@ export class Weir {
         throw error;
       }
     }
+  }
+
+  /** @type {Declared["retry"]} */
+  retry(name, ids, options = {}) {
+    return unpark(this.#nodes, `${subscriptionTarget(name)}/retry`, ids, options);
+  }
+
+  /** @type {Declared["discard"]} */
+  discard(name, ids, options = {}) {
+    return unpark(this.#nodes, `${subscriptionTarget(name)}/discard`, ids, options);
   }
 
   /** @type {Declared["work"]} */

@@ -145,6 +145,8 @@ class Weir:
     request = _blocking(AsyncWeir.request)
     subscribe = _blocking(AsyncWeir.subscribe)
     unsubscribe = _blocking(AsyncWeir.unsubscribe)
+    retry = _blocking(AsyncWeir.retry)
+    discard = _blocking(AsyncWeir.discard)
     put_blob = _blocking(AsyncWeir.put_blob)
 
     def work(

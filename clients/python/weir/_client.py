@@ -12,7 +12,7 @@ from typing import Any, BinaryIO, Literal, Protocol, Self, TypeVar
 from urllib.parse import quote
 
 from ._blobs import Download, Upload
-from ._cluster import Cluster
+from ._cluster import Attempts, Cluster
 from ._errors import ErrorReply, Gone, NoReply, Unavailable, VersionConflict, gone_in_update
 from ._events import (
     Attributes,
@@ -37,6 +37,8 @@ from ._runtime import AsyncioRuntime, Runtime
 from ._working import RETRY_SECONDS, RETRY_SECONDS_MAX, AsyncJob, Backoff, Worker, subscription_path
 
 LAST_ATTEMPTS_MAX = 8
+PARKED_IDS_PER_REQUEST = 200
+PARKED_WAIT_SECONDS = 600
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
@@ -363,6 +365,33 @@ class AsyncWeir:
     async def unsubscribe(self, name: str) -> None:
         """Deletes a durable subscription, or raises NotFound."""
         await self._cluster.call(Request("DELETE", subscription_path(name)))
+
+    async def retry(self, name: str, ids: Iterable[str] | None = None) -> int:
+        """Gives parked events back to this subscription only, and returns how many.
+
+        `ids` names parked events or their originals; None means all. It needs an administrator.
+        """
+        return await self._unpark(name, "retry", "retried", ids)
+
+    async def discard(self, name: str, ids: Iterable[str] | None = None) -> int:
+        """Drops parked events for good, and returns how many. Otherwise like `retry`."""
+        return await self._unpark(name, "discard", "discarded", ids)
+
+    async def _unpark(self, name: str, action: str, key: str, ids: Iterable[str] | None) -> int:
+        if isinstance(ids, str):
+            raise TypeError("ids must be a list of ids, not one string")
+        bodies = [b""]
+        if ids is not None:
+            listed, step = list(ids), PARKED_IDS_PER_REQUEST
+            parts = (listed[at : at + step] for at in range(0, len(listed), step))
+            bodies = [to_json({"ids": part}).encode() for part in parts]
+        count = 0
+        for body in bodies:
+            # A second node would retry the same events while the first is still at work.
+            attempts = Attempts(self._cluster, self._cluster.timeout, PARKED_WAIT_SECONDS)
+            request = Request("POST", f"{subscription_path(name)}/{action}", body=body)
+            count += int((await attempts.call(request))[key])
+        return count
 
     def work(
         self,

@@ -1,4 +1,4 @@
-// One durable subscription: its lag, its consumers, and its parked events with their replay.
+// One durable subscription: its lag, its consumers, and its parked events to retry or discard.
 
 import { getJson, getLines, request, toProblem, withQuery } from "./api.js";
 import { askForToken } from "./dialogs.js";
@@ -13,6 +13,18 @@ export const REPLAY_SUFFIX = ".replay";
 
 const PARKED_SHOWN_MAX = 25;
 const PAUSE_MS = 2000;
+const ACTIONS = {
+  retry: {
+    warning: "This subscription gets the events again, with fresh attempts. Other readers do not.",
+    running: "Retrying…",
+    done: "Retried",
+  },
+  discard: {
+    warning: "All parked events of this subscription are dropped for good. Their originals stay.",
+    running: "Discarding…",
+    done: "Discarded",
+  },
+};
 
 /** @typedef {{events: StoredEvent[], total: number, waiting: number}} Parked */
 
@@ -38,6 +50,28 @@ export function pathOf(name) {
 }
 
 /**
+ * @param {string} name
+ * @param {AbortSignal} signal
+ * @returns {Promise<StoredEvent[]>}
+ */
+function readNewest(name, signal) {
+  const namespace = escapeGlob(PARKED + name);
+  const path = withQuery("events", { namespace, last: PARKED_SHOWN_MAX, "on-gone": "continue" });
+  return getLines(path, signal);
+}
+
+/**
+ * For a while after a retry, the count of the namespace includes the events that have left it.
+ * @param {string} name
+ * @param {number} bound
+ * @param {AbortSignal} signal
+ */
+async function recount(name, bound, signal) {
+  const { length } = await readNewest(name, signal);
+  return length < PARKED_SHOWN_MAX ? length : bound;
+}
+
+/**
  * Replayed events stay in the namespace. The subscription NAME.replay, which exists after the first
  * replay, says how many events are still waiting.
  * @param {string} name
@@ -47,7 +81,8 @@ export async function countParked(name, signal) {
   /** @type {NamespaceRow[]} */
   const [row] = await getLines(
     withQuery("namespaces", { namespace: escapeGlob(PARKED + name) }), signal);
-  if (!row) {
+  const total = row?.at_most ? await recount(name, row.events, signal) : row?.events;
+  if (!row || !total) {
     return { total: 0, waiting: 0, newestId: undefined };
   }
   // Before the first replay, or without the right to see it, all events count as waiting.
@@ -56,7 +91,7 @@ export async function countParked(name, signal) {
       throw error;
     }
   });
-  return { total: row.events, waiting: replay?.lag_events ?? row.events, newestId: row.last.id };
+  return { total, waiting: replay?.lag_events ?? total, newestId: row.last.id };
 }
 
 /**
@@ -70,9 +105,7 @@ async function loadParked(name, known, signal) {
   if (known?.total === total && known.events[0]?.id === newestId) {
     return { ...known, waiting };
   }
-  const namespace = escapeGlob(PARKED + name);
-  const path = withQuery("events", { namespace, last: PARKED_SHOWN_MAX, "on-gone": "continue" });
-  return { events: (await getLines(path, signal)).reverse(), total, waiting };
+  return { events: (await readNewest(name, signal)).reverse(), total, waiting };
 }
 
 /** @param {Parked} parked */
@@ -117,9 +150,11 @@ function drawConsumers({ name, attached = [] }) {
 /** @implements {View} */
 export class SubscriptionView {
   /** @type {"idle" | "asking" | "running"} */
-  replayStep = "idle";
+  step = "idle";
+  /** @type {keyof typeof ACTIONS} */
+  action = "retry";
   /** @type {{tone: Tone, text: string, needsToken?: boolean} | undefined} */
-  replayOutcome;
+  outcome;
 
   /** @param {string} name */
   constructor(name) {
@@ -137,57 +172,62 @@ export class SubscriptionView {
     this.parked.close();
   }
 
-  /** @param {SubscriptionView["replayStep"]} step */
-  setReplayStep(step) {
-    this.replayStep = step;
+  /**
+   * @param {SubscriptionView["step"]} step
+   * @param {SubscriptionView["action"]} action
+   */
+  setStep(step, action = this.action) {
+    this.step = step;
+    this.action = action;
     redraw();
   }
 
-  async replay() {
-    this.replayOutcome = undefined;
-    this.setReplayStep("running");
+  async unpark() {
+    const { action } = this;
+    this.outcome = undefined;
+    this.setStep("running");
     try {
-      const answer = await request(`${pathOf(this.name)}/replay`, { method: "POST" });
-      const { replayed, skipped } = await answer.json();
-      const text = `Replayed ${counted(replayed, "event")}.`;
-      this.replayOutcome = skipped
-        ? { tone: "warn", text: `${text} ${counted(skipped, "event")} could not be replayed.` }
-        : { tone: "good", text };
+      const answer = await request(`${pathOf(this.name)}/${action}`, { method: "POST" });
+      const { retried, discarded } = await answer.json();
+      const text = `${ACTIONS[action].done} ${counted(retried ?? discarded, "event")}.`;
+      this.outcome = { tone: "good", text };
     } catch (error) {
       const { message, needsToken } = toProblem(error);
-      const text = `${sentence(message)} You can repeat the replay: it skips replayed events.`;
-      this.replayOutcome = { tone: "bad", text: needsToken ? sentence(message) : text, needsToken };
+      this.outcome = { tone: "bad", text: sentence(message), needsToken };
     }
     if (this.isOpen) {
-      await this.parked.refresh();
+      await Promise.all([this.parked.refresh(), this.subscription.refresh()]);
     }
-    this.setReplayStep("idle");
+    this.setStep("idle");
   }
 
-  drawReplayButtons() {
-    const waiting = this.parked.value?.waiting ?? 0;
-    const isAsking = this.replayStep === "asking";
-    const isRunning = this.replayStep === "running";
-    const label = isRunning ? "Replaying…"
-      : isAsking ? "Confirm" : `Replay ${counted(waiting, "event")}`;
+  drawButtons() {
+    const { total = 0, waiting = 0 } = this.parked.value ?? {};
+    const { action, step } = this;
+    if (step === "idle") {
+      return total > 0 && h("div.actions", {},
+        h("button", { id: "discard", onclick: () => this.setStep("asking", "discard") }, "Discard"),
+        waiting > 0 && h("button.primary",
+          { id: "retry", onclick: () => this.setStep("asking", "retry") },
+          `Retry ${counted(waiting, "event")}`));
+    }
+    const isAsking = step === "asking";
     /** @param {MouseEvent} event */
     const onclick = (event) => {
-      if (!isAsking) {
-        this.setReplayStep("asking");
-      } else if (event.detail < 2) { // a double click is not a confirmation
-        this.replay();
+      if (event.detail < 2) { // a double click is not a confirmation
+        this.unpark();
       }
     };
-    return (waiting > 0 || isRunning) && h("div.actions", {},
-      isAsking && h("button", { onclick: () => this.setReplayStep("idle") }, "Cancel"),
-      h("button.primary", { id: "replay", disabled: isRunning, onclick }, label));
+    return h("div.actions", {},
+      isAsking && h("button", { onclick: () => this.setStep("idle") }, "Cancel"),
+      h("button.primary", { id: action, disabled: !isAsking, onclick },
+        isAsking ? "Confirm" : ACTIONS[action].running));
   }
 
-  drawReplayNote() {
-    const outcome = this.replayOutcome;
-    return h("div", { role: "status" }, this.replayStep === "asking"
-      ? h("p.note.warn.tinted", {}, "The events are produced again in their original namespaces. " +
-        "Every reader of those namespaces receives them, not only this subscription.")
+  drawNote() {
+    const { outcome } = this;
+    return h("div", { role: "status" }, this.step === "asking"
+      ? h("p.note.warn.tinted", {}, ACTIONS[this.action].warning)
       : outcome && h(`p.note.tinted.${outcome.tone}`, {}, `${outcome.text} `,
         outcome.needsToken && h("button.plain", { onclick: askForToken }, "Enter a token")));
   }
@@ -204,7 +244,7 @@ export class SubscriptionView {
         stat("Parked", count(this.parked.value?.waiting),
           attempts ? `after ${counted(attempts, "attempt")}` : "attempts are unlimited")),
       card("Consumers", null, drawConsumers(subscription)),
-      card("Parked events", this.drawReplayButtons(), this.drawReplayNote(),
+      card("Parked events", this.drawButtons(), this.drawNote(),
         loaded(this.parked, "the parked events", drawParked)));
   }
 

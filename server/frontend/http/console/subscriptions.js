@@ -37,9 +37,9 @@ async function loadPage(page, signal) {
   // Up to half of the subscriptions only keep the progress of another's replay, and are left out.
   /** @type {Subscription[]} */
   const all = await getLines("subscriptions", signal, 2 * end + 1);
-  const replays = new Map(all.map(({ name }) => [name + REPLAY_SUFFIX, PARKED + name]));
-  const listed = all.filter(
-    ({ name, names }) => names.length !== 1 || replays.get(name) !== names[0]);
+  const parked = new Set(all.map(({ name }) => PARKED + name));
+  const listed = all.filter(({ name, names }) =>
+    names.length !== 1 || !parked.has(names[0]) || !name.endsWith(REPLAY_SUFFIX));
   const rows = listed.slice(end - PAGE_ROWS, end).map((row) => loadRow(row, signal));
   return { rows: await Promise.all(rows), page, hasMore: listed.length > end };
 }
