@@ -9,6 +9,7 @@ import re
 import socket
 import urllib.parse
 
+from http_requests import ask
 from weir_test import REDUCED, SLOWNESS, Server, expect, expect_equal, main, test, test_seed
 
 COUNT = 200 if REDUCED else 2000
@@ -333,6 +334,19 @@ def tails_are_told_that_the_node_stops(folder):
     retry = int(events.until(r"^retry: (\d+)$").group(1))
     expect(1000 <= retry <= 5000, "another time to come again", retry)
     expect_equal(events.text(), "\n", "what follows")
+
+
+@test
+def a_late_cursor_is_named_as_http_names_it(folder):
+    server = Server(folder)
+    for method, path in (
+        ("GET", "/events"),
+        ("GET", "/event/1.1"),
+        ("GET", "/subscriptions"),
+        ("POST", "/events/a"),
+    ):
+        answer = ask(server, method, f"{path}?wait-for=@999999.1&timeout=1ms", status=503)
+        expect("cursor in wait-for" in answer.json()["detail"], f"{method} {path}", answer.body)
 
 
 @test
