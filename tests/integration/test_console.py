@@ -118,11 +118,13 @@ def visit_subscriptions(browser, node):
     browser.click(".note button", "Enter a token")
     browser.fill("[name=token]", administer(node, "access", "add", "anna", "--admin", "-q"))
     browser.press("Enter")
+    browser.wait_for("body:not(:has(dialog[open], .note.bad)) .parked", "no carrier")  # reloaded
     browser.click("#retry", "Retry 1 event")
     browser.click("#retry", "Confirm")
     browser.wait_for(".note", "Retried 1 event.")
     browser.wait_for(".empty", "No parked events")
     node.weir("exec", "--subscription", "mail", "--stop-when-empty", "--", *fail)
+    browser.wait_for(".parked", "no carrier")
     browser.click("#discard", "Discard")
     browser.click("#discard", "Confirm")
     browser.wait_for(".note", "Discarded 1 event.")
