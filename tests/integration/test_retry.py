@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster
 from http_requests import ask, post
+from resp_client import Resp
 from weir_test import ROOT, Server, expect, expect_equal, main, test, wait_until
 
 FAILED, USAGE, NOT_FOUND = 1, 2, 5
@@ -296,6 +297,14 @@ console.log(counts.join(" "));"""
         ended = subprocess.run(arguments, capture_output=True, cwd=clients, env=env, check=False)
         expect_equal((ended.stdout, ended.stderr), (b"0 1 2\n", b""), program[0])
         expect_equal(sorted(data_of(consume(server))), ["b", "c"], "delivered events")
+
+
+@test
+def a_redis_group_is_refused_with_advice(folder):
+    server = Server(folder)
+    expect_equal(Resp(server.port).call("XGROUP", "CREATE", "key", "g", "0", "MKSTREAM"), "OK")
+    refused = server.weir("subscriptions", "retry", "g@key", status=FAILED)
+    expect("replay or discard" in refused.stderr, "no advice", refused)
 
 
 @test
