@@ -538,7 +538,7 @@ paths:
           schema: {$ref: "#/components/schemas/Duration"}
         - name: request
           in: query
-          description: A repeat with the same text returns the same events, unless the coordinator has changed.
+          description: A repeat with the same text returns the same events, unless the coordinator has just crashed.
           schema: {type: string, examples: [worker-1-request-7]}
         - $ref: "#/components/parameters/data"
         - $ref: "#/components/parameters/wait-for"

@@ -24,6 +24,7 @@ model_sources = files(
   'model/alarm.c',
   'model/attribute_match.c',
   'model/block.c',
+  'model/checkpoint_tail.c',
   'model/chunk.c',
   'model/chunk_prefix.c',
   'model/cluster_row.c',

@@ -60,6 +60,7 @@ group_sources = files(
   'durable/core/group_pending.c',
   'durable/core/group_position.c',
   'durable/core/group_retry.c',
+  'durable/core/group_records.c',
   'durable/core/pool.c',
 )
 group_library = static_library('weir-server-group', group_sources, dependencies: [model, base])
@@ -128,7 +129,10 @@ node_sources = files(
   'durable/group_removals.c',
   'durable/group_retries.c',
   'durable/group_retry_copies.c',
+  'durable/group_inherit.c',
+  'durable/group_tail.c',
   'durable/group_turns.c',
+  'durable/handover.c',
   'durable/group_writer.c',
   'durable/groups.c',
   'durable/guests.c',

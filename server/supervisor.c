@@ -140,7 +140,8 @@ static void on_alarm(int number)
 static void hand_over_lead(struct node *node, int64_t latest_ms)
 {
     atomic_store(&node->view.must_resign, true);
-    while (atomic_load(&node->view.is_leader) && now_ms() < latest_ms) {
+    while ((atomic_load(&node->view.is_leader) || atomic_load(&node->view.is_coordinator)) &&
+           now_ms() < latest_ms) {
         mailbox_wake(node);
         (void)poll(NULL, 0, DRAIN_STEP_MS);
     }

@@ -29,7 +29,8 @@ static int append_checkpoint(const struct subscription_event *event, struct buff
     uint8_t key[EVENT_ID_KEY_LENGTH];
     event_id_encode_key(event->generation, key);
     int err = buffer_append(out, bytes_of(key, sizeof key));
-    return err ? err : buffer_append(out, event->position);
+    err = err ? err : buffer_append(out, event->position);
+    return err ? err : buffer_append(out, event->tail);
 }
 
 int subscription_event_encode(const struct subscription_event *event, struct buffer *out)
@@ -135,6 +136,9 @@ int subscription_event_decode(struct bytes data, struct subscription_event *even
     struct subscription_event event = {.kind = (enum subscription_event_kind)data.data[1]};
     if (!take_content(&rest, &event)) {
         return ERR_INVALID;
+    }
+    if (event.kind == SUBSCRIPTION_CHECKPOINT) {
+        event.tail = rest;
     }
     *event_out = event;
     return 0;

@@ -48,6 +48,7 @@ struct subscription_event {
     struct bytes start;                        // CREATED, RESET: a cursor, encoded
     struct event_id generation;                // CHECKPOINT
     struct bytes position;                     // CHECKPOINT: position_encode
+    struct bytes tail;                         // CHECKPOINT: all that follows (checkpoint_tail.h)
 };
 
 // The definition, cursor and position must be sound. ERR_LIMIT (beyond

@@ -11,11 +11,12 @@
 
 #include "proto/base/planted.h"
 
-// A creation or reset as it is encoded, or the position of a checkpoint.
+// A creation or reset as it is encoded, or the position and tail of a checkpoint.
 struct kept {
     struct event_id id;
     struct event_id generation; // of a checkpoint: which it names
     size_t length;
+    size_t tail_length; // of these bytes
     uint8_t *data;
 };
 
@@ -114,17 +115,24 @@ static void list_prune(struct subscription_fold *fold, struct kept_list *list)
 
 // Bytes of the caller, as something to keep. ERR_MEMORY.
 static int kept_new(struct event_id id, struct event_id generation, struct bytes bytes,
-                    struct kept *kept_out)
+                    struct bytes tail, struct kept *kept_out)
 {
-    uint8_t *data = malloc(bytes.length > 0 ? bytes.length : 1);
+    size_t length = bytes.length + tail.length;
+    uint8_t *data = malloc(length > 0 ? length : 1);
     if (!data) {
         return ERR_MEMORY;
     }
     if (bytes.length > 0) {
         memcpy(data, bytes.data, bytes.length);
     }
-    *kept_out =
-        (struct kept){.id = id, .generation = generation, .length = bytes.length, .data = data};
+    if (tail.length > 0) {
+        memcpy(data + bytes.length, tail.data, tail.length);
+    }
+    *kept_out = (struct kept){.id = id,
+                              .generation = generation,
+                              .length = length,
+                              .tail_length = tail.length,
+                              .data = data};
     return 0;
 }
 
@@ -133,7 +141,9 @@ static int kept_encoded(const struct subscription_event *event, struct kept *kep
 {
     struct buffer encoded = {0};
     int err = subscription_event_encode(event, &encoded);
-    err = err ? err : kept_new(event->id, (struct event_id){0}, buffer_bytes(&encoded), kept_out);
+    err = err ? err
+              : kept_new(event->id, (struct event_id){0}, buffer_bytes(&encoded), bytes_of(NULL, 0),
+                         kept_out);
     buffer_deinit(&encoded);
     return err;
 }
@@ -200,7 +210,7 @@ static int add_checkpoint(struct subscription_fold *fold, const struct subscript
     }
     struct kept kept;
     int err = before ? 0 : list_reserve(list);
-    err = err ? err : kept_new(event->id, event->generation, event->position, &kept);
+    err = err ? err : kept_new(event->id, event->generation, event->position, event->tail, &kept);
     if (err) {
         return err;
     }
@@ -316,6 +326,25 @@ int subscription_fold_position(const struct subscription_fold *fold, struct posi
     }
     assert(err == 0 || err == ERR_MEMORY); // both were checked when they were decoded
     return err;
+}
+
+bool subscription_fold_next_tail(const struct subscription_fold *fold, struct event_id *id,
+                                 struct bytes *tail_out)
+{
+    const struct event_id generation = subscription_fold_generation(fold);
+    const struct kept *next = NULL;
+    for (uint32_t i = 0; i < fold->checkpoints.count; i++) {
+        const struct kept *checkpoint = &fold->checkpoints.items[i];
+        if (event_id_compare(checkpoint->generation, generation) == 0 &&
+            is_above(checkpoint->id, *id) && (!next || is_above(next->id, checkpoint->id))) {
+            next = checkpoint;
+        }
+    }
+    if (next) {
+        *id = next->id;
+        *tail_out = bytes_of(next->data + next->length - next->tail_length, next->tail_length);
+    }
+    return next != NULL;
 }
 
 bool subscription_fold_has_checkpoint_after(const struct subscription_fold *fold,

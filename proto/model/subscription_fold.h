@@ -33,6 +33,11 @@ void subscription_fold_definition(const struct subscription_fold *fold,
 int subscription_fold_position(const struct subscription_fold *fold,
                                struct position *position) MUST_CHECK;
 
+// Moves *id, which is none at first, to the next of those checkpoints in the order of their ids.
+// Returns false at the end. The tail may be empty, and is valid until the next add.
+bool subscription_fold_next_tail(const struct subscription_fold *fold, struct event_id *id,
+                                 struct bytes *tail_out);
+
 // Whether the generation has a checkpoint of that actor with a higher counter.
 bool subscription_fold_has_checkpoint_after(const struct subscription_fold *fold,
                                             struct event_id id);

@@ -421,6 +421,7 @@ void cluster_turn(struct cluster *cluster)
     groups_turn(cluster->groups, cluster_has_all_news(cluster),
                 replica_own_branch(cluster->replica));
     attachments_hear_groups(cluster->attachments);
+    cluster_resign_groups(cluster);
     tell_peers(cluster);
     if (!cluster->is_over) {
         publish_catching_up(cluster);
@@ -588,6 +589,7 @@ void cluster_shut_down(struct cluster *cluster)
     }
     cluster->is_over = true;
     atomic_store(&cluster->node->view.is_leader, false);
+    atomic_store(&cluster->node->view.is_coordinator, false);
     LIST_FOR_EACH(&cluster->peers, link)
     {
         peer_end(container_of(link, struct peer, link), REFUSAL_SHUTDOWN, "this node is stopping");

@@ -141,6 +141,7 @@ struct cluster {
     struct service *service;
     struct node *node;
     struct groups *groups;
+    struct event_id handover_head; // the own strand's when a stopping node had handed them over
     struct attachments *attachments;
     struct leader *leader;
     struct {
@@ -321,6 +322,9 @@ void cluster_resign_if_due(struct cluster *cluster);
 
 // After cluster_router_finish: publishes whether a stopping node must still wait.
 void cluster_publish_leading(struct cluster *cluster);
+
+// After groups_turn: hands the groups of a stopping node over, and publishes the same for them.
+void cluster_resign_groups(struct cluster *cluster);
 
 // In cluster_reply.c: gives the replica the commands to leave that have waited.
 void cluster_tell_leave(struct cluster *cluster);

@@ -114,6 +114,7 @@ void attachments_turn(struct attachments *attachments, const struct replica_link
             attachment_look_soon(container_of(link, struct attachment, link));
         }
         lease_calls_move(attachments);
+        groups_note_ranking(attachments->groups);
     }
     struct list_node *link;
     for (int i = 0; (link = list_first(&attachments->to_look)) != NULL; i++) {

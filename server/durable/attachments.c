@@ -21,6 +21,7 @@ int attachments_new(struct service *service, struct groups *groups,
     attachments->service = service;
     attachments->node = service->node;
     attachments->groups = groups;
+    groups->coordinators = &attachments->coordinators;
     list_init(&attachments->peers);
     list_init(&attachments->all);
     list_init(&attachments->to_look);

@@ -171,6 +171,16 @@ bool coordinators_is_behind(const struct coordinators *coordinators, link_id lin
     return false;
 }
 
+bool coordinators_has_member(const struct coordinators *coordinators, uint16_t actor)
+{
+    for (uint32_t i = 0; i < coordinators->others_count; i++) {
+        if (coordinators->others[i].actor == actor) {
+            return true;
+        }
+    }
+    return false;
+}
+
 link_id coordinators_choose(const struct coordinators *coordinators, struct bytes name)
 {
     uint64_t best = 0;

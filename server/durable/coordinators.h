@@ -51,5 +51,8 @@ bool coordinators_set_fitness(struct coordinators *coordinators, link_id link,
 bool coordinators_is_behind(const struct coordinators *coordinators, link_id link,
                             struct instant now);
 
+// Whether this node has a link to the member.
+bool coordinators_has_member(const struct coordinators *coordinators, uint16_t actor);
+
 // The link to the one that coordinates; 0: this node does.
 link_id coordinators_choose(const struct coordinators *coordinators, struct bytes name);

@@ -42,27 +42,12 @@ void host_mark(struct hosting *hosting)
     }
 }
 
-static void set_resting(struct hosting *hosting, bool is_resting)
-{
-    hosting->groups->resting_count =
-        hosting->groups->resting_count + is_resting - hosting->is_resting;
-    hosting->is_resting = is_resting;
-}
-
-static void wake(struct hosting *hosting)
-{
-    if (hosting->is_resting) {
-        set_resting(hosting, false);
-        hosting->open_at = hosting->groups->service->now;
-    }
-}
-
 void host_keep_open(struct hosting *hosting)
 {
     if (hosting->recipients_count == 0) {
         hosting->idle_since = hosting->groups->service->now;
     }
-    wake(hosting);
+    hosting->handover.requested_at = hosting->groups->service->now;
     host_mark(hosting);
 }
 
@@ -106,6 +91,7 @@ static int make_group(struct hosting *hosting)
     if (err == 0) {
         hosting->generation = subscription_fold_generation(fold);
         hosting->group = group;
+        hosting->handover.has_news = true;
         hosting->gone_serial = store_port_gone_serial(hosting->groups->service->port);
         host_watch_removals(hosting);
     }
@@ -162,6 +148,8 @@ static void stop_group(struct hosting *hosting)
     }
     group_free(hosting->group);
     hosting->group = NULL;
+    version_vector_deinit(&hosting->handover.inherited);
+    hosting->handover = (struct handover){.requested_at = hosting->handover.requested_at};
     hosting->has_caught_up = false;
     hosting->untold_count = hosting->recipients_count;
     LIST_FOR_EACH(&hosting->recipients, link)
@@ -197,7 +185,6 @@ void host_close(struct hosting *hosting, uint32_t reason, enum wire_error error,
         writer_last_checkpoint(hosting);
     }
     stop_group(hosting);
-    set_resting(hosting, false);
     LIST_FOR_EACH(&hosting->recipients, link)
     {
         end_recipient(container_of(link, struct recipient, link), reason, error, text);
@@ -283,7 +270,6 @@ void host_changed(struct hosting *hosting, const struct position *done)
     }
     if (event_id_compare(generation, hosting->generation) != 0) {
         stop_group(hosting);
-        wake(hosting);
         err = make_group(hosting);
         err = err ? err : rejoin(hosting);
     } else if (done) {
@@ -351,7 +337,6 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
     hosting->recipients_count++;
     hosting->untold_count += !recipient->is_told;
     hosting->idle_since = INSTANT_NEVER;
-    wake(hosting);
     host_mark(hosting);
     return 0;
 }
@@ -496,33 +481,19 @@ static void run_actions(struct hosting *hosting)
     }
 }
 
-// When a group that nobody is attached to goes, or rests.
+// When a group that nobody is attached to goes.
 static struct instant idle_until(const struct hosting *hosting)
 {
-    return instant_add(hosting->idle_since,
-                       duration_ms(hosting->is_resting ? HOST_REST_MS : HOST_IDLE_MS));
+    return instant_add(hosting->idle_since, duration_ms(HOST_IDLE_MS));
 }
 
-// Nobody has been here for a while, and what was done is written. What it remembers of attempts
-// stays for a while longer.
+// Nobody has been here for a while, and all that the group knows is written.
 static bool is_to_be_let_go(struct hosting *hosting)
 {
-    if (hosting->idle_since.ns == INSTANT_NEVER.ns || hosting->in_flight > 0 ||
-        !list_is_empty(&hosting->jobs) || !group_is_covered(hosting->group) ||
-        !retries_are_settled(hosting) ||
-        !instant_reached(idle_until(hosting), hosting->groups->service->now)) {
-        return false;
-    }
-    bool rests = !hosting->is_resting && !hosting->definition.is_transient &&
-                 hosting->groups->resting_count < HOSTS_RESTING_MAX &&
-                 group_remembers(hosting->group);
-    if (rests) {
-        reader_close(hosting);
-        hosting->has_caught_up = false;
-        hosting->open_at = INSTANT_NEVER;
-        set_resting(hosting, true);
-    }
-    return !rests;
+    return hosting->idle_since.ns != INSTANT_NEVER.ns && hosting->in_flight == 0 &&
+           list_is_empty(&hosting->jobs) && group_is_saved(hosting->group) &&
+           !hosting->handover.is_announced && retries_are_settled(hosting) &&
+           instant_reached(idle_until(hosting), hosting->groups->service->now);
 }
 
 void host_arm(struct hosting *hosting, struct instant jobs_due)

@@ -1,16 +1,18 @@
 // Gives the marked groups their turns. The holders of a group have their turn after its deliveries.
 
 #include "proto/base/planted.h"
+#include "server/durable/handover.h"
 #include "server/durable/holders.h"
 
 static void run_turn(struct hosting *hosting)
 {
     host_skip_removals(hosting);
-    if (!host_turn(hosting)) {
+    if (!handover_begin_turn(hosting) || !host_turn(hosting)) {
         return;
     }
     struct instant due = hosting->has_leased ? holders_turn(hosting) : INSTANT_NEVER;
-    host_arm(hosting, instant_earlier(due, retries_turn(hosting)));
+    due = instant_earlier(due, retries_turn(hosting));
+    host_arm(hosting, instant_earlier(due, handover_end_turn(hosting)));
     if (IS_CHECKED) {
         group_check(hosting->group);
     }

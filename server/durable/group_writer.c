@@ -43,6 +43,7 @@ int writer_event(struct buffer *out, const char *prefix, struct bytes name, stru
 struct checkpoint {
     struct hosting *hosting;
     bool is_dropped; // its group is gone
+    bool is_active;  // the mark in its tail
     struct append append;
     struct append_run run;
     struct buffer event;
@@ -60,6 +61,10 @@ void groups_checkpoint_appended(struct append *append)
     struct hosting *hosting = checkpoint->hosting;
     if (!checkpoint->is_dropped) {
         hosting->checkpoint = NULL;
+        if (append->result == 0) {
+            hosting->handover.is_announced = checkpoint->is_active;
+            hosting->handover.has_asked = false;
+        }
         group_checkpointed(hosting->group, append->result == 0, hosting->groups->service->now);
         host_mark(hosting);
     }
@@ -82,6 +87,7 @@ static int encode_checkpoint(struct hosting *hosting, struct buffer *out)
         .position = buffer_bytes(&encoded),
     };
     err = err ? err : subscription_event_encode(&event, &data);
+    err = err ? err : host_append_tail(hosting, &data);
     err = err ? err
               : writer_event(out, SUBSCRIPTIONS_NAMESPACE, durable_name(hosting->durable),
                              buffer_bytes(&data), bytes_of(NULL, 0));
@@ -103,6 +109,7 @@ static struct checkpoint *checkpoint_write(struct hosting *hosting)
         return NULL;
     }
     checkpoint->hosting = hosting;
+    checkpoint->is_active = hosting->handover.is_active;
     hosting->in_flight++;
     service_append_events(hosting->groups->service, &checkpoint->append, &checkpoint->run,
                           buffer_bytes(&checkpoint->event), 1, APPEND_OF_CHECKPOINT);
@@ -124,7 +131,11 @@ void writer_checkpoint(struct hosting *hosting)
 
 void writer_last_checkpoint(struct hosting *hosting)
 {
-    if (!group_is_covered(hosting->group) && !hosting->definition.is_transient) {
+    bool is_marked =
+        hosting->checkpoint ? hosting->checkpoint->is_active : hosting->handover.is_announced;
+    if ((is_marked || !group_is_covered(hosting->group)) && !hosting->definition.is_transient) {
+        hosting->handover.is_active = false;
+        group_pause(hosting->group, true);
         struct checkpoint *checkpoint = checkpoint_write(hosting);
         if (checkpoint) {
             checkpoint->is_dropped = true;

@@ -18,6 +18,7 @@ int groups_new(struct service *service, struct groups **groups_out)
     }
     groups->service = service;
     groups->start_ordinal = store_port_ordinal(service->port);
+    groups->ranking = 1;
     list_init(&groups->hostings);
     list_init(&groups->ready);
     list_init(&groups->changes);
@@ -138,6 +139,7 @@ static int take_done(struct hosting *hosting, const struct subscription_event *e
     }
     int err = position_decode(&rest, &done);
     if (err == 0) {
+        hosting->handover.has_news = true;
         host_changed(hosting, &done);
     }
     position_deinit(&done);

@@ -29,6 +29,14 @@ void groups_shut_down(struct groups *groups);
 // is in the log. `branch`: see replica_own_branch.
 void groups_turn(struct groups *groups, bool has_all_news, struct event_id branch);
 
+// Call it when some subscriptions may have another coordinator than before.
+void groups_note_ranking(struct groups *groups);
+
+// A node that is about to stop hands all groups over, and from then on refuses their requests.
+void groups_resign(struct groups *groups);
+// Whether the node has no group, or has resigned and written the last checkpoint of each.
+bool groups_are_handed_over(struct groups *groups);
+
 // What the log has done for the groups. Called by service_turn alone.
 void groups_redelivery_read(struct read *read);
 void groups_parking_read(struct read *read);

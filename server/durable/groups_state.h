@@ -5,7 +5,8 @@
 // group_deliver.c: what goes out; group_writer.c: checkpoints and parked events; group_lag.c: how
 // far it is behind; group_gone.c: removed and lost events; group_turns.c: which groups have a turn.
 // group_deleted.c: the names of deleted subscriptions, and the limit. group_refold.c: folding the
-// log again. holders.h has the consumers without a connection.
+// log again. holders.h has the consumers without a connection, and handover.h the change of the
+// coordinator.
 #pragma once
 
 #include "proto/base/list.h"
@@ -22,10 +23,8 @@
 enum {
     REDELIVERIES_MAX = 64, // reads of one group for what comes again, at once
     PARKINGS_MAX = 16,     // events of one group that are being parked, at once
-    HOST_IDLE_MS = 10000,  // a group without consumers is let go after that; but if it remembers
-    HOST_REST_MS = 600000, // attempts it reads no more, and is let go after that
-    HOSTS_RESTING_MAX = 256,
-    HOST_RETRY_MS = 1000, // after the log or the reader failed
+    HOST_IDLE_MS = 10000,  // a group without consumers is let go after that
+    HOST_RETRY_MS = 1000,  // after the log or the reader failed
     // Groups that go on in one turn; the others in the next ones. As with connections that are
     // flushed, a round of all is as long, but what each finds to do meanwhile costs it once.
     // The loop sends to more connections per turn (SENDS_MAX in net/loop.c), so that deliveries do
@@ -123,8 +122,10 @@ struct durable {
     struct kept_notice gone;             // the last notice of removed events
     uint64_t told_serial;                // removals up to this serial need no further notice
     struct durable_metrics metrics;
-    uint64_t deletion_serial; // 0 unless it is one of the deleted_names
-    bool is_only_replayed;    // a refold has added it, and its live fold is empty
+    struct event_id passed_mark; // an active checkpoint of another node that is not waited for
+    uint64_t waited_ranking;     // the groups' ranking in which a hand-over did not come in time
+    uint64_t deletion_serial;    // 0 unless it is one of the deleted_names
+    bool is_only_replayed;       // a refold has added it, and its live fold is empty
     bool has_pinned_key;
     bool has_prefix; // it is in groups.by_prefix
     uint8_t prefix_length;
@@ -162,6 +163,29 @@ struct piece {
     uint32_t attempt;
 };
 
+enum handover_state {
+    HANDOVER_NEW,          // before the group's first turn
+    HANDOVER_AWAITING,     // for the last checkpoint of the previous coordinator
+    HANDOVER_COORDINATING, // only in this state the group delivers
+    HANDOVER_YIELDED,      // to the next coordinator, so it refuses requests
+};
+
+// The part of a hosting (handover.c).
+struct handover {
+    enum handover_state state;
+    struct instant until;            // the end of AWAITING and YIELDED
+    struct instant requested_at;     // of the last TAKE, SETTLE or PENDING
+    uint64_t ranking;                // the groups', when `is_foreign` was set
+    bool is_foreign;                 // another node ranks highest
+    bool is_active;                  // the mark for the next checkpoint
+    bool is_announced;               // the last durable checkpoint has that mark
+    bool has_asked;                  // for a checkpoint that changes the mark
+    bool has_news;                   // the fold may have tails that are not inherited
+    struct version_vector inherited; // the ids of the checkpoints whose tails are
+    struct instant inherited_at;
+    uint64_t tails_count; // that this group has written
+};
+
 struct hosting {
     struct list_node link;       // of the groups'
     struct list_node ready_link; // of those that have something to do in this turn
@@ -179,7 +203,7 @@ struct hosting {
     uint32_t in_flight;    // reads and appends
     struct timer timer;
     struct instant idle_since; // INSTANT_NEVER: somebody is attached
-    bool is_resting;           // nobody is, and it reads nothing: see HOST_REST_MS
+    struct handover handover;
 
     // reading
     struct session *session; // NULL: to be opened
@@ -216,8 +240,9 @@ struct hosting {
     uint32_t retry_removals_count; // being written, also for earlier generations
 
     // leases (holders.h)
-    bool has_leased;                // a TAKE, SETTLE or PENDING has come
-    struct tree holders;            // by number
+    bool has_leased;     // a TAKE, SETTLE or PENDING has come
+    struct tree holders; // by number
+    uint32_t holders_count;
     uint32_t passive_count;         // of the holders
     uint32_t named_count;           // of the passive holders
     struct list_node jobs;          // in the order of their arrival
@@ -248,7 +273,6 @@ struct groups {
     struct list_node ready;
     struct list_node changes;    // being written
     struct list_node lag_counts; // group_lag.c
-    uint32_t resting_count;      // of the hostings
     struct tree by_name;         // the hostings that have a group (group_removals.c)
     uint32_t by_name_count;
     uint64_t watches;       // insertions into that tree so far
@@ -256,6 +280,9 @@ struct groups {
     uint32_t holders_count; // of all hostings
     bool has_all_news;      // see groups_turn
     struct event_id branch; // likewise
+    const struct coordinators *coordinators;
+    uint64_t ranking;  // counts their changes, from 1
+    bool is_resigning; // see groups_resign
     struct survey survey;
     uint64_t parkings_heard;     // parked events that the log has brought in this run
     uint64_t removed_unfinished; // see groups_note_removed
@@ -395,6 +422,11 @@ void retries_close(struct hosting *hosting);
 // Replaces a block with one retry copy by a block with its original, under the copy's id.
 // ERR_MEMORY, or ERR_DENIED if the subscription does not want that event.
 int retry_unwrap(const struct hosting *hosting, struct block **block) MUST_CHECK;
+
+// --- group_tail.c ------------------------------------------------------------------------------
+
+// Appends the tail to the data of a checkpoint, if there is anything to say. ERR_MEMORY.
+int host_append_tail(struct hosting *hosting, struct buffer *data) MUST_CHECK;
 
 // --- group_gone.c ------------------------------------------------------------------------------
 

@@ -42,13 +42,20 @@ static uint64_t last_in_log(const struct hosting *hosting, uint16_t actor)
     return version_vector_get(store_port_vector(hosting->groups->service->port), actor);
 }
 
+// Other requests only apply to a lease that this node has made or inherited.
+static bool needs_open_events(const struct lease_job *job)
+{
+    enum settle_kind which = job->call->request.settle.which;
+    return which == SETTLE_EXTEND ||
+           (which != SETTLE_ACK && group_has_inherited(job->hosting->group));
+}
+
 // A node that has just started may coordinate before it has the events that its predecessor leased.
 bool settle_needs_log(const struct lease_job *job)
 {
     const struct request_settle *request = &job->call->request.settle;
-    bool keeps_events = request->which == SETTLE_ACK || request->which == SETTLE_EXTEND;
     struct bytes rest = request->leases;
-    while (keeps_events && rest.length > 0) {
+    while ((request->which == SETTLE_ACK || needs_open_events(job)) && rest.length > 0) {
         const struct lease_run run = take_run(&rest);
         if (is_current(job->hosting, &run) &&
             run.range.last > last_in_log(job->hosting, run.range.actor)) {
@@ -76,7 +83,7 @@ bool settle_needs_reader(const struct lease_job *job)
     const struct request_settle *request = &job->call->request.settle;
     struct hosting *hosting = job->hosting;
     struct bytes rest = request->leases;
-    while (request->which == SETTLE_EXTEND && rest.length > 0) {
+    while (needs_open_events(job) && rest.length > 0) {
         const struct lease_run run = take_run(&rest);
         if (is_current(hosting, &run) && run.range.last <= last_in_log(hosting, run.range.actor) &&
             has_unread(hosting->group, run.range)) {

@@ -12,6 +12,7 @@
 
 enum {
     READER_POLL_MS = 2,
+    RESTORED_WAIT_MS = 10000, // for the events of a restored holder
     BATCH_PATIENCE_MS = 1000, // then a named TAKE is answered with the events that it has
 };
 
@@ -53,6 +54,21 @@ static struct instant next_poll(const struct lease_job *job)
     struct instant begin = instant_reached(job->until, now) ? job->until : job->since;
     struct duration pause = {.ns = (now.ns - begin.ns) / 4 + duration_ms(READER_POLL_MS).ns};
     return instant_add(now, pause);
+}
+
+// An acknowledgement counts whoever has the event. Other requests need the inherited leases.
+static bool awaits_handover(const struct lease_job *job)
+{
+    const struct request *request = &job->call->request;
+    const struct hosting *hosting = job->hosting;
+    if ((request->kind == REQUEST_SETTLE && request->settle.which == SETTLE_ACK) ||
+        (request->kind == REQUEST_PENDING && request->pending.which == PENDING_ACK)) {
+        return false;
+    }
+    bool is_reading =
+        (!hosting->has_caught_up && !is_reader_blocked(hosting)) || retries_are_awaited(hosting);
+    return hosting->handover.state != HANDOVER_COORDINATING ||
+           (group_has_inherited(hosting->group) && is_reading && !is_out_of_patience(job));
 }
 
 // Without the news, the reader may have passed a reset that the group does not know yet.
@@ -238,10 +254,11 @@ static struct instant named_turn(struct holder *holder)
     return INSTANT_NEVER;
 }
 
-static void holder_turn(struct holder *holder)
+static struct instant holder_turn(struct holder *holder)
 {
+    const struct hosting *hosting = holder->hosting;
     if (holder->recipient.is_short) {
-        return; // the next turn detaches it
+        return INSTANT_NEVER; // the next turn detaches it
     }
     if (holder->state == HOLDER_WAITING && has_events(holder) && is_batch_complete(holder)) {
         group_stop_delivering(holder->hosting->group, holder->recipient.id);
@@ -250,9 +267,17 @@ static void holder_turn(struct holder *holder)
     if (holder->state == HOLDER_COLLECTING && holder->recipient.redeliveries == 0) {
         end_collecting(holder);
     }
-    if (holder->state == HOLDER_WORKING && holder_in_flight(holder) == 0) {
-        holder_release(holder);
+    if (holder->state != HOLDER_WORKING || holder_in_flight(holder) > 0) {
+        return INSTANT_NEVER;
     }
+    struct instant until =
+        instant_add(hosting->handover.inherited_at, duration_ms(RESTORED_WAIT_MS));
+    if (holder->is_restored && group_has_inherited(hosting->group) &&
+        !instant_reached(until, holder->groups->service->now)) {
+        return until;
+    }
+    holder_release(holder);
+    return INSTANT_NEVER;
 }
 
 // --- Places ------------------------------------------------------------------------------------
@@ -288,6 +313,7 @@ static int find_place(struct lease_job *job, struct reason *reason)
         if (err) {
             return err;
         }
+        holder->is_collector = is_named_take(job);
         groups_credit(&holder->recipient, is_named_take(job) ? TAKEN_BYTES_MAX : TAKE_BYTES);
     }
     seat_job(job, holder);
@@ -368,10 +394,11 @@ static struct instant wait_for_log(struct lease_job *job)
     return next_poll(job);
 }
 
+// A retry copy that is not read yet would seem to be done.
 static struct instant try_settle(struct lease_job *job)
 {
-    bool is_early =
-        settle_needs_log(job) || (settle_needs_reader(job) && !is_reader_blocked(job->hosting));
+    bool is_early = settle_needs_log(job) || retries_are_awaited(job->hosting) ||
+                    (settle_needs_reader(job) && !is_reader_blocked(job->hosting));
     if (is_early && !is_out_of_patience(job)) {
         return next_poll(job);
     }
@@ -455,13 +482,17 @@ void holders_submit(struct groups *groups, struct lease_job *job)
     list_append(&hosting->jobs, &job->link);
     hosting->has_leased = true;
     host_keep_open(hosting);
-    if (request->kind == REQUEST_SETTLE) {
-        (void)try_settle(job);
-    } else if (request->kind == REQUEST_PENDING && !job->is_early) {
-        (void)try_pending(job);
+    if (hosting->handover.state == HANDOVER_YIELDED) {
+        finish_job(job, WIRE_SHUTTING_DOWN, TEXT_MOVED);
     } else if (is_named_take(job) &&
                holder_admit_named(job, request->take.holder, &named, &reason)) {
         finish_job(job, WIRE_BUSY, reason.text);
+    } else if (awaits_handover(job)) {
+        return;
+    } else if (request->kind == REQUEST_SETTLE) {
+        (void)try_settle(job);
+    } else if (request->kind == REQUEST_PENDING && !job->is_early) {
+        (void)try_pending(job);
     } else if (is_first && !job->is_early) {
         (void)!find_place(job, &reason); // holders_turn tries again, and reports a failure
     }
@@ -491,11 +522,8 @@ struct instant holders_turn(struct hosting *hosting)
     while (node) {
         struct holder *holder = container_of(node, struct holder, by_number);
         node = node->next;
-        if (holder->state == HOLDER_NAMED) {
-            due = instant_earlier(due, named_turn(holder));
-        } else {
-            holder_turn(holder);
-        }
+        due = instant_earlier(due, holder->state == HOLDER_NAMED ? named_turn(holder)
+                                                                 : holder_turn(holder));
     }
     holders_watch_gone(hosting);
     // A job can finish another one, so the jobs move back one by one.
@@ -513,6 +541,8 @@ struct instant holders_turn(struct hosting *hosting)
         }
         if (job->is_early) {
             due = instant_earlier(due, wait_for_log(job));
+        } else if (awaits_handover(job)) {
+            due = instant_earlier(due, next_poll(job));
         } else if (job->call->request.kind == REQUEST_SETTLE) {
             due = instant_earlier(due, try_settle(job));
         } else if (job->call->request.kind == REQUEST_PENDING) {
@@ -524,17 +554,15 @@ struct instant holders_turn(struct hosting *hosting)
     return due;
 }
 
-void holders_give_up(struct hosting *hosting)
+// A PENDING that reads its events has been applied already, so it is answered here.
+void holders_refuse_jobs(struct hosting *hosting)
 {
-    struct tree_node *node = hosting->holders.first;
-    while (node) {
-        struct holder *holder = container_of(node, struct holder, by_number);
-        node = node->next;
-        if (!holder->job) {
-            holder_release(holder);
+    LIST_FOR_EACH(&hosting->jobs, link)
+    {
+        struct lease_job *job = container_of(link, struct lease_job, link);
+        if (!job->holder || !job->holder->recipient.is_passive) {
+            holders_cancel(job);
+            lease_job_finish(job, hosting->groups, WIRE_SHUTTING_DOWN, TEXT_MOVED);
         }
     }
-    reader_note(hosting);
-    group_flush(hosting->group);
-    host_mark(hosting);
 }

@@ -47,6 +47,7 @@ static void holder_free(struct holder *holder)
     holder_drop_deliveries(holder);
     tree_remove(&holder->hosting->holders, &holder->by_number);
     holder->groups->holders_count--;
+    holder->hosting->holders_count--;
     holder->hosting->passive_count -= holder->recipient.is_passive;
     holder->hosting->named_count -= holder->state == HOLDER_NAMED;
     free(holder);
@@ -76,11 +77,9 @@ static void end_holder(struct recipient *recipient, uint32_t reason, enum wire_e
 static const struct recipient_ops HOLDER_OPS = {.say = keep_delivery, .ended = end_holder};
 
 // The holder is passive if `events_max` is 0.
-int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max,
-               struct holder **holder_out, struct reason *reason)
+static int attach_holder(struct hosting *hosting, struct bytes client, uint64_t number,
+                         uint32_t events_max, struct holder **holder_out, struct reason *reason)
 {
-    struct hosting *hosting = job->hosting;
-    const struct request *request = &job->call->request;
     assert(!holder_find(hosting, number));
     if (hosting->groups->holders_count >= HOLDERS_MAX) {
         return reason_set(reason, ERR_BUSY,
@@ -92,7 +91,6 @@ int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max
     if (!holder) {
         return reason_set(reason, ERR_MEMORY, TEXT_NO_MEMORY);
     }
-    struct bytes client = request->kind == REQUEST_TAKE ? request->take.client : bytes_of(NULL, 0);
     int length =
         client.length < CONSUMER_CLIENT_BYTES_MAX ? (int)client.length : CONSUMER_CLIENT_BYTES_MAX;
     (void)snprintf(holder->client, sizeof holder->client, "lease%s%.*s", length > 0 ? " of " : "",
@@ -101,7 +99,7 @@ int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max
         .ops = &HOLDER_OPS,
         .client = bytes_of_text(holder->client),
         .in_flight_max = events_max > 0 ? events_max : 1,
-        .actor = job->actor,
+        .actor = node_actor(hosting->groups->service->node),
         .leaves_early = true,
         .is_holder = true,
         .is_passive = events_max == 0,
@@ -118,9 +116,36 @@ int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max
     list_init(&holder->deliveries);
     tree_insert(&hosting->holders, &holder->by_number);
     hosting->groups->holders_count++;
+    hosting->holders_count++;
     hosting->passive_count += holder->recipient.is_passive;
     *holder_out = holder;
     return 0;
+}
+
+int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max,
+               struct holder **holder_out, struct reason *reason)
+{
+    const struct request *request = &job->call->request;
+    struct bytes client = request->kind == REQUEST_TAKE ? request->take.client : bytes_of(NULL, 0);
+    int err = attach_holder(job->hosting, client, number, events_max, holder_out, reason);
+    if (err == 0) {
+        (*holder_out)->recipient.actor = job->actor;
+    }
+    return err;
+}
+
+struct holder *holder_restore(struct hosting *hosting, uint64_t number)
+{
+    struct holder *holder = holder_find(hosting, number);
+    if (!holder && attach_holder(hosting, bytes_of(NULL, 0), number, 1, &holder, NULL) == 0) {
+        group_stop_delivering(hosting->group, holder->recipient.id);
+        holder->state = HOLDER_WORKING;
+    }
+    if (!holder || holder->state != HOLDER_WORKING || holder->recipient.is_passive) {
+        return NULL;
+    }
+    holder->is_restored = hosting->has_leased = true;
+    return holder;
 }
 
 void holder_release(struct holder *holder)
@@ -190,6 +215,26 @@ int holder_get_named(const struct lease_job *job, struct bytes name, struct hold
     holder->seen_at = hosting->groups->service->now;
     *holder_out = holder;
     return 0;
+}
+
+struct holder *holder_restore_named(struct hosting *hosting, struct bytes name)
+{
+    uint64_t number = hash64_keyed(name, NAMED_HASH_KEY);
+    struct holder *holder = holder_find(hosting, number);
+    if (holder) {
+        return holder->state == HOLDER_NAMED ? holder : NULL;
+    }
+    if (!hosting->definition.is_numbered || hosting->definition.key != GROUP_KEY_NONE ||
+        hosting->named_count >= NAMED_HOLDERS_MAX ||
+        attach_holder(hosting, bytes_of(NULL, 0), number, 0, &holder, NULL)) {
+        return NULL;
+    }
+    holder->state = HOLDER_NAMED;
+    holder->seen_at = hosting->groups->service->now;
+    hosting->named_count++;
+    hosting->has_leased = true;
+    set_name(holder, name);
+    return holder;
 }
 
 // Returns the named holder without events whose last request is the oldest, or NULL.

@@ -13,6 +13,7 @@ enum {
     NAMED_HOLDER_IDLE_MS = 2 * TAKE_WAIT_MS_MAX, // then a named holder without events leaves
 };
 
+#define TEXT_MOVED "the subscription moved to another node, or was reset: try again"
 #define TEXT_HOLDER_IN_USE "another worker has a name with the same hash: choose another name"
 
 // A request at the coordinator. Its owner fills in the first part, and frees `runs`.
@@ -51,6 +52,10 @@ struct holder {
     struct list_node deliveries; // ASSIGNED letters
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
     struct instant seen_at; // NAMED: of its last request
+    bool is_collector;      // its events move to a named holder with the answer
+    bool is_restored;       // from a tail, so the reader may still bring its events
+    uint64_t tail_serial;   // NAMED: the last tail that names it, and its index there
+    uint32_t tail_index;
     uint8_t name_length;
     uint8_t name[LEASE_HOLDER_NAME_BYTES_MAX];
 };
@@ -68,8 +73,8 @@ void holders_cancel(struct lease_job *job);
 // when it must be called again.
 struct instant holders_turn(struct hosting *hosting);
 
-// Ends the leases of a group that another node coordinates now, and asks for a checkpoint.
-void holders_give_up(struct hosting *hosting);
+// Finishes the jobs of a group that is handed over, so that they are made again.
+void holders_refuse_jobs(struct hosting *hosting);
 
 // --- holder_settles.c --------------------------------------------------------------------------
 
@@ -118,6 +123,11 @@ int holder_get_named(const struct lease_job *job, struct bytes name, struct hold
 // The same within NAMED_HOLDERS_MAX. To make room, it may release named holders without events.
 int holder_admit_named(const struct lease_job *job, struct bytes name, struct holder **holder_out,
                        struct reason *reason) MUST_CHECK;
+
+// Find or attach the holder of an inherited lease, which gets no new events. Return NULL if there
+// is no place or no memory for it.
+struct holder *holder_restore(struct hosting *hosting, uint64_t number);
+struct holder *holder_restore_named(struct hosting *hosting, struct bytes name);
 
 // Detaches and frees the holder. Its events come again, and no failure is counted.
 void holder_release(struct holder *holder);

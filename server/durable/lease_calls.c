@@ -483,14 +483,6 @@ void lease_calls_move(struct attachments *attachments)
     {
         call_move(container_of(link, struct lease_call, link));
     }
-    LIST_FOR_EACH(&attachments->groups->hostings, link)
-    {
-        struct hosting *hosting = container_of(link, struct hosting, link);
-        if (hosting->durable && hosting->has_leased &&
-            attachments_coordinator(attachments, durable_name(hosting->durable))) {
-            holders_give_up(hosting);
-        }
-    }
 }
 
 void lease_calls_close_link(struct peer_forwards *peer)

@@ -2,8 +2,6 @@
 
 #include "server/durable/holders.h"
 
-static const char TEXT_MOVED[] = "the subscription moved to another node, or was reset: try again";
-
 void lease_job_finish(struct lease_job *job, struct groups *groups, enum wire_error error,
                       const char *text)
 {

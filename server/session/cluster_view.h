@@ -29,10 +29,11 @@ struct cluster_view {
     atomic_uint members;                            // not retired, this one included
     atomic_uint format; // of the cluster (format.h); it rises only after it is durable here
 
-    // A stopping node sets `must_resign`, wakes the first loop, and waits until `is_leader` is
-    // false.
+    // A stopping node sets `must_resign`, wakes the first loop, and waits until `is_leader` and
+    // `is_coordinator` are false.
     atomic_bool must_resign;
     atomic_bool is_leader; // stays true until the next leader has the requests of the other nodes
+    atomic_bool is_coordinator; // stays true until the linked members have the last checkpoints
 
     // what loops want to be woken for
     atomic_uint stable_readers;  // subscriptions in stable order, or with marks of the frontier

@@ -5,6 +5,7 @@
 
 #include <assert.h>
 
+#include "proto/model/checkpoint_tail.h"
 #include "tests/fuzz/fuzz_target.h"
 
 static void check_position(struct bytes bytes)
@@ -28,6 +29,21 @@ static void check_position(struct bytes bytes)
     position_deinit(&position);
 }
 
+static void check_tail(struct bytes tail)
+{
+    struct tail_head head;
+    struct bytes runs = {0};
+    struct tail_run run;
+    (void)tail_open(tail, &head, &runs);
+    for (struct bytes before = runs; tail_next(&runs, &run); before = runs) {
+        struct buffer out = {0};
+        int err = tail_append(&run, &out);
+        assert(err == 0 && out.length == before.length - runs.length);
+        assert(memcmp(out.data + 1, before.data + 1, out.length - 1) == 0); // after the flags
+        buffer_deinit(&out);
+    }
+}
+
 static void check_event(const struct subscription_event *event, struct bytes data)
 {
     struct buffer out = {0};
@@ -37,6 +53,7 @@ static void check_event(const struct subscription_event *event, struct bytes dat
     buffer_deinit(&out);
     if (event->kind == SUBSCRIPTION_CHECKPOINT) {
         check_position(event->position);
+        check_tail(event->tail);
     }
 }
 
@@ -50,5 +67,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
         assert(result == ERR_INVALID || result == ERR_VERSION);
     }
     check_position(bytes_of(data, length));
+    check_tail(bytes_of(data, length));
     return 0;
 }

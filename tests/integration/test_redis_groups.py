@@ -303,7 +303,7 @@ def group_is_a_subscription_that_skips_plain_events_and_survives_a_restart(folde
     shown = json.loads(server.weir("subscriptions", "show", "g@%2Fs", "--output", "json").stdout)
     expect_equal(shown["in_flight"], 2)
     client = Resp(server.restart().port)
-    expect_equal(read(client, "c", "/s"), [ids[0], ids[2]])
+    expect_equal(read(client, "c", "/s", after="0"), [ids[0], ids[2]])
 
 
 @test

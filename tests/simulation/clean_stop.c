@@ -13,6 +13,17 @@
 
 enum { DRAIN_MAX = 100000 };
 
+bool clean_stop_resign(struct machine *machine)
+{
+    struct cluster_view *view = &machine->node->view;
+    if (!atomic_exchange(&view->must_resign, true)) {
+        world_trace(machine->world, "resigns", machine->index, 0, 0);
+    }
+    machine->turn_wanted = true;
+    machine_want_turn(machine);
+    return !atomic_load(&view->is_leader) && !atomic_load(&view->is_coordinator);
+}
+
 void clean_stop_begin(struct machine *machine)
 {
     world_trace(machine->world, "stops", machine->index, 0, 0);

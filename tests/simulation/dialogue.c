@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "server/cluster/cluster_state.h"
+#include "server/durable/groups_state.h"
 #include "server/session/node.h"
 #include "tests/simulation/clean_stop.h"
 #include "tests/simulation/machine.h"
@@ -19,7 +21,8 @@ enum {
     START_MS = 20000,
     SPREAD_MS = 30,
     CHECKPOINT_MS = 1500,
-    FIT_MS = 12000, // a node that has started says for 10 s that it is behind
+    RECORDED_MS = 3000, // then a checkpoint has every lease and failure
+    FIT_MS = 12000,     // a node that has started says for 10 s that it is behind
     STOP_NS_MAX = 800000,
     SHOWN_BYTES_MAX = 130,
 };
@@ -59,7 +62,7 @@ void dialogue_spread(struct dialogue *dialogue)
 void dialogue_restart(struct dialogue *dialogue)
 {
     struct world *world = dialogue->world;
-    world_pass(world, CHECKPOINT_MS);
+    world_pass(world, RECORDED_MS);
     for (unsigned i = 0; i < 2; i++) {
         redis_connection_close(&dialogue->lines[i].connection);
     }
@@ -80,9 +83,85 @@ void dialogue_part_first_machine(struct dialogue *dialogue, bool is_parted)
     network_paths_changed(&world->network);
 }
 
+// While a node restarts, the client uses the others.
 static unsigned choose_machine(struct dialogue *dialogue)
 {
-    return dialogue_below(dialogue, dialogue->world->machines_count);
+    const struct world *world = dialogue->world;
+    unsigned index = dialogue_below(dialogue, world->machines_count);
+    return world->machines[index] == dialogue->restarting ? (index + 1) % world->machines_count
+                                                          : index;
+}
+
+static void stop_cleanly(struct dialogue *dialogue, struct machine *machine)
+{
+    struct world *world = dialogue->world;
+    for (unsigned i = 0; i < 2; i++) {
+        redis_connection_close(&dialogue->lines[i].connection);
+    }
+    for (unsigned ms = 0; !clean_stop_resign(machine) && dialogue_goes_on(dialogue); ms++) {
+        dialogue_require(dialogue, ms < CLEAN_STOP_RESIGN_MS,
+                         "is followed by a stop that cannot hand over its %s",
+                         atomic_load(&machine->node->view.is_leader) ? "lead" : "groups");
+        world_pass(world, 1);
+    }
+    clean_stop_begin(machine);
+    do {
+        world_pass(world, 1);
+    } while (dialogue_goes_on(dialogue) && !clean_stop_end(machine));
+}
+
+// Whether some node gives the machine that has started one of its groups.
+static bool is_handing_back(const struct world *world, const struct machine *started)
+{
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        const struct machine *machine = world->machines[i];
+        struct groups *groups = machine->service->cluster->groups;
+        LIST_FOR_EACH(&groups->hostings, link)
+        {
+            const struct hosting *hosting = container_of(link, struct hosting, link);
+            if (machine != started && hosting->handover.state == HANDOVER_YIELDED) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+// Returns false if that has not happened until then.
+static bool await_hand_back(struct dialogue *dialogue, const struct machine *started,
+                            struct instant until)
+{
+    struct world *world = dialogue->world;
+    while (dialogue_goes_on(dialogue) && !instant_reached(until, world->schedule.now)) {
+        if (is_handing_back(world, started)) {
+            return true;
+        }
+        (void)schedule_step(&world->schedule, until);
+    }
+    return false;
+}
+
+void dialogue_roll(struct dialogue *dialogue, void (*work)(void *context), void *context)
+{
+    struct world *world = dialogue->world;
+    struct machine *machine = world->machines[choose_machine(dialogue)];
+    const bool keeps_majority = world->machines_count > 2;
+    stop_cleanly(dialogue, machine);
+    dialogue->restarting = machine;
+    if (keeps_majority && dialogue_goes_on(dialogue)) {
+        work(context);
+    }
+    if (!dialogue_goes_on(dialogue)) {
+        return;
+    }
+    machine_start(machine);
+    if (await_hand_back(dialogue, machine, world_after_ms(world, CHECKPOINT_MS)) &&
+        keeps_majority) {
+        work(context);
+    }
+    dialogue->restarting = NULL;
+    world_pass(world, world->machines_count > 1 ? FIT_MS : CHECKPOINT_MS);
+    work(context);
 }
 
 // --- Judging -----------------------------------------------------------------------------------

@@ -33,6 +33,7 @@ struct dialogue {
     json_t *answer;     // NULL unless the body is one JSON value
 
     struct dialogue_line lines[2];
+    const struct machine *restarting; // it gets no requests; or NULL
 };
 
 // Holds the dialogue of a world whose machines have not started. A wrong answer is a violation.
@@ -74,6 +75,10 @@ void dialogue_restart(struct dialogue *dialogue);
 
 // Blocks or opens the paths between the first machine and the others.
 void dialogue_part_first_machine(struct dialogue *dialogue, bool is_parted);
+
+// Stops a node as an operator does, and starts it again. Calls `work` up to three times, right
+// after the subscriptions have changed their coordinator.
+void dialogue_roll(struct dialogue *dialogue, void (*work)(void *context), void *context);
 
 // Fails the run unless the last answer is right. The text says what is wrong with it.
 void dialogue_require(struct dialogue *dialogue, bool is_right, const char *format, ...)

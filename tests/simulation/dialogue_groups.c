@@ -2,7 +2,7 @@
 #include "tests/simulation/dialogue_streams.h"
 #include "tests/simulation/world_run.h"
 
-enum { COMMAND_MS = 100, LOOKS_PER_CLAIM = 10 };
+enum { COMMAND_MS = 100, LOOKS_PER_CLAIM = 10, CHANGE_SLACK_MS = 2 };
 
 // The subject of one command.
 struct turn {
@@ -123,18 +123,6 @@ static void manage(const struct turn *turn)
     }
     dialogue_command(dialogue);
     dialogue_spread(dialogue);
-}
-
-void groups_forget_pending(struct model_key *key)
-{
-    for (struct model_group *group = key->groups; group < key->groups + MODEL_GROUPS; group++) {
-        memset(group->has_worker, 0, sizeof group->has_worker);
-        for (unsigned i = 0; i < key->count; i++) {
-            if (group->deliveries[i].state == ENTRY_PENDING) {
-                group->deliveries[i] = (struct model_delivery){ENTRY_NEW};
-            }
-        }
-    }
 }
 
 // --- Reading and finishing ---------------------------------------------------------------------
@@ -464,5 +452,47 @@ void groups_step(struct model_streams *model, struct model_key *key)
         dialogue_begin(dialogue, "XPENDING %s g%u", key->name, turn.group_index);
         text_add(&dialogue->expected, "NOGROUP ");
         dialogue_command(dialogue);
+    }
+}
+
+// --- Restarts ----------------------------------------------------------------------------------
+
+// Pending entries survive a change of the coordinator, with their times to a millisecond or two.
+// A worker without entries may or may not, so it is deleted.
+static void check_group_after_change(struct turn *turn)
+{
+    const struct summary summary = summarise(turn);
+    for (unsigned i = 0; i < turn->key->count; i++) {
+        if (is_in_state(turn, i, ENTRY_PENDING)) {
+            turn->group->deliveries[i].since_ms -= CHANGE_SLACK_MS;
+            turn->group->deliveries[i].until_ms += CHANGE_SLACK_MS;
+        }
+    }
+    read_new(turn);
+    date_deliveries(turn->model, turn->group_index);
+    for (unsigned worker = 0; worker < MODEL_WORKERS; worker++) {
+        if (summary.by_worker[worker] == 0 && worker != turn->worker) {
+            dialogue_begin(turn->dialogue, "XGROUP DELCONSUMER %s g%u w%u", turn->key->name,
+                           turn->group_index, worker);
+            text_add(&turn->dialogue->expected, "0 ");
+            dialogue_command(turn->dialogue);
+            turn->group->has_worker[worker] = false;
+        }
+    }
+    list_pending(turn);
+}
+
+void groups_check_after_change(void *context)
+{
+    struct model_streams *model = context;
+    struct turn turn = {.model = model, .dialogue = model->dialogue};
+    for (turn.key = model->keys; turn.key < model->keys + MODEL_KEYS; turn.key++) {
+        for (turn.group_index = 0; turn.group_index < MODEL_GROUPS; turn.group_index++) {
+            turn.group = &turn.key->groups[turn.group_index];
+            turn.worker = dialogue_below(turn.dialogue, MODEL_WORKERS);
+            if (turn.group->exists) {
+                check_group_after_change(&turn);
+            }
+        }
     }
 }

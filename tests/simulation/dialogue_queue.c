@@ -11,9 +11,9 @@
 #include "tests/simulation/world_run.h"
 
 enum {
-    JOBS_MAX = 4 * DIALOGUE_STEPS,
+    JOBS_MAX = 13 * DIALOGUE_STEPS,
     LIMIT_MAX = 5,
-    TICKETS_MAX = LIMIT_MAX * DIALOGUE_STEPS,
+    TICKETS_MAX = 4 * LIMIT_MAX * DIALOGUE_STEPS,
     KEYS = 3, // namespaces that the subscription wants
     MARGIN_MS = 40,
     SHORT_WAIT_MS = 1500,
@@ -22,6 +22,7 @@ enum {
     RECHECK_MS = 200, // a group learns within this time that an open event was removed
     KEEPER_MS = 4000, // for a checkpoint, and some rounds of the keeper
     LONG_WAIT_MS = 3600000,
+    LONG_DELAY_MS = 40000, // it outlasts a restart
 };
 
 struct job {
@@ -100,6 +101,7 @@ static void produce(struct queue *queue)
         struct job *job = &queue->jobs[queue->jobs_count];
         char data[16];
         job->key = dialogue_below(dialogue, KEYS + 1);
+        job->key += job->key == 0 && dialogue->restarting; // the first number needs all members
         snprintf(data, sizeof data, "%u", queue->jobs_count++);
         dialogue_begin(dialogue, "POST /events/%s/%u%s", job->key < KEYS ? "jobs" : "other",
                        job->key, job->key == 0 ? "?expect=any" : "");
@@ -191,16 +193,6 @@ static void remove_finished(struct queue *queue)
         dialogue_http(dialogue, "", bytes_of(NULL, 0));
         dialogue_require(dialogue, (dialogue->status == 200) != job->is_removed,
                          "has the status %u", dialogue->status);
-    }
-}
-
-static void restart(struct queue *queue)
-{
-    dialogue_restart(queue->dialogue);
-    for (struct job *job = queue->jobs; job < queue->jobs + queue->jobs_count; job++) {
-        if (job->state != JOB_DONE) {
-            clear_deliveries(job);
-        }
     }
 }
 
@@ -444,6 +436,7 @@ static void settle(struct queue *queue)
     struct dialogue *dialogue = queue->dialogue;
     enum settle_kind which = (enum settle_kind)dialogue_below(dialogue, 3);
     unsigned delay_ms = dialogue_chance(dialogue, 50) ? 0 : dialogue_below(dialogue, 1000);
+    delay_ms += dialogue_chance(dialogue, 15) ? dialogue_below(dialogue, LONG_DELAY_MS) : 0;
     unsigned back_max = dialogue_chance(dialogue, 70) ? 5 : 20;
     unsigned first =
         queue->tickets_count - 1 - dialogue_below(dialogue, MIN(queue->tickets_count, back_max));
@@ -490,6 +483,35 @@ static void settle_with_full_disk(struct queue *queue)
     check_saved(queue);
 }
 
+// A short lease may get another ack wait at the next coordinator, so the model lets it end. Long
+// leases, attempts and delays stay exactly as they are.
+static void end_short_leases(struct queue *queue)
+{
+    if (queue->ack_wait_ms == SHORT_WAIT_MS) {
+        world_pass(queue->dialogue->world, 2 * SHORT_WAIT_MS + MARGIN_MS);
+    }
+}
+
+static void work_after_change(void *context)
+{
+    struct queue *queue = context;
+    produce(queue);
+    catch_up(queue);
+    take(queue);
+    end_short_leases(queue);
+}
+
+static void restart(struct queue *queue, bool is_planned)
+{
+    end_short_leases(queue);
+    if (is_planned) {
+        dialogue_roll(queue->dialogue, work_after_change, queue);
+    } else {
+        dialogue_restart(queue->dialogue);
+        work_after_change(queue);
+    }
+}
+
 // Both sides of a partition change the subscription. In the end all nodes must list the same one.
 static void change_on_both_sides(struct dialogue *dialogue)
 {
@@ -528,8 +550,10 @@ static void take_step(struct queue *queue)
     } else if (kind < 90 &&
                dialogue->world->machines_count == 1) { // a cluster would move the group
         settle_with_full_disk(queue);
-    } else if (kind < 160) {
+    } else if (kind < 157) {
         settle(queue);
+    } else if (kind < 160) {
+        restart(queue, true);
     } else if (kind < 170) {
         take_again(queue);
     } else if (kind < 173) {
@@ -545,7 +569,7 @@ static void take_step(struct queue *queue)
     } else if (kind < 199) {
         reset(queue);
     } else {
-        restart(queue);
+        restart(queue, false);
     }
 }
 

@@ -421,7 +421,7 @@ static void take_step(struct model_streams *model)
 {
     struct dialogue *dialogue = model->dialogue;
     struct model_key *key = &model->keys[dialogue_chance(dialogue, 25)];
-    unsigned kind = dialogue_below(dialogue, 200);
+    unsigned kind = dialogue_below(dialogue, 203);
     if (kind < 110) {
         groups_step(model, key);
     } else if (kind < 150) {
@@ -438,10 +438,11 @@ static void take_step(struct model_streams *model)
         inspect(model, key);
     } else if (kind < 199) {
         delete_key(model, key);
+    } else if (kind > 199) {
+        dialogue_roll(dialogue, groups_check_after_change, model);
     } else {
         dialogue_restart(dialogue);
-        groups_forget_pending(&model->keys[0]);
-        groups_forget_pending(&model->keys[1]);
+        groups_check_after_change(model);
     }
 }
 

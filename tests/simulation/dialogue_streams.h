@@ -68,5 +68,5 @@ const struct model_entry *streams_wake(struct model_streams *model, struct model
 
 // Sends a random command about a group, and checks its reply.
 void groups_step(struct model_streams *model, struct model_key *key);
-// The nodes have restarted.
-void groups_forget_pending(struct model_key *key);
+// Reads from each group and lists its pending entries, after nodes have restarted.
+void groups_check_after_change(void *context);

@@ -19,6 +19,9 @@ static enum run_kind kind_for(enum planted plant)
     if (plant == PLANTED_NACK_ACKNOWLEDGES) {
         return RUN_PLAIN; // few short runs have workers
     }
+    if (plant == PLANTED_HANDOVER_UNAWAITED) {
+        return RUN_DIALOGUE;
+    }
     if (plant > PLANTED_FENCED_VOTES || plant == PLANTED_LEFTOVERS_STAY) {
         return RUN_FORGETTING;
     }

@@ -32,6 +32,7 @@ struct upkeep {
     struct happening next;
     struct machine *stopping; // NULL: none
     uint32_t stopping_life;
+    bool is_resigning;
     struct instant stops_by;
     struct happening stop;
     struct machine *full;
@@ -67,12 +68,29 @@ static bool is_well(const struct machine *machine)
 
 // --- Clean stops -------------------------------------------------------------------------------
 
+static void resign_or_stop(struct upkeep *upkeep)
+{
+    struct machine *machine = upkeep->stopping;
+    if (!machine_is_frozen(machine) &&
+        (clean_stop_resign(machine) ||
+         instant_reached(upkeep->stops_by, upkeep->world->schedule.now))) {
+        upkeep->is_resigning = false;
+        upkeep->stops_by = world_after_ms(upkeep->world, STOP_MS_MAX);
+        clean_stop_begin(machine);
+    }
+    set(upkeep, &upkeep->stop, POLL_MS);
+}
+
 static void on_stop(struct happening *happening)
 {
     struct upkeep *upkeep = container_of(happening, struct upkeep, stop);
     struct machine *machine = upkeep->stopping;
     struct world *world = upkeep->world;
     if (machine->is_up && machine->life == upkeep->stopping_life) {
+        if (upkeep->is_resigning) {
+            resign_or_stop(upkeep);
+            return;
+        }
         if (!clean_stop_end(machine)) {
             if (!instant_reached(upkeep->stops_by, world->schedule.now)) {
                 set(upkeep, happening, POLL_MS);
@@ -92,9 +110,9 @@ static void stop_one(struct upkeep *upkeep)
     if (!upkeep->stopping && is_well(machine) && machine != upkeep->leaving) {
         upkeep->stopping = machine;
         upkeep->stopping_life = machine->life;
-        upkeep->stops_by = world_after_ms(upkeep->world, STOP_MS_MAX);
-        clean_stop_begin(machine);
-        set(upkeep, &upkeep->stop, POLL_MS);
+        upkeep->is_resigning = true;
+        upkeep->stops_by = world_after_ms(upkeep->world, CLEAN_STOP_RESIGN_MS);
+        resign_or_stop(upkeep);
     }
 }
 

@@ -397,6 +397,7 @@ unit_tests += {
       'group_pending',
       'group_model',
       'group_position',
+      'group_records',
     ],
     'sources': files('server/durable/core/group_fixture.c', 'server/durable/core/group_model.c'),
   },

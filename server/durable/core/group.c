@@ -14,8 +14,6 @@
 
 #include "server/durable/core/group_state.h"
 
-static const struct instant BEFORE_ALL = {.ns = INT64_MIN};
-
 static void configure(struct group *group, const struct subscription_definition *definition)
 {
     assert(definition->concurrency >= 1 && definition->ack_wait_ms >= 1);
@@ -60,6 +58,8 @@ int group_new(const struct group_config *config, struct group **group_out)
     group->park_after = BEFORE_ALL;
     group->checkpoint_not_before = BEFORE_ALL;
     group->many_not_before = BEFORE_ALL;
+    group->records_not_before = BEFORE_ALL;
+    group->records_due = INSTANT_NEVER;
     int err = set_done(group, config->done);
     if (err) {
         group_free(group);
@@ -85,6 +85,7 @@ void group_free(struct group *group)
         free(consumer);
     }
     clients_free(group);
+    records_free(group);
     pool_deinit(&group->segments_pool);
     pool_deinit(&group->lanes_pool);
     version_vector_deinit(&group->cursor);
@@ -148,7 +149,7 @@ int group_offer(struct group *group, const struct group_run *run)
         }
         at = segment ? segment_last(segment) + 1 : last + 1;
     }
-    return 0;
+    return group->inherited_count > 0 ? records_apply(group, run->actor, run->first, last) : 0;
 }
 
 bool group_has_waiting(struct group *group, uint16_t actor, uint64_t first, uint64_t last)
@@ -639,25 +640,17 @@ bool group_next_action(struct group *group, struct instant now, struct group_act
         *action_out = (struct group_action){.kind = GROUP_CHECKPOINT};
         return true;
     }
-    bool is_found = due_park(group, now, action_out) || deliver(group, now, action_out);
+    bool is_found =
+        due_park(group, now, action_out) || (!group->is_paused && deliver(group, now, action_out));
     if (!is_found && group->is_short && instant_reached(group->divide_after, now)) {
         group->is_short = false; // nothing is to be divided any more
     }
     return is_found;
 }
 
-bool group_remembers(const struct group *group)
+void group_pause(struct group *group, bool is_paused)
 {
-    const struct segment *segment = segment_of(group->segments.first);
-    bool is_any = false;
-    for (uint32_t i = 0; segment; i++) {
-        if (i == REMEMBERED_SEGMENTS_MAX) {
-            return false;
-        }
-        is_any |= segment->state != SEGMENT_DONE && (segment->failures > 0 || segment->is_suspect);
-        segment = segment_next(segment);
-    }
-    return is_any;
+    group->is_paused = is_paused;
 }
 
 const struct version_vector *group_read(const struct group *group)

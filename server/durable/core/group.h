@@ -271,8 +271,9 @@ void group_flush(struct group *group);
 // Asks for a checkpoint now, even if nothing was done since the last.
 void group_repeat_checkpoint(struct group *group, struct instant now);
 
-// Whether all that was done is in a checkpoint, or in one that is being written, and the reader has
-// not come far since.
+// Whether all that was done and all records are in a checkpoint, or in one that is being written.
+bool group_is_saved(const struct group *group);
+// The same, and the reader has not come far since.
 bool group_is_covered(const struct group *group);
 
 // Another coordinator's checkpoint has come: what is done there is not handed out here any more.
@@ -280,12 +281,49 @@ bool group_is_covered(const struct group *group);
 // events end at once. After ERR_MEMORY only a part is merged, so call it again.
 int group_merge(struct group *group, const struct position *done, struct instant now) MUST_CHECK;
 
-// Whether it knows of attempts that have failed, or of events that are to come alone, and is small:
-// then it is worth being kept while it has no consumer.
-bool group_remembers(const struct group *group);
-
 // Aborts unless what is always true of a group is so. For tests: it looks at every segment.
 void group_check(const struct group *group);
+
+// --- Hand-over ---------------------------------------------------------------------------------
+
+// The state of events that are not done, as the next coordinator needs it.
+struct group_record {
+    struct event_id first;
+    uint32_t count;
+    uint32_t attempts;
+    uint32_t failures;
+    uint8_t ending;     // enum tail_ending
+    bool is_retry;      // see group_offer_retry
+    bool is_altered;    // inherited: it differs from its tail, so it must be written again
+    consumer_id holder; // 0: the events are not leased
+    struct instant due; // the end of the lease or delay
+};
+
+// Visits the records for a checkpoint, which count as written from then on. A result other than 0
+// ends the visits, and is returned if it is negative.
+typedef int group_record_visit(void *context, const struct group_record *record);
+int group_record_all(struct group *group, struct instant now, group_record_visit *visit,
+                     void *context) MUST_CHECK;
+
+// Asks for a checkpoint if failures or leases have lasted for a second. Call it when it is due.
+void group_look_at_records(struct group *group, struct instant now);
+struct instant group_records_due(const struct group *group);
+
+// Whether a lease or a failure may be in no checkpoint yet.
+bool group_has_unrecorded(const struct group *group);
+
+// Takes another coordinator's record, now or when its events are offered, unless they have got
+// further here. If its holder has left by then, they wait until `due`. ERR_MEMORY: say it again.
+int group_inherit(struct group *group, const struct group_record *run) MUST_CHECK;
+
+// Whether inherited records wait for the reader.
+bool group_has_inherited(const struct group *group);
+
+// Forgets the inherited records of retries. Call it when all copies have been offered.
+void group_forget_retries(struct group *group);
+
+// A paused group delivers nothing and ends no lease or delay. Its checkpoints have all leases.
+void group_pause(struct group *group, bool is_paused);
 
 // --- For status --------------------------------------------------------------------------------
 

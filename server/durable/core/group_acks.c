@@ -208,6 +208,9 @@ enum group_ack_result group_nack(struct group *group, consumer_id id,
 static void wait_again(struct group *group, struct segment *segment, struct instant now)
 {
     segment->due = instant_add(now, group->ack_wait);
+    if (segment->consumer->is_holder) {
+        segment_note_change(group, segment, now);
+    }
     list_remove(&segment->by_time);
     list_append(&group->in_flight, &segment->by_time);
 }

@@ -20,9 +20,34 @@ static struct segment *in_flight_first(const struct group *group)
     return is_empty ? NULL : container_of(group->in_flight.next, struct segment, by_time);
 }
 
+// Events in flight are in no tree by their `place`, so that node is free for sorting them.
+static void sort_in_flight(struct group *group)
+{
+    struct tree sorted = {0};
+    uint64_t serial = 0;
+    LIST_FOR_EACH(&group->in_flight, link)
+    {
+        struct segment *segment = container_of(link, struct segment, by_time);
+        segment->place = (struct tree_node){.high = instant_number(segment->due), .low = serial++};
+        tree_insert(&sorted, &segment->place);
+    }
+    for (struct tree_node *node = sorted.first; node; node = node->next) {
+        struct segment *segment = container_of(node, struct segment, place);
+        list_remove(&segment->by_time);
+        list_append(&group->in_flight, &segment->by_time);
+    }
+    group->is_in_flight_unsorted = false;
+}
+
 void due_look(struct group *group, struct instant now)
 {
     struct segment *segment;
+    if (group->is_paused) {
+        return;
+    }
+    if (group->is_in_flight_unsorted) {
+        sort_in_flight(group);
+    }
     clients_look(group, now);
     while ((segment = in_flight_first(group)) != NULL && instant_reached(segment->due, now)) {
         struct consumer *consumer = segment->consumer;
@@ -127,7 +152,7 @@ static bool has_finished_many(const struct group *group)
 static struct instant checkpoint_due(const struct group *group)
 {
     bool is_far = has_passed_far(group);
-    if (group->is_covering || (group->uncovered == 0 && !is_far)) {
+    if (group->is_covering || (group->uncovered == 0 && !is_far && !group->has_stale_records)) {
         return INSTANT_NEVER;
     }
     struct instant due = instant_add(group->uncovered_since, group->checkpoint_after);
@@ -138,6 +163,8 @@ static struct instant checkpoint_due(const struct group *group)
     if (has_finished_many(group)) {
         due = instant_earlier(due, group->many_not_before);
     }
+    due = group->has_stale_records ? BEFORE_ALL : due;
+    due = due.ns > group->records_not_before.ns ? due : group->records_not_before;
     return due.ns > not_before.ns ? due : not_before;
 }
 
@@ -150,6 +177,9 @@ bool due_checkpoint(struct group *group, struct instant now)
     group->is_flushing = false;
     group->many_not_before = instant_add(now, duration_ms(CHECKPOINTS_APART_MS));
     group->covering = group->uncovered;
+    group->is_covering_records = group_has_unrecorded(group);
+    group->has_stale_records = false;
+    group->records_due = INSTANT_NEVER;
     group->covering_passed = group->passed;
     group->uncovered = 0;
     group->passed = 0;
@@ -166,6 +196,7 @@ void group_checkpointed(struct group *group, bool is_durable, struct instant now
     if (!is_durable) {
         group->uncovered += group->covering;
         group->passed += group->covering_passed;
+        group->has_stale_records |= group->is_covering_records;
         group->is_flushing = true;
         group->checkpoint_not_before = instant_add(now, group->checkpoint_after);
     }
@@ -173,14 +204,25 @@ void group_checkpointed(struct group *group, bool is_durable, struct instant now
     group->covering_passed = 0;
 }
 
+bool group_has_unrecorded(const struct group *group)
+{
+    return group->has_stale_records || group->records_due.ns != INSTANT_NEVER.ns;
+}
+
+bool group_is_saved(const struct group *group)
+{
+    return group->uncovered == 0 && !group_has_unrecorded(group);
+}
+
 bool group_is_covered(const struct group *group)
 {
-    return group->uncovered == 0 && group->passed < PASSED_LET_GO_MAX;
+    return group_is_saved(group) && group->passed < PASSED_LET_GO_MAX;
 }
 
 void due_flush(struct group *group)
 {
-    group->is_flushing = !group_is_covered(group);
+    group->is_flushing =
+        group->uncovered > 0 || group->has_stale_records || group->passed >= PASSED_LET_GO_MAX;
 }
 
 void group_flush(struct group *group)
@@ -200,11 +242,13 @@ struct instant group_deadline(const struct group *group)
     struct instant due = checkpoint_due(group);
     const struct segment *silent = in_flight_first(group);
     const struct segment *delayed = delayed_first(group);
-    due = instant_earlier(due, consumers_deadline(group));
-    if (silent) {
-        due = instant_earlier(due, silent->due);
+    if (!group->is_paused) {
+        due = instant_earlier(due, consumers_deadline(group));
     }
-    if (delayed) {
+    if (silent && !group->is_paused) {
+        due = group->is_in_flight_unsorted ? BEFORE_ALL : instant_earlier(due, silent->due);
+    }
+    if (delayed && !group->is_paused) {
         due = instant_earlier(due, delayed->due);
     }
     if (may_park(group)) {

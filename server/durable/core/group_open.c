@@ -8,6 +8,7 @@
 // segment. Above it, done segments are kept until the cursor has come; those that touch become one.
 
 #include "proto/base/planted.h"
+#include "proto/model/checkpoint_tail.h"
 #include "server/durable/core/group_state.h"
 
 #include <stdlib.h>
@@ -271,6 +272,9 @@ void segment_hand_out(struct group *group, struct segment *segment, struct consu
     segment->turn = group->turn;
     segment->due = instant_add(now, group->ack_wait);
     segment->is_worked = segment->is_claimed = false;
+    if (consumer->is_holder || segment->is_recorded) {
+        segment_note_change(group, segment, now);
+    }
     list_append(&consumer->in_flight, &segment->list);
     list_append(&group->in_flight, &segment->by_time);
     consumer->in_flight_count += (uint32_t)segment->count;
@@ -368,6 +372,10 @@ void segment_again(struct group *group, struct segment *segment, const struct en
     set_suspect(group, segment, ending->is_suspect);
     segment->has_failed = ending->is_failure || ending->had_failed;
     segment->failures += ending->is_failure;
+    if (segment->is_recorded || segment->failures > 0 || segment->is_suspect ||
+        !instant_reached(ending->due, now)) {
+        segment_note_change(group, segment, now);
+    }
     bool is_refused_last = ending->ended == ENDED_REFUSED && is_to_park(group, segment);
     if (is_refused_last || instant_reached(ending->due, now)) {
         segment_return(group, segment);
@@ -375,6 +383,45 @@ void segment_again(struct group *group, struct segment *segment, const struct en
         segment_delay(group, segment,
                       IS_PLANTED(PLANTED_REDELIVERY_FORGOTTEN) ? INSTANT_NEVER : ending->due);
     }
+}
+
+static void restore_lease(struct group *group, struct segment *segment, struct consumer *holder,
+                          struct instant due)
+{
+    const struct instant records_due = group->records_due;
+    segment_hand_out(group, segment, holder, (struct instant){.ns = due.ns - group->ack_wait.ns});
+    segment->is_claimed = true;
+    group->records_due = records_due;
+    group->is_in_flight_unsorted = true;
+    consumer_changed(group, holder);
+    if (holder->is_passive &&
+        event_number_compare(segment_number(segment), group->last_moved) > 0) {
+        group->last_moved = segment_number(segment);
+    }
+}
+
+void segment_restore(struct group *group, struct segment *segment,
+                     const struct group_record *record, struct consumer *holder)
+{
+    assert(segment->count == 1);
+    segment_leave_state(group, segment);
+    set_suspect(group, segment, (record->ending & TAIL_SUSPECT) != 0);
+    if (holder && (!segment->lane->owner || segment->lane->owner == holder)) {
+        restore_lease(group, segment, holder, record->due);
+    } else {
+        segment_delay(group, segment, record->due);
+    }
+    reason_unref(segment->reason);
+    segment->reason = NULL;
+    segment->attempts = record->attempts;
+    segment->failures = record->failures;
+    segment->has_failed = (record->ending & TAIL_FAILED) && record->failures > 0;
+    segment->ended = record->ending & TAIL_REFUSED  ? ENDED_REFUSED
+                     : record->ending & TAIL_SILENT ? ENDED_SILENT
+                                                    : ENDED_GONE;
+    segment->is_recorded = segment->is_inherited = true;
+    segment->is_changed = record->is_altered;
+    group->has_stale_records |= record->is_altered;
 }
 
 // --- Done --------------------------------------------------------------------------------------

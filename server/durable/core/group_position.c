@@ -67,6 +67,9 @@ int group_passed(struct group *group, const struct version_vector *cursor)
             return err;
         }
         group->passed += entry.counter - before;
+        if (group->inherited_count > 0) {
+            records_drop(group, entry.actor, before + 1, entry.counter);
+        }
         if (group->done_segments > 0) {
             segments_cover(group, entry.actor, before + 1, entry.counter);
         }

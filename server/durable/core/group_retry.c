@@ -37,7 +37,8 @@ int group_offer_retry(struct group *group, const struct group_run *run, bool is_
     struct segment *known = segment_find(group, run->actor, run->first, run->first);
     struct lane *lane;
     assert(!known || known->state == SEGMENT_DONE);
-    if (pool_reserve(&group->segments_pool, 2) || lane_get(group, run->key, &lane)) {
+    if (pool_reserve(&group->segments_pool, 2 + SEGMENTS_PER_RANGE) ||
+        lane_get(group, run->key, &lane)) {
         return ERR_MEMORY;
     }
     if (known) {
@@ -50,6 +51,8 @@ int group_offer_retry(struct group *group, const struct group_run *run, bool is_
         segment_leave_state(group, segment);
         segment_park(group, segment);
     }
+    int err = records_apply(group, run->actor, run->first, run->first);
+    assert(err == 0); // its segments are reserved
     return 0;
 }
 

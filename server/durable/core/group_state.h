@@ -3,7 +3,8 @@
 // group.c: what comes in, who attaches, and who gets what comes next; group_open.c: what is not
 // done, by id; group_keys.c: lanes, in which order is kept; group_clients.c: which consumers fail
 // together; group_acks.c: what consumers say; group_due.c: what time brings; group_position.c: what
-// is done; group_leases.c: holders; group_pending.c: events by time and number.
+// is done; group_leases.c: holders; group_pending.c: events by time and number;
+// group_records.c: what the next coordinator inherits.
 #pragma once
 
 #include <assert.h>
@@ -25,11 +26,11 @@ enum {
     MEMORY_RETRY_MS = 100,     // after a segment could not be divided
     PAUSE_FIRST_MS = 1000,     // after a failure without a word; twice as long after each other one
     PAUSE_MAX_MS = 60000,
-    ALONE_MS = 1000,                // at least: see group_clients.c
-    WORKS_ALONE_MAX_MS = 86400000,  // the same, of what a client says it works on
-    TRIAL_DOUBLINGS_MAX = 6,        // of the ack wait, before a silent consumer is tried again
-    REMEMBERED_SEGMENTS_MAX = 1024, // of a group without consumers
-    SEGMENTS_PER_RANGE = 3,         // that may have to be taken for one range that is done
+    ALONE_MS = 1000,               // at least: see group_clients.c
+    WORKS_ALONE_MAX_MS = 86400000, // the same, of what a client says it works on
+    TRIAL_DOUBLINGS_MAX = 6,       // of the ack wait, before a silent consumer is tried again
+    RECORD_AFTER_MS = 1000,        // then a failure or a lease goes into a checkpoint
+    SEGMENTS_PER_RANGE = 3,        // that may have to be taken for one range that is done
     // Runs that follow one another are joined to one segment up to so much: a segment costs as much
     // as many events. Its bytes are shared out evenly where it is divided, and its age is that of
     // its first event: so it stays small.
@@ -38,6 +39,8 @@ enum {
     JOINED_BYTES_MAX = 16384,
     JOINED_MS_MAX = 100,
 };
+
+#define BEFORE_ALL ((struct instant){.ns = INT64_MIN})
 
 // Why an event was handed out last and is not done: kept once for all that share it.
 struct group_reason {
@@ -104,6 +107,9 @@ struct segment {
     bool is_joined;         // of several runs
     bool is_retry;          // see group_offer_retry; it has one event, and is not done
     bool is_unwanted;       // a retry that is only to be parked
+    bool is_recorded;       // some checkpoint has a record of it, so all later ones need one
+    bool is_changed;        // since the last checkpoint
+    bool is_inherited;      // its state is that of a record, and another record may replace it
 };
 
 // Events between which order is kept: those of one key. Without a key there is one lane, and no
@@ -231,9 +237,19 @@ struct group {
     uint64_t covering; // by the checkpoint that is being written
     uint64_t covering_passed;
     bool is_covering;
+    bool is_covering_records;
     bool is_flushing;
     struct instant checkpoint_not_before;
     struct instant many_not_before; // no checkpoint because so many are done
+
+    bool is_paused;
+    bool is_in_flight_unsorted;        // inherited leases end at any time
+    struct instant records_due;        // then the changed segments are looked at
+    bool has_stale_records;            // they need a checkpoint
+    struct instant records_not_before; // no checkpoint but a flush, because the last was large
+    struct tree inherited;             // records of events that were not offered yet
+    uint32_t inherited_count;
+    uint32_t inherited_retries; // of them
 
     struct group_counts counts; // but what is of now
 };
@@ -290,6 +306,15 @@ static inline struct group_run segment_run(const struct segment *segment)
     };
 }
 
+static inline void segment_note_change(struct group *group, struct segment *segment,
+                                       struct instant now)
+{
+    segment->is_changed = true;
+    segment->is_inherited = false;
+    group->records_due =
+        instant_earlier(group->records_due, instant_add(now, duration_ms(RECORD_AFTER_MS)));
+}
+
 // The first segment that holds one of these events; NULL: none does. segment_in: the one after it.
 struct segment *segment_find(struct group *group, uint16_t actor, uint64_t first, uint64_t last);
 static inline struct segment *segment_in(struct segment *segment, uint16_t actor, uint64_t last)
@@ -317,6 +342,10 @@ void segment_again(struct group *group, struct segment *segment, const struct en
 // It waits, or is to come again or to be parked: the consumer has it after all.
 void segment_claim(struct group *group, struct segment *segment, struct consumer *consumer,
                    struct instant now);
+
+// Gives it the state of the record. `holder` is NULL if the record has none, or it has left.
+void segment_restore(struct group *group, struct segment *segment,
+                     const struct group_record *record, struct consumer *holder);
 
 // Waits now: as a new one, or as the end of the last that waits. The segment must be reserved.
 void segment_offer(struct group *group, struct lane *lane, const struct group_run *run);
@@ -385,6 +414,14 @@ struct instant clients_deadline(const struct group *group);
 // Of those who have a consumer that may take something, the one with the fewest events; of equals
 // the one that has waited longest. NULL: no client may take anything.
 struct group_client *client_with_fewest(const struct group *group);
+
+// --- group_records.c ---------------------------------------------------------------------------
+
+// Applies the inherited records of events that were just offered. ERR_MEMORY: a part.
+int records_apply(struct group *group, uint16_t actor, uint64_t first, uint64_t last) MUST_CHECK;
+// Forgets the inherited records of events that the reader has passed, but not those of retries.
+void records_drop(struct group *group, uint16_t actor, uint64_t first, uint64_t last);
+void records_free(struct group *group);
 
 // --- group_due.c -------------------------------------------------------------------------------
 

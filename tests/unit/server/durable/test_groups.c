@@ -87,16 +87,18 @@ START_TEST(a_group_writes_its_last_checkpoint_when_the_last_consumer_leaves)
 }
 END_TEST
 
-START_TEST(what_nobody_acknowledged_costs_no_checkpoint)
+START_TEST(unacknowledged_events_cost_a_checkpoint_only_when_they_fail)
 {
     struct taker taker;
     open_group(NULL);
     produce(&fixture, 10);
     taker_attach(&fixture, &taker, 100);
     uint64_t before = held(&fixture);
-    taker_deinit(&taker);
-    cluster_settle(&fixture);
+    cluster_pass_ms(&fixture, 5000);
     ck_assert_uint_eq(held(&fixture), before);
+    taker_deinit(&taker);
+    cluster_pass_ms(&fixture, 60000);
+    ck_assert_uint_eq(held(&fixture), before + 1);
     groups_close(&fixture);
 }
 END_TEST
@@ -406,7 +408,7 @@ static void park_after_two(struct subscription_definition *definition)
     definition->attempts = 2;
 }
 
-START_TEST(delays_and_attempts_are_kept_until_the_group_is_let_go)
+START_TEST(delays_and_attempts_outlast_the_group)
 {
     struct taker taker;
     open_group(park_after_two);
@@ -419,7 +421,7 @@ START_TEST(delays_and_attempts_are_kept_until_the_group_is_let_go)
         taker_attach(&fixture, &taker, 100);
         ck_assert_uint_eq(taker.count, 0);
         taker_deinit(&taker);
-        cluster_pass_ms(&fixture, 30000); // it reads no more then
+        cluster_pass_ms(&fixture, 30000); // the group is let go meanwhile
     }
     taker_attach(&fixture, &taker, 100);
     ck_assert_uint_eq(taker.events[0].attempt, 2);
@@ -430,15 +432,11 @@ START_TEST(delays_and_attempts_are_kept_until_the_group_is_let_go)
     struct group_row row = look(&fixture);
     ck_assert_uint_eq(row.counts.parked, 1);
     position_deinit(&row.position);
-    for (int i = 0; i < 3; i++) { // more often than attempts, and it is never parked
+    for (uint32_t count = 1; count <= 2; count++) { // the second event is parked after one more
         cluster_pass_ms(&fixture, 611000);
         taker_attach(&fixture, &taker, 100);
-        ck_assert_uint_eq(taker.count, 1);
-        ck_assert_uint_eq(taker.events[0].attempt, 1);
-        row = look(&fixture);
-        ck_assert_uint_eq(row.counts.delivered, 1); // all of these begin anew, too
-        ck_assert_uint_eq(row.counts.redelivered, 0);
-        position_deinit(&row.position);
+        ck_assert_uint_eq(taker.count, 2 - count);
+        ck_assert(taker.count == 0 || taker.events[0].attempt == 2);
         taker_deinit(&taker);
     }
     groups_close(&fixture);
@@ -766,7 +764,7 @@ int main(void)
     suite_add(suite, what_was_acknowledged_before_a_clean_stop_does_not_come_again);
     suite_add(suite, a_checkpoint_on_its_way_at_a_clean_stop_is_followed_by_the_last_one);
     suite_add(suite, a_group_writes_its_last_checkpoint_when_the_last_consumer_leaves);
-    suite_add(suite, what_nobody_acknowledged_costs_no_checkpoint);
+    suite_add(suite, unacknowledged_events_cost_a_checkpoint_only_when_they_fail);
     suite_add(suite, a_long_way_without_a_match_is_not_read_again);
     suite_add(suite, what_did_not_match_is_shown_as_passed);
     suite_add(suite, a_reset_while_a_checkpoint_is_on_its_way_begins_anew);
@@ -778,7 +776,7 @@ int main(void)
     suite_add(suite, its_lag_counts_what_it_wants);
     suite_add(suite, its_lag_is_the_age_of_the_oldest_event_that_is_not_done);
     suite_add(suite, it_says_who_its_consumers_are);
-    suite_add(suite, delays_and_attempts_are_kept_until_the_group_is_let_go);
+    suite_add(suite, delays_and_attempts_outlast_the_group);
     suite_add(suite, much_that_is_done_above_a_stuck_event_costs_little);
     suite_add(suite, what_cannot_be_read_for_a_while_costs_no_attempt);
     suite_add(suite, a_transient_one_writes_nothing_and_begins_again);

@@ -65,8 +65,8 @@ START_TEST(a_waiting_take_gets_a_new_event_at_once)
     EXPECT(answer(&first), "open");
     ask(&second, "a", 10, 5000);
     EXPECT(answer(&first), "busy");
+    base = held(&fixture);
     produce(&fixture, 1);
-    base = held(&fixture) - 1;
     EXPECT(answer(&second), "1 ");
 }
 END_TEST
@@ -149,7 +149,8 @@ START_TEST(an_answer_that_crosses_the_cancellation_goes_back)
     fixture.nodes[first.node].is_frozen = true;
     cluster_produce(&fixture, coordinator, 2, 10);
     cluster_settle(&fixture);
-    base = cluster_held(&fixture, coordinator, node_actor(fixture.nodes[coordinator].node)) - 2;
+    base = cluster_held(&fixture, coordinator, node_actor(fixture.nodes[coordinator].node)) -
+           3; // with the active checkpoint
     ck_assert_uint_eq(coordinated().counts.in_flight, 2);
     worker_close(&first);
     fixture.nodes[first.node].is_frozen = false;
@@ -255,7 +256,7 @@ START_TEST(only_removals_of_its_namespace_give_a_group_a_turn)
     begin_with_events(false, 3);
     produce_to(&fixture, "/other", bytes_of(NULL, 0), 1);
     EXPECT(take(&first, "a", 3), "1 2 3 ");
-    cluster_pass_ms(&fixture, 100);
+    cluster_pass_ms(&fixture, 1500); // the leases are recorded
     const struct hosting *hosting =
         durable_find(attachments_at(coordinator)->groups, bytes_of_text(GROUP_NAME))->hosting;
     remove_name("/other");
@@ -288,9 +289,12 @@ START_TEST(the_next_coordinator_accepts_leases)
         ck_assert_uint_lt(waited, 100);
         cluster_pass_ms(&fixture, 20);
     }
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(answer(&waiting), "open");
+    EXPECT(settle(&first, SETTLE_ACK, &first.leases[2], 1), "0");
+    cluster_pass_ms(&fixture, ACK_WAIT_MS + 100);
     ck_assert_uint_eq(attachments_at(first.node)->groups->holders_count, 0);
-    cluster_pass_ms(&fixture, ACK_WAIT_MS);
-    EXPECT(answer(&waiting), "3#2 ");
+    EXPECT(answer(&waiting), "4#2 ");
     worker_close(&waiting);
 }
 END_TEST
@@ -340,7 +344,8 @@ START_TEST(a_waiting_take_survives_its_coordinator)
     cluster_pass_ms(&fixture, 100);
     cluster_produce(&fixture, first.node, 1, 10);
     cluster_settle(&fixture);
-    base = cluster_held(&fixture, first.node, node_actor(fixture.nodes[first.node].node)) - 1;
+    base = cluster_held(&fixture, first.node, node_actor(fixture.nodes[first.node].node)) -
+           2; // with the active checkpoint
     EXPECT(answer(&first), "1 ");
 }
 END_TEST

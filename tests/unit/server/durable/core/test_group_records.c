@@ -1,0 +1,171 @@
+// A group records attempts, delays and leases, and another group goes on from these records.
+
+#include "tests/unit/server/durable/core/group_fixture.h"
+
+enum { HOLDER = 1, OTHER = 2, RECORDS_MAX = 8 };
+
+static struct group_fixture fixture;
+static struct group_record records[RECORDS_MAX];
+static size_t records_count;
+
+static void join_holder(uint32_t events)
+{
+    const struct group_consumer holder = {.id = HOLDER, .in_flight_max = events, .is_holder = true};
+    ck_assert_int_eq(group_join(fixture.group, &holder, fixture.now), 0);
+}
+
+static void setup(void)
+{
+    group_fixture_init(&fixture);
+    fixture.definition.attempts = 2;
+    group_begin(&fixture, "");
+    join_holder(4);
+    group_credit(fixture.group, HOLDER, MIB);
+    offer(&fixture, 1, 1, 5);
+    ck_assert_str_eq(group_does(&fixture), "1<1.1-4");
+    group_stop_delivering(fixture.group, HOLDER);
+}
+
+static void teardown(void)
+{
+    group_check(fixture.group);
+    group_fixture_deinit(&fixture);
+}
+
+static int keep_record(void *context, const struct group_record *record)
+{
+    if (records_count < RECORDS_MAX) {
+        records[records_count] = *record;
+    }
+    records_count++;
+    return 0;
+}
+
+static const char *look_and_do(void)
+{
+    group_look_at_records(fixture.group, fixture.now);
+    return group_does(&fixture);
+}
+
+static size_t record_all(void)
+{
+    records_count = 0;
+    ck_assert_int_eq(group_record_all(fixture.group, fixture.now, keep_record, NULL), 0);
+    return records_count;
+}
+
+static void inherit_all(void)
+{
+    for (size_t i = 0; i < records_count; i++) {
+        ck_assert_int_eq(group_inherit(fixture.group, &records[i]), 0);
+    }
+}
+
+// The next group has the same holder, and another consumer.
+static void hand_over(void)
+{
+    group_pause(fixture.group, true);
+    ck_assert_uint_le(record_all(), RECORDS_MAX);
+    group_begin(&fixture, "");
+    join_holder(1);
+    join(&fixture, OTHER, 10);
+    inherit_all();
+}
+
+START_TEST(a_lease_is_recorded_after_a_second_or_at_a_pause)
+{
+    ck_assert_uint_eq(record_all(), 0);
+    wait_ms(&fixture, 999);
+    ck_assert_str_eq(look_and_do(), "");
+    wait_ms(&fixture, 1);
+    ck_assert_str_eq(look_and_do(), "checkpoint");
+    ck_assert_uint_eq(record_all(), 1);
+    group_checkpointed(fixture.group, true, fixture.now);
+    ck_assert(group_is_covered(fixture.group));
+    ck_assert_int_eq(group_due_ms(&fixture), 29000);
+}
+END_TEST
+
+START_TEST(leases_delays_and_failures_go_on_in_the_next_group)
+{
+    ck_assert(nack(&fixture, HOLDER, 1, 1, 1, 5000, ""));
+    ck_assert(nack(&fixture, HOLDER, 1, 2, 2, 0, ""));
+    hand_over();
+    offer(&fixture, 1, 1, 5);
+    ck_assert(!group_has_inherited(fixture.group));
+    ck_assert_str_eq(group_does(&fixture), "2<1.2#2 2<1.5");
+    ck_assert_uint_eq(group_in_flight(fixture.group, HOLDER), 2);
+    ck_assert_int_eq(group_due_ms(&fixture), 5000);
+    ck_assert(nack(&fixture, OTHER, 1, 2, 2, 0, "again"));
+    ck_assert_str_eq(group_does(&fixture), "park:1.2#2(again)");
+    wait_ms(&fixture, 4999);
+    ck_assert_str_eq(group_does(&fixture), "");
+    wait_ms(&fixture, 1);
+    ck_assert_str_eq(group_does(&fixture), "2<1.1#2");
+}
+END_TEST
+
+START_TEST(records_are_passed_on_until_the_reader_has_passed_their_events)
+{
+    hand_over();
+    ck_assert_uint_eq(record_all(), 1);
+    ck_assert_uint_eq(records[0].count, 4);
+    passed(&fixture, 1, 4);
+    ck_assert_uint_eq(record_all(), 0);
+    ck_assert_str_eq(group_does(&fixture), "");
+}
+END_TEST
+
+START_TEST(an_older_record_does_not_undo_a_later_state)
+{
+    hand_over();
+    offer(&fixture, 1, 1, 4);
+    ck_assert(nack(&fixture, HOLDER, 1, 1, 4, 0, ""));
+    inherit_all();
+    ck_assert_uint_eq(group_in_flight(fixture.group, HOLDER), 0);
+    ck_assert_str_eq(group_does(&fixture), "2<1.1#2 2<1.2#2 2<1.3#2 2<1.4#2");
+}
+END_TEST
+
+START_TEST(inherited_leases_end_in_the_order_of_their_times)
+{
+    uint64_t counted;
+    wait_ms(&fixture, 10000);
+    const struct done_range first = {1, 1, 3};
+    ck_assert_int_eq(group_extend(fixture.group, HOLDER, &first, fixture.now, &counted), 0);
+    hand_over();
+    offer(&fixture, 1, 1, 4);
+    ck_assert_str_eq(group_does(&fixture), "");
+    wait_ms(&fixture, 20000);
+    ck_assert_str_eq(group_does(&fixture), "2<1.4#2");
+}
+END_TEST
+
+START_TEST(a_large_tail_is_written_less_often)
+{
+    enum { COUNT = 10000 };
+    for (uint64_t i = 0; i < COUNT; i++) {
+        const struct group_record record = {.first = {.counter = 10 + 2 * i, .actor = 1},
+                                            .count = 1};
+        ck_assert_int_eq(group_inherit(fixture.group, &record), 0);
+    }
+    ck_assert_uint_eq(record_all(), COUNT);
+    wait_ms(&fixture, 1999);
+    ck_assert_str_eq(look_and_do(), "");
+    wait_ms(&fixture, 1);
+    ck_assert_str_eq(look_and_do(), "checkpoint");
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("server/group_records");
+    suite_add_story(suite, a_lease_is_recorded_after_a_second_or_at_a_pause, setup, teardown);
+    suite_add_story(suite, leases_delays_and_failures_go_on_in_the_next_group, setup, teardown);
+    suite_add_story(suite, records_are_passed_on_until_the_reader_has_passed_their_events, setup,
+                    teardown);
+    suite_add_story(suite, an_older_record_does_not_undo_a_later_state, setup, teardown);
+    suite_add_story(suite, inherited_leases_end_in_the_order_of_their_times, setup, teardown);
+    suite_add_story(suite, a_large_tail_is_written_less_often, setup, teardown);
+    return check_main(suite);
+}
