@@ -49,6 +49,25 @@ static void wake_live(struct service *service)
     }
 }
 
+static void advance_all_subscriptions(struct service *service)
+{
+    LIST_FOR_EACH(&service->sessions, link)
+    {
+        struct session *session = container_of(link, struct session, link);
+        for (uint32_t i = 0; i < session->subscriptions_count; i++) {
+            subscription_advance(session->subscriptions[i]);
+        }
+    }
+}
+
+static void start_idle_readers(struct service *service)
+{
+    struct subscription *next;
+    while ((next = sleepers_take_next_reader(&service->sleepers)) != NULL) {
+        subscription_advance(next);
+    }
+}
+
 static void adopt_chunks(struct service *service)
 {
     uint64_t ordinal = store_port_ordinal(service->port);
@@ -68,7 +87,7 @@ static void adopt_chunks(struct service *service)
     }
     if (has_new_tails) {
         sleepers_wake_all(service);
-        subscriptions_adopt_tails(service);
+        advance_all_subscriptions(service);
     }
     sleepers_pass_blocks(service);
     waiters_check(service);
@@ -143,6 +162,7 @@ static void give_back_read(struct service *service, struct read *read)
         query_completed(read);
         break;
     case READ_OF_SUBSCRIPTION:
+        subscription_note_read_done(container_of(read, struct subscription, read));
         subscription_read_completed(read);
         break;
     case READ_OF_REDELIVERY:
@@ -275,6 +295,7 @@ static void run_turn(struct service *service, struct instant now)
     while ((read = store_port_take_read(service->port)) != NULL) {
         give_back_read(service, read);
     }
+    start_idle_readers(service);
     adopt_retirement(service);
     letters_deliver(service);
     numbered_answer_all(&numbered);

@@ -343,19 +343,6 @@ void cluster_nudge(struct node *node)
     }
 }
 
-static void move_consumers(struct cluster *cluster)
-{
-    struct replica_link links[LINKS_MAX];
-    uint32_t count = replica_links(cluster->replica, links);
-    enum fitness fitness[LINKS_MAX];
-    for (uint32_t i = 0; i < count; i++) {
-        fitness[i] = replica_fitness(cluster->replica, links[i].id);
-    }
-    attachments_turn(cluster->attachments, links, fitness, count,
-                     replica_fitness(cluster->replica, 0));
-    peers_flush_forwards(cluster);
-}
-
 static void tell_peers(struct cluster *cluster)
 {
     LIST_FOR_EACH(&cluster->peers, link)
@@ -417,7 +404,8 @@ void cluster_turn(struct cluster *cluster)
     cluster_run_leader(cluster);
     cluster_router_finish(cluster);
     cluster_publish_leading(cluster);
-    move_consumers(cluster);
+    cluster_move_consumers(cluster);
+    peers_flush_forwards(cluster);
     groups_turn(cluster->groups, cluster_has_all_news(cluster),
                 replica_own_branch(cluster->replica));
     attachments_hear_groups(cluster->attachments);

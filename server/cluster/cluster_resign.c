@@ -2,12 +2,10 @@
 // that no outcome is unknown. It judges no further request, and tells the replica the reason only
 // when the judged ones are answered. The others then fail as "not stored", and their nodes send
 // them to the next leader. A stopping node keeps its links until that leader is known: a request
-// that is on its way when a link ends has an unknown outcome. It also keeps them until the members
-// have the leases of its durable subscriptions.
+// that is on its way when a link ends has an unknown outcome.
 
 #include "server/cluster/cluster_series.h"
 #include "server/cluster/cluster_state.h"
-#include "server/durable/groups.h"
 #include "server/numbered/leader.h"
 #include "server/numbered/router.h"
 
@@ -82,43 +80,4 @@ void cluster_publish_leading(struct cluster *cluster)
         (router_has_open_requests(cluster->router) ||
          !instant_reached(series->linger_until, cluster->service->now) || lacks_successor);
     atomic_store(is_leader, leads || is_handing_over);
-}
-
-// Whether all linked members hold this node's events up to the last checkpoints of its groups.
-static bool is_handover_held(struct cluster *cluster)
-{
-    struct event_id *head = &cluster->handover_head;
-    if (head->actor == 0) {
-        head->actor = node_actor(cluster->node);
-        head->counter = version_vector_get(store_port_vector(cluster->service->port), head->actor);
-    }
-    struct replica_link links[LINKS_MAX];
-    uint32_t count = replica_links(cluster->replica, links);
-    for (uint32_t i = 0; i < count; i++) {
-        if (links[i].held && version_vector_get(links[i].held, head->actor) < head->counter) {
-            return false;
-        }
-    }
-    return true;
-}
-
-// Without links nobody can take over, and the last checkpoints are written at the very end.
-void cluster_resign_groups(struct cluster *cluster)
-{
-    struct cluster_view *view = &cluster->node->view;
-    bool has_links = cluster->peers_count > 0 && !cluster->is_over;
-    bool is_stopping = has_links && atomic_load(&view->must_resign);
-    bool was_coordinator = atomic_load_explicit(&view->is_coordinator, memory_order_relaxed);
-    if (is_stopping) {
-        groups_resign(cluster->groups);
-    }
-    bool is_coordinator = has_links && !groups_are_handed_over(cluster->groups);
-    if (is_coordinator) {
-        cluster->handover_head.actor = 0;
-    } else if (is_stopping && was_coordinator) {
-        is_coordinator = !is_handover_held(cluster);
-    }
-    if (is_coordinator != was_coordinator) {
-        atomic_store(&view->is_coordinator, is_coordinator);
-    }
 }

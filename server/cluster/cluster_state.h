@@ -323,7 +323,12 @@ void cluster_resign_if_due(struct cluster *cluster);
 // After cluster_router_finish: publishes whether a stopping node must still wait.
 void cluster_publish_leading(struct cluster *cluster);
 
-// After groups_turn: hands the groups of a stopping node over, and publishes the same for them.
+// --- cluster_groups.c --------------------------------------------------------------------------
+
+// Gives the attachments the links and their fitness.
+void cluster_move_consumers(struct cluster *cluster);
+
+// After groups_turn: hands the groups of a stopping node over, and publishes whether it must wait.
 void cluster_resign_groups(struct cluster *cluster);
 
 // In cluster_reply.c: gives the replica the commands to leave that have waited.

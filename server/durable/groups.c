@@ -29,37 +29,6 @@ int groups_new(struct service *service, struct groups **groups_out)
 
 // --- Names -------------------------------------------------------------------------------------
 
-static int compare_names(struct bytes a, struct bytes b)
-{
-    size_t length = a.length < b.length ? a.length : b.length;
-    int order = length > 0 ? memcmp(a.data, b.data, length) : 0;
-    return order != 0 ? order : (a.length > b.length) - (a.length < b.length);
-}
-
-// The place of the first name that is not below.
-static uint32_t place_of(const struct groups *groups, struct bytes name)
-{
-    uint32_t low = 0;
-    uint32_t high = groups->durables_count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (compare_names(durable_name(groups->durables[middle]), name) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
-}
-
-struct durable *durable_find(struct groups *groups, struct bytes name)
-{
-    uint32_t place = place_of(groups, name);
-    bool is_there =
-        place < groups->durables_count && bytes_equal(durable_name(groups->durables[place]), name);
-    return is_there ? groups->durables[place] : NULL;
-}
-
 static int make_room(struct groups *groups)
 {
     if (groups->durables_count < groups->durables_capacity) {
@@ -105,7 +74,7 @@ static int durable_add(struct groups *groups, struct bytes name, struct durable 
     list_init(&durable->metrics.link);
     durable->name_length = (uint32_t)name.length;
     memcpy(durable->name, name.data, name.length);
-    uint32_t place = place_of(groups, name);
+    uint32_t place = groups_place_of(groups, name);
     struct durable **at = groups->durables + place;
     memmove(at + 1, at, (groups->durables_count - place) * sizeof(struct durable *));
     *at = durable;
@@ -669,7 +638,7 @@ static uint64_t lag_ms_of(const struct hosting *hosting)
 
 int groups_look(struct groups *groups, struct bytes name, bool after, struct group_row *row_out)
 {
-    uint32_t place = place_of(groups, name);
+    uint32_t place = groups_place_of(groups, name);
     if (after && place < groups->durables_count &&
         bytes_equal(durable_name(groups->durables[place]), name)) {
         place++;

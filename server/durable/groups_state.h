@@ -318,8 +318,10 @@ void durable_note_event(struct durable *durable, const struct subscription_event
 void groups_forget_deleted(struct groups *groups);
 void durable_free(struct durable *durable);
 
-// --- groups.c ----------------------------------------------------------------------------------
+// --- group_names.c -----------------------------------------------------------------------------
 
+// Returns the place of the first name that is not below this one.
+uint32_t groups_place_of(const struct groups *groups, struct bytes name);
 struct durable *durable_find(struct groups *groups, struct bytes name); // NULL: none
 static inline struct bytes durable_name(const struct durable *durable)
 {

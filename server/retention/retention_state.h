@@ -171,7 +171,7 @@ struct retention {
     struct keeper_clock clock;
 };
 
-// --- retention.c ---------------------------------------------------------------------------------
+// --- retention_checks.c --------------------------------------------------------------------------
 
 // Returns 0 if this node may write policies now, or else the error, with a reason.
 enum wire_error retention_check_node(const struct retention *retention, struct reason *why_not);

@@ -268,15 +268,18 @@ void subscription_note_catch_up(struct subscription *subscription)
 
 void subscription_note_read_done(struct subscription *subscription)
 {
-    struct sleepers *sleepers = &subscription->session->service->sleepers;
-    struct list_node *link;
-    sleepers->reads_count -= subscription->sleeper.has_a_read;
+    subscription->session->service->sleepers.reads_count -= subscription->sleeper.has_a_read;
     subscription->sleeper.has_a_read = false;
-    while (sleepers->reads_count < IDLE_READS_MAX &&
-           (link = list_first(&sleepers->behind)) != NULL) {
-        list_remove(link);
-        subscription_advance(container_of(link, struct subscription, sleeper.behind_link));
+}
+
+struct subscription *sleepers_take_next_reader(struct sleepers *sleepers)
+{
+    struct list_node *link = list_first(&sleepers->behind);
+    if (!link || sleepers->reads_count >= IDLE_READS_MAX) {
+        return NULL;
     }
+    list_remove(link);
+    return container_of(link, struct subscription, sleeper.behind_link);
 }
 
 // --- New blocks --------------------------------------------------------------------------------

@@ -63,3 +63,6 @@ bool subscription_may_catch_up(struct subscription *subscription);
 // Call the first after such a read has begun, and the second when any read has come back.
 void subscription_note_catch_up(struct subscription *subscription);
 void subscription_note_read_done(struct subscription *subscription);
+
+// Returns the next subscription whose turn to read has come, for subscription_advance; or NULL.
+struct subscription *sleepers_take_next_reader(struct sleepers *sleepers);

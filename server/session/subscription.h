@@ -160,9 +160,6 @@ void subscription_check_rights(struct subscription *subscription);
 // Puts itself back if there may be more. May free the subscription.
 bool subscription_take(struct subscription *subscription, struct session_item *item_out);
 
-// Call after the service has adopted a new version of the sealed tails.
-void subscriptions_adopt_tails(struct service *service);
-
 // Aborts unless what is always true of them between turns is so. For tests.
 void subscriptions_check(const struct service *service);
 

@@ -220,7 +220,6 @@ void subscription_read_completed(struct read *read)
     struct subscription *subscription = container_of(read, struct subscription, read);
     struct session *session = subscription->session;
     subscription->is_reading = false;
-    subscription_note_read_done(subscription);
     switch (subscription->state) {
     case SUBSCRIPTION_STARTING:
         subscription_started(subscription);

@@ -7,17 +7,6 @@
 #include "server/session/session.h"
 #include "server/session/subscription.h"
 
-void subscriptions_adopt_tails(struct service *service)
-{
-    LIST_FOR_EACH(&service->sessions, link)
-    {
-        struct session *session = container_of(link, struct session, link);
-        for (uint32_t i = 0; i < session->subscriptions_count; i++) {
-            subscription_advance(session->subscriptions[i]);
-        }
-    }
-}
-
 static void read_from_cursor(struct subscription *subscription)
 {
     subscription->is_read_done = false;

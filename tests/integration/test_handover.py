@@ -92,6 +92,24 @@ def a_crash_forgets_only_the_last_seconds(folder):
 
 
 @test
+def retried_jobs_keep_their_leases_and_attempts(folder):
+    server = Server(folder)
+    ask(server, "PUT", "/subscriptions/s?namespace=/jobs&attempts=2&ack-wait=1h", status=201)
+    server.produce("/jobs", "delayed", "failed", "leased")
+    for _ in range(2):
+        for job in take(server, "limit=3"):
+            settle(server, "nack", job)
+    wait_until(lambda: len(server.events("-n", "/$weir/parked/s")) == 3, "all are parked")
+    server.weir("subscriptions", "retry", "s")
+    delayed, failed, leased = take(server, "limit=3&wait=10s")
+    settle(server, "nack", delayed, "delay=1h")
+    settle(server, "nack", failed)
+    settle(server.restart(), "ack", leased)
+    again = take(server, "limit=3")
+    expect_equal([(job["data"], job["attempt"]) for job in again], [(failed["data"], 2)])
+
+
+@test
 def a_stopping_coordinator_hands_over(folder):
     with Cluster(folder, 3) as cluster:
         cluster.wait_ready()

@@ -98,7 +98,7 @@ BLOCKING = """
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
 for job in weir.Weir(sys.argv[1]).work("mail", batch=2):
     print("working", flush=True)
-    time.sleep(300)
+    threading.Event().wait()
 """
 ASYNCIO = """
 async def main():
@@ -109,7 +109,7 @@ async def main():
 asyncio.run(main())
 """
 PRELUDE = """
-import asyncio, contextlib, signal, sys, time, weir
+import asyncio, contextlib, signal, sys, threading, weir
 signal.signal(signal.SIGINT, signal.default_int_handler)
 """
 

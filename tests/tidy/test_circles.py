@@ -42,7 +42,7 @@ class Source:
         definitions = DEFINITION.findall(re.sub(r"PRINTF_LIKE\(.*?\)", "", text))
         own = {name for _, name in definitions}
         self.public = {name for static, name in definitions if not static}
-        self.called = set(CALL.findall(text))
+        self.called = set(CALL.findall(text)) - own  # a static function hides another file's
         self.members_called = set(MEMBER_CALL.findall(text)) - LIBRARY_CALLBACKS
         self.registered = {pair for pair in REGISTERED.findall(text) if pair[1] in own}
         self.passed = {

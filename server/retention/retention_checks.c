@@ -1,0 +1,82 @@
+// What the parts of this folder share: whether the node may remove events, which members hold an
+// event, and the steps of a read.
+
+#include "replication/fitness.h"
+#include "server/retention/retention_state.h"
+
+void retention_read_step(struct retention *retention, struct retention_read *read)
+{
+    block_unref(read->read.block);
+    read->read.block = NULL;
+    service_read(retention->service, &read->read, READ_OF_RETENTION);
+}
+
+enum wire_error retention_check_node(const struct retention *retention, struct reason *why_not)
+{
+    struct node *node = retention->service->node;
+    if (retention->is_over) {
+        reason_set(why_not, 0, TEXT_NODE_STOPPING);
+        return WIRE_SHUTTING_DOWN;
+    }
+    if (!atomic_load(&node->view.may_produce)) {
+        cluster_why_not(node, why_not);
+        return WIRE_NOT_MEMBER;
+    }
+    if (atomic_load(&node->view.format) < FORMAT_NUMBERED) {
+        reason_set(why_not, 0,
+                   "nothing was removed: retention and removal need format 2; run `weir cluster "
+                   "upgrade`");
+        return WIRE_NEEDS_UPGRADE;
+    }
+    return 0;
+}
+
+enum wire_error retention_check_removal(const struct retention *retention, struct reason *why_not)
+{
+    enum wire_error error = retention_check_node(retention, why_not);
+    if (error || replica_own_branch(retention->replica).actor == 0) {
+        return error;
+    }
+    reason_set(why_not, 0,
+               "this node cannot remove events while it holds its forked branch, whose ids name "
+               "other events on the other nodes: restart it after `weir cluster rescue` has ended");
+    return WIRE_REFUSED; // a retry at another node could take another event with that id
+}
+
+void retention_refuse(struct retention *retention, struct call *call, enum wire_error error,
+                      const char *text)
+{
+    call_refuse(retention->service->node, call, error, text);
+}
+
+static bool is_reached(const struct replica_member *member, struct spreading_event event)
+{
+    return member->holds && version_vector_covers(member->holds, event.id) &&
+           !(event.is_removal && member->spares_events);
+}
+
+bool retention_is_spread(const struct retention *retention, struct spreading_event event)
+{
+    for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
+        struct replica_member member;
+        replica_member_at(retention->replica, i, &member);
+        if (member.is_connected && !is_reached(&member, event)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+uint16_t retention_next_unreached(const struct retention *retention, struct spreading_event event,
+                                  uint32_t *next)
+{
+    while (*next < replica_members_count(retention->replica)) {
+        struct replica_member member;
+        replica_member_at(retention->replica, (*next)++, &member);
+        if (!member.is_self && !member.is_series && member.state != MEMBER_GONE &&
+            !is_reached(&member, event)) {
+            return member.actor;
+        }
+    }
+    return 0;
+}
