@@ -49,6 +49,7 @@ integration_tests = {
   'http_produce': 120,
   'http_read': 120,
   'http_remove': 120,
+  'queue_restarts': 180,
   'retry': 240,
   'http_replies': 120,
   'http_workers': 180,
