@@ -33,7 +33,7 @@ static size_t holder_length(enum tail_holder kind)
     return LENGTHS[kind];
 }
 
-int tail_append(const struct tail_run *run, struct buffer *out)
+int tail_append(const struct recorded_run *run, struct buffer *out)
 {
     uint8_t encoded[RUN_LENGTH + sizeof run->holder];
     assert(run->count > 0 && run->ending <= TAIL_ENDINGS);
@@ -75,20 +75,20 @@ bool tail_open(struct bytes tail, struct tail_head *head_out, struct bytes *runs
     return true;
 }
 
-static bool is_sound(const struct tail_run *run)
+static bool is_sound(const struct recorded_run *run)
 {
     return run->first.actor != 0 && run->count > 0 && run->first.counter > 0 &&
            run->first.counter <= COUNTER_MAX - (run->count - 1U) &&
            run->name.length <= LEASE_HOLDER_NAME_BYTES_MAX;
 }
 
-bool tail_next(struct bytes *runs, struct tail_run *run_out)
+bool tail_next(struct bytes *runs, struct recorded_run *run_out)
 {
     if (runs->length < RUN_LENGTH) {
         return false;
     }
     const uint8_t *at = runs->data;
-    struct tail_run run = {
+    struct recorded_run run = {
         .first = event_id_decode_key(at + 1),
         .count = load_be16(at + 11),
         .ending = at[0] & TAIL_ENDINGS,

@@ -35,7 +35,7 @@ enum tail_holder {
 };
 
 // Events of one actor with consecutive counters and the same state.
-struct tail_run {
+struct recorded_run {
     struct event_id first;
     uint16_t count;
     uint8_t ending; // enum tail_ending
@@ -50,11 +50,11 @@ struct tail_run {
 
 // A tail is its head, the runs, and a call of tail_end with the tail's offset. ERR_MEMORY.
 int tail_begin(const struct tail_head *head, struct buffer *out) MUST_CHECK;
-int tail_append(const struct tail_run *run, struct buffer *out) MUST_CHECK;
+int tail_append(const struct recorded_run *run, struct buffer *out) MUST_CHECK;
 void tail_end(struct buffer *out, size_t offset);
 
 // Reads the bytes that follow a checkpoint's position. Returns false if they are not a tail.
 bool tail_open(struct bytes tail, struct tail_head *head_out, struct bytes *runs_out);
 
 // Returns false at the end, and at a run that is malformed. The name points into `runs`.
-bool tail_next(struct bytes *runs, struct tail_run *run_out);
+bool tail_next(struct bytes *runs, struct recorded_run *run_out);

@@ -203,6 +203,7 @@ static int join(struct hosting *hosting, const struct recipient *recipient)
         .client = recipient->client_number,
         .is_holder = recipient->is_holder,
         .is_passive = recipient->is_passive,
+        .is_restored = recipient->is_restored,
     };
     int err = group_join(hosting->group, &consumer, hosting->groups->service->now);
     if (err == 0 && recipient->credit > 0) {
@@ -507,7 +508,10 @@ void host_arm(struct hosting *hosting, struct instant jobs_due)
         due = instant_earlier(due, hosting->recheck.next);
     }
     if (hosting->idle_since.ns != INSTANT_NEVER.ns) {
-        due = instant_earlier(due, idle_until(hosting));
+        bool is_overdue = instant_reached(idle_until(hosting), service->now); // a write is missing
+        due =
+            instant_earlier(due, is_overdue ? instant_add(service->now, duration_ms(HOST_RETRY_MS))
+                                            : idle_until(hosting));
     }
     if (due.ns == INSTANT_NEVER.ns) {
         timer_clear(&service->timers, &hosting->timer);

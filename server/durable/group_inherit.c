@@ -18,7 +18,7 @@ struct tail_reader {
     uint32_t names_count;
 };
 
-static bool is_all_done(struct group *group, const struct tail_run *run)
+static bool is_all_done(struct group *group, const struct recorded_run *run)
 {
     const uint64_t last = run->first.counter + run->count - 1;
     struct done_range range = {run->first.actor, run->first.counter, last};
@@ -26,8 +26,8 @@ static bool is_all_done(struct group *group, const struct tail_run *run)
            range.last == last;
 }
 
-// Returns 0 if the holder has no place. Its events then wait for it without one.
-static consumer_id restore_holder(struct tail_reader *reader, const struct tail_run *run)
+// Returns 0 if the node has no room for the holder. Its events then wait for it without one.
+static consumer_id restore_holder(struct tail_reader *reader, const struct recorded_run *run)
 {
     struct holder *holder = NULL;
     if (run->holder_kind == TAIL_LEASE) {
@@ -51,7 +51,7 @@ static int64_t lease_grace_ms(const struct hosting *hosting)
                                                             : LEASE_GRACE_MS;
 }
 
-static int inherit_run(struct tail_reader *reader, const struct tail_run *run)
+static int inherit_run(struct tail_reader *reader, const struct recorded_run *run)
 {
     struct hosting *hosting = reader->hosting;
     int64_t left_ms = (int64_t)run->wait_ms - reader->age_ms;
@@ -65,11 +65,10 @@ static int inherit_run(struct tail_reader *reader, const struct tail_run *run)
     };
     if (run->holder_kind != TAIL_NOBODY && left_ms > -LEASE_FORGOTTEN_MS) {
         int64_t grace_ms = lease_grace_ms(hosting);
-        bool is_named = run->holder_kind != TAIL_LEASE;
         record.holder = left_ms > 0 ? restore_holder(reader, run) : 0;
+        record.is_pending = run->holder_kind != TAIL_LEASE;
         record.is_altered = grace_ms > 0 && left_ms < grace_ms;
-        // A named holder's event has no ack wait to speak of, so it must not wait without a holder.
-        left_ms = left_ms < grace_ms || (is_named && record.holder == 0) ? grace_ms : left_ms;
+        left_ms = left_ms < grace_ms ? grace_ms : left_ms;
     }
     if (run->holder_kind != TAIL_NOBODY) {
         record.ending = 0; // it was in flight, and its silence here is no failure
@@ -82,7 +81,7 @@ static int inherit_tail(struct hosting *hosting, struct bytes tail)
 {
     struct tail_head head;
     struct bytes runs;
-    struct tail_run run;
+    struct recorded_run run;
     if (!tail_open(tail, &head, &runs) || runs.length == 0) {
         return 0;
     }
@@ -109,11 +108,13 @@ int host_inherit(struct hosting *hosting)
     const uint16_t own = node_actor(hosting->groups->service->node);
     struct event_id id = {0};
     struct bytes tail;
+    bool has_new = false; // the later tails are taken again then, because they win against it
     while (subscription_fold_next_tail(hosting->durable->fold, &id, &tail)) {
-        if (version_vector_covers(&handover->inherited, id) ||
+        if ((!has_new && version_vector_covers(&handover->inherited, id)) ||
             (id.actor == own && handover->tails_count > 0)) {
             continue;
         }
+        has_new = true;
         if (inherit_tail(hosting, tail) ||
             version_vector_set(&handover->inherited, id.actor, id.counter)) {
             return ERR_MEMORY;

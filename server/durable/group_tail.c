@@ -24,7 +24,7 @@ static struct holder *holder_with(struct hosting *hosting, consumer_id id)
     return holder->is_collector ? NULL : holder;
 }
 
-static void name_holder(struct tail_writer *writer, struct holder *holder, struct tail_run *run)
+static void name_holder(struct tail_writer *writer, struct holder *holder, struct recorded_run *run)
 {
     if (holder->state != HOLDER_NAMED) {
         run->holder_kind = TAIL_LEASE;
@@ -59,7 +59,7 @@ static int write_record(void *context, const struct group_record *record)
         record->first.counter + record->count - 1 > branch.counter) {
         return 0;
     }
-    struct tail_run run = {
+    struct recorded_run run = {
         .first = record->first,
         .count = (uint16_t)record->count,
         .ending = record->ending,

@@ -93,6 +93,7 @@ struct recipient {
     bool leaves_early; // ends when the group begins anew, and may attach again: see rejoin
     bool is_holder;    // of leases (holders.h)
     bool is_passive;   // see group_consumer
+    bool is_restored;  // likewise
     int64_t credit;    // given and not spent; see groups_credit
 
     struct hosting *hosting; // NULL: not attached

@@ -1,5 +1,5 @@
-// The nodes agree on a hand-over through the checkpoints alone. A coordinator that has handed out
-// leases or counted failures marks its checkpoints as active. When another node ranks highest, it
+// The nodes agree on a hand-over through the checkpoints alone. A coordinator that has made
+// progress marks its checkpoints as active. When another node ranks highest, it
 // stops delivering, and writes all leases into a checkpoint without that mark. The next coordinator
 // waits for that checkpoint while it has a link to the writer.
 //
@@ -187,7 +187,7 @@ static void ask_for_mark(struct hosting *hosting)
 {
     struct handover *handover = &hosting->handover;
     bool is_wanted = handover->is_active
-                         ? !handover->is_announced && group_has_unrecorded(hosting->group)
+                         ? !handover->is_announced && !group_is_saved(hosting->group)
                          : handover->is_announced;
     if (is_wanted && !handover->has_asked && !hosting->checkpoint) {
         handover->has_asked = true;

@@ -164,6 +164,11 @@ static int settle_range(const struct lease_job *job, uint64_t number, struct don
     enum settle_kind which = job->call->request.settle.which;
     struct holder *holder = holder_find(job->hosting, number);
     enum group_lease state = group_lease(job->hosting->group, id_of(holder), range);
+    // After a crash, the worker may have got the event later than the inherited lease says.
+    if (state == GROUP_LEASE_INHERITED) {
+        state =
+            which == SETTLE_ACK || which == SETTLE_EXTEND ? GROUP_LEASE_FREE : GROUP_LEASE_OTHER;
+    }
     if (state == GROUP_LEASE_OTHER) {
         return LEASE_TAKEN_OVER;
     }

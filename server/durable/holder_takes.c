@@ -56,7 +56,7 @@ static struct instant next_poll(const struct lease_job *job)
     return instant_add(now, pause);
 }
 
-// An acknowledgement counts whoever has the event. Other requests need the inherited leases.
+// An acknowledgement counts whatever the group inherits. Other requests need the inherited leases.
 static bool awaits_handover(const struct lease_job *job)
 {
     const struct request *request = &job->call->request;
@@ -272,7 +272,7 @@ static struct instant holder_turn(struct holder *holder)
     }
     struct instant until =
         instant_add(hosting->handover.inherited_at, duration_ms(RESTORED_WAIT_MS));
-    if (holder->is_restored && group_has_inherited(hosting->group) &&
+    if (holder->recipient.is_restored && group_has_inherited(hosting->group) &&
         !instant_reached(until, holder->groups->service->now)) {
         return until;
     }

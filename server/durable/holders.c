@@ -76,8 +76,8 @@ static void end_holder(struct recipient *recipient, uint32_t reason, enum wire_e
 
 static const struct recipient_ops HOLDER_OPS = {.say = keep_delivery, .ended = end_holder};
 
-// The holder is passive if `events_max` is 0.
-static int attach_holder(struct hosting *hosting, struct bytes client, uint64_t number,
+// The holder is passive if `events_max` is 0. Without a job it is restored from a tail.
+static int attach_holder(struct hosting *hosting, const struct lease_job *job, uint64_t number,
                          uint32_t events_max, struct holder **holder_out, struct reason *reason)
 {
     assert(!holder_find(hosting, number));
@@ -91,6 +91,8 @@ static int attach_holder(struct hosting *hosting, struct bytes client, uint64_t 
     if (!holder) {
         return reason_set(reason, ERR_MEMORY, TEXT_NO_MEMORY);
     }
+    bool is_take = job && job->call->request.kind == REQUEST_TAKE;
+    struct bytes client = is_take ? job->call->request.take.client : bytes_of(NULL, 0);
     int length =
         client.length < CONSUMER_CLIENT_BYTES_MAX ? (int)client.length : CONSUMER_CLIENT_BYTES_MAX;
     (void)snprintf(holder->client, sizeof holder->client, "lease%s%.*s", length > 0 ? " of " : "",
@@ -99,10 +101,11 @@ static int attach_holder(struct hosting *hosting, struct bytes client, uint64_t 
         .ops = &HOLDER_OPS,
         .client = bytes_of_text(holder->client),
         .in_flight_max = events_max > 0 ? events_max : 1,
-        .actor = node_actor(hosting->groups->service->node),
+        .actor = job ? job->actor : node_actor(hosting->groups->service->node),
         .leaves_early = true,
         .is_holder = true,
         .is_passive = events_max == 0,
+        .is_restored = !job,
     };
     int err =
         groups_attach(hosting->groups, durable_name(hosting->durable), &holder->recipient, reason);
@@ -125,26 +128,20 @@ static int attach_holder(struct hosting *hosting, struct bytes client, uint64_t 
 int holder_new(const struct lease_job *job, uint64_t number, uint32_t events_max,
                struct holder **holder_out, struct reason *reason)
 {
-    const struct request *request = &job->call->request;
-    struct bytes client = request->kind == REQUEST_TAKE ? request->take.client : bytes_of(NULL, 0);
-    int err = attach_holder(job->hosting, client, number, events_max, holder_out, reason);
-    if (err == 0) {
-        (*holder_out)->recipient.actor = job->actor;
-    }
-    return err;
+    return attach_holder(job->hosting, job, number, events_max, holder_out, reason);
 }
 
 struct holder *holder_restore(struct hosting *hosting, uint64_t number)
 {
     struct holder *holder = holder_find(hosting, number);
-    if (!holder && attach_holder(hosting, bytes_of(NULL, 0), number, 1, &holder, NULL) == 0) {
+    if (!holder && attach_holder(hosting, NULL, number, 1, &holder, NULL) == 0) {
         group_stop_delivering(hosting->group, holder->recipient.id);
         holder->state = HOLDER_WORKING;
     }
     if (!holder || holder->state != HOLDER_WORKING || holder->recipient.is_passive) {
         return NULL;
     }
-    holder->is_restored = hosting->has_leased = true;
+    holder->recipient.is_restored = hosting->has_leased = true;
     return holder;
 }
 
@@ -226,7 +223,7 @@ struct holder *holder_restore_named(struct hosting *hosting, struct bytes name)
     }
     if (!hosting->definition.is_numbered || hosting->definition.key != GROUP_KEY_NONE ||
         hosting->named_count >= NAMED_HOLDERS_MAX ||
-        attach_holder(hosting, bytes_of(NULL, 0), number, 0, &holder, NULL)) {
+        attach_holder(hosting, NULL, number, 0, &holder, NULL)) {
         return NULL;
     }
     holder->state = HOLDER_NAMED;

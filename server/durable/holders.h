@@ -53,7 +53,6 @@ struct holder {
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
     struct instant seen_at; // NAMED: of its last request
     bool is_collector;      // its events move to a named holder with the answer
-    bool is_restored;       // from a tail, so the reader may still bring its events
     uint64_t tail_serial;   // NAMED: the last tail that names it, and its index there
     uint32_t tail_index;
     uint8_t name_length;

@@ -33,7 +33,7 @@ static void check_tail(struct bytes tail)
 {
     struct tail_head head;
     struct bytes runs = {0};
-    struct tail_run run;
+    struct recorded_run run;
     (void)tail_open(tail, &head, &runs);
     for (struct bytes before = runs; tail_next(&runs, &run); before = runs) {
         struct buffer out = {0};

@@ -55,7 +55,8 @@ class OpenJobs:
     def check(self, node):
         expect_equal(take(node), [], "the jobs of another worker")
         repeated = take(node, "request=mine")
-        expect_equal([(job["lease"], job["attempt"]) for job in repeated], [(self.leased["lease"], 2)])
+        leases = [(job["lease"], job["attempt"]) for job in repeated]
+        expect_equal(leases, [(self.leased["lease"], 2)])
         expect_equal(call(node, "XREADGROUP", "GROUP", "g", "eve", "STREAMS", "q", ">"), None)
         expect_equal(pending(node), self.pending)
 
@@ -155,7 +156,8 @@ class Feeder:
 
     def coordinators(self):
         names = ("python", "javascript", "g@%252Fwork")
-        return [ask(self.cluster[1], "GET", f"/subscriptions/{n}").json()["coordinator"] for n in names]
+        shown = [ask(self.cluster[1], "GET", f"/subscriptions/{name}").json() for name in names]
+        return [row["coordinator"] for row in shown]
 
 
 @slow_test

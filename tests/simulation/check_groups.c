@@ -42,10 +42,12 @@ static void check_bounds(const struct machine *machine, const struct hosting *ho
     struct world *world = machine->world;
     struct group_counts counts = group_counts(hosting->group);
     uint64_t in_flight_max = 0;
+    uint32_t admitted = 0; // by this coordinator
     LIST_FOR_EACH(&hosting->recipients, link)
     {
         in_flight_max += container_of(link, struct recipient, link)->in_flight_max;
         in_flight_max += HELD_BEFORE_MAX;
+        admitted += !container_of(link, struct recipient, link)->is_restored;
     }
     const struct held *offered = hosting->offering.held; // a block may be larger than all the room
     size_t held_bytes = hosting->held_bytes - (offered ? offered->bytes : 0);
@@ -56,7 +58,7 @@ static void check_bounds(const struct machine *machine, const struct hosting *ho
         what = "more events are in flight than its consumers asked for";
     } else if (held_bytes > HELD_BYTES_MAX + HELD_BYTES_SLACK) {
         what = "it holds more blocks than it may";
-    } else if (hosting->recipients_count > hosting->definition.concurrency) {
+    } else if (admitted > hosting->definition.concurrency) {
         what = "it has more consumers than it may";
     } else if (is_overdue(machine, hosting)) {
         what = "what was acknowledged is in no checkpoint";

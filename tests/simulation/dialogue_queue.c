@@ -31,14 +31,15 @@ struct job {
     bool is_removed;
     enum { JOB_WAITING, JOB_LEASED, JOB_DONE } state;
     unsigned holder;
-    unsigned attempts;   // deliveries
-    bool is_recounted;   // an extension has revived its lease, so `attempts` is uncertain
-    unsigned refusals;   // all
-    bool is_refused;     // the last delivery
-    unsigned silences;   // leases that have ended
-    uint64_t due_ms;     // the end of its lease, or of its delay
-    uint64_t acked_ms;   // 0 unless an acknowledgement has finished it
-    uint64_t overdue_ms; // JOB_WAITING: its pause has ended for certain
+    unsigned attempts;     // deliveries
+    bool is_recounted;     // an extension has revived its lease, so `attempts` is uncertain
+    unsigned refusals;     // all
+    bool may_be_inherited; // its lease, so that an older ticket may or may not count
+    bool is_refused;       // the last delivery
+    unsigned silences;     // leases that have ended
+    uint64_t due_ms;       // the end of its lease, or of its delay
+    uint64_t acked_ms;     // 0 unless an acknowledgement has finished it
+    uint64_t overdue_ms;   // JOB_WAITING: its pause has ended for certain
 };
 
 // A lease that the client has got.
@@ -291,7 +292,7 @@ static void take_job(struct queue *queue, const json_t *event, unsigned holder)
     job->state = JOB_LEASED;
     job->holder = holder;
     job->attempts = attempt;
-    job->is_refused = job->is_recounted = false;
+    job->is_refused = job->is_recounted = job->may_be_inherited = false;
     job->due_ms = now_ms + queue->ack_wait_ms;
     struct ticket *ticket = &queue->tickets[queue->tickets_count++];
     *ticket = (struct ticket){.job = index, .holder = holder, .generation = queue->generation};
@@ -447,6 +448,9 @@ static void settle(struct queue *queue)
     for (unsigned i = first; i < MIN(end, queue->tickets_count); i++) {
         const struct ticket *ticket = &queue->tickets[i];
         bool is_left_out = queue->jobs[ticket->job].is_removed;
+        const struct job *job = &queue->jobs[ticket->job];
+        is_left_out |=
+            job->may_be_inherited && job->state == JOB_LEASED && job->holder != ticket->holder;
         for (unsigned k = 0; k < count; k++) {
             is_left_out |= chosen[k]->job == ticket->job;
         }
@@ -509,6 +513,9 @@ static void restart(struct queue *queue, bool is_planned)
     } else {
         dialogue_restart(queue->dialogue);
         work_after_change(queue);
+    }
+    for (struct job *job = queue->jobs; job < queue->jobs + queue->jobs_count; job++) {
+        job->may_be_inherited = true;
     }
 }
 

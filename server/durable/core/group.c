@@ -330,7 +330,7 @@ int group_join(struct group *group, const struct group_consumer *joining, struct
 {
     assert(joining->id != 0 && !consumer_find(group, joining->id));
     assert(joining->in_flight_max >= 1 && joining->in_flight_max <= GROUP_IN_FLIGHT_MAX);
-    if (!joining->is_passive &&
+    if (!joining->is_passive && !joining->is_restored &&
         group->consumers_count - group->passive_count >= group->concurrency) {
         return ERR_BUSY;
     }

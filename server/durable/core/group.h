@@ -31,8 +31,9 @@ struct group_consumer {
     consumer_id id;
     uint32_t in_flight_max; // events; 1 .. GROUP_IN_FLIGHT_MAX
     uint64_t client;        // those with the same number share a connection; 0: with nobody
-    bool is_holder;  // it lives for one batch of events, so its leaving asks for no checkpoint
-    bool is_passive; // it only gets events by group_move, and does not count towards `concurrency`
+    bool is_holder;   // it lives for one batch of events, so its leaving asks for no checkpoint
+    bool is_restored; // the holder of an inherited lease joins also beyond `concurrency`
+    bool is_passive;  // it only gets events by group_move, and does not count towards `concurrency`
 };
 
 // ERR_BUSY: `concurrency` consumers are attached. ERR_MEMORY.
@@ -193,7 +194,8 @@ enum group_lease {
     GROUP_LEASE_FREE,    // nobody has the event, and group_extend can claim it
     GROUP_LEASE_REFUSED, // nobody has the event: it was refused, or is being parked
     GROUP_LEASE_DONE,
-    GROUP_LEASE_UNREAD, // the reader has not brought the event
+    GROUP_LEASE_UNREAD,    // the reader has not brought the event
+    GROUP_LEASE_INHERITED, // at another holder by a record alone, and group_extend can claim it
 };
 
 // Returns the state of the range's first event, and shortens the range to events that share it.
@@ -294,6 +296,7 @@ struct group_record {
     uint32_t failures;
     uint8_t ending;     // enum tail_ending
     bool is_retry;      // see group_offer_retry
+    bool is_pending;    // inherited: at a named holder, so it does not wait without that holder
     bool is_altered;    // inherited: it differs from its tail, so it must be written again
     consumer_id holder; // 0: the events are not leased
     struct instant due; // the end of the lease or delay

@@ -53,7 +53,7 @@ static bool is_worked_on_elsewhere(const struct group *group, const struct consu
                                    const struct segment *segment)
 {
     return group->has_key && consumer && segment->state == SEGMENT_IN_FLIGHT &&
-           segment->consumer->client != consumer->client;
+           segment->consumer->client != consumer->client && !segment_is_inherited_lease(segment);
 }
 
 enum group_ack_result group_ack(struct group *group, consumer_id id, const struct done_range *range,
@@ -231,7 +231,12 @@ static bool extend(struct group *group, struct segment *segment, struct consumer
     switch (segment->state) {
     case SEGMENT_IN_FLIGHT:
         if (segment->consumer != consumer) {
-            return false;
+            bool takes_over = segment_is_inherited_lease(segment) && consumer->is_holder &&
+                              (!lane->owner || lane->in_flight == segment->count);
+            if (takes_over) {
+                segment_claim(group, segment, consumer, now);
+            }
+            return takes_over;
         }
         if (IS_PLANTED(PLANTED_EXTEND_FORGOTTEN)) {
             return true;

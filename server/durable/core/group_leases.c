@@ -75,6 +75,9 @@ static enum group_lease lease_of(const struct segment *segment, consumer_id id)
         if (segment->consumer->id == id) {
             return GROUP_LEASE_HELD;
         }
+        if (segment_is_inherited_lease(segment)) {
+            return GROUP_LEASE_INHERITED;
+        }
         return segment->is_done_elsewhere ? GROUP_LEASE_DONE : GROUP_LEASE_OTHER;
     case SEGMENT_WAITING:
     case SEGMENT_DELAYED:

@@ -309,7 +309,7 @@ static void segment_delay(struct group *group, struct segment *segment, struct i
     place(&group->delayed, segment, instant_number(due));
     struct lane *lane = segment->lane;
     struct list_node *behind = &lane->delayed;
-    while (behind->previous != &lane->delayed &&
+    while (group->has_key && behind->previous != &lane->delayed &&
            container_of(behind->previous, struct segment, list)->sequence > segment->sequence) {
         behind = behind->previous;
     }

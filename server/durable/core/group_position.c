@@ -93,7 +93,8 @@ static int merge_range(struct group *group, uint16_t actor, uint64_t first, uint
             return err;
         }
         segment = segment_cut(group, segment, first, last);
-        if (segment->state == SEGMENT_IN_FLIGHT && !segment->consumer->is_passive) {
+        if (segment->state == SEGMENT_IN_FLIGHT && !segment->consumer->is_passive &&
+            !segment_is_inherited_lease(segment)) {
             segment->is_done_elsewhere = true;
         } else {
             segment_done(group, segment);

@@ -156,22 +156,32 @@ void group_look_at_records(struct group *group, struct instant now)
 
 // --- Inheriting --------------------------------------------------------------------------------
 
-// Orders the states of one event by how far it has got. An event that was given back has lost an
-// attempt, but is not behind its first lease.
-static uint64_t progress_of(uint32_t attempts, uint32_t failures)
+// Of two states of an event, the one with more of these failures is the later one. The worker may
+// still take back a failure that it has not reported itself.
+static uint32_t count_certain(uint32_t failures, uint8_t ending)
 {
-    return (uint64_t)(attempts > 0 ? attempts : 1) << 32 | failures;
+    bool may_be_revoked = (ending & (TAIL_FAILED | TAIL_REFUSED)) == TAIL_FAILED;
+    return failures - (may_be_revoked && failures > 0);
 }
 
+static bool is_behind(const struct group_record *record, const struct group_record *other)
+{
+    return count_certain(record->failures, record->ending) <
+           count_certain(other->failures, other->ending);
+}
+
+// Between equals the newer record wins, but not against what has happened here.
 static bool is_replaced(const struct segment *segment, const struct group_record *record)
 {
-    uint64_t own = progress_of(segment->attempts, segment->failures);
-    uint64_t theirs = progress_of(record->attempts, record->failures);
+    const struct group_record own = record_of(segment);
     if (segment->state == SEGMENT_WAITING || segment->state == SEGMENT_PARKING) {
         return segment->state == SEGMENT_WAITING;
     }
-    return segment->is_inherited ? theirs >= own
-                                 : theirs > own && segment->state != SEGMENT_IN_FLIGHT;
+    if (segment->is_inherited || is_behind(record, &own)) {
+        return !is_behind(record, &own);
+    }
+    return segment->state != SEGMENT_IN_FLIGHT &&
+           (is_behind(&own, record) || record->attempts > own.attempts);
 }
 
 // A consumer that got the event here keeps it, and only the failures carry over. ERR_MEMORY.
@@ -189,7 +199,10 @@ static int apply_record(struct group *group, struct segment *segment,
     }
     segment = segment_cut(group, segment, record->first.counter, record->first.counter);
     if (replaces) {
-        segment_restore(group, segment, record, consumer_find(group, record->holder));
+        struct consumer *holder = consumer_find(group, record->holder);
+        struct group_record restored = *record;
+        restored.due = record->is_pending && !holder ? BEFORE_ALL : record->due;
+        segment_restore(group, segment, &restored, holder);
     } else {
         segment->failures = record->failures;
         segment->attempts =
@@ -204,9 +217,7 @@ static int keep_record(struct group *group, const struct group_record *record)
     struct inherited *kept =
         inherited_of(tree_at_or_below(&group->inherited, id.actor, id.counter));
     if (kept && event_id_compare(kept->record.first, id) == 0) {
-        if (record->is_retry == kept->record.is_retry &&
-            progress_of(record->attempts, record->failures) >=
-                progress_of(kept->record.attempts, kept->record.failures)) {
+        if (record->is_retry == kept->record.is_retry && !is_behind(record, &kept->record)) {
             kept->record = *record;
         }
         return 0;

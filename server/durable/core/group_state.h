@@ -306,6 +306,13 @@ static inline struct group_run segment_run(const struct segment *segment)
     };
 }
 
+// Such a lease may have ended, or have gone to another worker, after its record was written.
+static inline bool segment_is_inherited_lease(const struct segment *segment)
+{
+    return segment->state == SEGMENT_IN_FLIGHT && segment->is_inherited &&
+           segment->consumer->is_holder;
+}
+
 static inline void segment_note_change(struct group *group, struct segment *segment,
                                        struct instant now)
 {

@@ -1,4 +1,4 @@
-"""Prints the data of each job that it gets. Arguments: a subscription, and the ports of the nodes."""
+"""Prints the data of each job that it gets. Arguments: a subscription, and the nodes' ports."""
 
 import pathlib
 import sys

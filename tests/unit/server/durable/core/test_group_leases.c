@@ -34,7 +34,7 @@ static const char *states(consumer_id id)
         struct done_range range = {1, first, 11};
         enum group_lease state = group_lease(fixture.group, id, &range);
         for (; first <= range.last; first++) {
-            text[length++] = "HOFRDU"[state];
+            text[length++] = "HOFRDUI"[state];
         }
         text[length++] = ' ';
     }

@@ -10,7 +10,8 @@ static size_t records_count;
 
 static void join_holder(uint32_t events)
 {
-    const struct group_consumer holder = {.id = HOLDER, .in_flight_max = events, .is_holder = true};
+    const struct group_consumer holder = {
+        .id = HOLDER, .in_flight_max = events, .is_holder = true, .is_restored = true};
     ck_assert_int_eq(group_join(fixture.group, &holder, fixture.now), 0);
 }
 
@@ -157,6 +158,65 @@ START_TEST(a_large_tail_is_written_less_often)
 }
 END_TEST
 
+START_TEST(a_later_checkpoint_ends_an_inherited_lease)
+{
+    struct position done = {0};
+    hand_over();
+    offer(&fixture, 1, 1, 4);
+    position_of("1.1-3", &done);
+    ck_assert_int_eq(group_merge(fixture.group, &done, fixture.now), 0);
+    ck_assert_uint_eq(group_in_flight(fixture.group, HOLDER), 1);
+    position_deinit(&done);
+}
+END_TEST
+
+START_TEST(a_newer_record_with_fewer_attempts_ends_a_lease)
+{
+    hand_over();
+    struct group_record record = records[0];
+    record.attempts = 2;
+    ck_assert_int_eq(group_inherit(fixture.group, &record), 0);
+    record = (struct group_record){.first = record.first, .count = 1, .attempts = 1};
+    ck_assert_int_eq(group_inherit(fixture.group, &record), 0);
+    offer(&fixture, 1, 1, 4);
+    ck_assert_str_eq(group_does(&fixture), "2<1.1#2");
+}
+END_TEST
+
+START_TEST(a_pending_event_does_not_wait_for_a_holder_that_has_left)
+{
+    hand_over();
+    records[0].is_pending = true;
+    inherit_all();
+    group_leave(fixture.group, HOLDER, GROUP_MOVED, fixture.now);
+    offer(&fixture, 1, 1, 1);
+    ck_assert_str_eq(group_does(&fixture), "2<1.1#2");
+}
+END_TEST
+
+START_TEST(another_holder_can_claim_an_inherited_lease_until_it_is_extended)
+{
+    const struct group_consumer later = {.id = 3, .in_flight_max = 1, .is_holder = true};
+    struct done_range range = {1, 1, 1};
+    uint64_t counted;
+    hand_over();
+    offer(&fixture, 1, 1, 4);
+    ck_assert_int_eq(group_join(fixture.group, &later, fixture.now), 0);
+    ck_assert_int_eq(group_lease(fixture.group, later.id, &range), GROUP_LEASE_INHERITED);
+    ck_assert_int_eq(group_extend(fixture.group, later.id, &range, fixture.now, &counted), 0);
+    ck_assert_int_eq(group_lease(fixture.group, HOLDER, &range), GROUP_LEASE_OTHER);
+}
+END_TEST
+
+START_TEST(a_restored_holder_needs_no_free_place)
+{
+    fixture.definition.concurrency = 1;
+    group_begin(&fixture, "");
+    join(&fixture, OTHER, 1);
+    join_holder(1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/group_records");
@@ -167,5 +227,12 @@ int main(void)
     suite_add_story(suite, an_older_record_does_not_undo_a_later_state, setup, teardown);
     suite_add_story(suite, inherited_leases_end_in_the_order_of_their_times, setup, teardown);
     suite_add_story(suite, a_large_tail_is_written_less_often, setup, teardown);
+    suite_add_story(suite, a_later_checkpoint_ends_an_inherited_lease, setup, teardown);
+    suite_add_story(suite, a_newer_record_with_fewer_attempts_ends_a_lease, setup, teardown);
+    suite_add_story(suite, a_pending_event_does_not_wait_for_a_holder_that_has_left, setup,
+                    teardown);
+    suite_add_story(suite, another_holder_can_claim_an_inherited_lease_until_it_is_extended, setup,
+                    teardown);
+    suite_add_story(suite, a_restored_holder_needs_no_free_place, setup, teardown);
     return check_main(suite);
 }
