@@ -11,7 +11,7 @@ import sys
 from datetime import timedelta
 from unittest import mock
 
-from weir_test import ROOT, Process, Server, expect, expect_equal, main, test
+from weir_test import ROOT, Process, Server, expect, expect_equal, main, test, wait_until
 
 PACKAGE = os.path.join(ROOT, "clients", "python")
 sys.path.insert(0, PACKAGE)
@@ -150,6 +150,24 @@ def an_exit_or_a_cancellation_is_not_an_attempt(folder):
 
     asyncio.run(cancel_and_exit())
     expect_untried(client, "a")
+
+
+@test
+def a_failure_in_a_task_group_is_an_attempt(folder):
+    url, client = start(folder, "a", attempts=1)
+
+    async def fail():
+        raise ValueError
+
+    async def work():
+        async with contextlib.aclosing(weir.AsyncWeir(url).work("mail", idle=10)) as jobs:
+            async for _ in jobs:
+                async with asyncio.TaskGroup() as group:
+                    group.create_task(fail())
+
+    with contextlib.suppress(ExceptionGroup):
+        asyncio.run(work())
+    wait_until(lambda: list(client.consume("/$weir/parked/mail")), "the job is parked")
 
 
 @test

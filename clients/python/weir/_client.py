@@ -69,8 +69,8 @@ async def _generate_jobs(worker: Worker) -> AsyncGenerator[AsyncJob, None]:
     except GeneratorExit:
         pass  # it would hide the exception that the caller is handling
     finally:
-        is_cancelled = task is not None and (task.cancelling() > 0 or task.cancelled())
-        await worker.close(is_cancelled or is_handling_interrupt())
+        # Task.cancelling() would not do: a TaskGroup raises it when one of its tasks fails.
+        await worker.close(is_handling_interrupt() or (task is not None and task.cancelled()))
 
 
 def _time_text(when: datetime | str | None) -> str | None:
