@@ -118,10 +118,15 @@ static bool is_removal(const struct event *event)
     return bytes_equal(event->name, bytes_of_text(REMOVALS_NAMESPACE));
 }
 
-// A retry copy must go with the removal of its parked copy, or the job would be lost.
+// The removals that are stored again may take every other copy of such a job.
+static bool is_copy_of_job(const struct event *event)
+{
+    return namespace_is_retry(event->name) || namespace_is_parked(event->name);
+}
+
 static bool is_kept_system_event(const struct event *event)
 {
-    return is_removal(event) || namespace_is_retry(event->name) ||
+    return is_removal(event) || is_copy_of_job(event) ||
            bytes_equal(event->name, bytes_of_text(ACCESS_NAMESPACE));
 }
 
@@ -159,7 +164,7 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
         struct event_id id = {.counter = header->first + i, .actor = header->actor};
         err = event_next(&body, &event);
         if (err == 0 && !(header->gone >> i & 1)) {
-            err = is_system && !namespace_is_retry(event.name)
+            err = is_system && !is_copy_of_job(&event)
                       ? add_system_event(reissue, &event)
                       : add_event(reissue, &event, id, header->timestamp_ms);
         }

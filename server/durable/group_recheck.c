@@ -41,7 +41,13 @@ void recheck_note_removals(struct hosting *hosting, uint64_t serial)
     host_mark(hosting);
 }
 
-// Adds the open events that follow the run directly, so that one read checks them all.
+static bool is_retry_run(struct hosting *hosting, const struct group_run *run)
+{
+    return group_is_retry(hosting->group, (struct event_id){run->first, run->actor});
+}
+
+// Adds the open events that follow the run directly, so that one read checks them all. A retry copy
+// is read with another filter, and would seem to be removed.
 static void widen_run(struct hosting *hosting, struct group_run *run, uint64_t last)
 {
     struct group_action next;
@@ -49,6 +55,7 @@ static void widen_run(struct hosting *hosting, struct group_run *run, uint64_t l
         const struct done_range after = {run->actor, run->first + run->count,
                                          run->first + run->count};
         if (!group_find_open(hosting->group, after, &next) || next.consumer != 0 ||
+            is_retry_run(hosting, run) || is_retry_run(hosting, &next.run) ||
             run->bytes + next.run.bytes > CHECK_BYTES_MAX) {
             return;
         }

@@ -230,7 +230,7 @@ static bool may_go_on(struct removing *removing)
         refuse_request(
             removing, WIRE_NOT_FOUND,
             "this node has no event with that id: check the id; the event may be removed "
-            "already");
+            "already; its parked copies have ids of their own, and go with its namespace");
         return false;
     }
     if (read->result != 0) {

@@ -8,7 +8,7 @@ from cluster import Cluster
 from http_requests import ask, post
 from metrics import scrape, wait_for
 from released import Programs, each_format_2_version
-from weir_test import CLI, Server, expect, expect_equal, main, test, wait_until
+from weir_test import CLI, Server, expect, expect_equal, main, slow_test, test, wait_until
 
 USAGE = 2
 REMOVED = "weir_unfinished_events_removed_total"
@@ -79,7 +79,7 @@ def a_job_goes_when_all_have_finished_it_also_above_a_stuck_one(folder):
     create(server, "audit", pattern="**")
     server.produce("/jobs/a", "1", "2", "3", "4", "5")
     server.produce("/other", "x")
-    finish(server, "mail", "1", "3", "4", "5")
+    mail = finish(server, "mail", "1", "3", "4", "5")
     audit = finish(server, "audit", "1", "2", "3", "5")
 
     def would_remove():
@@ -94,6 +94,8 @@ def a_job_goes_when_all_have_finished_it_also_above_a_stuck_one(folder):
     wait_left(server, "2")
     server.kill()
     server.start()
+    # The lease has survived the crash if it was a second old.
+    post(server, f"/subscriptions/mail/return?lease={mail['2']}", status=None)
     server.produce("/jobs/b", "6")
     expect_equal(work(server, "mail"), ["2", "6"], "the jobs of a consumer that fails at a notice")
     wait_left(server, "6")
@@ -332,6 +334,55 @@ def a_subscription_at_its_limit_of_open_jobs_says_so(folder):
     expect("stopped      at its limit of 65536" in shown, "`show` does not say so", shown)
     server.weir("rm", "--namespace", "/jobs/a", "--yes")
     wait_for(server, {limit: 0})
+
+
+# --- Parked and retried jobs ---------------------------------------------------------------------
+
+
+def parked(node):
+    return node.events("-n", "/$weir/parked/mail")
+
+
+@test
+def a_policy_for_the_neighbours_of_a_retried_job_leaves_it_alone(folder):
+    server = Server(folder)
+    create(server, "mail", "--attempts", "1")
+    server.produce("/jobs/a", "retried")
+    settle(server, "mail", "nack", take(server, "mail").values())
+    wait_until(lambda: parked(server), "the job is parked")
+    wait_until(lambda: show(server, "mail")["lag_events"] == 0, "it counts as done")
+    server.produce("/jobs/b", "before")
+    server.weir("subscriptions", "retry", "mail")
+    server.produce("/jobs/z", "removed", "kept")
+    leases = {}
+    wait_until(lambda: leases.update(take(server, "mail")) or len(leases) == 4, "all are read")
+    settle(server, "mail", "return", leases.values())
+    set_policy(server, "--last", "1", pattern="/jobs/z")
+    wait_until(lambda: show(server, "mail")["lag_events"] <= 3, "the removal is noticed")
+    expect_equal(sorted(take(server, "mail")), ["before", "kept", "retried"])
+
+
+@slow_test
+def a_job_that_a_retired_node_has_parked_is_stored_again(folder):
+    with Cluster(folder, 3) as cluster:
+        create(cluster[1], "mail", "--attempts", "1")
+        set_policy(cluster[1], "--done-by", "mail")
+        cluster[1].produce("/jobs/a", "parked")
+        cluster.wait_equal()
+        cluster.proxy.part([1], [2, 3])
+        settle(cluster[3], "mail", "nack", take(cluster[3], "mail").values())
+        for number in (2, 3):
+            wait_until(lambda n=number: parked(cluster[n]) and not data(cluster[n]), "parking", 30)
+        retired = int(parked(cluster[3])[0]["id"][-5:])
+        other = cluster[5 - retired]
+        cluster[retired].kill()
+        other.stop()
+        cluster[1].weir("cluster", "retire", str(retired), "--force", "--yes", seconds=40)
+        cluster.proxy.rejoin()
+        other.start()
+        wait_until(lambda: parked(cluster[1]), "the parked copy is stored again", 40)
+        cluster[1].weir("subscriptions", "retry", "mail")
+        expect_equal(list(take(cluster[1], "mail")), ["parked"])
 
 
 if __name__ == "__main__":

@@ -103,11 +103,20 @@ static void take_record(struct ledger *ledger, struct event_id id, uint32_t chun
     }
 }
 
+// The original may have an old id of its own, but then it was not parked before.
+static bool is_stored_again(struct ledger *ledger, const struct event *copy)
+{
+    struct ledger_place place;
+    return ledger_find(ledger, event_was(copy), &place) &&
+           ledger_item(ledger, place)->parked_ns > 0;
+}
+
 static void take_parked(struct ledger *ledger, struct event_id id, const struct event *event)
 {
     struct bytes attempts = {0};
     struct bytes rest = event->attributes;
     size_t left = 0;
+    unsigned old_ids = 0; // a copy that is stored again has a second one, and was judged before
     memory_must(attributes_begin(&rest, &left));
     for (; left > 0; left--) {
         struct attribute attribute;
@@ -115,8 +124,11 @@ static void take_parked(struct ledger *ledger, struct event_id id, const struct 
         if (bytes_equal(attribute.key, bytes_of_text("attempts"))) {
             attempts = attribute.value;
         }
+        old_ids += bytes_equal(attribute.key, bytes_of_text(PARKED_WAS));
     }
-    ledger_judge_parked(ledger, id, event_was(event), attempts);
+    if (old_ids < 2 || !is_stored_again(ledger, event)) {
+        ledger_judge_parked(ledger, id, event_was(event), attempts);
+    }
 }
 
 void ledgers_take_event(struct world *world, struct event_id id, uint32_t chunk,
