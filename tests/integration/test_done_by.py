@@ -94,8 +94,9 @@ def a_job_goes_when_all_have_finished_it_also_above_a_stuck_one(folder):
     wait_left(server, "2")
     server.kill()
     server.start()
-    # The lease has survived the crash if it was a second old.
-    post(server, f"/subscriptions/mail/return?lease={mail['2']}", status=None)
+    for name, lease in ("mail", mail["2"]), ("audit", audit["x"]):
+        # The lease has survived the crash if it was a second old.
+        post(server, f"/subscriptions/{name}/return?lease={lease}", status=None)
     server.produce("/jobs/b", "6")
     expect_equal(work(server, "mail"), ["2", "6"], "the jobs of a consumer that fails at a notice")
     wait_left(server, "6")

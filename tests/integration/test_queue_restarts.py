@@ -86,7 +86,7 @@ def a_restart_forgets_nothing(folder):
 def a_crash_forgets_only_the_last_seconds(folder):
     server = Server(folder)
     jobs = OpenJobs(server)
-    wait_until(lambda: is_recorded(server, "g@q", b"ada"), "the entries are recorded")
+    wait_until(lambda: is_recorded(server, "g@q", b"bob"), "the entries are recorded")
     server.kill()
     jobs.check(server.start())
     jobs.fail_again(server)
