@@ -184,11 +184,10 @@ void host_watch_gone(struct hosting *hosting)
 
 void host_pass_gone(struct hosting *hosting, struct done_range range, uint64_t serial)
 {
-    uint64_t counted;
     if (hosting->gone_serial < serial) {
         check_open_events(hosting); // before the position passes the removal
     }
-    (void)group_ack(hosting->group, 0, &range, hosting->groups->service->now, &counted);
+    group_pass_removed(hosting->group, &range, hosting->groups->service->now);
 }
 
 bool host_may_be_gone(const struct hosting *hosting, struct done_range range, uint64_t serial)

@@ -360,6 +360,7 @@ def a_policy_for_the_neighbours_of_a_retried_job_leaves_it_alone(folder):
     settle(server, "mail", "return", leases.values())
     set_policy(server, "--last", "1", pattern="/jobs/z")
     wait_until(lambda: show(server, "mail")["lag_events"] <= 3, "the removal is noticed")
+    expect_equal(show(server, "mail")["acknowledged"], 0, "acknowledged jobs")
     expect_equal(sorted(take(server, "mail")), ["before", "kept", "retried"])
 
 

@@ -129,6 +129,9 @@ enum group_ack_result {
 enum group_ack_result group_ack(struct group *group, consumer_id id, const struct done_range *range,
                                 struct instant now, uint64_t *counted_out);
 
+// The same for events that were removed: they are done, but do not count as acknowledged.
+void group_pass_removed(struct group *group, const struct done_range *range, struct instant now);
+
 // Everything that was handed out to this consumer up to that event, in the order in which it was.
 // NOT_IN_FLIGHT: that event is not in flight there; nothing is done.
 enum group_ack_result group_ack_up_to(struct group *group, consumer_id id, struct event_id event,
@@ -279,8 +282,8 @@ bool group_is_saved(const struct group *group);
 bool group_is_covered(const struct group *group);
 
 // Another coordinator's checkpoint has come: what is done there is not handed out here any more.
-// Such events that are in flight stay so until they end, and are not delivered again; pending
-// events end at once. After ERR_MEMORY only a part is merged, so call it again.
+// Such events that are in flight stay so until they end, and are not delivered again; leases
+// end at once. After ERR_MEMORY only a part is merged, so call it again.
 int group_merge(struct group *group, const struct position *done, struct instant now) MUST_CHECK;
 
 // Aborts unless what is always true of a group is so. For tests: it looks at every segment.

@@ -93,6 +93,13 @@ enum group_ack_result group_ack(struct group *group, consumer_id id, const struc
     return acked(group, consumer, count, now, counted_out);
 }
 
+void group_pass_removed(struct group *group, const struct done_range *range, struct instant now)
+{
+    uint64_t counted = 0;
+    (void)group_ack(group, 0, range, now, &counted);
+    group->counts.acked -= counted;
+}
+
 // The next of those that were handed to the consumer; in the simulator's bug, to any.
 static struct segment *next_handed_out(const struct group *group, struct list_node **link)
 {

@@ -77,7 +77,8 @@ int group_passed(struct group *group, const struct version_vector *cursor)
     return 0;
 }
 
-// What is in flight stays so, that its consumer may say so; everything else is not handed out.
+// What is in flight at an attached consumer stays so, that it may say so. A lease ends, because its
+// worker may have acknowledged at the other coordinator. Everything else is not handed out.
 static int merge_range(struct group *group, uint16_t actor, uint64_t first, uint64_t last)
 {
     uint64_t count = 0;
@@ -93,8 +94,7 @@ static int merge_range(struct group *group, uint16_t actor, uint64_t first, uint
             return err;
         }
         segment = segment_cut(group, segment, first, last);
-        if (segment->state == SEGMENT_IN_FLIGHT && !segment->consumer->is_passive &&
-            !segment_is_inherited_lease(segment)) {
+        if (segment->state == SEGMENT_IN_FLIGHT && !segment->consumer->is_holder) {
             segment->is_done_elsewhere = true;
         } else {
             segment_done(group, segment);

@@ -61,6 +61,7 @@ START_TEST(the_checkpoint_of_another_coordinator_finishes_the_events_of_others)
     ck_assert_int_eq(group_merge(fixture.group, &done, fixture.now), 0);
     position_deinit(&done);
     ck_assert_str_eq(states(0), "DD OO FFFF D UU ");
+    ck_assert_uint_eq(group_in_flight(fixture.group, HOLDER), 2);
 }
 END_TEST
 
