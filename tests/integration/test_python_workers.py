@@ -128,6 +128,23 @@ def a_signal_is_not_an_attempt(folder):
 
 
 @test
+def threads_that_stop_as_the_readme_says_finish_their_jobs(folder):
+    url, client = start(folder, "a", attempts=1)
+    with open(os.path.join(PACKAGE, "README.md"), encoding="utf-8") as file:
+        [block] = [part for part in file.read().split("```") if "threading.Event" in part]
+    block = block.removeprefix("python").replace("time.sleep(1)", "print('up'); time.sleep(600)")
+    block = block.replace("job.ack()", "print('working'); stop.wait(); job.ack()")
+    prelude = "import signal, sys, weir\nsignal.signal(2, signal.default_int_handler)\n"
+    program = prelude + "weir = weir.Weir(sys.argv[1])" + block
+    worker = Process([sys.executable, "-uB", "-c", program, url], env={"PYTHONPATH": PACKAGE})
+    wait_until(lambda: all(w in "".join(worker.stdout.lines()) for w in ("up", "working")), "work")
+    worker.signal(signal.SIGINT)
+    worker.wait(20)
+    expect_equal(client.subscribe("mail", "/mail", ack_wait=300, attempts=1)["lag_events"], 0)
+    expect_equal(list(client.consume("/$weir/parked/mail")), [], "parked jobs")
+
+
+@test
 def an_exit_or_a_cancellation_is_not_an_attempt(folder):
     url, client = start(folder, "a", attempts=1)
     with contextlib.suppress(SystemExit), contextlib.closing(client.work("mail", idle=10)) as jobs:
