@@ -12,7 +12,7 @@
 #include "proto/model/glob.h"
 #include "proto/text/blob_part.h"
 
-enum { LISTING_TIMEOUT_MS = 5000 };
+enum { LISTING_TIMEOUT_MS = 5000, UNNAMED_SHOWN_MAX = 20 };
 
 void policy_effects_deinit(struct policy_effects *effects)
 {
@@ -287,6 +287,56 @@ static int compare_folder(struct comparison *comparison, struct weir *weir,
     return 0;
 }
 
+// --- Subscriptions that --done-by does not name --------------------------------------------------
+
+static bool is_unnamed(const struct policy *policy, const struct weir_subscription_row *row)
+{
+    const struct weir_definition *definition = row->definition;
+    struct bytes name;
+    for (struct bytes rest = policy->done_by; policy_next_name(&rest, &name);) {
+        if (bytes_equal(name, bytes_from(row->name))) {
+            return false;
+        }
+    }
+    for (size_t i = 0; !definition->is_transient && i < definition->patterns_count; i++) {
+        if (bytes_equal(bytes_of_text(definition->patterns[i]), policy->glob)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// A node that cannot list them must not keep an administrator from setting the policy.
+static void warn_of_unnamed(struct comparison *comparison, struct weir *weir,
+                            struct json_writer *json)
+{
+    uint8_t last[SUBSCRIPTION_NAME_BYTES_MAX];
+    struct weir_bytes after = weir_text("");
+    const struct weir_result *result;
+    const struct weir_subscription_row *row;
+    uint64_t ticket = 0;
+    unsigned shown = 0;
+    bool has_more = true;
+    json_write(json, ",\"not_named\":[");
+    while (has_more && weir_subscriptions_list(weir, after, NULL, &ticket) == 0 &&
+           weir_wait_result(weir, ticket, LISTING_TIMEOUT_MS, &result) == 0 && result->err == 0) {
+        has_more = false;
+        while (shown < UNNAMED_SHOWN_MAX && weir_result_subscription(result, &row) == 0 &&
+               row->name.length <= sizeof last) {
+            memcpy(last, row->name.data, row->name.length);
+            after = bytes_to(bytes_of(last, row->name.length));
+            has_more = result->has_more;
+            if (is_unnamed(&comparison->rule.limits, row)) {
+                json_write_field(json, shown++ > 0 ? "," : "", bytes_from(row->name));
+                add_line(&comparison->text, "it does not wait for the subscription ",
+                         bytes_from(row->name),
+                         ", which has this pattern too: name it in --done-by, or it may lose jobs");
+            }
+        }
+    }
+    json_write(json, "]");
+}
+
 // --- All effects ---------------------------------------------------------------------------------
 
 static void explain_dots(struct comparison *comparison, struct json_writer *json)
@@ -314,6 +364,9 @@ static int compare(struct comparison *comparison, struct weir *weir, const struc
     }
     if (err != 0) {
         return err;
+    }
+    if (comparison->rule.limits.done_by.length > 0) {
+        warn_of_unnamed(comparison, weir, json);
     }
     explain_dots(comparison, json);
     return json->err != 0 ? json->err : comparison->text.err;

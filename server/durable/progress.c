@@ -64,8 +64,8 @@ void groups_note_removed(struct groups *groups, struct bytes name, struct bytes 
     }
     service->env.log(service->env.context, LOG_WARNING, "retention",
                      "retention has removed %s%" PRIu64 " event%s of %.*s that the subscription "
-                     "\"%.*s\" had not finished: start more consumers, raise the limit, or use "
-                     "--done-by",
+                     "\"%.*s\" had not finished: start more consumers, raise the policy's limit, "
+                     "or name this subscription in its --done-by",
                      is_at_least ? "at least " : "", metrics->removed_unlogged,
                      metrics->removed_unlogged == 1 ? "" : "s", (int)pattern.length,
                      (const char *)pattern.data, (int)name.length, (const char *)name.data);

@@ -106,6 +106,22 @@ def a_job_goes_when_all_have_finished_it_also_above_a_stuck_one(folder):
 
 
 @test
+def a_subscription_that_is_not_named_is_warned_of(folder):
+    server = Server(folder)
+    create(server, "z1")
+    create(server, "z2")
+    create(server, "other", pattern="/other")
+    create(server, "transient", "--transient")
+    words = ("retention", "set", "/jobs/**", "--done-by", "z1", "--dry-run")
+    expect_equal(server.weir(*words, "--output", "json").json_lines()[0]["not_named"], ["z2"])
+    for result in (server.weir(*words), set_policy(server, "--done-by", "z1")):
+        expect("not wait for the subscription z2," in result.stdout, "no warning", result)
+    server.produce("/jobs/a", "1")
+    finish(server, "z1", "1")
+    server.process.stderr.wait_line("z2.*name this subscription in its --done-by")
+
+
+@test
 def keep_delays_the_removal_and_parked_copies_stay(folder):
     server = Server(folder)
     create(server, "mail", "--attempts", "1")
