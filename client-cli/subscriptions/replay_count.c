@@ -11,7 +11,7 @@
 
 enum { ANSWER_WAIT_MS = 5000, RECOUNTED_MAX = 1000, NAME_SIZE = NAMESPACE_BYTES_MAX + 1 };
 
-static bool count_all(struct weir *weir, const char *parked, struct replay_count *count_out)
+static struct replay_count count_by_listing(struct weir *weir, const char *parked)
 {
     char pattern[2 * NAME_SIZE];
     size_t length = 0;
@@ -28,13 +28,14 @@ static bool count_all(struct weir *weir, const char *parked, struct replay_count
     if (weir_namespaces(weir, pattern, (struct weir_bytes){0}, 0, NULL, &ticket) != 0 ||
         weir_wait_result(weir, ticket, ANSWER_WAIT_MS, &result) != 0 || result->err != 0 ||
         weir_result_namespace(result, &row) != 0) {
-        return false;
+        return (struct replay_count){.kind = REPLAY_COUNT_UNKNOWN};
     }
-    *count_out = (struct replay_count){.events = row->events, .is_at_most = row->is_at_most};
-    return true;
+    return (struct replay_count){
+        .kind = row->is_at_most ? REPLAY_COUNT_AT_MOST : REPLAY_COUNT_EXACT, .events = row->events};
 }
 
-// For a while after a retry, the count of the namespace includes the events that have left it.
+// The list of namespaces hides the parked ones from a token that may read only some of their
+// events. And for a while after a retry, its count includes the events that have left.
 static void count_by_reading(struct weir *weir, const char *parked, struct replay_count *count)
 {
     const struct weir_subscribe_options options = {
@@ -54,7 +55,9 @@ static void count_by_reading(struct weir *weir, const char *parked, struct repla
         events += notice->kind == WEIR_NOTICE_EVENT;
         if (notice->kind == WEIR_NOTICE_END) {
             if (notice->end->err == 0 && events < RECOUNTED_MAX) {
-                *count = (struct replay_count){.events = events};
+                *count = (struct replay_count){.kind = REPLAY_COUNT_EXACT, .events = events};
+            } else if (events >= RECOUNTED_MAX && count->kind == REPLAY_COUNT_UNKNOWN) {
+                *count = (struct replay_count){.kind = REPLAY_COUNT_AT_LEAST, .events = events};
             }
             return;
         }
@@ -67,7 +70,7 @@ static bool reads_only(const struct weir_definition *definition, const char *par
            strcmp(definition->names[0], parked) == 0;
 }
 
-bool replay_count_find(struct weir *weir, const char *name, struct replay_count *count_out)
+struct replay_count replay_count_find(struct weir *weir, const char *name)
 {
     char parked[NAME_SIZE];
     struct replay_name progress;
@@ -76,24 +79,24 @@ bool replay_count_find(struct weir *weir, const char *name, struct replay_count 
     uint64_t ticket = 0;
     snprintf(parked, sizeof parked, "%s%s", PARKED_NAMESPACE, name);
     (void)replay_name(bytes_of_text(name), &progress);
-    if (!count_all(weir, parked, count_out) ||
-        weir_subscriptions_show(weir, progress.text, NULL, &ticket) != 0 ||
-        weir_wait_result(weir, ticket, ANSWER_WAIT_MS, &result) != 0) {
-        return false;
+    struct replay_count count = count_by_listing(weir, parked);
+    if (count.kind != REPLAY_COUNT_EXACT) {
+        count_by_reading(weir, parked, &count);
     }
-    if (result->err == WEIR_ERR_NOT_FOUND) {
-        if (count_out->is_at_most) {
-            count_by_reading(weir, parked, count_out);
+    if (count.kind == REPLAY_COUNT_EXACT && count.events == 0) {
+        return (struct replay_count){.kind = REPLAY_COUNT_NONE};
+    }
+    if (weir_subscriptions_show(weir, progress.text, NULL, &ticket) == 0 &&
+        weir_wait_result(weir, ticket, ANSWER_WAIT_MS, &result) == 0) {
+        if (result->err == WEIR_ERR_NOT_FOUND) {
+            return count;
         }
-        return count_out->events > 0;
+        if (result->err == 0 && weir_result_subscription(result, &row) == 0 &&
+            !row->is_lag_unknown && reads_only(row->definition, parked)) {
+            return (struct replay_count){.kind = REPLAY_COUNT_EXACT, .events = row->lag_events};
+        }
     }
-    if (result->err != 0) {
-        return false;
-    }
-    if (weir_result_subscription(result, &row) != 0 || row->is_lag_unknown ||
-        !reads_only(row->definition, parked)) {
-        return false;
-    }
-    *count_out = (struct replay_count){.events = row->lag_events};
-    return true;
+    bool is_bounded = count.kind == REPLAY_COUNT_EXACT || count.kind == REPLAY_COUNT_AT_MOST;
+    count.kind = is_bounded ? REPLAY_COUNT_AT_MOST : REPLAY_COUNT_UNKNOWN;
+    return count;
 }

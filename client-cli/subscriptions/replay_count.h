@@ -3,11 +3,18 @@
 
 #include "client-cli/common/command.h"
 
-struct replay_count {
-    uint64_t events;
-    bool is_at_most; // removed events may be among them
+enum replay_count_kind {
+    REPLAY_COUNT_UNKNOWN, // the node does not tell
+    REPLAY_COUNT_NONE,    // nothing is parked
+    REPLAY_COUNT_EXACT,
+    REPLAY_COUNT_AT_MOST,  // removed or replayed events may be among them
+    REPLAY_COUNT_AT_LEAST, // they were too many to read
 };
 
-// Asks the node, and waits for its answers. Returns false, and says nothing, if the subscription
-// has no parked events, or if the node does not tell: the token may lack the right to read them.
-bool replay_count_find(struct weir *weir, const char *name, struct replay_count *count_out);
+struct replay_count {
+    enum replay_count_kind kind;
+    uint64_t events;
+};
+
+// Asks the node, and waits for its answers. Prints nothing.
+struct replay_count replay_count_find(struct weir *weir, const char *name);

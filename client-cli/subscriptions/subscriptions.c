@@ -191,7 +191,8 @@ static const struct argp subscriptions_argp = {
            "create  create one; `consume --subscription' and `exec' do so by themselves\n"
            "reset   move it to another start; its consumers continue from there\n"
            "retry   give parked events back to this subscription only, with fresh\n"
-           "        attempts. An ID names a parked event or its original; default: all\n"
+           "        attempts and the attribute retry_of. An ID names a parked event or its\n"
+           "        original (exit status 5 if it is not parked); default: all\n"
            "discard drop parked events; without IDs, all of them\n"
            "replay  produce parked events again, as new events for EVERY reader of their\n"
            "        namespaces, with the attribute replay_of. Events that were replayed\n"
@@ -434,15 +435,39 @@ static const char *done_text(const struct options *options)
                                              : "deleted";
 }
 
-static int print_replay_count(struct output *output, struct weir *weir, const char *name)
+static int print_replay_count(struct output *output, struct replay_count count)
 {
-    struct replay_count count;
-    if (!replay_count_find(weir, name, &count)) {
+    if (count.kind == REPLAY_COUNT_NONE) {
         return 0;
     }
-    return output_text(output, "  to retry     %s%" PRIu64 " parked event%s\n",
-                       count.is_at_most ? "at most " : "", count.events,
+    if (count.kind == REPLAY_COUNT_UNKNOWN) {
+        return output_text(output,
+                           "  to retry     unknown: the parked events could not be counted\n");
+    }
+    const char *bound = count.kind == REPLAY_COUNT_AT_MOST    ? "at most "
+                        : count.kind == REPLAY_COUNT_AT_LEAST ? "at least "
+                                                              : "";
+    return output_text(output, "  to retry     %s%" PRIu64 " parked event%s\n", bound, count.events,
                        count.events == 1 ? "" : "s");
+}
+
+// Adds to the object that ends the output. The count comes last because its requests end the
+// life of the result that the object was printed from.
+static int add_replay_count_json(struct output *output, struct replay_count count)
+{
+    const size_t end_length = strlen("}\n");
+    if (output->buffer.length < end_length) {
+        return 0;
+    }
+    output->buffer.length -= end_length;
+    if (count.kind == REPLAY_COUNT_UNKNOWN) {
+        return output_text(output, ",\"to_retry\":null,\"to_retry_bound\":null}\n");
+    }
+    const char *bound = count.kind == REPLAY_COUNT_AT_MOST    ? "at_most"
+                        : count.kind == REPLAY_COUNT_AT_LEAST ? "at_least"
+                                                              : "exact";
+    return output_text(output, ",\"to_retry\":%" PRIu64 ",\"to_retry_bound\":\"%s\"}\n",
+                       count.events, bound);
 }
 
 static int act(const struct cli *cli, const struct options *options, struct weir *weir,
@@ -473,8 +498,12 @@ static int act(const struct cli *cli, const struct options *options, struct weir
         if (err != 0) {
             return cli_status(err);
         }
-        bool is_json = options->format == FORMAT_JSON;
-        return output_end(output, is_json ? 0 : print_replay_count(output, weir, options->name));
+        if (options->action == ACTION_SHOW) {
+            const struct replay_count count = replay_count_find(weir, options->name);
+            err = options->format == FORMAT_JSON ? add_replay_count_json(output, count)
+                                                 : print_replay_count(output, count);
+        }
+        return output_end(output, err);
     }
     return output_end(output, output_text(output, "%s %s\n", done_text(options), options->name));
 }

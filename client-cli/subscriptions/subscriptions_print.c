@@ -129,7 +129,8 @@ static int print_definition(struct output *output, const struct weir_subscriptio
 static int print_coordinated(struct output *output, const struct weir_subscription_row *row)
 {
     if (!row->is_coordinated) {
-        return output_text(output, "  coordinator  unknown at the moment\n");
+        return output_text(output, "  coordinator  none known: the subscription is idle, or its "
+                                   "coordinator has not answered\n");
     }
     int err =
         output_text(output,

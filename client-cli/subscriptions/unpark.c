@@ -8,7 +8,7 @@
 
 static int ask_for_part(const struct cli *cli, struct weir *weir,
                         const struct unpark_options *options, const struct weir_id *ids,
-                        size_t count, uint64_t *events)
+                        size_t count, uint64_t *events, bool *lacks_some)
 {
     const struct weir_result *result;
     uint64_t ticket = 0;
@@ -22,6 +22,7 @@ static int ask_for_part(const struct cli *cli, struct weir *weir,
     if (remark.length > 0) {
         cli_say("%.*s", (int)remark.length, (const char *)remark.data);
     }
+    *lacks_some |= count > 0 && remark.length > 0; // with ids, a node has no other remark
     *events += result->removed->events;
     return 0;
 }
@@ -48,23 +49,19 @@ int unpark_run(const struct cli *cli, const struct unpark_options *options)
     struct weir *weir = NULL;
     const char *access;
     uint64_t events = 0;
+    bool lacks_some = false;
     int status = administrator_open(cli, true, &access, &weir);
     if (status == 0 && count == 0) {
-        status = ask_for_part(cli, weir, options, NULL, 0, &events);
+        status = ask_for_part(cli, weir, options, NULL, 0, &events, &lacks_some);
     }
     for (size_t at = 0; status == 0 && at < count; at += WEIR_PARKED_IDS_MAX) {
         size_t part = count - at < WEIR_PARKED_IDS_MAX ? count - at : WEIR_PARKED_IDS_MAX;
-        status = ask_for_part(cli, weir, options, ids + at, part, &events);
+        status = ask_for_part(cli, weir, options, ids + at, part, &events, &lacks_some);
     }
     weir_free(weir);
-    if (status == 0 && events < count) {
-        cli_say("not every id names a parked event of \"%s\"; it may be retried or discarded "
-                "already",
-                options->name);
-    }
     if (status == 0 || events > 0) {
         int ended = print_summary(cli, options, events);
-        return status != 0 ? status : ended;
+        status = status != 0 ? status : ended;
     }
-    return status;
+    return status == 0 && lacks_some ? cli_status(WEIR_ERR_NOT_FOUND) : status;
 }

@@ -7,6 +7,7 @@
 
 #define REPLAY_SUFFIX ".replay"
 #define REPLAY_ATTRIBUTE "replay_of" // of a replayed event: the id of the original, as text
+#define RETRY_ATTRIBUTE "retry_of"   // the same for a retried event
 
 // The event that a copy stands for. Its views point into the copy.
 struct original_event {
@@ -50,8 +51,8 @@ struct replay_name {
 };
 struct bytes replay_name(struct bytes name, struct replay_name *room);
 
-// Whether an event has room for REPLAY_ATTRIBUTE. It has `count` attributes, including its parent
-// and time to live, and the keys and values of the others have `bytes`.
+// Whether an event has room for REPLAY_ATTRIBUTE or RETRY_ATTRIBUTE. It has `count` attributes,
+// including its parent and time to live, and the keys and values of the others have `bytes`.
 static inline bool replay_mark_fits(size_t count, size_t bytes)
 {
     enum { HEAD_BYTES_MAX = 8, ADDED_BYTES_MAX = 96 }; // the mark, the parent and the time to live

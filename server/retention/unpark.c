@@ -24,9 +24,10 @@ struct unparking {
     struct retention *retention;
     struct call *call;
     enum unpark_stage stage;
-    struct buffer ids;        // sorted keys; empty means all events
-    struct filter *wanted;    // the subscription's names and attributes; NULL for a discard
-    struct position replayed; // these events are only retried by id
+    struct buffer ids;             // sorted, distinct keys; empty means all events
+    bool is_found[PARKED_IDS_MAX]; // for each of `ids`
+    struct filter *wanted;         // the subscription's names and attributes; NULL for a discard
+    struct position replayed;      // these events are only retried by id
     struct copies_namespace parked_room;
     struct removal removal; // of this step
     struct retention_read reading;
@@ -77,6 +78,26 @@ static void fail_request(struct unparking *unparking, enum wire_error error, con
     unparking_free(unparking);
 }
 
+// Leaves the remark empty if every id has named a parked event.
+static void remark_on_ids(const struct unparking *unparking, struct reason *remark)
+{
+    char first[EVENT_ID_TEXT_LENGTH + 1];
+    size_t missing = 0;
+    for (size_t i = 0; i < unparking->ids.length / EVENT_ID_KEY_LENGTH; i++) {
+        if (!unparking->is_found[i] && missing++ == 0) {
+            event_id_format(event_id_decode_key(unparking->ids.data + i * EVENT_ID_KEY_LENGTH),
+                            first);
+        }
+    }
+    if (missing == 1) {
+        reason_set(remark, 0, "%s is not parked; it may be retried or discarded already", first);
+    } else if (missing > 1) {
+        reason_set(remark, 0,
+                   "%s and %zu more are not parked; they may be retried or discarded already",
+                   first, missing - 1);
+    }
+}
+
 static void answer_request(struct unparking *unparking)
 {
     struct call *call = unparking->call;
@@ -91,6 +112,7 @@ static void answer_request(struct unparking *unparking)
         return;
     }
     struct reason remark = {0};
+    remark_on_ids(unparking, &remark);
     if (unparking->replayed_count > 0) {
         reason_set(&remark, 0,
                    "left out %" PRIu64 " that a replay has put back already; discard drops them",
@@ -109,21 +131,61 @@ static int compare_keys(const void *a, const void *b)
     return memcmp(a, b, EVENT_ID_KEY_LENGTH);
 }
 
-static bool is_named(const struct unparking *unparking, struct event_id id)
+static void sort_ids(struct buffer *ids)
+{
+    size_t kept = EVENT_ID_KEY_LENGTH;
+    qsort(ids->data, ids->length / EVENT_ID_KEY_LENGTH, EVENT_ID_KEY_LENGTH, compare_keys);
+    for (size_t at = kept; at < ids->length; at += EVENT_ID_KEY_LENGTH) {
+        if (compare_keys(ids->data + at, ids->data + kept - EVENT_ID_KEY_LENGTH) != 0) {
+            memmove(ids->data + kept, ids->data + at, EVENT_ID_KEY_LENGTH);
+            kept += EVENT_ID_KEY_LENGTH;
+        }
+    }
+    ids->length = kept;
+}
+
+// Returns whether the request names this id, and notes that it was found.
+static bool find_id(struct unparking *unparking, struct event_id id)
 {
     uint8_t key[EVENT_ID_KEY_LENGTH];
     event_id_encode_key(id, key);
-    return bsearch(key, unparking->ids.data, unparking->ids.length / sizeof key, sizeof key,
-                   compare_keys) != NULL;
+    const uint8_t *found = bsearch(key, unparking->ids.data, unparking->ids.length / sizeof key,
+                                   sizeof key, compare_keys);
+    if (found) {
+        unparking->is_found[(size_t)(found - unparking->ids.data) / sizeof key] = true;
+    }
+    return found != NULL;
+}
+
+// An earlier mark stays, so that every delivery of a job has the same one. It points into `id`.
+static void mark_retry(struct original_event *original, bool has_ttl,
+                       char id[EVENT_ID_TEXT_LENGTH + 1])
+{
+    size_t bytes = 0;
+    for (size_t i = 0; i < original->attributes_count; i++) {
+        if (bytes_equal(original->attributes[i].key, bytes_of_text(RETRY_ATTRIBUTE))) {
+            return;
+        }
+        bytes += original->attributes[i].key.length + original->attributes[i].value.length;
+    }
+    if (replay_mark_fits(original->attributes_count + !event_id_is_none(original->parent) + has_ttl,
+                         bytes)) {
+        event_id_format(original->id, id);
+        original->attributes[original->attributes_count++] =
+            (struct attribute){.key = bytes_of_text(RETRY_ATTRIBUTE),
+                               .value = bytes_of_text(id),
+                               .value_is_text = true};
+    }
 }
 
 // ERR_MEMORY, or ERR_LIMIT or ERR_DENIED if the event cannot be retried.
-static int add_copy(struct unparking *unparking, const struct original_event *original,
-                    uint64_t ttl_ms)
+static int add_copy(struct unparking *unparking, struct original_event *original, uint64_t ttl_ms)
 {
     struct buffer data = {0};
     struct buffer attributes = {0};
     struct copies_namespace room;
+    char id[EVENT_ID_TEXT_LENGTH + 1];
+    mark_retry(original, ttl_ms != 0, id);
     int err = retry_copy_encode(original, ttl_ms, &data, &attributes);
     if (err == 0 && (!filter_matches(unparking->wanted, original->name) ||
                      filter_narrow(unparking->wanted, buffer_bytes(&data), 1, 1) == 0)) {
@@ -176,7 +238,9 @@ static int take_event(struct unparking *unparking, struct event_id id, const str
     struct original_event original;
     bool is_copy = parked_event_decode(parked, &original) == 0;
     bool is_all = unparking->ids.length == 0;
-    if (!is_all && !is_named(unparking, id) && !(is_copy && is_named(unparking, original.id))) {
+    bool names_copy = !is_all && find_id(unparking, id);
+    bool names_original = !is_all && is_copy && find_id(unparking, original.id);
+    if (!is_all && !names_copy && !names_original) {
         return 0;
     }
     if (unparking->wanted && is_all && position_is_done(&unparking->replayed, id)) {
@@ -425,8 +489,13 @@ static bool take_subscription(struct unparking *unparking,
     struct bytes name = request_of(unparking)->name;
     struct reason why;
     if (!definition) {
-        reason_set(&why, 0, "there is no subscription %.*s", (int)name.length,
-                   (const char *)name.data);
+        enum { REPEATED_BYTES_MAX = 64 }; // a longer name would cut the command short
+        struct bytes part = name.length <= REPEATED_BYTES_MAX ? name : bytes_of_text("NAME");
+        reason_set(&why, 0,
+                   "there is no subscription %.*s; if it was deleted, drop its parked events with "
+                   "`weir rm --namespace '" PARKED_NAMESPACE "%.*s'`",
+                   (int)name.length, (const char *)name.data, (int)part.length,
+                   (const char *)part.data);
         fail_request(unparking, WIRE_NOT_FOUND, why.text);
         return false;
     }
@@ -481,8 +550,7 @@ void retention_take_parked(struct retention *retention, struct call *call,
         return;
     }
     if (request->ids.length > 0) {
-        qsort(unparking->ids.data, request->ids.length / EVENT_ID_KEY_LENGTH, EVENT_ID_KEY_LENGTH,
-              compare_keys);
+        sort_ids(&unparking->ids);
     }
     if (take_subscription(unparking, definition, replayed) && has_turn(unparking)) {
         begin_reading(unparking);

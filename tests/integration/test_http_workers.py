@@ -74,6 +74,7 @@ def subscriptions_are_managed_as_on_the_command_line(folder):
     expect_equal(create(server, "s", 200, **options)["generation"], made["generation"])
     expect_equal(create(server, "s", 409, attempts=3)["type"], "urn:weir:exists")
     printed = server.weir("subscriptions", "show", "s", "--output", "json").json_lines()[0]
+    expect_equal((printed.pop("to_retry"), printed.pop("to_retry_bound")), (0, "exact"))
     varying = {"cursor": None, "lag_ms": None}
     expect_equal({**show(server), **varying}, {**printed, **varying})
     reset = post(server, "/subscriptions/s/reset?from=end", status=200).json()

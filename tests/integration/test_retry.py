@@ -81,7 +81,10 @@ def only_that_subscription_gets_the_events_as_they_were(folder):
     server.kill()
     server.start()
     expect_equal(lag(server), 2, "the lag without a coordinator")
-    expect_equal(same(consume(server)), same(originals[1:]), "delivered events")
+    delivered = consume(server)
+    marks = [event["attributes"].pop("retry_of") for event in delivered]
+    expect_equal(marks, [event["id"] for event in originals[1:]], "marks")
+    expect_equal(same(delivered), same(originals[1:]), "delivered events")
     expect_equal((consume(server, name="all"), server.events()), ([], stored(server, "**")))
     expect_equal(len(server.events()), 3, "events of other readers")
     wait_until(lambda: not stored(server, RETRY), "finished copies are removed")
@@ -94,13 +97,14 @@ def a_retried_job_has_fresh_attempts_and_is_parked_under_its_first_id(folder):
     server = Server(folder)
     server.weir("subscriptions", "create", "s", "--attempts", "2")
     [original] = server.produce("/a", "job", options=("--ttl", "1h"))
-    for _ in range(2):
+    for mark in ({}, {"retry_of": original}, {"retry_of": original}):
         for attempt in (1, 2):
-            [job] = take(server, "request=r" + str(attempt) + str(_))
+            [job] = take(server, "request=r" + os.urandom(8).hex())
+            expect_equal(job["attributes"] or {}, mark, "attributes")
             expect_equal((job["namespace"], job["data"], job["attempt"]), ("/a", "job", attempt))
             settle(server, "nack", [job], reason="no")
         [parked] = wait_until(lambda: stored(server, PARKED), "the parked event")
-        expected = {"was": original, "from": "/a", "attempts": "2", "reason": "no"}
+        expected = {"was": original, "from": "/a", "attempts": "2", "reason": "no", **mark}
         expect_equal((parked["data"], parked["attributes"]), ("job", expected), "the parked copy")
         expect(0 < parked["ttl_ms"] <= 3600000, "it has no time to live", parked)
         expect_equal(retry(server, original), 1, "retried by the original's id")
@@ -135,9 +139,12 @@ def ids_select_events_and_discard_drops_them(folder):
 
     expect_equal(retry(server, parked["b"], ids[3]), 2, "retried events")
     expect_equal(waiting(), ["3 parked events"])
-    again = server.weir("subscriptions", "retry", "s", parked["b"])
-    expect(again.lines == ["retried 0 events"] and "not every id" in again.stderr, "no note", again)
-    expect_equal(server.weir("subscriptions", "discard", "s", ids[0]).lines, ["discarded 1 event"])
+    for verb, done in (("retry", "retried"), ("discard", "discarded")):
+        again = server.weir("subscriptions", verb, "s", parked["b"], status=NOT_FOUND)
+        expect_equal(again.lines, [f"{done} 0 events"])
+        expect(parked["b"] + " is not parked" in again.stderr, "no note", again)
+    thrice = server.weir("subscriptions", "discard", "s", ids[0], parked["a"], ids[0])
+    expect_equal(thrice.lines, ["discarded 1 event"])
     server.weir("subscriptions", "retry", "s", "soon", status=USAGE)
     server.weir("subscriptions", "retry", "nobody", status=NOT_FOUND)
     expect("--yes" in server.weir("subscriptions", "discard", "s", status=None).stderr, "no advice")
@@ -147,6 +154,89 @@ def ids_select_events_and_discard_drops_them(folder):
     expect_equal(waiting(), [])
     expect_equal(sorted(data_of(consume(server))), ["b", "d"], "delivered events")
     expect_equal(len(server.events()), 5, "originals")
+
+
+@test
+def a_full_event_is_retried_without_the_mark(folder):
+    server = Server(folder)
+    create(server)
+    server.produce("/a", "x", options=[w for i in range(64) for w in ("--attr", f"key{i}={i}")])
+    fail_all(server)
+    retry(server)
+    expect_equal(same(consume(server)), same(server.events()), "delivered events")
+
+
+@test
+def the_reply_to_a_retried_job_goes_to_its_original(folder):
+    server = Server(folder)
+    create(server, "-n", "/a")
+    python = """import sys, weir
+for job in weir.Weir(sys.argv[1]).work("s"):
+    job.reply("done"), job.ack()
+    break"""
+    javascript = """import { Weir } from "./js/src/index.js";
+for await (const job of new Weir(process.argv[1]).work("s")) {
+  await job.reply("done"); await job.ack(); break;
+}"""
+    clients = os.path.join(ROOT, "clients")
+    env = {**os.environ, "PYTHONPATH": os.path.join(clients, "python")}
+    node = ("node", "--input-type=module", "-e", javascript)
+    for program in (None, (sys.executable, "-B", "-c", python), node):
+        [original] = server.produce("/a", "job")
+        fail_all(server)
+        retry(server)
+        if program:
+            url = f"http://127.0.0.1:{server.port}"
+            subprocess.run([*program, url], cwd=clients, env=env, check=True, timeout=60)
+        else:
+            server.weir("exec", "--subscription", "s", "--reply", "--stop-when-empty", "--", "cat")
+        reply = stored(server, "/a/reply")[-1]
+        expect_equal((reply["parent"], reply["attributes"]["correlation"]), (original, original))
+
+
+@test
+def a_worker_s_token_sees_how_many_events_are_to_retry(folder):
+    server = Server(folder)
+    create(server, "-n", "/a")
+    env = {"WEIR_TOKEN": token(server, "worker", "--consume", "/a")}
+
+    def count():
+        [row] = server.weir("subscriptions", "show", "s", "--output", "json", env=env).json_lines()
+        return row["to_retry"], row["to_retry_bound"]
+
+    expect_equal(count(), (0, "exact"))
+    shown = server.weir("subscriptions", "show", "s", env=env).stdout
+    expect("to retry" not in shown and "is idle" in shown, "an idle subscription", shown)
+    server.produce("/a", *"ab")
+    fail_all(server)
+    expect_equal(count(), (2, "exact"))
+    shown = server.weir("subscriptions", "show", "s", env=env).lines
+    expect_equal(shown[-1], "  to retry     2 parked events")
+    server.weir("subscriptions", "replay", "s", "--limit", "1")
+    expect_equal(count(), (2, "at_most"), "the token may not see the progress of the replay")
+    server.weir("subscriptions", "delete", "s.replay", "--yes")
+    server.produce_lines("/a", ["x"] * 1000)
+    while jobs := take(server, "limit=250"):
+        settle(server, "nack", jobs)
+    wait_until(lambda: count() == (1000, "at_least"), "a lower bound")
+
+
+@test
+def copies_are_erased_by_their_ids_and_after_a_deletion(folder):
+    server = Server(folder)
+    create(server)
+    ids = server.produce("/a", *"abc")
+    fail_all(server)
+    retry(server, ids[0])
+    for copy in (stored(server, RETRY)[0], stored(server, PARKED)[0]):
+        expect_equal(copy["attributes"]["from"], "/a")
+        server.weir("rm", copy["id"], "--yes")
+    expect_equal((stored(server, RETRY), len(stored(server, PARKED))), ([], 1), "copies")
+    server.weir("subscriptions", "delete", "s", "--yes")
+    refused = server.weir("subscriptions", "discard", "s", "--yes", status=NOT_FOUND)
+    expect(f"weir rm --namespace '{PARKED}'" in refused.stderr, "no remedy", refused)
+    server.weir("rm", "--namespace", PARKED, "--yes")
+    expect_equal(stored(server, PARKED), [])
 
 
 @test
