@@ -584,6 +584,7 @@ void deliver_close(struct hosting *hosting)
     }
     hosting->redeliveries_reading = 0;
     hosting->checks_count = 0;
+    hosting->is_searching_removals = false;
     LIST_FOR_EACH(&hosting->recipients, link)
     {
         container_of(link, struct recipient, link)->redeliveries = 0;

@@ -11,6 +11,8 @@
 struct gone_check {
     struct hosting *hosting;
     struct event_id generation;
+    bool is_for_leases; // and not for a notice
+    uint64_t after;     // the serial at which it began
     struct read read;
 };
 
@@ -82,15 +84,34 @@ static void check_free(struct gone_check *check)
     free(check);
 }
 
+// A removal that is not reported yet holds the read's serial back.
+static void end_search(struct hosting *hosting, const struct gone_check *check)
+{
+    const struct read *read = &check->read;
+    hosting->is_searching_removals = false;
+    if (read->result != 0 || read->gone.names.length > 0 || read->gone.awaited.count > 0 ||
+        read->gone_serial < read->gone_checked || read->gone_serial <= check->after) {
+        hosting->are_leases_doubted = true;
+    } else if (hosting->leases_serial == check->after) {
+        uint64_t newest = store_port_gone_serial(hosting->groups->service->port);
+        hosting->leases_serial = read->gone_serial < newest ? read->gone_serial : newest;
+    }
+    host_mark(hosting);
+}
+
 void groups_gone_check_read(struct read *read)
 {
     struct gone_check *check = container_of(read, struct gone_check, read);
     struct hosting *hosting = check->hosting;
     const struct gone_report *report = &read->gone;
     struct kept_notice kept = {0};
-    if (hosting->durable && event_id_compare(check->generation, hosting->generation) == 0 &&
-        report->names.length > 0 &&
-        kept_notice_make(&kept, buffer_bytes(&report->names), &report->up_to, report->flags) == 0) {
+    bool is_current =
+        hosting->durable && event_id_compare(check->generation, hosting->generation) == 0;
+    if (is_current && check->is_for_leases) {
+        end_search(hosting, check);
+    } else if (is_current && report->names.length > 0 &&
+               kept_notice_make(&kept, buffer_bytes(&report->names), &report->up_to,
+                                report->flags) == 0) {
         host_tell_gone(hosting, &kept.notice);
     }
     kept_notice_deinit(&kept);
@@ -98,15 +119,18 @@ void groups_gone_check_read(struct read *read)
     host_landed(hosting);
 }
 
-// Looks for the notice of removals above `serial`. Without memory there is no notice.
-static void check_launch(struct hosting *hosting, const struct position *done, uint64_t serial)
+// Looks for the removals above `serial` of events that are not done. Returns false without memory.
+static bool check_launch(struct hosting *hosting, const struct position *done, uint64_t serial,
+                         bool is_for_leases)
 {
     struct gone_check *check = malloc(sizeof *check);
     if (!check) {
-        return;
+        return false;
     }
     check->hosting = hosting;
     check->generation = hosting->generation;
+    check->is_for_leases = is_for_leases;
+    check->after = serial;
     read_init(&check->read, READ_CANONICAL);
     check->read.filter = filter_ref(hosting->filter);
     check->read.tells_gone = true;
@@ -116,10 +140,20 @@ static void check_launch(struct hosting *hosting, const struct position *done, u
         position_merge(&check->read.finished, done) ||
         version_vector_copy(&check->read.upper, reader_reach(hosting))) {
         check_free(check);
-        return;
+        return false;
     }
     hosting->in_flight++;
     service_read(hosting->groups->service, &check->read, READ_OF_GONE_CHECK);
+    return true;
+}
+
+bool host_search_removals(struct hosting *hosting)
+{
+    struct position done = {0};
+    hosting->is_searching_removals = group_position(hosting->group, &done) == 0 &&
+                                     check_launch(hosting, &done, hosting->leases_serial, true);
+    position_deinit(&done);
+    return hosting->is_searching_removals;
 }
 
 bool host_visit_removed(struct hosting *hosting, uint64_t serial, removed_range_visit *visit)
@@ -161,7 +195,7 @@ static void check_open_events(struct hosting *hosting)
     if (store_port_may_be_gone(port, hosting->filter, &done.vector, reader_reach(hosting),
                                &serial)) {
         reader_distrust_held(hosting);
-        check_launch(hosting, &done, hosting->gone_serial);
+        (void)check_launch(hosting, &done, hosting->gone_serial, false);
         recheck_note_removals(hosting, hosting->gone_serial);
     }
     // The store may be ahead of the port, but the reader's next block is checked only up to here.

@@ -250,6 +250,8 @@ struct hosting {
     uint64_t leases_serial;         // leased events are checked against removals up to it
     uint64_t leases_checked;        // the highest leases_serial whose reads are back
     uint32_t checks_count;          // reads of deliver_check that are not back
+    bool is_searching_removals;     // see host_search_removals
+    bool are_leases_doubted;        // that search has found a removal
 
     struct tree_node by_name;  // `low` is 0 while it is not in the tree
     uint64_t concerned_serial; // the removals above it, up to groups.gone_serial, do not concern it
@@ -440,6 +442,10 @@ void host_watch_gone(struct hosting *hosting);
 // true. Returns whether it did, or whether the ranges are not known.
 typedef bool removed_range_visit(struct hosting *hosting, struct done_range range);
 bool host_visit_removed(struct hosting *hosting, uint64_t serial, removed_range_visit *visit);
+
+// Searches the disk for removals above `leases_serial` that take an open event. In the end it
+// raises that serial, or sets `are_leases_doubted`. Returns false without memory.
+bool host_search_removals(struct hosting *hosting);
 
 // A read that hid by the removals up to `serial` did not find these events. They count as done.
 void host_pass_gone(struct hosting *hosting, struct done_range range, uint64_t serial);

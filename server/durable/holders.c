@@ -10,7 +10,10 @@
 #include "proto/base/hash.h"
 #include "proto/model/request_type.h"
 
-enum { NAMED_HASH_KEY = 1 }; // so that a named holder and another holder can have the same name
+enum {
+    NAMED_HASH_KEY = 1,      // so that a named holder and another holder can have the same name
+    CHECKED_AT_ONCE_MAX = 2, // leased events; reading so few costs less than a search for removals
+};
 
 // --- Life --------------------------------------------------------------------------------------
 
@@ -440,7 +443,7 @@ static bool check_leases_in(struct hosting *hosting, struct done_range range)
 void holders_watch_gone(struct hosting *hosting)
 {
     uint64_t serial = store_port_gone_serial(hosting->groups->service->port);
-    if (hosting->checks_count > 0) {
+    if (hosting->checks_count > 0 || hosting->is_searching_removals) {
         return;
     }
     if (hosting->leases_checked < hosting->leases_serial) {
@@ -449,13 +452,20 @@ void holders_watch_gone(struct hosting *hosting)
     if (hosting->leases_serial == serial) {
         return;
     }
-    // A group may have thousands of leased runs. All are checked only if the removals are unknown.
+    // A group may have thousands of leased runs. All are read only if the removals are no longer in
+    // memory, and one of them takes an open event.
     if (host_visit_removed(hosting, hosting->leases_serial, check_leases_in)) {
+        if (!hosting->are_leases_doubted && group_open_retries(hosting->group) == 0 &&
+            group_counts(hosting->group).in_flight > CHECKED_AT_ONCE_MAX &&
+            host_search_removals(hosting)) {
+            return;
+        }
         for (struct tree_node *node = hosting->holders.first; node; node = node->next) {
             check_leases(holder_of(node));
         }
     }
     hosting->leases_serial = serial;
+    hosting->are_leases_doubted = false;
     if (hosting->checks_count == 0) {
         hosting->leases_checked = serial;
     }

@@ -268,6 +268,38 @@ START_TEST(only_removals_of_its_namespace_give_a_group_a_turn)
 }
 END_TEST
 
+// The group's turn comes after the sweep has settled the removal, which then is on the disk only.
+static void settle_removal_before_turn(struct hosting *hosting, const char *name)
+{
+    uint64_t serial = hosting->leases_serial;
+    remove_name(name);
+    struct store *store = fixture.nodes[coordinator].node->store;
+    for (uint64_t ms = 0; ms < 20000; ms += 100) {
+        (void)store_step_sweep(store, ms);
+    }
+    cluster_settle(&fixture);
+    hosting->leases_serial = serial;
+    hosting->concerned_serial = UINT64_MAX;
+    host_mark(hosting);
+}
+
+START_TEST(an_old_removal_of_another_name_causes_no_read_of_leased_events)
+{
+    definition.ack_wait_ms = 600000;
+    begin_with_events(false, 5);
+    produce_to(&fixture, "/other", bytes_of(NULL, 0), 1);
+    EXPECT(take(&first, "a", 5), "1 2 3 4 5 ");
+    struct groups *groups = attachments_at(coordinator)->groups;
+    struct hosting *hosting = durable_find(groups, bytes_of_text(GROUP_NAME))->hosting;
+    settle_removal_before_turn(hosting, "/other");
+    groups_turn(groups, true, (struct event_id){0});
+    ck_assert(hosting->is_searching_removals);
+    cluster_settle(&fixture);
+    ck_assert(!hosting->are_leases_doubted && hosting->checks_count == 0);
+    ck_assert_uint_eq(hosting->leases_checked, 1);
+}
+END_TEST
+
 START_TEST(the_next_coordinator_accepts_leases)
 {
     begin_with_events(true, 4);
@@ -409,6 +441,7 @@ int main(void)
         a_take_does_not_wait_for_events_after_a_seal,
         an_answer_that_crosses_the_cancellation_goes_back,
         only_removals_of_its_namespace_give_a_group_a_turn,
+        an_old_removal_of_another_name_causes_no_read_of_leased_events,
         the_next_coordinator_accepts_leases,
         an_extension_waits_for_the_next_reader_although_its_last_event_is_finished,
         a_waiting_take_survives_its_coordinator,
