@@ -21,7 +21,6 @@ struct job {
     char **environment; // NULL at the end; of command_environment_make
 
     char *reply_name; // NULL: it has no reply, and the command inherits standard output
-    struct weir_id reply_parent;
     struct buffer correlation;
     bool is_correlation_text;
     struct buffer output; // for the reply

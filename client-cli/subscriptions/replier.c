@@ -10,7 +10,6 @@
 
 #include "client-cli/common/views.h"
 #include "proto/model/glob.h"
-#include "proto/model/parked_event.h"
 #include "proto/text/replies.h"
 
 #define CONTENT_TYPE "content-type"
@@ -140,21 +139,6 @@ void replier_check(struct replier *replier, const struct weir_definition *defini
 
 // --- Replies -----------------------------------------------------------------------------------
 
-// Whoever waits for the reply to a retried event knows only the id of its original.
-static struct weir_id request_id(const struct weir_event *event)
-{
-    struct weir_attribute mark;
-    struct weir_id id;
-    struct weir_reason ignored;
-    char text[WEIR_ID_TEXT_SIZE] = "";
-    if (weir_event_find(event, RETRY_ATTRIBUTE, &mark) != 0 ||
-        mark.value.length != EVENT_ID_TEXT_LENGTH) {
-        return event->id;
-    }
-    memcpy(text, mark.value.data, mark.value.length);
-    return weir_id_parse(text, &id, &ignored) == 0 ? id : event->id;
-}
-
 int replier_prepare(struct replier *replier, const struct weir_event *event, struct job *job)
 {
     char name[NAME_SIZE];
@@ -170,9 +154,8 @@ int replier_prepare(struct replier *replier, const struct weir_event *event, str
     if (is_selected(replier, name)) {
         return refuse_loop(replier, name);
     }
-    job->reply_parent = request_id(event);
     if (weir_event_find(event, REPLIES_CORRELATION, &correlation) != 0) {
-        weir_id_format(job->reply_parent, id);
+        weir_id_format(event->id, id);
         correlation = (struct weir_attribute){.value = weir_text(id), .is_text = true};
     }
     job->is_correlation_text = correlation.is_text;
@@ -204,7 +187,7 @@ int replier_send(const struct replier *replier, struct weir *weir, struct job *j
         .size = sizeof draft,
         .name = job->reply_name,
         .data = error ? weir_text(error) : bytes_to(buffer_bytes(&job->output)),
-        .parent = job->reply_parent,
+        .parent = job->id,
         .attributes = attributes,
         .attributes_count = count,
     };

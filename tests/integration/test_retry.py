@@ -167,34 +167,6 @@ def a_full_event_is_retried_without_the_mark(folder):
 
 
 @test
-def the_reply_to_a_retried_job_goes_to_its_original(folder):
-    server = Server(folder)
-    create(server, "-n", "/a")
-    python = """import sys, weir
-for job in weir.Weir(sys.argv[1]).work("s"):
-    job.reply("done"), job.ack()
-    break"""
-    javascript = """import { Weir } from "./js/src/index.js";
-for await (const job of new Weir(process.argv[1]).work("s")) {
-  await job.reply("done"); await job.ack(); break;
-}"""
-    clients = os.path.join(ROOT, "clients")
-    env = {**os.environ, "PYTHONPATH": os.path.join(clients, "python")}
-    node = ("node", "--input-type=module", "-e", javascript)
-    for program in (None, (sys.executable, "-B", "-c", python), node):
-        [original] = server.produce("/a", "job")
-        fail_all(server)
-        retry(server)
-        if program:
-            url = f"http://127.0.0.1:{server.port}"
-            subprocess.run([*program, url], cwd=clients, env=env, check=True, timeout=60)
-        else:
-            server.weir("exec", "--subscription", "s", "--reply", "--stop-when-empty", "--", "cat")
-        reply = stored(server, "/a/reply")[-1]
-        expect_equal((reply["parent"], reply["attributes"]["correlation"]), (original, original))
-
-
-@test
 def a_worker_s_token_sees_how_many_events_are_to_retry(folder):
     server = Server(folder)
     create(server, "-n", "/a")

@@ -162,13 +162,11 @@ class Job extends WeirEvent {
       throw new TypeError(`${subscription} receives its own replies from ${this.namespace}; ` +
         "narrow its patterns, or reply in another namespace");
     }
-    const mark = this.attributes.retry_of; // whoever waits knows only the id of the original
-    const parent = typeof mark === "string" && /^\d{25}$/.test(mark) ? mark : this.id;
-    const correlation = this.attributes.correlation ?? parent;
+    const correlation = this.attributes.correlation ?? this.id;
     const failure = error === undefined ? undefined : { error: String(error) };
     const attributes = { correlation, ...options.attributes, ...failure };
     const key = `reply-${subscription}-${this.id}`;
-    return produce(nodes, namespace, [data], { parent, attributes, key, signal });
+    return produce(nodes, namespace, [data], { parent: this.id, attributes, key, signal });
   }
 }
 

@@ -3,7 +3,6 @@
 import contextlib
 import math
 import random
-import re
 import time
 import uuid
 from collections import deque
@@ -111,16 +110,14 @@ class AsyncJob(LeasedEvent):
                 f"the subscription {self._worker.name} gets the replies in {self.namespace}, so "
                 "it would answer itself for ever: narrow its patterns, or reply elsewhere"
             )
-        mark = own.get("retry_of")  # whoever waits knows only the id of the original
-        request = mark if isinstance(mark, str) and re.fullmatch("[0-9]{25}", mark) else self.id
-        added: dict[str, object] = {"correlation": own.get("correlation", request)}
+        added: dict[str, object] = {"correlation": own.get("correlation", self.id)}
         added.update(attributes or {})
         return await store(
             self._worker.cluster,
             namespace or self.namespace + "/reply",
             encode_data(data),
             attributes=added if error is None else {**added, "error": error},
-            parent=request,
+            parent=self.id,
             key=f"reply-{self._worker.name}-{self.id}",
         )
 
