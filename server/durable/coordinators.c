@@ -26,6 +26,7 @@ void coordinators_deinit(struct coordinators *coordinators)
         forget(&coordinators->others[i]);
     }
     coordinators->others_count = 0;
+    version_vector_deinit(&coordinators->lost);
 }
 
 static uint64_t seed_of(const struct uuid *node)
@@ -49,6 +50,7 @@ static bool remove_gone(struct coordinators *coordinators, const struct replica_
             continue;
         }
         is_changed = true;
+        (void)!version_vector_set(&coordinators->lost, other->actor, 1); // else it is waited for
         forget(other);
         *other = coordinators->others[--coordinators->others_count];
     }

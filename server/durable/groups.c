@@ -19,6 +19,7 @@ int groups_new(struct service *service, struct groups **groups_out)
     groups->service = service;
     groups->start_ordinal = store_port_ordinal(service->port);
     groups->ranking = 1;
+    groups->started_at = service->now;
     list_init(&groups->hostings);
     list_init(&groups->ready);
     list_init(&groups->changes);

@@ -291,7 +291,8 @@ struct groups {
     consumer_id consumer_last;
     bool has_retries;                     // a retry copy has arrived
     uint64_t retry_arrivals[RETRY_SLOTS]; // how many, by a hash of the subscription's name
-    uint64_t start_ordinal;               // of the log when the node started
+    struct instant started_at;
+    uint64_t start_ordinal; // of the log when the node started
     bool is_over;
 };
 

@@ -17,6 +17,7 @@ enum {
     HANDOVER_MS = 3000,
     REQUESTED_LATELY_MS = 500, // a refused request is repeated much sooner
     NEWS_POLL_MS = 2,
+    LINKING_MS = 30000,
 };
 
 static struct instant now_of(const struct hosting *hosting)
@@ -79,6 +80,16 @@ static struct event_id find_rival_mark(const struct hosting *hosting)
     return mark;
 }
 
+// A node that has just started gets the requests of its first linked member, while the link to the
+// previous coordinator may still be coming up.
+static bool may_be_alive(const struct groups *groups, uint16_t actor)
+{
+    struct instant linked_by = instant_add(groups->started_at, duration_ms(LINKING_MS));
+    return coordinators_has_member(groups->coordinators, actor) ||
+           (!instant_reached(linked_by, groups->service->now) &&
+            version_vector_get(&groups->coordinators->lost, actor) == 0);
+}
+
 // A node that has crashed leaves its mark. That must not hold the group up when the node is back.
 static bool has_active_rival(const struct hosting *hosting)
 {
@@ -86,8 +97,7 @@ static bool has_active_rival(const struct hosting *hosting)
     const struct event_id mark = find_rival_mark(hosting);
     return !event_id_is_none(mark) && event_id_compare(mark, durable->passed_mark) != 0 &&
            durable->waited_ranking != hosting->groups->ranking &&
-           coordinators_has_member(hosting->groups->coordinators, mark.actor) &&
-           !IS_PLANTED(PLANTED_HANDOVER_UNAWAITED);
+           may_be_alive(hosting->groups, mark.actor) && !IS_PLANTED(PLANTED_HANDOVER_UNAWAITED);
 }
 
 static void await_predecessor(struct hosting *hosting)

@@ -177,11 +177,13 @@ static bool is_replaced(const struct segment *segment, const struct group_record
     if (segment->state == SEGMENT_WAITING || segment->state == SEGMENT_PARKING) {
         return segment->state == SEGMENT_WAITING;
     }
+    if (segment->state == SEGMENT_IN_FLIGHT && !segment_is_inherited_lease(segment)) {
+        return false;
+    }
     if (segment->is_inherited || is_behind(record, &own)) {
         return !is_behind(record, &own);
     }
-    return segment->state != SEGMENT_IN_FLIGHT &&
-           (is_behind(&own, record) || record->attempts > own.attempts);
+    return is_behind(&own, record) || record->attempts > own.attempts;
 }
 
 // A consumer that got the event here keeps it, and only the failures carry over. ERR_MEMORY.
@@ -202,6 +204,8 @@ static int apply_record(struct group *group, struct segment *segment,
         struct consumer *holder = consumer_find(group, record->holder);
         struct group_record restored = *record;
         restored.due = record->is_pending && !holder ? BEFORE_ALL : record->due;
+        restored.attempts =
+            record->attempts > segment->attempts ? record->attempts : segment->attempts;
         segment_restore(group, segment, &restored, holder);
     } else {
         segment->failures = record->failures;

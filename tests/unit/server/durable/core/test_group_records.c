@@ -208,6 +208,25 @@ START_TEST(another_holder_can_claim_an_inherited_lease_until_it_is_extended)
 }
 END_TEST
 
+START_TEST(a_record_takes_no_event_from_an_attached_consumer_and_lowers_no_attempt)
+{
+    ck_assert(nack(&fixture, HOLDER, 1, 1, 1, 0, ""));
+    join(&fixture, OTHER, 1);
+    ck_assert_str_eq(group_does(&fixture), "2<1.1#2");
+    group_pause(fixture.group, true);
+    ck_assert_uint_eq(record_all(), 2);
+    group_pause(fixture.group, false);
+    records[0].attempts = 1;
+    inherit_all();
+    ck_assert_uint_eq(group_in_flight(fixture.group, OTHER), 1);
+    group_leave(fixture.group, OTHER, GROUP_MOVED, fixture.now);
+    records[0].due = fixture.now;
+    inherit_all();
+    join(&fixture, OTHER, 1);
+    ck_assert_str_eq(group_does(&fixture), "2<1.1#3");
+}
+END_TEST
+
 START_TEST(a_restored_holder_needs_no_free_place)
 {
     fixture.definition.concurrency = 1;
@@ -234,5 +253,7 @@ int main(void)
     suite_add_story(suite, another_holder_can_claim_an_inherited_lease_until_it_is_extended, setup,
                     teardown);
     suite_add_story(suite, a_restored_holder_needs_no_free_place, setup, teardown);
+    suite_add_story(suite, a_record_takes_no_event_from_an_attached_consumer_and_lowers_no_attempt,
+                    setup, teardown);
     return check_main(suite);
 }
