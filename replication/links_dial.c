@@ -164,11 +164,15 @@ static bool has_left(const struct replica *replica)
     return self && self->is_retired && !retiring_is_leaving(replica);
 }
 
+// Any member may answer the first dial of a configured address. If this node dialled that member
+// too, each side could keep another of the two connections, and both would end.
 static bool is_on_its_way(const struct replica *replica, const struct uuid *node)
 {
     const struct links_state *state = &replica->links_state;
     for (uint32_t i = 0; i < replica->config.peers_count; i++) {
-        if (state->configured[i].dial != 0 && uuid_equal(&state->configured[i].node, node)) {
+        const struct target *configured = &state->configured[i];
+        bool is_first = uuid_is_zero(&configured->node) && configured->failures == 0;
+        if (configured->dial != 0 && (is_first || uuid_equal(&configured->node, node))) {
             return true;
         }
     }

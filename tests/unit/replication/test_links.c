@@ -38,6 +38,19 @@ START_TEST(of_two_that_dial_at_once_the_higher_uuid_wins_on_both_sides)
 }
 END_TEST
 
+START_TEST(a_member_at_a_configured_address_is_dialled_once)
+{
+    struct network *network = network_new(3, test_seed(), true);
+    network_start_all(network);
+    network_run(network, 3000);
+    network_stop(network, 2);
+    network_start(network, 2);
+    ck_assert(network_run_until(network, network_is_meshed, 1000));
+    ck_assert_uint_eq(replica_counts(network->nodes[2].replica).dials, 2);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(an_idle_link_lives)
 {
     struct network *network = network_new(3, test_seed(), true);
@@ -384,6 +397,7 @@ int main(void)
     Suite *suite = suite_create("links");
     suite_add(suite, all_members_of_a_small_cluster_are_linked_once);
     suite_add(suite, of_two_that_dial_at_once_the_higher_uuid_wins_on_both_sides);
+    suite_add(suite, a_member_at_a_configured_address_is_dialled_once);
     suite_add(suite, an_idle_link_lives);
     suite_add(suite, a_busy_link_gets_heartbeats_too);
     suite_add(suite, a_half_open_link_dies_and_is_dialled_again);
