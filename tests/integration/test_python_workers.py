@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import re
 import signal
 import sys
 from datetime import timedelta
@@ -132,7 +133,7 @@ def threads_that_stop_as_the_readme_says_finish_their_jobs(folder):
     url, client = start(folder, "a", attempts=1)
     with open(os.path.join(PACKAGE, "README.md"), encoding="utf-8") as file:
         [block] = [part for part in file.read().split("```") if "threading.Event" in part]
-    block = block.removeprefix("python").replace("time.sleep(1)", "print('up'); time.sleep(600)")
+    block = re.sub(r"time\.sleep\(1\)", "print('up'); signal.pause()", block.removeprefix("python"))
     block = block.replace("job.ack()", "print('working'); stop.wait(); job.ack()")
     prelude = "import signal, sys, weir\nsignal.signal(2, signal.default_int_handler)\n"
     program = prelude + "weir = weir.Weir(sys.argv[1])" + block
