@@ -22,7 +22,7 @@ static inline int MUST_CHECK json_append(struct buffer *out, const char *text)
 {
     size_t length = strlen(text);
     int err = buffer_reserve(out, length);
-    if (err == 0) {
+    if (err == 0 && length > 0) {
         memcpy(out->data + out->length, text, length);
         out->length += length;
     }

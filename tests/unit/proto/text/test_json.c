@@ -46,6 +46,14 @@ START_TEST(what_must_be_escaped_is_escaped_wherever_it_is)
 }
 END_TEST
 
+START_TEST(an_empty_text_can_be_appended_to_an_empty_buffer)
+{
+    struct buffer out = {0};
+    ck_assert_int_eq(json_append(&out, ""), 0);
+    ck_assert_uint_eq(out.length, 0);
+}
+END_TEST
+
 START_TEST(base64_of_every_length_comes_back)
 {
     uint8_t data[100];
@@ -86,6 +94,7 @@ int main(void)
 {
     Suite *suite = suite_create("proto/text/json");
     suite_add(suite, what_must_be_escaped_is_escaped_wherever_it_is);
+    suite_add(suite, an_empty_text_can_be_appended_to_an_empty_buffer);
     suite_add(suite, base64_of_every_length_comes_back);
     suite_add(suite, a_writer_cuts_nothing_and_stops_at_its_first_error);
     return check_main(suite);
