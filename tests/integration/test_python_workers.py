@@ -106,7 +106,7 @@ async def main():
     async with contextlib.aclosing(weir.AsyncWeir(sys.argv[1]).work("mail", batch=2)) as jobs:
         async for job in jobs:
             print("working", flush=True)
-            await asyncio.sleep(300)
+            await asyncio.Future()
 asyncio.run(main())
 """
 PRELUDE = """
