@@ -33,7 +33,7 @@ void subscription_fold_definition(const struct subscription_fold *fold,
 int subscription_fold_position(const struct subscription_fold *fold,
                                struct position *position) MUST_CHECK;
 
-// Moves *id, which is none at first, to the next of those checkpoints in the order of their ids.
+// Iterates over those checkpoints in the order of their ids. Set *id to zero before the first call.
 // Returns false at the end. The tail may be empty, and is valid until the next add.
 bool subscription_fold_next_tail(const struct subscription_fold *fold, struct event_id *id,
                                  struct bytes *tail_out);

@@ -123,7 +123,7 @@ enum wire_error check_request(const struct attachments *attachments, struct byte
     }
     const struct durable *durable = durable_find(attachments->groups, name);
     if (wrong || !durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
-        return wrong; // if it is 0, whoever looks for the subscription will not find it
+        return wrong; // 0 for an unknown subscription: the later lookup reports that
     }
     subscription_fold_definition(durable->fold, &known);
     wrong = check_rights(attachments, name, rights, &known, reason);

@@ -97,8 +97,8 @@ extern const struct frontend_ops FRONTEND_HTTP;
 extern const struct frontend_ops FRONTEND_RESP;
 
 // Opens a session for the connection, with the rights that the token and the origin of the
-// connection give it now. An empty token is none; a refused one shows in session_denial.
-// ERR_MEMORY.
+// connection give it now. An empty token means that the client sent no token. If the token is
+// refused, session_denial gives the reason. ERR_MEMORY.
 int frontend_open_session(const struct frontend_config *config, enum protocol protocol,
                           struct bytes token, struct session **session_out) MUST_CHECK;
 

@@ -1,5 +1,5 @@
-// What the parts of this folder share: whether the node may remove events, which members hold an
-// event, and the steps of a read.
+// Functions that the retention code shares. They check whether the node may remove events, find the
+// members that hold an event, and run the steps of a read.
 
 #include "replication/fitness.h"
 #include "server/retention/retention_state.h"

@@ -77,8 +77,9 @@ int group_passed(struct group *group, const struct version_vector *cursor)
     return 0;
 }
 
-// What is in flight at an attached consumer stays so, that it may say so. A lease ends, because its
-// worker may have acknowledged at the other coordinator. Everything else is not handed out.
+// An event that an attached consumer holds stays in flight, so that the consumer can acknowledge
+// it. A lease ends, because its worker may have acknowledged at the other coordinator. The other
+// events of the range are not delivered.
 static int merge_range(struct group *group, uint16_t actor, uint64_t first, uint64_t last)
 {
     uint64_t count = 0;

@@ -1,4 +1,4 @@
-// What a group knows beyond its position, as records for a checkpoint's tail, and what it inherits
+// Saves a group's attempts, delays and leases as records in a checkpoint's tail, and restores them
 // from the tails of other coordinators. An inherited record waits until the reader brings its
 // event, so a tail can never make a group deliver an event that it does not want, or that is
 // removed.
