@@ -143,3 +143,21 @@ bool subscription_takes_retries(struct bytes name, const struct subscription_def
     return !definition->is_numbered &&
            !filter_matches(names, copies_namespace(RETRY_NAMESPACE, name, &room).text);
 }
+
+void original_event_mark(struct original_event *original, const char *key, bool has_ttl,
+                         char id[EVENT_ID_TEXT_LENGTH + 1])
+{
+    size_t bytes = 0;
+    for (size_t i = 0; i < original->attributes_count; i++) {
+        if (bytes_equal(original->attributes[i].key, bytes_of_text(key))) {
+            return;
+        }
+        bytes += original->attributes[i].key.length + original->attributes[i].value.length;
+    }
+    if (replay_mark_fits(original->attributes_count + !event_id_is_none(original->parent) + has_ttl,
+                         bytes)) {
+        event_id_format(original->id, id);
+        original->attributes[original->attributes_count++] = (struct attribute){
+            .key = bytes_of_text(key), .value = bytes_of_text(id), .value_is_text = true};
+    }
+}

@@ -60,6 +60,11 @@ static inline bool replay_mark_fits(size_t count, size_t bytes)
            bytes + count * HEAD_BYTES_MAX + ADDED_BYTES_MAX <= ATTRIBUTES_BYTES_MAX;
 }
 
+// Adds the attribute `key` with the event's id, whose text is written to `id`. An earlier mark
+// stays, so that every delivery of a job has the same one. An event without room gets no mark.
+void original_event_mark(struct original_event *original, const char *key, bool has_ttl,
+                         char id[EVENT_ID_TEXT_LENGTH + 1]);
+
 // Whether a subscription can be given retries. A Redis group only delivers numbered events, and a
 // subscription whose `names` match its own retry copies would get them twice.
 bool subscription_takes_retries(struct bytes name, const struct subscription_definition *definition,

@@ -157,27 +157,6 @@ static bool find_id(struct unparking *unparking, struct event_id id)
     return found != NULL;
 }
 
-// An earlier mark stays, so that every delivery of a job has the same one. It points into `id`.
-static void mark_retry(struct original_event *original, bool has_ttl,
-                       char id[EVENT_ID_TEXT_LENGTH + 1])
-{
-    size_t bytes = 0;
-    for (size_t i = 0; i < original->attributes_count; i++) {
-        if (bytes_equal(original->attributes[i].key, bytes_of_text(RETRY_ATTRIBUTE))) {
-            return;
-        }
-        bytes += original->attributes[i].key.length + original->attributes[i].value.length;
-    }
-    if (replay_mark_fits(original->attributes_count + !event_id_is_none(original->parent) + has_ttl,
-                         bytes)) {
-        event_id_format(original->id, id);
-        original->attributes[original->attributes_count++] =
-            (struct attribute){.key = bytes_of_text(RETRY_ATTRIBUTE),
-                               .value = bytes_of_text(id),
-                               .value_is_text = true};
-    }
-}
-
 // ERR_MEMORY, or ERR_LIMIT or ERR_DENIED if the event cannot be retried.
 static int add_copy(struct unparking *unparking, struct original_event *original, uint64_t ttl_ms)
 {
@@ -185,7 +164,7 @@ static int add_copy(struct unparking *unparking, struct original_event *original
     struct buffer attributes = {0};
     struct copies_namespace room;
     char id[EVENT_ID_TEXT_LENGTH + 1];
-    mark_retry(original, ttl_ms != 0, id);
+    original_event_mark(original, RETRY_ATTRIBUTE, ttl_ms != 0, id);
     int err = retry_copy_encode(original, ttl_ms, &data, &attributes);
     if (err == 0 && (!filter_matches(unparking->wanted, original->name) ||
                      filter_narrow(unparking->wanted, buffer_bytes(&data), 1, 1) == 0)) {

@@ -230,28 +230,6 @@ static void check_end(struct http *http, struct bytes rows)
     }
 }
 
-// Adds the attribute that tells a replayed event from a new one. An event keeps the mark of an
-// earlier replay, and goes without a mark if it has no room.
-static void mark_replayed(struct original_event *original, bool has_ttl,
-                          char id[EVENT_ID_TEXT_LENGTH + 1])
-{
-    size_t bytes = 0;
-    for (size_t i = 0; i < original->attributes_count; i++) {
-        if (bytes_are(original->attributes[i].key, REPLAY_ATTRIBUTE)) {
-            return;
-        }
-        bytes += original->attributes[i].key.length + original->attributes[i].value.length;
-    }
-    if (replay_mark_fits(original->attributes_count + !event_id_is_none(original->parent) + has_ttl,
-                         bytes)) {
-        event_id_format(original->id, id);
-        original->attributes[original->attributes_count++] =
-            (struct attribute){.key = bytes_of_text(REPLAY_ATTRIBUTE),
-                               .value = bytes_of_text(id),
-                               .value_is_text = true};
-    }
-}
-
 static void produce_original(struct http *http, const struct event *parked, uint64_t timestamp_ms,
                              struct original_event *original)
 {
@@ -261,7 +239,7 @@ static void produce_original(struct http *http, const struct event *parked, uint
     uint64_t ttl_ms =
         ttl_left_ms(event_ttl_ms(parked), timestamp_ms, service_wall_ms(http->config.service));
     char id[EVENT_ID_TEXT_LENGTH + 1];
-    mark_replayed(original, ttl_ms != 0, id);
+    original_event_mark(original, REPLAY_ATTRIBUTE, ttl_ms != 0, id);
     bool has_attributes =
         original->attributes_count > 0 || ttl_ms != 0 || !event_id_is_none(parent);
     if ((has_attributes && attributes_append_ttl(&attributes, original->attributes,
