@@ -37,17 +37,34 @@ static bool is_overdue(const struct machine *machine, const struct hosting *host
            !ledger_is_disturbed(machine->world, machine->index, since_ns);
 }
 
+// The holder of an inherited lease is at work already, so it joins without a free place. But it
+// gets no further event, and takes a place from those that come after it. The list has the oldest
+// first.
+static bool has_too_many_consumers(const struct hosting *hosting)
+{
+    uint32_t places = 0;
+    LIST_FOR_EACH(&hosting->recipients, link)
+    {
+        const struct recipient *recipient = container_of(link, struct recipient, link);
+        places += !recipient->is_passive;
+        if (!recipient->is_passive && places > hosting->definition.concurrency &&
+            (!recipient->is_restored ||
+             consumer_find(hosting->group, recipient->id)->in_flight_max > 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void check_bounds(const struct machine *machine, const struct hosting *hosting)
 {
     struct world *world = machine->world;
     struct group_counts counts = group_counts(hosting->group);
     uint64_t in_flight_max = 0;
-    uint32_t admitted = 0; // by this coordinator
     LIST_FOR_EACH(&hosting->recipients, link)
     {
         in_flight_max += container_of(link, struct recipient, link)->in_flight_max;
         in_flight_max += HELD_BEFORE_MAX;
-        admitted += !container_of(link, struct recipient, link)->is_restored;
     }
     const struct held *offered = hosting->offering.held; // a block may be larger than all the room
     size_t held_bytes = hosting->held_bytes - (offered ? offered->bytes : 0);
@@ -58,7 +75,7 @@ static void check_bounds(const struct machine *machine, const struct hosting *ho
         what = "more events are in flight than its consumers asked for";
     } else if (held_bytes > HELD_BYTES_MAX + HELD_BYTES_SLACK) {
         what = "it holds more blocks than it may";
-    } else if (admitted > hosting->definition.concurrency) {
+    } else if (has_too_many_consumers(hosting)) {
         what = "it has more consumers than it may";
     } else if (is_overdue(machine, hosting)) {
         what = "what was acknowledged is in no checkpoint";

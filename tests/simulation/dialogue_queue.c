@@ -25,21 +25,25 @@ enum {
     LONG_DELAY_MS = 40000, // it outlasts a restart
 };
 
+// An inherited lease gives way to the ACK or EXTEND of an earlier holder. A restart of one node
+// among several may or may not have moved the group, and the first such answer tells which.
+enum inheritance { NOT_INHERITED, PERHAPS_INHERITED, INHERITED };
+
 struct job {
     char id[DIALOGUE_ID_LENGTH];
     unsigned key; // KEYS: it is not wanted
     bool is_removed;
     enum { JOB_WAITING, JOB_LEASED, JOB_DONE } state;
     unsigned holder;
-    unsigned attempts;     // deliveries
-    bool is_recounted;     // an extension has revived its lease, so `attempts` is uncertain
-    unsigned refusals;     // all
-    bool may_be_inherited; // its lease, so that an older ticket may or may not count
-    bool is_refused;       // the last delivery
-    unsigned silences;     // leases that have ended
-    uint64_t due_ms;       // the end of its lease, or of its delay
-    uint64_t acked_ms;     // 0 unless an acknowledgement has finished it
-    uint64_t overdue_ms;   // JOB_WAITING: its pause has ended for certain
+    unsigned attempts;            // deliveries
+    bool is_recounted;            // an extension has revived its lease, so `attempts` is uncertain
+    unsigned refusals;            // all
+    enum inheritance inheritance; // of its lease
+    bool is_refused;              // the last delivery
+    unsigned silences;            // leases that have ended
+    uint64_t due_ms;              // the end of its lease, or of its delay
+    uint64_t acked_ms;            // 0 unless an acknowledgement has finished it
+    uint64_t overdue_ms;          // JOB_WAITING: its pause has ended for certain
 };
 
 // A lease that the client has got.
@@ -292,7 +296,8 @@ static void take_job(struct queue *queue, const json_t *event, unsigned holder)
     job->state = JOB_LEASED;
     job->holder = holder;
     job->attempts = attempt;
-    job->is_refused = job->is_recounted = job->may_be_inherited = false;
+    job->is_refused = job->is_recounted = false;
+    job->inheritance = NOT_INHERITED;
     job->due_ms = now_ms + queue->ack_wait_ms;
     struct ticket *ticket = &queue->tickets[queue->tickets_count++];
     *ticket = (struct ticket){.job = index, .holder = holder, .generation = queue->generation};
@@ -354,11 +359,11 @@ static void take_again(struct queue *queue)
 
 // --- Finishing events --------------------------------------------------------------------------
 
-static void refuse(struct queue *queue, struct job *job, unsigned delay_ms)
+static void refuse(struct queue *queue, struct job *job, uint64_t due_ms)
 {
     job->state = JOB_WAITING;
     job->is_refused = true;
-    job->due_ms = dialogue_now_ms(queue->dialogue) + delay_ms;
+    job->due_ms = due_ms;
     job->overdue_ms = job->due_ms + MARGIN_MS;
     if (++job->refusals == queue->attempts_max) {
         job->state = JOB_DONE;
@@ -369,7 +374,7 @@ static void refuse(struct queue *queue, struct job *job, unsigned delay_ms)
 static bool has_other_owner(const struct queue *queue, const struct job *job, unsigned holder)
 {
     for (const struct job *other = queue->jobs; other < queue->jobs + queue->jobs_count; other++) {
-        if (queue->has_key && other->key == job->key && is_open(other) &&
+        if (queue->has_key && other != job && other->key == job->key && is_open(other) &&
             other->state == JOB_LEASED && other->holder != holder) {
             return true;
         }
@@ -377,51 +382,69 @@ static bool has_other_owner(const struct queue *queue, const struct job *job, un
     return false;
 }
 
-// Returns the type of the failure, or "settled".
-static const char *apply_settle(struct queue *queue, const struct ticket *ticket,
-                                enum settle_kind which, unsigned delay_ms)
+struct settling {
+    enum settle_kind which;
+    unsigned delay_ms;
+    uint64_t sent_ms;
+    const struct ticket *tickets[LIMIT_MAX];
+    unsigned count;
+};
+
+// Returns the type of the failure that is due, or "settled". `answered` is what the node said.
+static const char *apply_settle(struct queue *queue, const struct settling *settling,
+                                const struct ticket *ticket, const char *answered)
 {
     struct job *job = &queue->jobs[ticket->job];
+    enum settle_kind which = settling->which;
+    bool is_at_other = job->state == JOB_LEASED && job->holder != ticket->holder;
     if (ticket->generation != queue->generation) {
         return "reset";
     }
-    if (job->state == JOB_LEASED && job->holder != ticket->holder) {
+    if (is_at_other && which != SETTLE_NACK && job->inheritance == PERHAPS_INHERITED) {
+        job->inheritance = strcmp(answered, "taken_over") == 0 ? NOT_INHERITED : INHERITED;
+    }
+    if (is_at_other && (which == SETTLE_NACK || job->inheritance == NOT_INHERITED)) {
         return "taken_over";
     }
     if (which == SETTLE_ACK) {
-        job->acked_ms = job->state == JOB_DONE ? job->acked_ms : dialogue_now_ms(queue->dialogue);
+        job->acked_ms = job->state == JOB_DONE ? job->acked_ms : settling->sent_ms;
         job->state = JOB_DONE;
         return "settled";
     }
     if (job->state == JOB_DONE) {
         return "finished";
     }
-    if (job->state == JOB_WAITING &&
-        (which == SETTLE_NACK || job->is_refused || has_other_owner(queue, job, ticket->holder))) {
+    if (job->state == JOB_WAITING && (which == SETTLE_NACK || job->is_refused)) {
+        return "ended";
+    }
+    if ((job->state == JOB_WAITING || is_at_other) && has_other_owner(queue, job, ticket->holder)) {
         return "ended";
     }
     if (which == SETTLE_NACK) {
-        refuse(queue, job, delay_ms);
+        refuse(queue, job, settling->sent_ms + settling->delay_ms);
         return "settled";
     }
-    job->is_recounted |= job->state == JOB_WAITING;
+    job->is_recounted |= job->state == JOB_WAITING || is_at_other;
     job->state = JOB_LEASED;
     job->holder = ticket->holder;
-    job->due_ms = dialogue_now_ms(queue->dialogue) + queue->ack_wait_ms;
+    job->inheritance = NOT_INHERITED;
+    job->due_ms = settling->sent_ms + queue->ack_wait_ms;
     return "settled";
 }
 
-static void check_outcomes(struct queue *queue, const struct ticket *const *tickets, unsigned count)
+static void check_outcomes(struct queue *queue, const struct settling *settling)
 {
     struct dialogue *dialogue = queue->dialogue;
     const json_t *failures = json_object_get(dialogue->answer, "failed");
     struct buffer words = {0};
     size_t failed = 0;
-    for (unsigned i = 0; i < count; i++) {
+    for (unsigned i = 0; i < settling->count; i++) {
+        const struct ticket *ticket = settling->tickets[i];
         const json_t *failure = json_array_get(failures, failed);
-        bool has_failed = bytes_are(member_text(failure, "lease"), tickets[i]->text);
-        text_add(&words, "%s ",
-                 has_failed ? (const char *)member_text(failure, "type").data : "settled");
+        bool has_failed = bytes_are(member_text(failure, "lease"), ticket->text);
+        const char *word = has_failed ? (const char *)member_text(failure, "type").data : "settled";
+        text_add(&words, "%s ", word);
+        text_add(&dialogue->expected, "%s ", apply_settle(queue, settling, ticket, word));
         failed += has_failed;
     }
     dialogue_require(dialogue, dialogue->status == (failed > 0 ? 409 : 200), "has the status %u",
@@ -442,32 +465,29 @@ static void settle(struct queue *queue)
     unsigned first =
         queue->tickets_count - 1 - dialogue_below(dialogue, MIN(queue->tickets_count, back_max));
     unsigned end = first + 1 + dialogue_below(dialogue, LIMIT_MAX);
-    const struct ticket *chosen[LIMIT_MAX];
-    unsigned count = 0;
+    struct settling settling = {
+        .which = which, .delay_ms = delay_ms, .sent_ms = dialogue_now_ms(dialogue)};
     dialogue_begin(dialogue, "POST /subscriptions/q/%s", VERBS[which]);
     for (unsigned i = first; i < MIN(end, queue->tickets_count); i++) {
         const struct ticket *ticket = &queue->tickets[i];
         bool is_left_out = queue->jobs[ticket->job].is_removed;
-        const struct job *job = &queue->jobs[ticket->job];
-        is_left_out |=
-            job->may_be_inherited && job->state == JOB_LEASED && job->holder != ticket->holder;
-        for (unsigned k = 0; k < count; k++) {
-            is_left_out |= chosen[k]->job == ticket->job;
+        for (unsigned k = 0; k < settling.count; k++) {
+            is_left_out |= settling.tickets[k]->job == ticket->job;
         }
         if (!is_left_out) {
-            text_add(&dialogue->request, "%clease=%s", count == 0 ? '?' : '&', ticket->text);
-            text_add(&dialogue->expected, "%s ", apply_settle(queue, ticket, which, delay_ms));
-            chosen[count++] = ticket;
+            text_add(&dialogue->request, "%clease=%s", settling.count == 0 ? '?' : '&',
+                     ticket->text);
+            settling.tickets[settling.count++] = ticket;
         }
     }
-    if (count == 0) {
+    if (settling.count == 0) {
         return;
     }
     if (which == SETTLE_NACK) {
         text_add(&dialogue->request, "&delay=%ums", delay_ms);
     }
     dialogue_http(dialogue, "", bytes_of(NULL, 0));
-    check_outcomes(queue, chosen, count);
+    check_outcomes(queue, &settling);
     if (which == SETTLE_NACK) {
         dialogue_spread(dialogue);
     }
@@ -505,17 +525,27 @@ static void work_after_change(void *context)
     end_short_leases(queue);
 }
 
+static void raise_inheritance(struct queue *queue, enum inheritance inheritance)
+{
+    for (struct job *job = queue->jobs; job < queue->jobs + queue->jobs_count; job++) {
+        job->inheritance = MAX(job->inheritance, inheritance);
+    }
+}
+
 static void restart(struct queue *queue, bool is_planned)
 {
     end_short_leases(queue);
+    if (!is_planned || queue->dialogue->world->machines_count == 1) {
+        raise_inheritance(queue, INHERITED);
+    }
     if (is_planned) {
         dialogue_roll(queue->dialogue, work_after_change, queue);
     } else {
         dialogue_restart(queue->dialogue);
         work_after_change(queue);
     }
-    for (struct job *job = queue->jobs; job < queue->jobs + queue->jobs_count; job++) {
-        job->may_be_inherited = true;
+    if (is_planned && queue->dialogue->world->machines_count > 1) {
+        raise_inheritance(queue, PERHAPS_INHERITED);
     }
 }
 
