@@ -106,6 +106,19 @@ static void note_writes(struct machine *machine)
     }
 }
 
+static void note_handover(const struct machine *machine, const struct hosting *hosting)
+{
+    struct world *world = machine->world;
+    for (unsigned i = 0; i < world->ledgers_count; i++) {
+        struct ledger *ledger = world->ledgers[i];
+        if (hosting->handover.state == HANDOVER_YIELDED &&
+            bytes_equal(durable_name(hosting->durable), bytes_of_text(ledger->name))) {
+            ledger->views[machine->index].closes_ns =
+                world->schedule.now.ns + hosting->handover.until.ns - machine->service->now.ns;
+        }
+    }
+}
+
 void check_groups_bounds(struct world *world)
 {
     for (unsigned i = 0; i < world->machines_count; i++) {
@@ -116,6 +129,7 @@ void check_groups_bounds(struct world *world)
             const struct hosting *hosting = groups->durables[k]->hosting;
             if (hosting && hosting->group) {
                 check_bounds(machine, hosting);
+                note_handover(machine, hosting);
             }
         }
     }

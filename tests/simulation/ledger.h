@@ -32,6 +32,7 @@ enum {
 // What consumers have done with an event that may be an attempt, or must be none.
 struct ledger_attempts {
     uint32_t refusals;       // that were sent, and farewells by which all counts that was in flight
+    uint32_t silences;       // ends without a word that a parking has held against it
     uint32_t refused;        // after so many it came again because of them
     uint64_t refused_epoch;  // at whom
     int64_t worked_since_ns; // a consumer works on it, as its coordinator knows: since then
@@ -96,6 +97,7 @@ struct ledger_view {
     uint32_t life;      // of the machine
     uint32_t attached;  // consumers that know to be coordinated by it
     int64_t idle_ns;    // since when nobody is attached
+    int64_t closes_ns;  // it has handed the group over, and may close it then; 0: it has not
     int64_t changed_ns; // when it came to hold another creation, reset or deletion
     uint64_t first_epoch;
     struct event_id first_last[LEDGER_KEYS_MAX]; // by key: what was handed out first, last

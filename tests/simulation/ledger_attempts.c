@@ -230,18 +230,20 @@ static unsigned machine_of(const struct world *world, uint16_t actor)
 }
 
 // Whether its consumers have failed so often as it is said. What was no refusal may have been any
-// end without a word that has not been counted for another event.
-static bool is_justified(struct ledger *ledger, const struct ledger_item *item, uint32_t attempts)
+// end without a word that has not been counted for another event. Two coordinators that know the
+// same failures may both park the event.
+static bool is_justified(struct ledger *ledger, struct ledger_item *item, uint32_t attempts)
 {
     for (unsigned i = 0; i < ledger->consumers_count; i++) {
         group_consumer_note_silence(ledger->consumers[i]);
     }
-    uint32_t refusals = item->attempts.refusals;
-    uint32_t silences = attempts > refusals ? attempts - refusals : 0;
+    uint32_t known = item->attempts.refusals + item->attempts.silences;
+    uint32_t silences = attempts > known ? attempts - known : 0;
     if (silences > ledger->silences) {
         return false;
     }
     ledger->silences -= silences;
+    item->attempts.silences += silences;
     return true;
 }
 

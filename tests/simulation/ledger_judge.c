@@ -51,9 +51,11 @@ uint64_t ledger_attached(struct ledger *ledger, unsigned coordinator)
             continue;
         }
         (void)ledger_epoch(ledger, i);
-        bool is_new = ledger->definition.is_transient || now_of(ledger) - view->idle_ns > IDLE_NS;
+        bool is_new = ledger->definition.is_transient || now_of(ledger) - view->idle_ns > IDLE_NS ||
+                      (view->closes_ns > 0 && now_of(ledger) >= view->closes_ns);
         if (view->attached == 0 && is_new) {
             view->epoch = ++ledger->epoch;
+            view->closes_ns = is_known ? 0 : view->closes_ns;
         }
         view->attached += is_known;
     }
