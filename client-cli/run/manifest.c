@@ -29,6 +29,9 @@ static const char *const KEYS[MANIFEST_FIELDS_COUNT] = {
     [MANIFEST_TIMEOUT] = "timeout",
     [MANIFEST_INPUT] = "input",
     [MANIFEST_OUTPUT] = "output",
+    [MANIFEST_FROM] = "from",
+    [MANIFEST_SINCE] = "since",
+    [MANIFEST_GROUP_KEY] = "group-key",
 };
 
 int program_version_compare(const struct program_version *a, const struct program_version *b)

@@ -31,6 +31,9 @@ enum manifest_field {
     MANIFEST_TIMEOUT,
     MANIFEST_INPUT,
     MANIFEST_OUTPUT,
+    MANIFEST_FROM,
+    MANIFEST_SINCE, // in UTC, so that it means the same on every machine and every day
+    MANIFEST_GROUP_KEY,
     MANIFEST_FIELDS_COUNT,
 };
 

@@ -37,13 +37,22 @@ static void begin_weir_command(struct stage *stage, const char *command,
     }
 }
 
+static void add_subscription(struct stage *stage, const char *name, const char *pattern,
+                             const struct manifest *manifest)
+{
+    add_option(stage, "--subscription", name);
+    add_option(stage, "--namespace", pattern);
+    add_option(stage, "--from", manifest_get(manifest, MANIFEST_FROM));
+    add_option(stage, "--since", manifest_get(manifest, MANIFEST_SINCE));
+    add_option(stage, "--group-key", manifest_get(manifest, MANIFEST_GROUP_KEY));
+}
+
 static void add_handler(struct pipeline *pipeline, const struct manifest *manifest,
                         const struct connection_options *connection)
 {
     struct stage *stage = &pipeline->stages[STAGE_MAIN];
     begin_weir_command(stage, "exec", manifest, connection);
-    add_option(stage, "--subscription", pipeline->subscription);
-    add_option(stage, "--namespace", manifest_get(manifest, MANIFEST_ON));
+    add_subscription(stage, pipeline->subscription, manifest_get(manifest, MANIFEST_ON), manifest);
     add_option(stage, "--jobs", manifest_get(manifest, MANIFEST_JOBS));
     add_option(stage, "--timeout", manifest_get(manifest, MANIFEST_TIMEOUT));
     if (manifest_get(manifest, MANIFEST_REPLY)) {
@@ -67,8 +76,7 @@ static void add_line_stages(struct pipeline *pipeline, const struct manifest *ma
     if (input) {
         struct stage *stage = &pipeline->stages[STAGE_INPUT];
         begin_weir_command(stage, "consume", manifest, connection);
-        add_option(stage, "--subscription", pipeline->subscription);
-        add_option(stage, "--namespace", input);
+        add_subscription(stage, pipeline->subscription, input, manifest);
         add_option(stage, "--output", "raw");
     }
     if (output) {

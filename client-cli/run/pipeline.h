@@ -6,7 +6,7 @@
 #include "client-cli/run/manifest.h"
 
 enum stage_role { STAGE_INPUT, STAGE_MAIN, STAGE_OUTPUT, STAGES_COUNT };
-enum { STAGE_ARGUMENTS_MAX = 24 };
+enum { STAGE_ARGUMENTS_MAX = 32 };
 
 struct stage {
     const char *path; // of the executable; NULL: the pipeline does not have this stage

@@ -8,6 +8,7 @@
 #include "client-cli/run/serve.h"
 #include "client-cli/subscriptions/exec_options.h"
 #include "proto/model/glob.h"
+#include "proto/text/calendar.h"
 
 enum run_action { ACTION_ADD, ACTION_REMOVE, ACTION_SERVE, ACTIONS_COUNT };
 
@@ -23,6 +24,9 @@ enum {
     OPTION_TIMEOUT,
     OPTION_INPUT,
     OPTION_OUTPUT_NAMESPACE,
+    OPTION_FROM,
+    OPTION_SINCE,
+    OPTION_GROUP_KEY,
     OPTION_TRUST,
     OPTION_STATE_DIR,
     OPTION_STOP_TIMEOUT,
@@ -30,7 +34,7 @@ enum {
     STOP_TIMEOUT_DEFAULT_MS = 10000,
 };
 
-enum { GROUP_SIGN = 1, GROUP_HANDLER, GROUP_LINES, GROUP_SERVE, GROUPS_COUNT };
+enum { GROUP_SIGN = 1, GROUP_HANDLER, GROUP_LINES, GROUP_EVENTS, GROUP_SERVE, GROUPS_COUNT };
 
 static const struct argp_option option_table[] = {
     {NULL, 0, NULL, 0, "For add and remove:", GROUP_SIGN},
@@ -56,6 +60,20 @@ static const struct argp_option option_table[] = {
     {"output", OPTION_OUTPUT_NAMESPACE, "NS", 0,
      "Store each line of its standard output as an event", GROUP_LINES},
 
+    {NULL, 0, NULL, 0,
+     "For add with --on or --input, if the program's subscription is new:", GROUP_EVENTS},
+    {"from", OPTION_FROM, "WHERE", 0,
+     "Start at the beginning of the log (the default), or at its end when the program is first "
+     "served",
+     GROUP_EVENTS},
+    {"since", OPTION_SINCE, "TIME", 0,
+     "Start at a time: now, 10m (ago), yesterday or 2026-11-21T10:00:00Z", GROUP_EVENTS},
+    {"group-key", OPTION_GROUP_KEY, "KEY", 0,
+     "Events with the same key go to one copy of the program at a time, in order. KEY is "
+     "namespace, N (the first N components of the namespace), attribute:NAME, or none (default: "
+     "none)",
+     GROUP_EVENTS},
+
     {NULL, 0, NULL, 0, "For serve:", GROUP_SERVE},
     {"trust", OPTION_TRUST, "FILE", 0,
      "Run versions that the public keys in this file (PEM) have signed; repeatable", GROUP_SERVE},
@@ -68,6 +86,7 @@ static const struct argp_option option_table[] = {
     {"as-root", OPTION_AS_ROOT, NULL, 0, "Allow running programs as root", GROUP_SERVE},
 
     {NULL, 0, NULL, 0, "Connection:", 90},
+    {"si", OPTION_SIGN_KEY, "FILE", OPTION_HIDDEN, NULL, GROUP_SIGN}, // once short for --sign-key
     {0},
 };
 
@@ -99,6 +118,31 @@ static const char *checked_pattern(const char *text, const char *option, struct 
         argp_error(state, "%s: %s", option, reason.text);
     }
     return text;
+}
+
+static error_t parse_subscription_option(int key, const char *argument, struct run_options *options,
+                                         struct argp_state *state)
+{
+    char time[TIMESTAMP_TEXT_LENGTH + 1];
+    switch (key) {
+    case OPTION_FROM:
+        if (strcmp(argument, "beginning") != 0 && strcmp(argument, "end") != 0) {
+            argp_error(state, "--from: '%s' is not beginning or end; for a time, use --since",
+                       argument);
+        }
+        set_field(options, MANIFEST_FROM, argument, "--from", state);
+        return 0;
+    case OPTION_SINCE:
+        timestamp_format(moment_of_option(argument, "--since", state), time);
+        set_field(options, MANIFEST_SINCE, time, "--since", state);
+        return 0;
+    case OPTION_GROUP_KEY:
+        definition_options_set_key(&(struct definition_options){0}, argument, state); // checks it
+        set_field(options, MANIFEST_GROUP_KEY, argument, "--group-key", state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
 }
 
 static error_t parse_program_option(int key, const char *argument, struct run_options *options,
@@ -136,7 +180,7 @@ static error_t parse_program_option(int key, const char *argument, struct run_op
                   "--output", state);
         return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return parse_subscription_option(key, argument, options, state);
     }
 }
 
@@ -228,9 +272,17 @@ static void check_add(const struct run_options *options, struct argp_state *stat
         argp_error(state, "--%s cannot be combined with --%s", given[GROUP_HANDLER],
                    given[GROUP_LINES]);
     }
+    const struct manifest *manifest = &options->manifest;
+    if (given[GROUP_EVENTS] && !manifest_get(manifest, MANIFEST_ON) &&
+        !manifest_get(manifest, MANIFEST_INPUT)) {
+        argp_error(state, "--%s needs --on PATTERN or --input PATTERN", given[GROUP_EVENTS]);
+    }
+    if (manifest_get(manifest, MANIFEST_FROM) && manifest_get(manifest, MANIFEST_SINCE)) {
+        argp_error(state, "--from and --since cannot be combined: both say where to start");
+    }
     if (!given[GROUP_HANDLER]) {
         check_lines(options, state);
-    } else if (manifest_get(&options->manifest, MANIFEST_ON)) {
+    } else if (manifest_get(manifest, MANIFEST_ON)) {
         check_handler(options, state);
     } else {
         argp_error(state, "--%s needs --on PATTERN", given[GROUP_HANDLER]);
@@ -240,7 +292,10 @@ static void check_add(const struct run_options *options, struct argp_state *stat
 static void check_action(struct run_options *options, struct argp_state *state)
 {
     static const bool ALLOWED[ACTIONS_COUNT][GROUPS_COUNT] = {
-        [ACTION_ADD] = {[GROUP_SIGN] = true, [GROUP_HANDLER] = true, [GROUP_LINES] = true},
+        [ACTION_ADD] = {[GROUP_SIGN] = true,
+                        [GROUP_HANDLER] = true,
+                        [GROUP_LINES] = true,
+                        [GROUP_EVENTS] = true},
         [ACTION_REMOVE] = {[GROUP_SIGN] = true},
         [ACTION_SERVE] = {[GROUP_SERVE] = true},
     };
@@ -333,6 +388,7 @@ static const struct argp run_argp = {
            "  openssl genpkey -algorithm ed25519 -out me.pem\n"
            "  openssl pkey -in me.pem -pubout -out me.pub\n"
            "  weir run add upper ./upper.sh --on /upper --reply --sign-key me.pem\n"
+           "  weir run add mail ./mail.sh --on '/orders/*' --since now --sign-key me.pem\n"
            "  weir run add calc ./calc.sh --input /in --output /out --sign-key me.pem\n"
            "  weir run serve --trust me.pub upper calc\n"
            "  weir run remove calc --sign-key me.pem",

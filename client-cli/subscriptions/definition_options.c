@@ -281,8 +281,8 @@ bool definition_options_parse_key(const char *text, struct weir_definition *defi
     return true;
 }
 
-// Each of these keeps which option it was.
-static void set_key(struct definition_options *options, const char *text, struct argp_state *state)
+void definition_options_set_key(struct definition_options *options, const char *text,
+                                struct argp_state *state)
 {
     options->shared = "--group-key";
     if (!definition_options_parse_key(text, &options->definition)) {
@@ -293,6 +293,7 @@ static void set_key(struct definition_options *options, const char *text, struct
     }
 }
 
+// Each of these keeps which option it was.
 static uint32_t number(struct definition_options *options, const char *text, uint64_t min,
                        uint64_t max, const char *option, struct argp_state *state)
 {
@@ -318,7 +319,7 @@ static error_t parse_sharing(int key, char *argument, struct argp_state *state)
     struct weir_definition *definition = &options->definition;
     switch (key) {
     case OPTION_GROUP_KEY:
-        set_key(options, argument, state);
+        definition_options_set_key(options, argument, state);
         return 0;
     case OPTION_CONCURRENCY:
         definition->concurrency =

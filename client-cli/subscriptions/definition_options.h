@@ -37,6 +37,10 @@ extern const struct argp sharing_options_argp;   // --group-key, --concurrency, 
 // none of these.
 bool definition_options_parse_key(const char *text, struct weir_definition *definition);
 
+// Sets the value of --group-key, or ends the program with a usage error.
+void definition_options_set_key(struct definition_options *options, const char *text,
+                                struct argp_state *state);
+
 // Whether any of the options was given.
 bool definition_options_are_given(const struct definition_options *options);
 

@@ -175,6 +175,28 @@ def lines_flow_in_and_out_and_a_stop_loses_none(folder):
 
 
 @test
+def a_program_starts_at_the_end_or_at_a_time_and_has_a_group_key(folder):
+    site = Site(folder)
+    site.server.produce("/in", "before add")
+    handler = ("--on", "/in", "--reply=/since", "--since", "now", "--group-key", "1")
+    site.add("since", "cat\n", *handler)
+    lines = ("--input", "/in", "--output", "/end", "--from", "end", "--group-key", "namespace")
+    site.add("end", "exec cat\n", *lines)
+    site.server.produce("/in", "before serve")
+    serve = site.serve("since", "end")
+
+    def subscriptions():
+        return site.server.weir("subscriptions", "list", "--output", "json").json_lines()
+
+    wait_until(lambda: len(subscriptions()) == 2, "both subscriptions")
+    expect_equal([str(row["group_key"]) for row in subscriptions()], ["namespace", "1"])
+    site.server.produce("/in", "new")
+    expect_equal(site.wait_data("/since", 2), ["before serve", "new"])
+    expect_equal(site.wait_data("/end", 1), ["new"])
+    stop(serve)
+
+
+@test
 def input_that_a_program_leaves_unread_is_reported(folder):
     site = Site(folder)
     site.add("job", "read -r line\n", "--input", "/in")
@@ -519,6 +541,11 @@ def wrong_options_are_usage_errors(folder):
         ((*add, "--on", "/a", "--timeout", "1s\noutput /b"), "control characters"),
         ((*add, "--on", "/a/**", "--reply"), "use narrower patterns, or"),
         ((*add, "--input", "/a/*", "--output", "/a/out"), "its own lines"),
+        ((*add, "--output", "/a", "--from", "end"), "--from needs --on PATTERN or --input"),
+        ((*add, "--input", "/a", "--from", "1h"), "for a time, use --since"),
+        ((*add, "--input", "/a", "--from", "end", "--since", "1h"), "cannot be combined"),
+        ((*add, "--input", "/a", "--group-key", "user"), "attribute:NAME"),
+        (("add", "job", "--si", "key"), "missing FILE"),
     ):
         result = run_weir("--socket", os.path.join(folder, "none"), "run", *arguments, status=2)
         expect(text in result.stderr, f"'{text}' is missing", result)
