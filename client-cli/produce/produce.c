@@ -71,7 +71,7 @@ static const struct argp_option option_table[] = {
     {"lines", OPTION_LINES, "FILE|-", 0, "Make an event of each line, as soon as it arrives", 1},
     {"json", OPTION_JSON, "FILE|-", 0,
      "Make an event of each line, a JSON object as printed by `weir consume --output json': "
-     "namespace, data or data_base64, parent, attributes, ttl_ms. A number is ignored",
+     "namespace, data or data_base64, parent, attributes, ttl_ms. A number or timestamp is ignored",
      1},
     {"parent", 'P', "ID", 0, "The event that caused the new ones", 2},
     {"attr", OPTION_ATTRIBUTE, "KEY=VALUE", 0, "An attribute; repeatable", 2},

@@ -39,6 +39,7 @@ struct stream {
     bool has_ended;   // nothing more is read
     uint64_t skipped; // lines
     bool has_warned;  // that what comes is no text
+    bool has_remarked_on_timestamp;
     struct name_slips slips;
     struct buffer *name;
     bool *names_several;
@@ -132,6 +133,19 @@ static uint64_t ttl_of_copy(const struct event_json *json)
                : json->ttl_ms;
 }
 
+static void remark_on_timestamp(struct stream *stream)
+{
+    if (!stream->json.has_timestamp || stream->has_remarked_on_timestamp ||
+        stream->producer->options->is_quiet) {
+        return;
+    }
+    stream->has_remarked_on_timestamp = true;
+    progress_clear(&stream->producer->progress);
+    cli_say("line %" PRIu64 ": timestamp is ignored, here and in later lines: an event gets the "
+            "time at which it is stored. --copy keeps a string in the attribute original-time",
+            stream->source.number + 1);
+}
+
 static int add_json(struct stream *stream, struct bytes line, struct reason *reason)
 {
     const struct produce_input *input = stream->input;
@@ -165,7 +179,11 @@ static int add_json(struct stream *stream, struct bytes line, struct reason *rea
     if (input->check_name && input->check_name(input->context, draft.name, reason) != 0) {
         return ERR_INVALID;
     }
-    return copies ? add_copy(stream, &draft, reason) : add(stream, &draft, 1, 0, reason);
+    if (copies) {
+        return add_copy(stream, &draft, reason);
+    }
+    remark_on_timestamp(stream);
+    return add(stream, &draft, 1, 0, reason);
 }
 
 static void end_with(struct stream *stream, const char *text)

@@ -244,6 +244,8 @@ static int find_values(json_t *object, json_t *values_out[KEYS_COUNT], struct re
 static int read_origin(struct event_json *event, json_t *const values[KEYS_COUNT])
 {
     struct reason reason;
+    event->has_id = values[KEY_ID] != NULL;
+    event->has_timestamp = values[KEY_TIMESTAMP] != NULL;
     event->timestamp = (struct bytes){0};
     event->id = (struct event_id){0};
     if (json_is_string(values[KEY_ID]) &&

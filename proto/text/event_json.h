@@ -17,6 +17,8 @@ struct event_json {
     struct event_id parent;
     struct event_id id;                 // zeros: not said
     struct bytes timestamp;             // as it was written; empty: not said
+    bool has_id;                        // also if it cannot be read
+    bool has_timestamp;                 // also if it is not a string
     uint64_t number;                    // 0: not said
     uint64_t ttl_ms;                    // 0: not said
     const struct attribute *attributes; // `own`, or the defaults

@@ -157,6 +157,8 @@ static bool read_texts(struct event_json *event, const struct bytes texts[KEYS_C
     struct reason reason;
     event->name = texts[NAMESPACE];
     event->data = texts[DATA];
+    event->has_id = texts[ID].data != NULL;
+    event->has_timestamp = texts[TIMESTAMP].data != NULL;
     event->timestamp = texts[TIMESTAMP];
     event->id = (struct event_id){0};
     return (texts[PARENT].data == NULL ||

@@ -307,6 +307,19 @@ def bad_lines_are_skipped_if_asked_so(folder):
 
 
 @test
+def an_ignored_timestamp_gets_one_remark(folder):
+    server = Server(folder)
+    produce = ("produce", "-n", "/a", "--json", "-")
+    for value in ('"2020-01-01T00:00:00Z"', "1577836800"):
+        lines = '{"data":"a","timestamp":null}\n' + f'{{"data":"b","timestamp":{value}}}\n' * 2
+        said = server.weir(*produce, stdin=lines).stderr
+        expect(said.count("timestamp") == 1 and "line 2: timestamp" in said, "no remark", said)
+    for option in ("--quiet", "--copy"):
+        said = server.weir(*produce, option, stdin=lines).stderr
+        expect("timestamp" not in said, f"a remark with {option}", said)
+
+
+@test
 def copies_keep_parents_and_times(folder):
     folders = [os.path.join(folder, name) for name in ("from", "to")]
     for each in folders:
