@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "client-cli/consume/read_start.h"
 #include "proto/model/number_page.h"
 
 enum { PAGE_EVENTS_FIRST = 64, PAGE_EVENTS_MAX = 8192 };
@@ -136,6 +137,9 @@ static int read_backwards(struct backwards *backwards)
         return status;
     }
     status = find_first(backwards);
+    if (status == 0 && backwards->version == 0) {
+        (void)read_start_remark_on_plain(backwards->cli, backwards->weir, options->pattern);
+    }
     return status != 0 ? status : print_pages(backwards);
 }
 

@@ -5,8 +5,9 @@
 
 struct backwards_options {
     const char *name;
-    uint64_t from;  // the highest number; 0: the version
-    uint64_t limit; // events; 0: none
+    const char *pattern; // matches only that name
+    uint64_t from;       // the highest number; 0: the version
+    uint64_t limit;      // events; 0: none
     enum format format;
     bool reconnects;
     struct read_options *read;

@@ -557,6 +557,7 @@ static int run_backwards(const struct cli *cli, struct options *options)
 {
     const struct backwards_options backwards = {
         .name = options->name,
+        .pattern = options->patterns.texts[0],
         .from = options->consumer.subscribe.number_min,
         .limit = options->consumer.subscribe.limit,
         .format = options->consumer.format,

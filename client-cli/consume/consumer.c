@@ -22,6 +22,7 @@
 #include "client-cli/common/wakes.h"
 #include "client-cli/consume/cursor_file.h"
 #include "client-cli/consume/mark_line.h"
+#include "client-cli/consume/read_start.h"
 
 enum {
     TAG_SIGNAL,
@@ -280,6 +281,14 @@ static void say_nothing_matches(struct consumer *consumer)
     }
 }
 
+// Returns whether a read by number has found nothing because the events are plain, and says so.
+static bool remark_on_plain(const struct consumer *consumer)
+{
+    const struct weir_subscribe_options *subscribe = &consumer->options->subscribe;
+    return subscribe->number_min > 0 &&
+           read_start_remark_on_plain(consumer->cli, consumer->weir, subscribe->patterns[0]);
+}
+
 // From the beginning on we have seen it; from elsewhere the node is asked.
 static enum step on_nothing_there(struct consumer *consumer)
 {
@@ -289,6 +298,9 @@ static enum step on_nothing_there(struct consumer *consumer)
         .patterns = subscribe->patterns,
         .patterns_count = subscribe->patterns_count,
     };
+    if (remark_on_plain(consumer)) {
+        return STEP_ON;
+    }
     if (subscribe->start == WEIR_START_BEGINNING && consumer->cursor.length == 0) {
         say_nothing_matches(consumer);
     } else if (weir_last(consumer->weir, 1, &options, &consumer->match_ticket) != 0) {
@@ -510,7 +522,7 @@ static enum step on_end(struct consumer *consumer, const struct weir_end *end)
         gone_say_error(end->text);
         return done(consumer, cli_status(end->err));
     }
-    if (step == STEP_ON && consumer->printed == 0) {
+    if (step == STEP_ON && consumer->printed == 0 && !remark_on_plain(consumer)) {
         say_nothing_printed(consumer);
     }
     return step == STEP_ON ? done(consumer, STATUS_OK) : step;
@@ -625,6 +637,10 @@ static int consume(struct consumer *consumer)
     if (consumer->cursor.length > 0) {
         options.start = WEIR_START_CURSOR;
         options.start_cursor = (const char *)consumer->cursor.data;
+    }
+    int start_status = read_start_await_id(consumer->cli, consumer->weir, &options);
+    if (start_status != 0) {
+        return unless_reader_left(consumer, start_status);
     }
     int err = weir_subscribe(consumer->weir, &options, &consumer->subscription);
     err = err != 0 ? err : ask_for_start(consumer, &options);

@@ -11,7 +11,7 @@ import subprocess
 from cluster import Cluster
 from weir_test import CLI, Server, expect, expect_equal, free_port, main, run_weir, test
 
-OK, FAILED, USAGE, NO_CONNECTION, NOT_FOUND = 0, 1, 2, 3, 5
+OK, FAILED, USAGE, NO_CONNECTION, NOT_FOUND, TIMED_OUT = 0, 1, 2, 3, 5, 7
 
 
 def data(result):
@@ -124,6 +124,23 @@ def start_positions(folder):
     for options, expected in cases:
         found = "".join(data(server.events(*options)))
         expect_equal(found, expected, f"consume {' '.join(options)}")
+
+
+@test
+def a_tail_does_not_deliver_events_before_an_id_that_is_ahead(folder):
+    server = Server(folder)
+    server.produce("/a", "1")
+    tail = ("consume", "--tail", "--limit", "1", "--output", "raw", "--verbose")
+    starts = (("--from", "2.1"), ("--from", "3.1"), ("-s", "3.1"), ("--from", "99999.1"))
+    *reached, ahead = tails = [server.weir_start(*tail, *start) for start in starts]
+    for process in tails:
+        process.stderr.wait_line("connected")
+    reached[0].stderr.wait_line("subscribed")
+    server.produce("/a", "2", "3", "4")
+    for process, first in zip(reached, "234"):
+        expect_equal((process.wait(), process.stdout.lines()), (OK, [first]))
+    expect_equal((ahead.wait(20), ahead.stdout.text()), (TIMED_OUT, ""))
+    ahead.stderr.wait_line("cannot start at 99999.1")
 
 
 @test

@@ -81,6 +81,20 @@ def reads_from_a_number_forwards_and_backwards(folder):
 
 
 @test
+def a_read_by_number_of_plain_events_gets_a_remark(folder):
+    server = Server(folder)
+    server.produce("/plain", "x")
+    append(server, 1)
+    for options in (("--from-number", "2"), ("--backwards",)):
+        read = server.weir("consume", "-n", "/plain", *options, *JSON)
+        expect("has only plain events" in read.stderr and not read.stdout, "no remark", read)
+        for other in (("/plain", "--quiet"), ("/absent",), (NAME,)):
+            expect_equal(server.weir("consume", "-n", *other, *options).stderr, "")
+    tail = server.weir_start("consume", "-n", "/plain", "--from-number", "1", "--tail")
+    tail.stderr.wait_line("has only plain events")
+
+
+@test
 def backwards_misses_nothing_when_a_page_is_too_large(folder):
     server = Server(folder)
     append_lines(server, ["z" * 900000] * 20)

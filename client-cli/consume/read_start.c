@@ -1,0 +1,104 @@
+// A node applies the id at which a subscription starts only to the events that it has then. Every
+// later arrival is delivered, so that no late event is missed. If the id is ahead of the node,
+// those arrivals would include events before the id.
+
+#include "client-cli/consume/read_start.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "proto/model/version_vector.h"
+
+enum { ID_WAIT_MS = 5000, REMARK_TIMEOUT_MS = 5000 };
+
+// Finds the highest counter of all events that the node has had.
+static int ask_for_counter(const struct cli *cli, struct weir *weir, uint64_t *counter_out)
+{
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_ping(weir, NULL, &ticket);
+    int status = cli_result(cli, weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
+    }
+    const char *cursor = "@";
+    struct version_vector held = {0};
+    struct reason reason;
+    err = weir_result_cursor(result, &cursor);
+    if (err >= 0) {
+        err = version_vector_parse(bytes_of_text(cursor), &held, &reason);
+    }
+    uint64_t counter = 0;
+    for (uint32_t i = 0; i < held.count; i++) {
+        counter = held.entries[i].counter > counter ? held.entries[i].counter : counter;
+    }
+    version_vector_deinit(&held);
+    if (err != 0) {
+        cli_say("cannot read the node's cursor: %s", err_text(err));
+        return STATUS_FAILURE;
+    }
+    *counter_out = counter;
+    return 0;
+}
+
+// Only the wait of this request matters: the event may be absent, or hidden from the token.
+static int wait_for_id(const struct cli *cli, struct weir *weir, struct weir_id id,
+                       uint32_t timeout_ms)
+{
+    char cursor[sizeof "@18446744073709551615.65535"];
+    snprintf(cursor, sizeof cursor, "@%" PRIu64 ".%u", id.counter, id.actor);
+    const struct weir_request_options options = {
+        .size = sizeof options, .after = cursor, .after_timeout_ms = timeout_ms};
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_get(weir, id, &options, &ticket);
+    if (err == 0) {
+        err = weir_wait_result(weir, ticket, -1, &result);
+    }
+    if (err != 0) {
+        return err == WEIR_WOKEN ? cli_status_of_signal(cli) : cli_failed(weir, err);
+    }
+    if (result->err != WEIR_ERR_TIMEOUT) {
+        return 0;
+    }
+    cli_say("cannot start at %s: the node has not reached this id within %u s. Check the id; to "
+            "wait longer, add --after %s --after-timeout 1h; for new events, use --from end",
+            cursor + 1, timeout_ms / 1000, cursor);
+    return STATUS_TIMED_OUT;
+}
+
+int read_start_await_id(const struct cli *cli, struct weir *weir,
+                        const struct weir_subscribe_options *subscribe)
+{
+    bool is_included = subscribe->start == WEIR_START_AT_ID;
+    if ((!is_included && subscribe->start != WEIR_START_AFTER_ID) ||
+        subscribe->stop != WEIR_STOP_NEVER) {
+        return 0;
+    }
+    uint64_t counter = 0;
+    int status = ask_for_counter(cli, weir, &counter);
+    if (status != 0 || subscribe->start_id.counter <= counter + is_included) {
+        return status;
+    }
+    uint32_t asked_ms = subscribe->after_timeout_ms;
+    return wait_for_id(cli, weir, subscribe->start_id,
+                       asked_ms > ID_WAIT_MS ? asked_ms : ID_WAIT_MS);
+}
+
+bool read_start_remark_on_plain(const struct cli *cli, struct weir *weir, const char *pattern)
+{
+    const struct weir_result *result;
+    const struct weir_namespace *row;
+    uint64_t ticket = 0;
+    if (cli->connection.is_quiet ||
+        weir_namespaces(weir, pattern, weir_text(""), 1, NULL, &ticket) != 0 ||
+        weir_wait_result(weir, ticket, REMARK_TIMEOUT_MS, &result) != 0 ||
+        weir_result_namespace(result, &row) != 0 || row->version > 0 || row->events == 0) {
+        return false;
+    }
+    cli_remark(cli,
+               "'%s' has only plain events, which --from-number and --backwards skip: read them "
+               "without these options, or the newest with `weir last'",
+               pattern);
+    return true;
+}

@@ -1,0 +1,14 @@
+// Catches places to start a read that the node would accept, but with a surprising result.
+#pragma once
+
+#include "client-cli/common/command.h"
+
+// For a tail that starts at or after an id. If that id is ahead of the node, waits a few seconds
+// for the node to reach it. Other subscriptions pass at once. Returns 0, or prints an error and
+// returns the exit status.
+int read_start_await_id(const struct cli *cli, struct weir *weir,
+                        const struct weir_subscribe_options *subscribe);
+
+// For a read by number that has found nothing. Prints a remark and returns true if the namespace,
+// which `pattern` names exactly, has only plain events. Returns false if the node does not tell.
+bool read_start_remark_on_plain(const struct cli *cli, struct weir *weir, const char *pattern);
