@@ -62,6 +62,7 @@ model_sources = files(
   'model/subscription_fold.c',
   'model/subscription_row.c',
   'model/token.c',
+  'model/transaction.c',
   'model/trimmed.c',
   'model/ttl.c',
   'model/uuid.c',

@@ -241,6 +241,7 @@ node_sources = files(
   'session/timer.c',
   'session/token_log.c',
   'session/traffic.c',
+  'session/transaction_check.c',
   'session/version_lookup.c',
   'session/waiter.c',
 )

@@ -56,6 +56,7 @@ enum peer_ability {
     PEER_READS_FORMAT_2 = 1 << 6,  // format.h; the gate decides, so not among PEER_ABILITIES
     PEER_READS_ACCOUNTED = 1 << 7, // in HTTP cursors; cursor_gate.c decides
     PEER_READS_FORMAT_3 = 1 << 8,
+    PEER_JUDGES_TRANSACTIONS = 1 << 9, // as a leader; of each link alone
 };
 #define PEER_ABILITIES ((uint32_t)(PEER_READS_CHUNK_1 | PEER_READS_LZ4 | PEER_COORDINATES))
 #define PEER_READS_ALL_FORMATS ((uint32_t)(PEER_READS_FORMAT_2 | PEER_READS_FORMAT_3))

@@ -312,6 +312,8 @@ struct reply {
             struct bytes text;
             struct number_range numbers; // GONE: as in gone_notice; not on the wire
             bool is_uncertain;           // the same for GONE_MAYBE
+            bool has_part;               // the error concerns one part of a transaction,
+            uint32_t part;               // which has this index
             // WIRE_GONE: with `accounted`, it is past the removed events. It may be empty, and the
             // native protocol does not carry it.
             struct bytes resume_cursor;

@@ -55,6 +55,7 @@ enum feature {
     FEATURE_NUMBERS = 1 << 3,   // understands "$n" and "$by"; without it events come without them
     FEATURE_GONE = 1 << 4,      // reads MARK_GONE; without it WIRE_GONE ends the subscription
     FEATURE_ACCOUNTED = 1 << 5, // gets `accounted` and `replayed` in a subscription's messages
+    FEATURE_TRANSACTIONS = 1 << 6, // a node that announces it knows the parts of step.h
 };
 
 enum { TOKEN_LENGTH = 32 };
@@ -89,6 +90,7 @@ struct request_numbered {
     struct produce_conditions conditions; // to be checked: produce_conditions_check
     // Back to back (step.h); to be checked. With steps, `conditions` is a bare EXPECT_ANY, and the
     // events are those of the appending steps, so they may be absent or have several namespaces.
+    // A transaction may also have a key.
     struct bytes steps;
 };
 

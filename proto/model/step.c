@@ -11,15 +11,18 @@ enum {
     HEAD_LENGTH = 28,
     FLAG_NEEDS_EVENTS = 1 << 0,
     FLAG_APPROXIMATE = 1 << 1,
+    EXPECT_SHIFT = 2, // two bits of the flags are an enum expect_kind
+    FLAGS_END = 1 << 4,
 };
 
 int step_append(struct buffer *out, const struct step *step)
 {
-    assert(step->name.length <= NAMESPACE_BYTES_MAX);
+    assert(step->name.length <= NAMESPACE_BYTES_MAX && step->expect <= EXPECT_VERSION);
     uint8_t head[HEAD_LENGTH] = {
         (uint8_t)step->kind,
-        (step->needs_events ? FLAG_NEEDS_EVENTS : 0) |
-            (step->is_approximate ? FLAG_APPROXIMATE : 0),
+        (uint8_t)((step->needs_events ? FLAG_NEEDS_EVENTS : 0) |
+                  (step->is_approximate ? FLAG_APPROXIMATE : 0) |
+                  (int)step->expect << EXPECT_SHIFT),
     };
     store_be16(head + 2, (uint16_t)step->name.length);
     store_be64(head + 4, step->count);
@@ -37,11 +40,13 @@ int step_next(struct bytes *rest, struct step *step_out)
 {
     const uint8_t *head = rest->data;
     if (rest->length < HEAD_LENGTH || load_be16(head + 2) > rest->length - HEAD_LENGTH ||
-        head[0] > STEP_DELETE || (head[1] & ~(FLAG_NEEDS_EVENTS | FLAG_APPROXIMATE))) {
+        head[0] > PART_TRIM_BEFORE ||
+        head[1] >= (head[0] < PART_APPEND ? 1 << EXPECT_SHIFT : FLAGS_END)) {
         return ERR_INVALID;
     }
     *step_out = (struct step){
         .kind = (enum step_kind)head[0],
+        .expect = (enum expect_kind)(head[1] >> EXPECT_SHIFT),
         .name = bytes_of(head + HEAD_LENGTH, load_be16(head + 2)),
         .needs_events = head[1] & FLAG_NEEDS_EVENTS,
         .is_approximate = head[1] & FLAG_APPROXIMATE,

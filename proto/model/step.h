@@ -1,9 +1,10 @@
 // The steps of a numbered request that trims namespaces, deletes events, or appends to several
 // namespaces. The leader applies them in order and stores their effects in one slot. Each step has
-// a result. The layouts are in docs/protocol.md.
+// a result. The parts of a transaction are steps too. The layouts are in docs/protocol.md.
 #pragma once
 
 #include "proto/base/bytes.h"
+#include "proto/model/numbered.h"
 
 enum {
     STEPS_MAX = 16384,          // of one request
@@ -18,25 +19,51 @@ enum step_kind {
     STEP_TRIM_LENGTH = 1, // keeps the newest `number` events; 0 removes all
     STEP_TRIM_BEFORE = 2, // removes the events that sort before (`time_ms`, `number`)
     STEP_DELETE = 3,      // removes the event `number`, if its time is `time_ms`
+
+    // The parts of a transaction, which has no other steps. If a part fails, nothing is stored.
+    PART_APPEND = 4,      // if `expect` holds, numbers and stores the next `count` events
+    PART_CHECK = 5,       // only `expect` must hold
+    PART_PLAIN = 6,       // stores the next `count` events, of any namespaces, without numbers
+    PART_TRIM_KEEP = 7,   // keeps the newest `number` events; 0 removes all
+    PART_TRIM_BEFORE = 8, // removes the events whose numbers are below `number`
 };
+
+static inline bool step_kind_is_part(enum step_kind kind)
+{
+    return kind >= PART_APPEND && kind <= PART_TRIM_BEFORE;
+}
+
+static inline bool part_kind_is_trim(enum step_kind kind)
+{
+    return kind == PART_TRIM_KEEP || kind == PART_TRIM_BEFORE;
+}
+
+// Whether the first of these encoded steps, if there is any, is a part.
+static inline bool steps_are_transaction(struct bytes steps)
+{
+    return steps.length > 0 && step_kind_is_part((enum step_kind)steps.data[0]);
+}
 
 // The fields that a kind does not use are zero.
 struct step {
     enum step_kind kind;
-    struct bytes name;   // of the namespace; at most NAMESPACE_BYTES_MAX
-    bool needs_events;   // APPEND: the step is skipped if the namespace's length is 0
-    bool is_approximate; // trims: see STEP_APPROXIMATE_MIN; a trim of all events never waits
-    uint64_t count;      // APPEND: at least 1; trims: removes at most so many, unless it is 0
+    struct bytes name;       // of the namespace; at most NAMESPACE_BYTES_MAX
+    bool needs_events;       // APPEND: the step is skipped if the namespace's length is 0
+    bool is_approximate;     // trims: see STEP_APPROXIMATE_MIN; a trim of all events never waits
+    enum expect_kind expect; // PART_APPEND, PART_CHECK; the expected version is `number`
+    uint64_t count;          // APPEND: at least 1; trims: removes at most so many, unless it is 0
     uint64_t number;
     uint64_t time_ms;
 };
 
-// Frozen numbers of the protocol. Only STEP_DONE changes anything; the other steps still run.
+// Frozen numbers of the protocol. Only STEP_DONE changes anything. After another outcome the other
+// steps still run, unless they are parts.
 enum step_outcome {
     STEP_DONE = 0,
     STEP_SKIPPED = 1,       // by `needs_events`
     STEP_PLAIN_ONLY = 2,    // the namespace has only plain events
     STEP_TOO_MANY_GAPS = 3, // DELETE: before FORMAT_COMPACT, at TRIMMED_GAPS_MAX gaps
+    STEP_CONFLICT = 4,      // a part's expectation does not hold
 };
 
 // A produce without steps reports STEP_PLAIN_ONLY as WIRE_REFUSED, with these words in the text.
@@ -44,8 +71,10 @@ enum step_outcome {
 
 struct step_result {
     enum step_outcome outcome;
-    uint64_t number;  // APPEND: of its first event; other kinds: how many events it has removed
-    uint64_t time_ms; // APPEND: of all its events
+    // Numbered appends: of the first event. PART_CHECK and STEP_CONFLICT: the namespace's version,
+    // after the earlier parts. Trims and deletes: how many events they have removed.
+    uint64_t number;
+    uint64_t time_ms; // numbered appends: of all their events
 };
 
 // The memory that the steps of a request take while it is under way, with their plan and results.

@@ -266,6 +266,8 @@ static void unpack_error(struct unpack *unpack, struct reply *reply)
     reply->error.numbers = (struct number_range){0};
     reply->error.resume_cursor = (struct bytes){0};
     reply->error.is_uncertain = false;
+    reply->error.has_part = false;
+    reply->error.part = 0;
 }
 
 static void unpack_mark(struct unpack *unpack, struct reply *reply)
@@ -416,6 +418,9 @@ static uint32_t unpack_tail(struct unpack *unpack, struct reply *reply)
         reply->removed.id = envelope_unpack_event_id(unpack, "the removal's id");
     } else if (reply->kind == REPLY_SUBSCRIBED) {
         reply->subscribed.entries = unpack_text(unpack, "what the token may read");
+    } else if (reply->kind == REPLY_ERROR) {
+        reply->error.has_part = !unpack_take_nil(unpack);
+        reply->error.part = reply->error.has_part ? unpack_u32(unpack, "part") : 0;
     } else if (reply->kind == DELIVERY_END) {
         reply->accounted = unpack_bin(unpack, "accounted");
     } else {

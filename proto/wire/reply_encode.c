@@ -192,6 +192,16 @@ static void pack_mark(struct pack *pack, const struct reply *reply, struct buffe
     }
 }
 
+static void pack_error(struct pack *pack, const struct reply *reply, struct buffer *out)
+{
+    pack_front(pack, reply, reply->error.has_part ? 3 : 2, out);
+    pack_uint(pack, reply->error.code);
+    pack_text(pack, reply->error.text);
+    if (reply->error.has_part) {
+        pack_uint(pack, reply->error.part);
+    }
+}
+
 static void pack_subscribed(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
     bool has_replayed = reply->subscribed.replayed.length > 0;
@@ -311,9 +321,7 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
         pack_subscribed(pack, reply, out);
         return;
     case REPLY_ERROR:
-        pack_front(pack, reply, 2, out);
-        pack_uint(pack, reply->error.code);
-        pack_text(pack, reply->error.text);
+        pack_error(pack, reply, out);
         return;
     case DELIVERY_MARK:
         pack_mark(pack, reply, out);

@@ -31,7 +31,7 @@ enum {
     HEAD_BYTES_MAX = 512,         // of a message without its views: numbers, names, uuids
     OUTPUT_BYTES_LOW = 64 * 1024, // less than this waits: more is asked for
     SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
-                      FEATURE_GONE | FEATURE_ACCOUNTED,
+                      FEATURE_GONE | FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS,
 };
 
 static const char NOT_WEIR[] = "not the weir protocol";

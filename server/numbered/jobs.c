@@ -82,17 +82,19 @@ static void copy_views(struct job *job)
     struct leader_request *request = &job->request;
     struct bytes events = request->events;
     struct bytes *producer = &request->conditions.producer;
+    uint8_t *at = job->data + events.length;
     if (events.length > 0) {
         request->events.data = memcpy(job->data, events.data, events.length);
     }
-    if (request->steps_count > 0) { // the request has no name and no producer
-        request->steps.data =
-            memcpy(job->data + events.length, request->steps.data, request->steps.length);
-        return;
+    if (request->name.length > 0) {
+        request->name.data = job->data + (request->name.data - events.data);
     }
-    request->name.data = job->data + (request->name.data - events.data);
     if (producer->length > 0) {
-        producer->data = memcpy(job->data + events.length, producer->data, producer->length);
+        producer->data = memcpy(at, producer->data, producer->length);
+    }
+    if (request->steps_count > 0) {
+        request->steps.data =
+            memcpy(at + producer->length, request->steps.data, request->steps.length);
     }
 }
 

@@ -33,13 +33,13 @@ static enum produce_outcome judge_producer(const struct produce_conditions *cond
     return conditions->sequence == newest->sequence + 1 ? OUTCOME_STORED : OUTCOME_SEQUENCE_GAP;
 }
 
-static bool is_expected(const struct produce_conditions *conditions, uint64_t version)
+bool judge_is_expected(enum expect_kind expect, uint64_t expected, uint64_t version)
 {
-    switch (conditions->expect) {
+    switch (expect) {
     case EXPECT_EXISTS:
         return version > 0;
     case EXPECT_VERSION:
-        return version == conditions->version;
+        return version == expected;
     case EXPECT_NO_NUMBER:
     case EXPECT_ANY:
         break;
@@ -54,6 +54,16 @@ static void copy_first_answer(const struct stored_request *stored, struct produc
     verdict->count = stored->count;
     verdict->number = stored->number;
     verdict->time_ms = stored->time_ms;
+}
+
+bool judge_is_repeat(const struct stored_request *stored, struct produce_verdict *verdict_out)
+{
+    if (!is_stored(stored)) {
+        return false;
+    }
+    *verdict_out = (struct produce_verdict){.outcome = OUTCOME_REPEATED};
+    copy_first_answer(stored, verdict_out);
+    return true;
 }
 
 int judge(const struct produce_conditions *conditions, const struct judge_rows *rows,
@@ -83,7 +93,7 @@ int judge(const struct produce_conditions *conditions, const struct judge_rows *
         if (last->number == 0 && last->has_plain_events) {
             return JUDGE_PLAIN_ONLY;
         }
-        if (!is_expected(conditions, last->number)) {
+        if (!judge_is_expected(conditions->expect, conditions->version, last->number)) {
             verdict.outcome = OUTCOME_CONFLICT;
             verdict.version = last->number;
             *verdict_out = verdict;

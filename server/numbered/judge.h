@@ -31,6 +31,12 @@ struct judge_rows {
 bool judge_needs_older(const struct produce_conditions *conditions,
                        const struct stored_request *newest);
 
+// Whether a namespace at `version` meets the expectation; `expected` is for EXPECT_VERSION.
+bool judge_is_expected(enum expect_kind expect, uint64_t expected, uint64_t version);
+
+// Whether a key's row shows a stored request. If so, sets the verdict that repeats its answer.
+bool judge_is_repeat(const struct stored_request *stored, struct produce_verdict *verdict_out);
+
 enum { JUDGE_PLAIN_ONLY = 1 };
 
 // Judges a request whose events would begin at `first`. Returns 0 with a verdict, or

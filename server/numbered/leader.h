@@ -29,7 +29,8 @@ struct leader_request {
     struct bytes events; // validated, all of `name`, at most NUMBERED_BYTES_MAX
     uint32_t events_count;
     struct produce_conditions conditions; // checked
-    // Checked as in request_numbered, or empty. With steps, `name` and `conditions` are not read.
+    // Checked as in request_numbered, or empty. With steps, the events may have any namespaces, and
+    // `name` and `conditions` serve only the key of a transaction.
     struct bytes steps;
     uint32_t steps_count;
     uint8_t *results;           // gets STEP_RESULT_LENGTH bytes for each step

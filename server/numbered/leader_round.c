@@ -193,6 +193,19 @@ static int judge_steps(struct leader *leader, struct round_draft *round,
     return 0;
 }
 
+// As judge_request. The key comes first, because a repeat would conflict with its own events. A
+// transaction that must wait is judged again, so nothing here may change the cache.
+static int judge_transaction(struct leader *leader, struct round_draft *round,
+                             struct leader_request *request)
+{
+    if (!judge_is_repeat(rows_of(leader, request).newest, &request->verdict) &&
+        leader_parts_judge(request)) {
+        return judge_steps(leader, round, request);
+    }
+    request_move(leader, request, &round->requests);
+    return 0;
+}
+
 // Takes the first prepared request out of its list, unless it must wait. Returns 0 or MUST_WAIT.
 static int judge_request(struct leader *leader, struct round_draft *round,
                          struct leader_request *request)
@@ -208,7 +221,8 @@ static int judge_request(struct leader *leader, struct round_draft *round,
         return request->error != 0 ? 0 : MUST_WAIT;
     }
     if (request->steps_count > 0) {
-        return judge_steps(leader, round, request);
+        return steps_are_transaction(request->steps) ? judge_transaction(leader, round, request)
+                                                     : judge_steps(leader, round, request);
     }
     struct judge_rows rows = rows_of(leader, request);
     if (judge(&request->conditions, &rows, slot_next_id(&leader->slot), request->events_count,

@@ -44,8 +44,7 @@ static struct cached_key producer_key_of(const struct leader_request *request)
 
 void leader_rows_announce(struct leader *leader, struct leader_request *request)
 {
-    if (request->is_barrier || request->steps_count > 0 ||
-        request->conditions.producer_kind != PRODUCER_KEY) {
+    if (request->is_barrier || request->conditions.producer_kind != PRODUCER_KEY) {
         return;
     }
     key_hash(request->conditions.producer, request->key_hash);
@@ -59,12 +58,13 @@ static int hold_rows(struct leader *leader, struct leader_request *request)
     if (!leader->batch && (leader->batch = malloc(sizeof *leader->batch)) == NULL) {
         return ERR_MEMORY;
     }
-    if (request->steps_count > 0) {
-        return leader_steps_hold(leader, request);
-    }
     struct cached_key key = {.kind = CACHED_VERSION, .name = request->name};
-    if (conditions->expect != EXPECT_NO_NUMBER &&
-        (request->version_row = row_cache_get(&leader->cache, &key)) == NULL) {
+    if (request->steps_count > 0) {
+        if (leader_steps_hold(leader, request)) {
+            return ERR_MEMORY;
+        }
+    } else if (conditions->expect != EXPECT_NO_NUMBER &&
+               (request->version_row = row_cache_get(&leader->cache, &key)) == NULL) {
         return ERR_MEMORY;
     }
     if (conditions->producer_kind == PRODUCER_NONE) {

@@ -175,6 +175,10 @@ int leader_steps_hold(struct leader *leader, struct leader_request *request) MUS
 bool leader_steps_have_row_in(const struct leader_request *request, enum cached_state state);
 void leader_steps_release(struct row_cache *cache, struct leader_request *request);
 
+// Checks the expectations of a transaction whose rows are known, each after the parts before it.
+// If a part fails, this sets its result and the verdict, and returns false.
+bool leader_parts_judge(struct leader_request *request);
+
 // Plans a request whose rows are known. Returns false if it first needs the answers to the
 // questions that it has put into `leader->fetch`. No fetch may be under way.
 bool leader_steps_plan(struct leader *leader, struct leader_request *request,
@@ -183,7 +187,8 @@ bool leader_steps_plan(struct leader *leader, struct leader_request *request,
 // Adds the questions that the next prepared requests will probably have.
 void leader_steps_look_ahead(struct leader *leader);
 
-// Applies the plan that was just made, for which the slot has room. ERR_MEMORY changes nothing.
+// Applies the plan that was just made, for which the slot has room, and stores the key of a
+// transaction. ERR_MEMORY changes nothing.
 int leader_steps_apply(struct leader *leader, struct leader_request *request) MUST_CHECK;
 
 // --- leader_removals.c -------------------------------------------------------------------------

@@ -2,6 +2,9 @@
 // and applies the plan only when it has every id and the slot has room. So a request is never half
 // in a slot.
 //
+// The expectations of a transaction are judged before that. Trims change no version, so this needs
+// only the rows. After that no part can fail, and the parts are planned like other steps.
+//
 // Trims are planned in counts of events, which needs no lookup. Only the final floor of each
 // namespace, a bound in time, and a deleted number need the windows of runs and gaps. A step keeps
 // each answer that it gets, so a request makes progress even if its steps need many windows.
@@ -37,11 +40,11 @@ struct gap_answers {
 
 struct leader_step {
     struct step step;
-    struct cached_row *row;
+    struct cached_row *row;       // NULL: PART_PLAIN
     struct leader_step *previous; // the step before it in the same namespace, or NULL
     bool is_last;                 // of its namespace
     bool is_resolved;
-    struct bytes events; // APPEND
+    struct bytes events; // appends
     uint64_t before;     // TRIM_BEFORE, resolved: the highest stored number before the bound
     struct gap_answers answers;
 
@@ -56,6 +59,21 @@ static_assert(sizeof(struct leader_step) + STEP_RESULT_LENGTH <= STEP_MEMORY_BYT
 
 // --- Rows --------------------------------------------------------------------------------------
 
+static bool appends_numbers(const struct step *step)
+{
+    return step->kind == STEP_APPEND || step->kind == PART_APPEND;
+}
+
+static bool has_events(const struct step *step)
+{
+    return appends_numbers(step) || step->kind == PART_PLAIN;
+}
+
+static bool keeps_newest(const struct step *step)
+{
+    return step->kind == STEP_TRIM_LENGTH || step->kind == PART_TRIM_KEEP;
+}
+
 static struct bytes take_events(struct bytes *rest, uint64_t count)
 {
     struct bytes events = *rest;
@@ -69,7 +87,7 @@ static struct bytes take_events(struct bytes *rest, uint64_t count)
 // Such a step needs no runs until the namespace first exceeds the length, and then fetches them.
 static bool only_checks_length(const struct step *step)
 {
-    return step->kind == STEP_APPEND || (step->kind == STEP_TRIM_LENGTH && step->number > 0);
+    return step->kind == STEP_APPEND || (keeps_newest(step) && step->number > 0);
 }
 
 static int hold_row(struct leader *leader, struct leader_step *step)
@@ -85,7 +103,8 @@ static int hold_row(struct leader *leader, struct leader_step *step)
         step->previous->is_last = false;
     }
     row->last_step = step;
-    if (step->step.kind == STEP_APPEND && !step->step.needs_events) {
+    if (step->step.kind == PART_CHECK ||
+        (appends_numbers(&step->step) && !step->step.needs_events)) {
         return 0;
     }
     if (!row->trimming && row_cache_add_trimming(&leader->cache, row)) {
@@ -108,11 +127,13 @@ int leader_steps_hold(struct leader *leader, struct leader_request *request)
         struct leader_step *step = &request->plan[i];
         err = step_next(&steps, &step->step);
         assert(err == 0);
-        step->events = take_events(&events, step->step.kind == STEP_APPEND ? step->step.count : 0);
-        err = hold_row(leader, step);
+        step->events = take_events(&events, has_events(&step->step) ? step->step.count : 0);
+        err = step->step.kind == PART_PLAIN ? 0 : hold_row(leader, step);
     }
-    for (uint32_t i = 0; i < request->steps_count && request->plan[i].row; i++) {
-        request->plan[i].row->last_step = NULL;
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        if (request->plan[i].row) {
+            request->plan[i].row->last_step = NULL;
+        }
     }
     return err;
 }
@@ -120,7 +141,7 @@ int leader_steps_hold(struct leader *leader, struct leader_request *request)
 bool leader_steps_have_row_in(const struct leader_request *request, enum cached_state state)
 {
     for (uint32_t i = 0; request->plan && i < request->steps_count; i++) {
-        if (request->plan[i].row->state == state) {
+        if (request->plan[i].row && request->plan[i].row->state == state) {
             return true;
         }
     }
@@ -134,6 +155,35 @@ void leader_steps_release(struct row_cache *cache, struct leader_request *reques
     }
     free(request->plan);
     request->plan = NULL;
+}
+
+// --- Expectations ------------------------------------------------------------------------------
+
+static bool has_only_plain_events(const struct cached_row *row)
+{
+    return row->last.number == 0 && row->last.has_plain_events;
+}
+
+bool leader_parts_judge(struct leader_request *request)
+{
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        struct leader_step *step = &request->plan[i];
+        if (!step->row) {
+            continue;
+        }
+        const struct step *part = &step->step;
+        uint64_t version = step->previous ? step->previous->after.version : step->row->last.number;
+        step->after.version = version + part->count;
+        bool is_plain = has_only_plain_events(step->row);
+        if (is_plain || !judge_is_expected(part->expect, part->number, version)) {
+            const struct step_result result = {is_plain ? STEP_PLAIN_ONLY : STEP_CONFLICT, version};
+            step_result_encode(&result, request->results + (size_t)i * STEP_RESULT_LENGTH);
+            request->verdict =
+                (struct produce_verdict){.outcome = OUTCOME_CONFLICT, .version = version};
+            return false;
+        }
+    }
+    return true;
 }
 
 // --- Planning ----------------------------------------------------------------------------------
@@ -170,6 +220,13 @@ static uint64_t length_up_to(const struct leader_step *step, uint64_t version)
     return length > step->after.taken ? length - step->after.taken : 0;
 }
 
+static void plan_events(struct steps_plan *plan, struct leader_step *step)
+{
+    step->id = plan->next_id;
+    plan->next_id.counter += step->step.count;
+    plan->events += (uint32_t)step->step.count;
+}
+
 static void plan_append(struct steps_plan *plan, struct leader_step *step, uint64_t now_ms)
 {
     struct extent *extent = &step->after;
@@ -180,10 +237,40 @@ static void plan_append(struct steps_plan *plan, struct leader_step *step, uint6
     extent->time_ms = now_ms > extent->time_ms ? now_ms : extent->time_ms;
     step->result.number = extent->version + 1;
     step->result.time_ms = extent->time_ms;
-    step->id = plan->next_id;
     extent->version += step->step.count;
-    plan->next_id.counter += step->step.count;
-    plan->events += (uint32_t)step->step.count;
+    plan_events(plan, step);
+}
+
+// Counts the events that are left up to the step's `before`, which is resolved.
+static bool count_resolved(struct steps_plan *plan, struct leader_step *step, uint64_t *count_out)
+{
+    struct gap_answers *answers = &step->answers;
+    if (!answers->is_known) {
+        struct kept_prefix prefix;
+        if (!walk_gaps(plan, step, step->before, UINT64_MAX, &prefix)) {
+            return false;
+        }
+        answers->is_known = true;
+        // After a lost range, the gaps may leave more events than the totals do.
+        uint64_t length = trimmed_length(&step->row->trimming->trimmed, step->row->last.number);
+        answers->kept_before = prefix.kept < length ? prefix.kept : length;
+    }
+    uint64_t taken = step->after.taken;
+    *count_out = answers->kept_before > taken ? answers->kept_before - taken : 0;
+    return true;
+}
+
+// Counts the events that are left below the step's number.
+static bool count_below(struct steps_plan *plan, struct leader_step *step, uint64_t *count_out)
+{
+    uint64_t last = step->step.number > 0 ? step->step.number - 1 : 0;
+    if (last >= step->row->last.number) {
+        *count_out = length_up_to(step, last < step->after.version ? last : step->after.version);
+        return true;
+    }
+    step->before = last;
+    step->is_resolved = true;
+    return count_resolved(plan, step, count_out);
 }
 
 // Counts the events that are left before the step's bound. The request's own events share one time.
@@ -192,7 +279,6 @@ static bool count_before(struct steps_plan *plan, struct leader_step *step, uint
     const struct event_number bound = {step->step.number, step->step.time_ms};
     const struct last_number *stored = &step->row->last;
     const struct extent *extent = &step->after;
-    struct gap_answers *answers = &step->answers;
     if (event_number_compare((struct event_number){extent->version, extent->time_ms}, bound) < 0) {
         *count_out = length_up_to(step, extent->version);
         return true;
@@ -208,18 +294,7 @@ static bool count_before(struct steps_plan *plan, struct leader_step *step, uint
             plan, (struct runs_question){.row = step->row, .has_bound = true, .bound = bound});
     }
     step->is_resolved = true;
-    if (!answers->is_known) {
-        struct kept_prefix prefix;
-        if (!walk_gaps(plan, step, step->before, UINT64_MAX, &prefix)) {
-            return false;
-        }
-        answers->is_known = true;
-        // After a lost range, the gaps may leave more events than the totals do.
-        uint64_t length = trimmed_length(&step->row->trimming->trimmed, stored->number);
-        answers->kept_before = prefix.kept < length ? prefix.kept : length;
-    }
-    *count_out = answers->kept_before > extent->taken ? answers->kept_before - extent->taken : 0;
-    return true;
+    return count_resolved(plan, step, count_out);
 }
 
 static bool plan_trim(struct steps_plan *plan, struct leader_step *step)
@@ -227,7 +302,8 @@ static bool plan_trim(struct steps_plan *plan, struct leader_step *step)
     const struct step *trim = &step->step;
     uint64_t length = length_up_to(step, step->after.version);
     uint64_t count = length > trim->number ? length - trim->number : 0;
-    if (trim->kind == STEP_TRIM_BEFORE && !count_before(plan, step, &count)) {
+    if ((trim->kind == STEP_TRIM_BEFORE && !count_before(plan, step, &count)) ||
+        (trim->kind == PART_TRIM_BEFORE && !count_below(plan, step, &count))) {
         return false;
     }
     if (count == 0 || (trim->is_approximate && count < STEP_APPROXIMATE_MIN && count < length)) {
@@ -300,11 +376,15 @@ static bool plan_step(struct steps_plan *plan, struct leader_step *step, uint64_
     step->after = step->previous ? step->previous->after : stored;
     step->deletes = step->previous ? step->previous->deletes : 0;
     step->result = (struct step_result){0};
-    if (row->last.number == 0 && row->last.has_plain_events) {
+    if (has_only_plain_events(row)) {
         step->result.outcome = STEP_PLAIN_ONLY;
         return true;
     }
-    if (step->step.kind == STEP_APPEND) {
+    if (step->step.kind == PART_CHECK) {
+        step->result.number = step->after.version;
+        return true;
+    }
+    if (appends_numbers(&step->step)) {
         plan_append(plan, step, now_ms);
         return true;
     }
@@ -324,7 +404,7 @@ static bool find_floor_counter(struct steps_plan *plan, struct leader_step *last
     struct row found;
     if (floor > last->row->last.number) {
         const struct leader_step *step = last;
-        while (step->step.kind != STEP_APPEND || step->result.outcome != STEP_DONE ||
+        while (!appends_numbers(&step->step) || step->result.outcome != STEP_DONE ||
                step->result.number > floor) {
             step = step->previous;
         }
@@ -361,7 +441,7 @@ static uint64_t highest_floor(const struct leader_step *last)
     while (step->previous && step->previous->after.taken == last->after.taken) {
         step = step->previous;
     }
-    return step->step.kind == STEP_TRIM_BEFORE && step->is_resolved ? step->before : UINT64_MAX;
+    return step->is_resolved ? step->before : UINT64_MAX;
 }
 
 static bool find_floor(struct steps_plan *plan, struct leader_step *last)
@@ -413,6 +493,10 @@ static void plan_request(struct steps_plan *plan, struct leader_request *request
     const struct runs_fetch *fetch = plan->fetch;
     for (uint32_t i = 0; i < request->steps_count && fetch->count < FETCH_QUESTIONS_MAX; i++) {
         struct leader_step *step = &request->plan[i];
+        if (!step->row) {
+            plan_events(plan, step);
+            continue;
+        }
         const struct trimming *trimming = step->row->trimming;
         if (step->row->state != CACHED_KNOWN || (trimming && trimming->asked_in == fetch->serial) ||
             !plan_step(plan, step, now_ms)) {
@@ -507,12 +591,39 @@ static void apply_delete(struct leader *leader, struct leader_step *step)
     note_change(leader, step->row);
 }
 
-static void apply_append(struct leader *leader, const struct leader_step *step)
+// Adds the first event of a transaction with its key, as if it were a request of its own.
+static void add_keyed_event(struct leader *leader, struct cached_row *key,
+                            const struct leader_step *step, struct bytes event)
+{
+    const struct event_number number = {step->result.number, step->result.time_ms};
+    const struct event_origin origin = {
+        .kind = PRODUCER_KEY, .producer = key->key.producer, .count = 1};
+    key->stored = (struct stored_request){
+        .first = step->id, .count = 1, .number = number.number, .time_ms = number.time_ms};
+    row_cache_pin(&leader->cache, key, step->id.counter);
+    slot_add(&leader->slot, event, 1, step->row ? &number : NULL, &origin);
+}
+
+static void apply_append(struct leader *leader, struct leader_request *request,
+                         const struct leader_step *step)
 {
     const struct event_number first = {step->result.number, step->result.time_ms};
     uint32_t count = (uint32_t)step->step.count;
-    row_cache_store_numbers(&leader->cache, step->row, first, step->id, count);
-    slot_add(&leader->slot, step->events, count, &first, NULL);
+    struct bytes events = step->events;
+    uint32_t added = 0;
+    if (step_kind_is_part(step->step.kind) && events.data == request->events.data) {
+        request->verdict.number = first.number;
+        request->verdict.time_ms = first.time_ms;
+        if (request->producer_row) {
+            add_keyed_event(leader, request->producer_row, step, take_events(&events, 1));
+            added = 1;
+        }
+    }
+    const struct event_number next = {first.number + added, first.time_ms};
+    slot_add(&leader->slot, events, count - added, step->row ? &next : NULL, NULL);
+    if (step->row) {
+        row_cache_store_numbers(&leader->cache, step->row, first, step->id, count);
+    }
 }
 
 int leader_steps_apply(struct leader *leader, struct leader_request *request)
@@ -525,8 +636,8 @@ int leader_steps_apply(struct leader *leader, struct leader_request *request)
         struct leader_step *step = &request->plan[i];
         if (step->step.kind == STEP_DELETE) {
             apply_delete(leader, step);
-        } else if (step->step.kind == STEP_APPEND && step->result.outcome == STEP_DONE) {
-            apply_append(leader, step);
+        } else if (has_events(&step->step) && step->result.outcome == STEP_DONE) {
+            apply_append(leader, request, step);
         }
         if (raises_floor(step)) {
             trimming_raise_floor(step->row->trimming, step->answers.floor,

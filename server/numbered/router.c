@@ -11,6 +11,7 @@
 
 #include <assert.h>
 
+#include "proto/model/transaction.h"
 #include "server/numbered/jobs.h"
 #include "server/numbered/request_list.h"
 #include "server/numbered/router_state.h"
@@ -20,6 +21,7 @@
 #include "server/session/produce_check.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
+#include "server/session/transaction_check.h"
 
 enum { ROUTER_TICK_MS = 100 }; // timeouts are checked at least so often
 
@@ -223,6 +225,15 @@ static void note_result(struct router_link *link, const struct numbered_request 
     }
 }
 
+// Each step must have a result, and the conflict of a transaction must name a part.
+static bool has_sound_results(const struct numbered_request *request,
+                              const struct peer_judged *judged)
+{
+    return judged->results.length == numbered_results_length(request) &&
+           (judged->verdict.outcome != OUTCOME_CONFLICT || !steps_are_transaction(request->steps) ||
+            transaction_failed_part(judged->results) < request->steps_count);
+}
+
 static int take_result(struct router_link *link, const struct peer_judged *judged)
 {
     struct router *router = link->router;
@@ -232,7 +243,7 @@ static int take_result(struct router_link *link, const struct peer_judged *judge
         return ERR_INVALID;
     }
     struct numbered_request *request = handed_at(link, token)->request;
-    if (request && !judged->error && judged->results.length != numbered_results_length(request)) {
+    if (request && !judged->error && !has_sound_results(request, judged)) {
         return ERR_INVALID;
     }
     note_result(link, request, judged);
@@ -402,45 +413,6 @@ bool router_has_open_requests(const struct router *router)
     return !list_is_empty(&router->judged);
 }
 
-// Native clients up to 0.3.0 give up after WIRE_DISK_FULL, but try another node after
-// WIRE_NO_LEADER. Only later ones announce FEATURE_ACCOUNTED.
-static enum wire_error full_error(const struct numbered_request *request)
-{
-    bool is_older = numbered_request_stops_others(request) &&
-                    !(request->queued.session->features & FEATURE_ACCOUNTED);
-    return is_older ? WIRE_NO_LEADER : WIRE_DISK_FULL;
-}
-
-// Returns as store_refusal.
-static int find_refusal(const struct router *router, struct reason *cause_out)
-{
-    struct reason why;
-    int refusal = store_refusal(router->service->node->store, &why);
-    if (refusal != 0) {
-        reason_set(cause_out, 0, "at this node, %s. Use another node", why.text);
-    }
-    return refusal;
-}
-
-// A follower that cannot store would never hold the head, so it forwards no produce.
-static void refuse_if_full(struct router *router)
-{
-    struct reason cause;
-    int refusal = find_refusal(router, &cause);
-    if (refusal == 0) {
-        return;
-    }
-    LIST_FOR_EACH(&router->waiting, link)
-    {
-        struct numbered_request *request = numbered_request_of(link);
-        if (!request->is_barrier) {
-            router_fail_because(router, request,
-                                refusal == ERR_FULL ? full_error(request) : WIRE_NO_LEADER,
-                                cause.text);
-        }
-    }
-}
-
 static bool is_refusing(const struct router *router, const struct router_view *view)
 {
     return ballot_equal(router->refusing, view->series->ballot) &&
@@ -455,7 +427,7 @@ bool router_hand_over(struct router *router, const struct router_view *view)
         return !list_is_empty(&router->waiting);
     }
     if (link != router->local) {
-        refuse_if_full(router);
+        router_refuse_if_full(router);
     }
     if (!link->handed && !(link->handed = calloc(JOBS_MAX, sizeof *link->handed))) {
         router_fail_waiting(router, WIRE_BUSY, TEXT_NO_MEMORY);
@@ -466,7 +438,8 @@ bool router_hand_over(struct router *router, const struct router_view *view)
     {
         struct numbered_request *request = numbered_request_of(node);
         if (router_fail_if_broken(router, request) ||
-            is_held_back(request, link, view->series->ballot)) {
+            is_held_back(request, link, view->series->ballot) ||
+            router_refuse_if_leader_is_old(router, request, view)) {
             continue;
         }
         if (!has_room(link, request)) {
@@ -520,7 +493,7 @@ static void fail_barriers_if_full(struct router *router, const struct router_vie
     struct list_node *first = list_first(&router->judged);
     struct reason cause;
     if (!first || !numbered_request_of(first)->is_barrier ||
-        view->series->phase != SERIES_FOLLOWING || find_refusal(router, &cause) == 0) {
+        view->series->phase != SERIES_FOLLOWING || router_find_refusal(router, &cause) == 0) {
         return;
     }
     LIST_FOR_EACH(&router->judged, link)
@@ -693,9 +666,11 @@ static int receive_request(struct router_link *link, const struct peer_numbered 
         .data_bytes_max = EVENT_DATA_BYTES_CEILING,
     };
     struct produce_draft draft = {0};
+    struct service *service = link->router->service;
     if (!(numbered->flags & NUMBERED_BARRIER) &&
-        produce_check_numbered(link->router->service, &input, &numbered->conditions, &draft,
-                               reason)) {
+        (steps_are_transaction(input.steps)
+             ? transaction_check(service, &input, &numbered->conditions, &draft, reason)
+             : produce_check_numbered(service, &input, &numbered->conditions, &draft, reason))) {
         return ERR_INVALID;
     }
     int err = jobs_submit(link->jobs, numbered, &draft, NULL, is_member);

@@ -54,3 +54,13 @@ void router_return_finished(struct router *router);
 
 // Takes a handed request that was not stored, so that it waits for a leader again.
 void router_put_back(struct router *router, struct numbered_request *request);
+
+// Asks whether this node can store events. Returns as store_refusal.
+int router_find_refusal(const struct router *router, struct reason *cause_out);
+
+// A follower that cannot store would never hold the head, so it fails the waiting produces.
+void router_refuse_if_full(struct router *router);
+
+// Fails a transaction if the leader would end its link for it, and returns whether it did.
+bool router_refuse_if_leader_is_old(struct router *router, struct numbered_request *request,
+                                    const struct router_view *view);

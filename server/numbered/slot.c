@@ -95,7 +95,8 @@ static void add_event(struct slot_builder *slot, const struct event *event,
         close_chunk(slot);
     }
     size_t before = slot->body.length;
-    int err = event_append_numbered(&slot->body, event, number, origin);
+    int err = number || origin ? event_append_numbered(&slot->body, event, number, origin)
+                               : buffer_append(&slot->body, event->encoded);
     assert(err == 0 && slot->body.length - before <= length_max);
     slot->bytes += slot->body.length - before + (slot->body_count == 0 ? CHUNK_HEADER_LENGTH : 0);
     slot->body_count++;

@@ -8,12 +8,14 @@
 
 #include "proto/model/format.h"
 #include "proto/model/rights.h"
+#include "proto/model/transaction.h"
 #include "server/session/node.h"
 #include "server/session/numbered_request.h"
 #include "server/session/produce_check.h"
 #include "server/session/refusals.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
+#include "server/session/transaction_check.h"
 
 // A request and its job at the leader are much larger than a small event, so they are charged too.
 enum { REQUEST_OVERHEAD_BYTES = 1024 };
@@ -103,7 +105,7 @@ static void copy_produce(struct numbered_request *request, const struct request_
     request->steps = copy_view(&at, from->steps);
     request->steps_count = draft->steps_count;
     request->results = at;
-    if (draft->steps_count == 0) {
+    if (draft->name.length > 0) {
         request->name =
             bytes_of(request->data + (draft->name.data - from->events.data), draft->name.length);
     }
@@ -122,6 +124,18 @@ static bool accepts_produce(struct session *session, uint64_t id)
     return produce_is_allowed_numbered(session, id) && has_numbered_format(session, id, false);
 }
 
+static void refuse_part(struct session *session, uint64_t id, enum wire_error error, uint32_t part,
+                        const struct reason *reason)
+{
+    session_record_refusal(session, error, reason->text);
+    session_answer(session, &(struct answer){.id = id,
+                                             .kind = REPLY_ERROR,
+                                             .code = error,
+                                             .remarks = error == WIRE_REFUSED,
+                                             .part_plus_1 = part + 1,
+                                             .text = strdup(reason->text)});
+}
+
 static void submit_produce(struct session *session, uint64_t id,
                            const struct request_numbered *numbered)
 {
@@ -135,10 +149,17 @@ static void submit_produce(struct session *session, uint64_t id,
         .data_bytes_max = session->service->node->data_bytes_max,
         .rights = session->rights,
     };
-    struct produce_draft draft;
+    struct produce_draft draft = {0};
     struct reason reason;
     enum wire_error error =
-        produce_check_numbered(session->service, &input, &numbered->conditions, &draft, &reason);
+        steps_are_transaction(input.steps)
+            ? transaction_check(session->service, &input, &numbered->conditions, &draft, &reason)
+            : produce_check_numbered(session->service, &input, &numbered->conditions, &draft,
+                                     &reason);
+    if (error && draft.has_bad_part) {
+        refuse_part(session, id, error, draft.bad_part, &reason);
+        return;
+    }
     if (error) {
         session_refuse_produce(session, id, error, "%s", reason.text);
         return;
@@ -190,6 +211,26 @@ void numbered_flush(struct service *service)
 
 // --- Answering ---------------------------------------------------------------------------------
 
+// Answers a transaction that has met a namespace of plain events with the same error as a produce.
+// Returns whether it did.
+static bool refuse_if_plain_only(struct numbered_request *request)
+{
+    if (request->error || request->verdict.outcome != OUTCOME_CONFLICT ||
+        !steps_are_transaction(request->steps)) {
+        return false;
+    }
+    const struct bytes results = bytes_of(request->results, numbered_results_length(request));
+    uint32_t part = transaction_failed_part(results);
+    if (step_result_at(results, part).outcome != STEP_PLAIN_ONLY) {
+        return false;
+    }
+    struct reason reason;
+    transaction_explain_conflict(request->steps, results, &reason);
+    request->error = WIRE_REFUSED;
+    refuse_part(request->queued.session, request->queued.id, request->error, part, &reason);
+    return true;
+}
+
 // An answer that the client does not take must not keep the request's events in memory, so it gets
 // its own copy of the verdict.
 static enum wire_error answer_request(struct numbered_request *request)
@@ -234,7 +275,7 @@ static void record_verdict(const struct numbered_request *request)
 static void finish_request(struct numbered_request *request)
 {
     struct session *session = request->queued.session;
-    enum wire_error error = answer_request(request);
+    enum wire_error error = refuse_if_plain_only(request) ? WIRE_REFUSED : answer_request(request);
     session->service->numbered_count--;
     if (!request->error) {
         session->numbered_head = request->head;

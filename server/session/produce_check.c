@@ -240,7 +240,7 @@ static enum wire_error check_steps(const struct produce_input *input, uint32_t *
     for (struct bytes rest = input->steps; rest.length > 0; count++) {
         struct step step;
         struct reason why = {"a step is malformed"};
-        enum wire_error error = step_next(&rest, &step)
+        enum wire_error error = step_next(&rest, &step) || step_kind_is_part(step.kind)
                                     ? WIRE_INVALID_ARGUMENT
                                     : check_step_name(&step, input->rights, &why);
         if (!error && step.kind == STEP_APPEND) {

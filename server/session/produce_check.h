@@ -15,8 +15,10 @@ struct produce_draft {
     bool has_orphans;     // parents that cannot be awaited
     bool has_ttl;         // some events have a time to live
     bool is_system;       // the event is an import record
-    struct bytes name;    // of a numbered produce: the namespace of its events
-    uint32_t steps_count; // if it is not 0, `name` is empty
+    struct bytes name;    // of a numbered produce or a transaction: of its first event, if any
+    uint32_t steps_count; // with steps that are not parts, `name` is empty
+    bool has_bad_part;    // a transaction is refused because of one part,
+    uint32_t bad_part;    // which has this index
 };
 
 struct produce_input {
@@ -32,7 +34,8 @@ struct produce_input {
 enum wire_error produce_check(struct service *service, const struct produce_input *input,
                               struct produce_draft *draft_out, struct reason *reason) MUST_CHECK;
 
-// The same for a numbered produce, which has further limits.
+// The same for a numbered produce, which has further limits. For a transaction, see
+// transaction_check.h.
 enum wire_error produce_check_numbered(struct service *service, const struct produce_input *input,
                                        const struct produce_conditions *conditions,
                                        struct produce_draft *draft_out,

@@ -30,7 +30,10 @@ struct answer {
     uint32_t kind;    // enum reply_kind
     uint32_t code;    // ERROR: enum wire_error; PRODUCED: how many events; NAMESPACES: more follow
     uint32_t remarks; // PRODUCED, NUMBERED; ERROR: 1 for session_item.is_plain_only
-    uint32_t nodes;   // PRODUCED: on how many it is durable
+    union {
+        uint32_t nodes;       // PRODUCED: on how many it is durable
+        uint32_t part_plus_1; // ERROR: names a part of a transaction, unless it is 0
+    };
     uint32_t versions_length; // NAMESPACES: `rows` ends with their versions, then their flags
     uint32_t flags_length;
     union {

@@ -59,6 +59,7 @@ bool write_step_error(struct resp_reply *reply, enum step_outcome outcome)
         return true;
     case STEP_DONE:
     case STEP_SKIPPED:
+    case STEP_CONFLICT: // only of parts
         break;
     }
     return false;

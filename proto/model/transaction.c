@@ -1,0 +1,162 @@
+// The events of a transaction have consecutive ids in the order of its parts, so a result does not
+// carry the id of its part's first event.
+
+#include "proto/model/transaction.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdarg.h>
+
+#include "proto/base/limits.h"
+#include "proto/base/message.h"
+#include "proto/model/namespace.h"
+
+// A longer namespace is shortened in a reason, so that the text after it has room.
+enum { NAME_SHOWN_MAX = 60 };
+
+static int check_name(const struct step *part, struct reason *reason)
+{
+    if (part->kind == PART_PLAIN) {
+        return part->name.length == 0
+                   ? 0
+                   : reason_set(reason, ERR_INVALID, "a plain part has no namespace of its own");
+    }
+    int err = namespace_validate(part->name, reason);
+    if (err == 0 && namespace_is_system(part->name)) {
+        return reason_set(reason, ERR_INVALID, "the namespaces of the system cannot be used");
+    }
+    return err;
+}
+
+int part_check(const struct step *part, struct reason *reason)
+{
+    if (!step_kind_is_part(part->kind)) {
+        return reason_set(reason, ERR_INVALID, "parts cannot share a request with other steps");
+    }
+    int err = check_name(part, reason);
+    if (err) {
+        return err;
+    }
+    bool has_events = part->kind == PART_APPEND || part->kind == PART_PLAIN;
+    bool has_expectation = part->kind == PART_APPEND || part->kind == PART_CHECK;
+    if (has_events && part->count == 0) {
+        return reason_set(reason, ERR_INVALID, "an append needs at least one event");
+    }
+    if (has_expectation && part->expect == EXPECT_NO_NUMBER) {
+        return reason_set(reason, ERR_INVALID, "it needs an expectation");
+    }
+    if (part->number > SEQUENCE_MAX) {
+        return reason_set(reason, ERR_INVALID, "its %s must be at most %" PRIu64,
+                          has_expectation ? "expected version" : "number", SEQUENCE_MAX);
+    }
+    bool has_number = part->expect == EXPECT_VERSION || part_kind_is_trim(part->kind);
+    if (part->needs_events || part->is_approximate || part->time_ms != 0 ||
+        (!has_events && part->count != 0) || (!has_number && part->number != 0) ||
+        (!has_expectation && part->expect != EXPECT_NO_NUMBER)) {
+        return reason_set(reason, ERR_INVALID, "it sets a field that its kind does not have");
+    }
+    return 0;
+}
+
+int part_reason(struct reason *reason, int err, uint32_t index, uint32_t count, struct bytes name,
+                const char *format, ...)
+{
+    struct reason why;
+    bool is_shown = name.length > 0 && namespace_validate(name, &why) == 0;
+    va_list arguments;
+    va_start(arguments, format);
+    message_format_list(why.text, sizeof why.text, format, arguments);
+    va_end(arguments);
+    if (!is_shown) {
+        return reason_set(reason, err, "part %u of %u: %s", index + 1, count, why.text);
+    }
+    size_t length = name.length < NAME_SHOWN_MAX ? name.length : NAME_SHOWN_MAX;
+    while (length < name.length && (name.data[length] & 0xc0) == 0x80) { // inside a character
+        length--;
+    }
+    return reason_set(reason, err, "part %u of %u (%.*s%s): %s", index + 1, count, (int)length,
+                      (const char *)name.data, length < name.length ? "..." : "", why.text);
+}
+
+uint32_t transaction_count_parts(struct bytes steps)
+{
+    uint32_t count = 0;
+    struct step part;
+    while (steps.length > 0) {
+        count++;
+        if (step_next(&steps, &part)) {
+            break;
+        }
+    }
+    return count;
+}
+
+struct step transaction_part_at(struct bytes steps, uint32_t index)
+{
+    struct step part;
+    for (uint32_t i = 0; i <= index; i++) {
+        int err = step_next(&steps, &part);
+        assert(err == 0);
+    }
+    return part;
+}
+
+uint32_t transaction_failed_part(struct bytes results)
+{
+    uint32_t count = (uint32_t)(results.length / STEP_RESULT_LENGTH);
+    uint32_t index = 0;
+    while (index < count && step_result_at(results, index).outcome == STEP_DONE) {
+        index++;
+    }
+    return index;
+}
+
+void transaction_explain_conflict(struct bytes steps, struct bytes results, struct reason *reason)
+{
+    uint32_t count = (uint32_t)(results.length / STEP_RESULT_LENGTH);
+    uint32_t index = transaction_failed_part(results);
+    const struct step_result result = step_result_at(results, index);
+    const struct step part = transaction_part_at(steps, index);
+    if (result.outcome == STEP_PLAIN_ONLY) {
+        part_reason(reason, 0, index, count, part.name,
+                    "the namespace " TEXT_HAS_PLAIN_ONLY "; nothing was stored. Use a new "
+                    "namespace for numbered events, or a part without an expectation");
+    } else if (part.expect == EXPECT_EXISTS) {
+        part_reason(reason, 0, index, count, part.name,
+                    "the namespace is at version 0: it was expected to exist, but has no numbered "
+                    "events");
+    } else {
+        part_reason(reason, 0, index, count, part.name,
+                    "the namespace is at version %" PRIu64 ", not %" PRIu64
+                    ": the expected version is too %s",
+                    result.number, part.number, part.number < result.number ? "low" : "high");
+    }
+}
+
+bool part_walk_next(struct part_walk *walk, struct part_result *result_out)
+{
+    if (walk->steps.length == 0) {
+        return false;
+    }
+    struct part_result result = {0};
+    int err = step_next(&walk->steps, &result.part);
+    assert(err == 0);
+    uint64_t number = step_result_at(walk->results, 0).number;
+    walk->results = bytes_of(walk->results.data + STEP_RESULT_LENGTH,
+                             walk->results.length - STEP_RESULT_LENGTH);
+    if (result.part.count > 0) {
+        result.first = walk->next;
+        result.count = (uint32_t)result.part.count;
+        walk->next.counter += result.count;
+    }
+    if (result.part.kind == PART_APPEND) {
+        result.number = number;
+        result.version = number + result.count - 1;
+    } else if (result.part.kind == PART_CHECK) {
+        result.version = number;
+    } else if (part_kind_is_trim(result.part.kind)) {
+        result.removed = number;
+    }
+    *result_out = result;
+    return true;
+}
