@@ -55,6 +55,19 @@ int conditions_read(const struct weir_produce_options *options,
     return produce_conditions_check(&conditions, reason);
 }
 
+int conditions_read_of_transaction(const struct weir_produce_options *options,
+                                   struct produce_conditions *conditions_out, struct reason *reason)
+{
+    if (options->expect != WEIR_EXPECT_NO_NUMBER || options->producer ||
+        (options->version | options->epoch | options->sequence | options->replicas) != 0) {
+        return reason_set(reason, ERR_INVALID,
+                          "a transaction has its expectations in its parts, has no producer, and "
+                          "always waits for a majority: its options may have only a key");
+    }
+    const struct weir_produce_options keyed = {.expect = WEIR_EXPECT_ANY, .key = options->key};
+    return conditions_read(&keyed, conditions_out, reason);
+}
+
 static struct event take_event(struct bytes *rest)
 {
     struct event event;

@@ -11,6 +11,11 @@
 int conditions_read(const struct weir_produce_options *options,
                     struct produce_conditions *conditions_out, struct reason *reason) MUST_CHECK;
 
+// The same for a transaction, whose options may have only a key.
+int conditions_read_of_transaction(const struct weir_produce_options *options,
+                                   struct produce_conditions *conditions_out,
+                                   struct reason *reason) MUST_CHECK;
+
 static inline bool conditions_are_plain(const struct produce_conditions *conditions)
 {
     return conditions->expect == EXPECT_NO_NUMBER && conditions->producer_kind == PRODUCER_NONE;

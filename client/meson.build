@@ -8,6 +8,7 @@ client_core_sources = files(
   'definition.c',
   'drafts.c',
   'handed.c',
+  'parts.c',
   'produces.c',
   'requests.c',
   'result.c',
@@ -115,6 +116,7 @@ install_headers(
   'weir/request.h',
   'weir/retention.h',
   'weir/subscribe.h',
+  'weir/transaction.h',
   'weir/values.h',
   subdir: 'weir',
 )

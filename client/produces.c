@@ -4,7 +4,8 @@
 // the ring, in the order of the calls.
 //
 // A call with conditions is a batch of its own. It always has a key or a producer, so it is sent
-// again even if it may have been stored.
+// again even if it may have been stored. The same holds for a transaction with events. Without
+// events it has no key, and is sent again only if it has no trims either.
 
 #include "client/produces.h"
 
@@ -34,6 +35,12 @@ static struct ticket *ticket_at(const struct produces *produces, uint64_t ticket
     return &produces->ring[ticket & (produces->ring_capacity - 1)];
 }
 
+// A transaction without events counts as one pending event, so that the waits wait for it.
+static uint32_t pending_of(const struct ticket *ticket)
+{
+    return ticket->count > 0 ? ticket->count : 1;
+}
+
 static struct outgoing *outgoing_of(struct list_node *node)
 {
     return node ? container_of(node, struct outgoing, node) : NULL;
@@ -59,6 +66,9 @@ static void outgoing_free(struct produces *produces, struct outgoing *outgoing)
     list_remove(&outgoing->node);
     give_back(produces, &outgoing->batch);
     buffer_deinit(&outgoing->after);
+    if (outgoing->conditional) {
+        parts_deinit(&outgoing->conditional->parts);
+    }
     free(outgoing->conditional);
     free(outgoing);
 }
@@ -78,6 +88,7 @@ void produces_deinit(struct produces *produces)
     while (produces->spares_count > 0) {
         batch_deinit(&produces->spares[--produces->spares_count]);
     }
+    free(produces->told_parts);
     free(produces->ring);
 }
 
@@ -152,7 +163,7 @@ static int check_room(const struct produces *produces, const struct produces_cal
     if (is_failure_untold(produces)) {
         return reason_set(reason, ERR_BUSY, "an earlier produce has failed; take results first");
     }
-    if (call->count == 0 || call->count > PRODUCE_EVENTS_MAX) {
+    if (!call->parts && (call->count == 0 || call->count > PRODUCE_EVENTS_MAX)) {
         return reason_set(reason, ERR_LIMIT, "%zu events in one call; it must be 1 to %d",
                           call->count, PRODUCE_EVENTS_MAX);
     }
@@ -167,12 +178,14 @@ static int check_room(const struct produces *produces, const struct produces_cal
     return 0;
 }
 
+// Takes `parts`, unless it fails.
 static int add_conditions(struct produces *produces, const struct produces_call *call,
-                          struct outgoing *outgoing, struct reason *reason)
+                          const struct parts *parts, struct outgoing *outgoing,
+                          struct reason *reason)
 {
     struct produce_conditions conditions = call->conditions;
     uint8_t key[RANDOM_KEY_LENGTH];
-    if (conditions.producer_kind == PRODUCER_NONE) {
+    if (conditions.producer_kind == PRODUCER_NONE && outgoing->batch.count > 0) {
         if (!produces->has_key_seed) {
             return reason_set(reason, ERR_INVALID,
                               "this client has no random bytes for a key: call weir_seed_keys "
@@ -183,28 +196,51 @@ static int add_conditions(struct produces *produces, const struct produces_call 
         conditions.producer_kind = PRODUCER_KEY;
         conditions.producer = bytes_of(key, sizeof key);
     }
-    int err = conditions_check_batch(&outgoing->batch, reason);
-    if (err != 0) {
-        return err;
-    }
     struct conditional *conditional = malloc(sizeof *conditional + conditions.producer.length);
     if (!conditional) {
         return ERR_MEMORY;
     }
     *conditional = (struct conditional){
         .conditions = conditions,
+        .parts = *parts,
         .timeout_ms = call->timeout_ms > 0 ? call->timeout_ms : TIMEOUT_MS_DEFAULT,
         .until = INSTANT_NEVER,
         .refusers_until = INSTANT_NEVER,
     };
-    memcpy(conditional->producer, conditions.producer.data, conditions.producer.length);
+    if (conditions.producer.length > 0) {
+        memcpy(conditional->producer, conditions.producer.data, conditions.producer.length);
+    }
     conditional->conditions.producer.data = conditional->producer;
     outgoing->conditional = conditional;
     outgoing->state = OUTGOING_QUEUED;
-    produces->pending_bytes += CONDITIONAL_BYTES;
+    produces->pending_bytes += CONDITIONAL_BYTES + parts->steps.length;
     produces->check_at =
         instant_earlier(produces->check_at, instant_add(call->now, duration_ms(START_DELAY_MS)));
     return 0;
+}
+
+// Puts the call into a batch that is still empty.
+static int fill_new(struct produces *produces, const struct produces_call *call,
+                    struct outgoing *outgoing, struct reason *reason)
+{
+    struct parts parts = {0};
+    int err = call->parts ? parts_init(&parts, &outgoing->batch, call, reason)
+                          : drafts_add(&outgoing->batch, call, reason);
+    if (err == BATCH_FULL) {
+        return reason_set(reason, ERR_LIMIT, "events of more than %llu bytes in one call",
+                          (unsigned long long)PRODUCE_BYTES_MAX);
+    }
+    if (err != 0 || conditions_are_plain(&call->conditions)) {
+        return err;
+    }
+    if (!call->parts && (err = conditions_check_batch(&outgoing->batch, reason)) != 0) {
+        return err;
+    }
+    err = add_conditions(produces, call, &parts, outgoing, reason);
+    if (err != 0) {
+        parts_deinit(&parts);
+    }
+    return err;
 }
 
 // Into the open batch, or a new one where that is full or stored in another way.
@@ -227,14 +263,7 @@ static int add_call(struct produces *produces, const struct produces_call *call,
             return err;
         }
         *offset_out = 0;
-        err = drafts_add(&added->batch, call, reason);
-        if (err == BATCH_FULL) {
-            err = reason_set(reason, ERR_LIMIT, "events of more than %llu bytes in one call",
-                             (unsigned long long)PRODUCE_BYTES_MAX);
-        }
-        if (err == 0 && has_conditions) {
-            err = add_conditions(produces, call, added, reason);
-        }
+        err = fill_new(produces, call, added, reason);
         if (err != 0) {
             outgoing_free(produces, added);
             return err;
@@ -264,11 +293,11 @@ int produces_add(struct produces *produces, const struct produces_call *call, ui
     *ticket_at(produces, ticket) = (struct ticket){
         .on_produced = call->on_produced,
         .context = call->context,
-        .count = (uint32_t)call->count,
+        .count = outgoing->batch.count - offset,
         .offset = offset,
     };
     outgoing->ticket_end = produces->ticket_end;
-    produces->pending_events += call->count;
+    produces->pending_events += pending_of(ticket_at(produces, ticket));
     if (outgoing->batch.count >= produces->limits.batch_events_max ||
         outgoing->batch.events.length >= produces->limits.batch_bytes_max) {
         outgoing->state = OUTGOING_QUEUED;
@@ -330,7 +359,7 @@ static void settle(struct produces *produces, struct outgoing *outgoing, int err
     if (!outgoing->conditional) {
         return;
     }
-    produces->pending_bytes -= CONDITIONAL_BYTES;
+    produces->pending_bytes -= CONDITIONAL_BYTES + outgoing->conditional->parts.steps.length;
     if (outgoing->conditional->is_unknown) {
         struct reason cause = outgoing->reason;
         outgoing->err = reason_set(&outgoing->reason, ERR_UNKNOWN,
@@ -338,6 +367,20 @@ static void settle(struct produces *produces, struct outgoing *outgoing, int err
                                    "stored. The last attempt: %s",
                                    cause.text);
     }
+}
+
+// Whether a request with conditions may be sent again. A second trim could remove further events.
+static bool may_resend(const struct produces_limits *limits, const struct conditional *conditional)
+{
+    return limits->reconnects &&
+           (!conditional->is_unknown || conditional->conditions.producer_kind != PRODUCER_NONE);
+}
+
+// An attempt got no answer. That leaves nothing open if it had only conditions.
+static void note_unanswered(struct outgoing *outgoing)
+{
+    outgoing->conditional->is_unknown |=
+        outgoing->batch.count > 0 || outgoing->conditional->parts.has_trims;
 }
 
 // What may be stored later, or by another node.
@@ -349,8 +392,9 @@ static bool can_come(const struct produces_limits *limits, const struct outgoing
         return moves && outgoing->full_count < limits->addresses_count;
     }
     if (outgoing->conditional) {
-        return limits->reconnects && (code == WIRE_NOT_MEMBER || code == WIRE_BUSY ||
-                                      code == WIRE_NO_LEADER || code == WIRE_UNKNOWN_OUTCOME);
+        return may_resend(limits, outgoing->conditional) &&
+               (code == WIRE_NOT_MEMBER || code == WIRE_BUSY || code == WIRE_NO_LEADER ||
+                code == WIRE_UNKNOWN_OUTCOME);
     }
     return (limits->retries && (code == WIRE_NOT_MEMBER || code == WIRE_BUSY)) ||
            (limits->repeats && code == WIRE_UNKNOWN_OUTCOME);
@@ -409,11 +453,17 @@ static void take_verdict(struct produces *produces, struct outgoing *outgoing,
 {
     struct conditional *conditional = outgoing->conditional;
     conditional->verdict = numbered->verdict;
+    outgoing->first = numbered->verdict.first;
+    outgoing->remarks = numbered->remarks;
+    if (outgoing_is_transaction(outgoing)) {
+        int err = parts_take_reply(&conditional->parts, numbered, &outgoing->reason);
+        conditional->is_unknown &= err != 0 && !conditional->parts.is_too_low;
+        settle(produces, outgoing, err);
+        return;
+    }
     if (conditions_settle_attempts(&conditional->conditions, &conditional->verdict)) {
         conditional->is_unknown = false;
     }
-    outgoing->first = numbered->verdict.first;
-    outgoing->remarks = numbered->remarks;
     settle(produces, outgoing,
            conditions_explain(&conditional->conditions, &conditional->verdict, &outgoing->batch,
                               &outgoing->reason));
@@ -425,7 +475,7 @@ static bool take_refusal(struct produces *produces, struct outgoing *outgoing, u
 {
     int err = refusal_err(code);
     if (outgoing->conditional && err == ERR_UNKNOWN) {
-        outgoing->conditional->is_unknown = true;
+        note_unanswered(outgoing);
     }
     if (code == WIRE_DISK_FULL) {
         outgoing->full_count++;
@@ -458,6 +508,9 @@ bool produces_answered(struct produces *produces, struct outgoing *outgoing,
 {
     assert(outgoing->state == OUTGOING_SENT);
     if (reply->kind == REPLY_ERROR) {
+        if (outgoing->conditional) {
+            parts_take_error(&outgoing->conditional->parts, reply);
+        }
         return take_refusal(produces, outgoing, reply->error.code, reply->error.text);
     }
     if (produces->has_denied) {
@@ -483,10 +536,13 @@ static bool lose_sent(struct produces *produces, struct outgoing *outgoing, bool
         return false;
     }
     if (outgoing->conditional) {
-        outgoing->conditional->is_unknown |= !is_unsent;
+        if (!is_unsent) {
+            note_unanswered(outgoing);
+        }
         reason_set(&outgoing->reason, 0, "%s", text);
     }
-    bool repeats = outgoing->conditional ? produces->limits.reconnects : produces->limits.repeats;
+    bool repeats = outgoing->conditional ? may_resend(&produces->limits, outgoing->conditional)
+                                         : produces->limits.repeats;
     if (is_unsent || (repeats && !outgoing->is_behind_failure)) {
         outgoing->state = OUTGOING_QUEUED;
         produces->sent_count--;
@@ -643,6 +699,7 @@ static void fill(const struct outgoing *outgoing, const struct ticket *entry, ui
     if (outgoing->conditional) {
         conditions_fill(&outgoing->conditional->conditions, &outgoing->conditional->verdict,
                         produced);
+        parts_fill(&outgoing->conditional->parts, produced);
     }
     if (outgoing->err != 0) {
         produced->text = outgoing->reason.text[0] ? outgoing->reason.text : err_text(outgoing->err);
@@ -672,8 +729,12 @@ bool produces_take(struct produces *produces, struct weir_produced *produced_out
         if (entry->is_taken) {
             continue;
         }
-        produces->pending_events -= entry->count;
+        produces->pending_events -= pending_of(entry);
         fill(outgoing, entry, ticket, produced_out);
+        if (produced_out->parts) { // as with the text
+            free(produces->told_parts);
+            produces->told_parts = parts_steal_results(&outgoing->conditional->parts);
+        }
         if (produced_out->text) { // produces_take_ticket may free the batch
             reason_set(&produces->told, 0, "%s", produced_out->text);
             produced_out->text = produces->told.text;
@@ -718,7 +779,7 @@ int produces_take_ticket(struct produces *produces, uint64_t ticket,
                 return WEIR_LATE;
             }
             entry->is_taken = true;
-            produces->pending_events -= entry->count;
+            produces->pending_events -= pending_of(entry);
             fill(outgoing, entry, ticket, produced_out);
             return 0;
         }

@@ -3,6 +3,7 @@
 
 #include "client/core/batch.h"
 #include "client/core/core.h"
+#include "client/parts.h"
 #include "client/weir.h"
 #include "proto/base/list.h"
 
@@ -25,6 +26,7 @@ enum outgoing_state {
 struct conditional {
     struct produce_conditions conditions; // points to `producer`
     struct produce_verdict verdict;
+    struct parts parts; // of a transaction; otherwise zeros
     uint32_t timeout_ms;
     bool has_started; // the time limit runs; it starts at the first tick after the call
     bool is_unknown;  // an attempt may have been stored
@@ -56,6 +58,11 @@ struct outgoing {
     bool is_denied;         // on this connection, and queued for a newer token; see `reason`
     struct reason reason;
 };
+
+static inline bool outgoing_is_transaction(const struct outgoing *outgoing)
+{
+    return outgoing->conditional && outgoing->conditional->parts.count > 0;
+}
 
 struct ticket {
     weir_on_produced *on_produced;
@@ -98,6 +105,7 @@ struct produces {
     struct instant check_at; // produces_check_time has work then
     uint64_t given_up;       // counts the requests with conditions that ended unanswered
     struct reason told;      // the text of the result that produces_take gave last
+    struct weir_part_result *told_parts; // likewise; owned
     bool has_key_seed;
     uint8_t key_seed[WEIR_KEY_SEED_SIZE];
 };
@@ -110,6 +118,8 @@ void produces_deinit(struct produces *produces);
 struct produces_call {
     const struct weir_draft *drafts;
     size_t count;
+    const struct weir_part *parts; // of a transaction, which has no `drafts`; otherwise NULL
+    size_t parts_count;
     const struct weir_id *parent;
     struct produce_settings settings;
     struct produce_conditions conditions;

@@ -496,6 +496,7 @@ static int send_batch(struct core *core, const struct outgoing *outgoing)
         .events_count = outgoing->batch.count,
         .events = buffer_bytes(&outgoing->batch.events),
         .conditions = outgoing->conditional->conditions,
+        .steps = buffer_bytes(&outgoing->conditional->parts.steps),
     };
     return core_produce_numbered(core, &numbered, tag);
 }

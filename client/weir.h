@@ -50,4 +50,5 @@
 #include "weir/request.h"
 #include "weir/retention.h"
 #include "weir/subscribe.h"
+#include "weir/transaction.h"
 #include "weir/values.h"

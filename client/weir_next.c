@@ -79,6 +79,26 @@ static bool redirect_request(struct weir *weir, struct asked *asked, const struc
            weir_try_next_node(weir, &asked->refusals, waits, reply->error.text);
 }
 
+// An older node takes a transaction for an invalid or unknown request, and gives no useful advice.
+static bool answer_produce(struct weir *weir, struct outgoing *outgoing, const struct reply *reply)
+{
+    uint32_t code = reply->kind == REPLY_ERROR ? reply->error.code : 0;
+    if (code == WIRE_NO_LEADER) {
+        produces_note_no_leader(outgoing, weir->roster.at, weir->ready_at, weir->now);
+    }
+    if ((code == WIRE_INVALID_ARGUMENT || code == WIRE_UNKNOWN_MESSAGE) &&
+        outgoing_is_transaction(outgoing) && !core_has_transactions(weir->connection->core)) {
+        const struct reply advice = {
+            .kind = REPLY_ERROR,
+            .error.code = WIRE_UNSUPPORTED,
+            .error.text = bytes_of_text("this node is too old for transactions: upgrade it, or use "
+                                        "another node. Nothing was stored"),
+        };
+        return produces_answered(&weir->produces, outgoing, &advice);
+    }
+    return produces_answered(&weir->produces, outgoing, reply);
+}
+
 void weir_on_answer(struct weir *weir, const struct notice *notice)
 {
     const struct reply *reply = &notice->reply;
@@ -88,10 +108,7 @@ void weir_on_answer(struct weir *weir, const struct notice *notice)
     bool is_queued = false;
     weir->is_run = false;
     if (notice_is_of_produce(notice)) {
-        if (is_error && reply->error.code == WIRE_NO_LEADER) {
-            produces_note_no_leader(asked, weir->roster.at, weir->ready_at, weir->now);
-        }
-        is_queued = produces_answered(&weir->produces, asked, reply);
+        is_queued = answer_produce(weir, asked, reply);
     } else if (notice->request == REQUEST_ACK || notice->request == REQUEST_NACK) {
         weir_on_acked(weir, notice);
     } else if (redirect_request(weir, asked, reply)) {

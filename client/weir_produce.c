@@ -37,26 +37,26 @@ static int take_produce_options(struct weir *weir, const struct weir_produce_opt
     call->on_produced = read.on_produced;
     call->context = read.context;
     call->timeout_ms = read.timeout_ms;
-    return err != 0 ? err : conditions_read(&read, &call->conditions, reason);
+    if (err != 0) {
+        return err;
+    }
+    return call->parts ? conditions_read_of_transaction(&read, &call->conditions, reason)
+                       : conditions_read(&read, &call->conditions, reason);
 }
 
-static int produce(struct weir *weir, const struct weir_id *parent, const struct weir_draft *drafts,
-                   size_t count, const struct weir_produce_options *options, uint64_t *ticket_out)
+// `call` has only the drafts or the parts yet.
+static int produce(struct weir *weir, struct produces_call *call,
+                   const struct weir_produce_options *options, uint64_t *ticket_out)
 {
-    struct produces_call call = {
-        .drafts = drafts,
-        .count = count,
-        .parent = parent,
-        .data_bytes_max = weir->data_bytes_max,
-        .now = weir->now,
-    };
+    call->data_bytes_max = weir->data_bytes_max;
+    call->now = weir->now;
     struct reason reason = {0};
     uint64_t ticket;
     if (weir->err != 0) {
         return weir->err;
     }
-    int err = take_produce_options(weir, options, &call, &reason);
-    err = err ? err : produces_add(&weir->produces, &call, &ticket, &reason);
+    int err = take_produce_options(weir, options, call, &reason);
+    err = err ? err : produces_add(&weir->produces, call, &ticket, &reason);
     if (err == 0 && ticket_out) {
         *ticket_out = ticket;
     }
@@ -66,14 +66,25 @@ static int produce(struct weir *weir, const struct weir_id *parent, const struct
 int weir_produce(struct weir *weir, const struct weir_draft *drafts, size_t count,
                  const struct weir_produce_options *options, uint64_t *ticket_out)
 {
-    return produce(weir, NULL, drafts, count, options, ticket_out);
+    struct produces_call call = {.drafts = drafts, .count = count};
+    return produce(weir, &call, options, ticket_out);
 }
 
 int weir_respond(struct weir *weir, const struct weir_event *event, const struct weir_draft *drafts,
                  size_t count, const struct weir_produce_options *options, uint64_t *ticket_out)
 {
     struct weir_id parent = event->id;
-    return produce(weir, &parent, drafts, count, options, ticket_out);
+    struct produces_call call = {.drafts = drafts, .count = count, .parent = &parent};
+    return produce(weir, &call, options, ticket_out);
+}
+
+int weir_transact(struct weir *weir, const struct weir_part *parts, size_t count,
+                  const struct weir_produce_options *options, uint64_t *ticket_out)
+{
+    struct reason reason = {0};
+    struct produces_call call = {.parts = parts, .parts_count = count};
+    int err = parts_count_events(parts, count, &call.count, &reason);
+    return err != 0 ? weir_refused(weir, err, &reason) : produce(weir, &call, options, ticket_out);
 }
 
 void weir_seed_keys(struct weir *weir, const uint8_t seed[WEIR_KEY_SEED_SIZE])

@@ -62,7 +62,8 @@ int core_new(const struct core_config *config, struct instant now, struct core *
                   .version_max = PROTOCOL_VERSION_MAX,
                   .client_name = bytes_of_text(config->name ? config->name : "libweir"),
                   .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
-                              FEATURE_ACCOUNTED | (config->continues_on_gone ? FEATURE_GONE : 0),
+                              FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS |
+                              (config->continues_on_gone ? FEATURE_GONE : 0),
                   .token = config->token},
     };
     int err =
@@ -200,6 +201,11 @@ const char *core_reason(const struct core *core)
     return core->reason.text[0] ? core->reason.text : err_text(core->err);
 }
 
+bool core_has_transactions(const struct core *core)
+{
+    return (core->features & FEATURE_TRANSACTIONS) != 0;
+}
+
 uint64_t core_data_bytes_max(const struct core *core)
 {
     return core->data_bytes_max;
@@ -282,7 +288,7 @@ int core_produce(struct core *core, const struct batch *batch,
 
 int core_produce_numbered(struct core *core, const struct request_numbered *numbered, uint64_t tag)
 {
-    assert(numbered->events_count > 0);
+    assert(numbered->events_count > 0 || numbered->steps.length > 0);
     struct request request; // not cleared: it has kilobytes, and each call is a request
     request.kind = REQUEST_NUMBERED;
     request.numbered = *numbered;

@@ -102,6 +102,9 @@ bool core_has_rest(const struct core *core);
 // The largest event data the node accepts, as it said in hello; a default before.
 uint64_t core_data_bytes_max(const struct core *core);
 
+// Whether the node has announced them in its hello.
+bool core_has_transactions(const struct core *core);
+
 // Requests whose answer is not handed out yet, without subscriptions.
 size_t core_pending(const struct core *core);
 

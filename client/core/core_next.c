@@ -235,7 +235,7 @@ static bool has_matching_ids(const struct reply *reply, uint32_t count)
     }
     const struct produce_verdict *verdict = &reply->numbered.verdict;
     if (verdict->outcome == OUTCOME_STORED) {
-        return verdict->count == count && are_ids(verdict->first, count);
+        return verdict->count == count && (count == 0 || are_ids(verdict->first, count));
     }
     return verdict->outcome != OUTCOME_REPEATED || event_id_is_none(verdict->first) ||
            (verdict->count <= PRODUCE_EVENTS_MAX && are_ids(verdict->first, verdict->count));

@@ -52,7 +52,10 @@ struct weir_draft {
     uint64_t ttl_ms;
 };
 
-// The result of a produce. The views are valid as long as its notice, or during the callback.
+struct weir_part_result;
+
+// The result of a produce or a transaction. The views are valid as long as its notice, or during
+// the callback.
 struct weir_produced {
     uint64_t ticket; // of the call of weir_produce
     int err; // 0: stored. WEIR_ERR_UNKNOWN: maybe stored. Otherwise it is not stored, because of:
@@ -80,6 +83,12 @@ struct weir_produced {
                      // `first` is zeros if a repeated sequence is too old to be found
     bool is_too_low; // CONFLICT: the expected version is below `version`; otherwise it is too high
     bool has_sequence;
+
+    // Of a transaction (transaction.h).
+    const struct weir_part_result *parts; // one for each part; NULL after an error or a repeat
+    uint32_t parts_count;                 // 0 if `parts` is NULL
+    uint32_t failed_part;                 // if has_failed_part: the index of the part to blame
+    bool has_failed_part;
 };
 
 typedef void weir_on_produced(struct weir *weir, const struct weir_produced *produced);

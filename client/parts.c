@@ -1,0 +1,253 @@
+// The checks repeat those of a node, as in conditions.c. The steps are kept until the result is
+// handed out, because the node's results can only be read together with them.
+
+#include "client/parts.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "client/drafts.h"
+#include "client/size.h"
+#include "proto/model/transaction.h"
+
+static_assert(WEIR_PARTS_MAX == (int)STEPS_MAX, "the limit is the protocol's");
+
+// --- Sending -----------------------------------------------------------------------------------
+
+static int read_part(const struct weir_part *parts, size_t index, struct weir_part *part_out,
+                     struct reason *why)
+{
+    const struct weir_part *at = (const void *)((const char *)parts + index * parts->size);
+    if (at->size != parts->size) {
+        return reason_set(why, ERR_INVALID, "the parts have different sizes");
+    }
+    return size_read(at, part_out, sizeof *part_out, why);
+}
+
+int parts_count_events(const struct weir_part *parts, size_t count, size_t *events_out,
+                       struct reason *reason)
+{
+    if (count == 0 || count > STEPS_MAX) {
+        return reason_set(reason, ERR_LIMIT, "%zu parts in one transaction; it must be 1 to %d",
+                          count, STEPS_MAX);
+    }
+    size_t events = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct weir_part part = {0};
+        struct reason why;
+        int err = read_part(parts, i, &part, &why);
+        if (err == 0 && part.drafts_count > PRODUCE_EVENTS_MAX - events) {
+            err = reason_set(&why, ERR_LIMIT, "a transaction has at most %d events; split it",
+                             PRODUCE_EVENTS_MAX);
+        }
+        if (err != 0) {
+            return part_reason(reason, err, i, (uint32_t)count, (struct bytes){0}, "%s", why.text);
+        }
+        events += part.drafts_count;
+    }
+    *events_out = events;
+    return 0;
+}
+
+// A numbered append without a name gets it from its events later.
+static int make_step(const struct weir_part *part, struct step *step_out, struct reason *why)
+{
+    static const enum step_kind KINDS[] = {
+        [WEIR_PART_APPEND] = PART_APPEND,
+        [WEIR_PART_CHECK] = PART_CHECK,
+        [WEIR_PART_TRIM_KEEP] = PART_TRIM_KEEP,
+        [WEIR_PART_TRIM_BEFORE] = PART_TRIM_BEFORE,
+    };
+    if ((unsigned)part->kind > WEIR_PART_TRIM_BEFORE ||
+        (unsigned)part->expect > WEIR_EXPECT_VERSION) {
+        return reason_set(why, ERR_UNSUPPORTED, "libweir %s does not know its kind or expectation",
+                          WEIR_VERSION);
+    }
+    bool is_plain = part->kind == WEIR_PART_APPEND && part->expect == WEIR_EXPECT_NO_NUMBER;
+    *step_out = (struct step){
+        .kind = is_plain ? PART_PLAIN : KINDS[part->kind],
+        .expect = (enum expect_kind)part->expect,
+        .name = bytes_of_text(part->name ? part->name : ""),
+        .count = part->drafts_count,
+        .number = part->version | part->number,
+    };
+    if (part->version != 0 && part->expect != WEIR_EXPECT_VERSION) {
+        return reason_set(why, ERR_INVALID, "a version needs WEIR_EXPECT_VERSION");
+    }
+    if (part->number != 0 && !part_kind_is_trim(step_out->kind)) {
+        return reason_set(why, ERR_INVALID, "only a trim has a number");
+    }
+    if (part->kind == WEIR_PART_APPEND && part->drafts_count == 0) {
+        return reason_set(why, ERR_INVALID, "an append needs at least one event");
+    }
+    return 0;
+}
+
+static int too_large(struct reason *why)
+{
+    return reason_set(why, ERR_LIMIT, "a transaction has at most %zu bytes; split it",
+                      (size_t)NUMBERED_BYTES_MAX);
+}
+
+// The first event of the transaction gets the key, so it needs room even if it is plain.
+static int add_events(struct batch *batch, const struct produces_call *call,
+                      const struct weir_part *part, struct step *step, struct reason *why)
+{
+    const struct produces_call own = {
+        .drafts = part->drafts,
+        .count = part->drafts_count,
+        .data_bytes_max = call->data_bytes_max,
+    };
+    size_t before = batch->events.length;
+    int err = drafts_add(batch, &own, why);
+    if (err != 0) {
+        return err == BATCH_FULL ? too_large(why) : err;
+    }
+    struct bytes rest = bytes_of(batch->events.data + before, batch->events.length - before);
+    uint64_t checked = step->kind == PART_APPEND ? step->count : before == 0;
+    for (uint64_t i = 0; err == 0 && i < checked; i++) {
+        struct event event;
+        event_next_trusted(&rest, &event);
+        if (step->kind == PART_APPEND && step->name.length == 0) {
+            step->name = event.name;
+        }
+        if (step->kind == PART_APPEND && !bytes_equal(event.name, step->name)) {
+            return reason_set(why, ERR_INVALID,
+                              "event %llu has another namespace; with an expectation, each "
+                              "namespace needs a part of its own",
+                              (unsigned long long)i + 1);
+        }
+        err = event_check_room(&event, why);
+    }
+    return err;
+}
+
+static int add_part(struct parts *parts, struct batch *batch, const struct produces_call *call,
+                    struct step *step_out, struct reason *why)
+{
+    struct weir_part part;
+    int err = read_part(call->parts, parts->count, &part, why);
+    assert(err == 0);
+    err = make_step(&part, step_out, why);
+    if (err != 0) {
+        return err;
+    }
+    if (part.kind == WEIR_PART_APPEND && (err = add_events(batch, call, &part, step_out, why))) {
+        return err;
+    }
+    if ((err = part_check(step_out, why)) || (err = step_append(&parts->steps, step_out))) {
+        return err;
+    }
+    parts->has_trims |= part_kind_is_trim(step_out->kind);
+    return parts->steps.length + batch->events.length > NUMBERED_BYTES_MAX ? too_large(why) : 0;
+}
+
+int parts_init(struct parts *parts, struct batch *batch, const struct produces_call *call,
+               struct reason *reason)
+{
+    assert(batch->count == 0);
+    if (call->count == 0 && call->conditions.producer_kind != PRODUCER_NONE) {
+        return reason_set(reason, ERR_INVALID,
+                          "a key is remembered with the first event, so a transaction without "
+                          "events cannot have one");
+    }
+    *parts = (struct parts){.results = calloc(call->parts_count, sizeof *parts->results)};
+    if (!parts->results) {
+        return ERR_MEMORY;
+    }
+    for (; parts->count < call->parts_count; parts->count++) {
+        struct step step = {0};
+        struct reason why;
+        reason_clear(&why);
+        int err = add_part(parts, batch, call, &step, &why);
+        if (err != 0) {
+            part_reason(reason, err, parts->count, (uint32_t)call->parts_count, step.name, "%s",
+                        why.text[0] ? why.text : err_text(err));
+            parts_deinit(parts);
+            return err;
+        }
+    }
+    return 0;
+}
+
+void parts_deinit(struct parts *parts)
+{
+    buffer_deinit(&parts->steps);
+    free(parts->results);
+}
+
+// --- Results -----------------------------------------------------------------------------------
+
+static void take_results(struct parts *parts, const struct reply_numbered *reply)
+{
+    struct part_walk walk =
+        part_walk_begin(buffer_bytes(&parts->steps), reply->results, reply->verdict.first);
+    struct part_result result;
+    for (uint32_t i = 0; part_walk_next(&walk, &result); i++) {
+        parts->results[i] = (struct weir_part_result){
+            .first = {.counter = result.first.counter, .actor = result.first.actor},
+            .count = result.count,
+            .number = result.number,
+            .version = result.version,
+            .removed = result.removed,
+        };
+    }
+}
+
+int parts_take_reply(struct parts *parts, const struct reply_numbered *reply, struct reason *reason)
+{
+    enum produce_outcome outcome = reply->verdict.outcome;
+    const struct bytes steps = buffer_bytes(&parts->steps);
+    parts->has_failed = false;
+    if (outcome == OUTCOME_REPEATED) {
+        return 0;
+    }
+    uint32_t failed = transaction_failed_part(reply->results);
+    if (reply->results.length != (size_t)parts->count * STEP_RESULT_LENGTH ||
+        outcome != (failed < parts->count ? OUTCOME_CONFLICT : OUTCOME_STORED)) {
+        return reason_set(reason, ERR_UNKNOWN,
+                          "the node's answer does not match the transaction, so it may or may not "
+                          "be stored");
+    }
+    if (outcome == OUTCOME_STORED) {
+        take_results(parts, reply);
+        return 0;
+    }
+    const struct step part = transaction_part_at(steps, failed);
+    parts->has_failed = true;
+    parts->failed = failed;
+    parts->is_too_low = part.expect == EXPECT_VERSION && part.number < reply->verdict.version;
+    transaction_explain_conflict(steps, reply->results, reason);
+    return WEIR_ERR_CONFLICT;
+}
+
+void parts_take_error(struct parts *parts, const struct reply *error)
+{
+    parts->has_failed = error->error.has_part && error->error.part < parts->count;
+    parts->failed = error->error.part;
+}
+
+void parts_fill(const struct parts *parts, struct weir_produced *produced)
+{
+    if (parts->count == 0) {
+        return;
+    }
+    if (produced->err != 0) {
+        produced->has_failed_part = parts->has_failed && produced->err != ERR_UNKNOWN;
+        produced->failed_part = produced->has_failed_part ? parts->failed : 0;
+        produced->is_too_low = parts->is_too_low;
+        return;
+    }
+    produced->version = 0; // each part has its own
+    if (!produced->is_repeat) {
+        produced->parts = parts->results;
+        produced->parts_count = parts->count;
+    }
+}
+
+struct weir_part_result *parts_steal_results(struct parts *parts)
+{
+    struct weir_part_result *results = parts->results;
+    parts->results = NULL;
+    return results;
+}
