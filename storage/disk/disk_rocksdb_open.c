@@ -32,6 +32,7 @@ enum {
     TABLES_OPEN_MAX = 256, // at some 10 KiB each; of them index and filter are in the block cache
     BLOOM_BITS_PER_KEY = 10,
     CACHE_SHARD_BITS = 3,
+    FIRST_LEVEL_BUFFERS = 2, // they are several times as large as their compressed tables
     LOG_LEVEL_NOTHING = 5, // the highest, at which nothing is ever said
     TABLE_FORMAT = 5,      // that every version since 6.6 reads, 7.8 among them
 };
@@ -111,8 +112,7 @@ static void set_tables(rocksdb_options_t *options, const struct disk_rocksdb_con
 
 // Two buffers per column: one fills while the other is flushed. A flush of a column of large values
 // becomes a table that is never rewritten, so these get most of the memory: small tables are many.
-static void set_write_buffers(rocksdb_options_t *options, const struct disk_rocksdb_config *config,
-                              bool is_large)
+static uint64_t write_buffer_bytes(const struct disk_rocksdb_config *config, bool is_large)
 {
     unsigned large_count = (unsigned)__builtin_popcount(config->scan_family_mask);
     unsigned small_count = config->families_count + 1 - large_count;
@@ -123,17 +123,19 @@ static void set_write_buffers(rocksdb_options_t *options, const struct disk_rock
         share /= small_count;
     }
     uint64_t bytes = share / 2;
-    rocksdb_options_set_write_buffer_size(
-        options, bytes < WRITE_BUFFER_BYTES_MIN ? WRITE_BUFFER_BYTES_MIN : bytes);
-    rocksdb_options_set_max_write_buffer_number(options, 2);
+    return bytes < WRITE_BUFFER_BYTES_MIN ? WRITE_BUFFER_BYTES_MIN : bytes;
 }
 
-// The index flushes tables of a few megabytes whose keys spread over its whole range. Every merge
-// of four such tables rewrites the first level, so that level must be small.
-static uint64_t first_level_bytes(const struct disk_rocksdb_config *config)
+// The index and the log's small families flush small tables whose keys spread over their whole
+// range. Every merge of four such tables rewrites the first level, so that level must be small.
+static uint64_t first_level_bytes(const struct disk_rocksdb_config *config, bool is_large)
 {
     uint64_t bytes = config->level_bytes > 0 ? config->level_bytes : LEVEL_BYTES;
-    return config->has_write_log || bytes < INDEX_LEVEL_BYTES_MAX ? bytes : INDEX_LEVEL_BYTES_MAX;
+    uint64_t bytes_max = INDEX_LEVEL_BYTES_MAX;
+    if (config->has_write_log) {
+        bytes_max = is_large ? bytes : FIRST_LEVEL_BUFFERS * write_buffer_bytes(config, false);
+    }
+    return bytes < bytes_max ? bytes : bytes_max;
 }
 
 static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
@@ -143,14 +145,15 @@ static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
     set_durability(options, config);
     set_housekeeping(options);
     set_tables(options, config, cache, is_large);
-    set_write_buffers(options, config, is_large);
+    rocksdb_options_set_write_buffer_size(options, write_buffer_bytes(config, is_large));
+    rocksdb_options_set_max_write_buffer_number(options, 2);
     rocksdb_options_set_compression(options, rocksdb_lz4_compression);
     // Levels, and one compression on all of them: a table that overlaps nothing is moved down
     // without being rewritten. New chunks lie behind all others, so nearly all tables are.
     rocksdb_options_set_compaction_style(options, rocksdb_level_compaction);
     rocksdb_options_set_target_file_size_base(options, config->table_bytes > 0 ? config->table_bytes
                                                                                : TABLE_BYTES);
-    rocksdb_options_set_max_bytes_for_level_base(options, first_level_bytes(config));
+    rocksdb_options_set_max_bytes_for_level_base(options, first_level_bytes(config, is_large));
     if (config->has_write_log) {
         // A table of the sweep's deletions is small, but may span many tables of the next level.
         // One merge must fit into the disk's reserve.

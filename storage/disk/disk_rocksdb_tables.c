@@ -16,7 +16,10 @@
 #include "storage/disk/disk_rocksdb_state.h"
 #include "storage/disk/write_log.h"
 
-enum { PATIENCE_MAX = 127 };
+enum {
+    PATIENCE_MAX = 127,
+    SMALL_LEVELS_LOOKED_AT = 3, // they hold about as much as the first level of a large family
+};
 
 struct table {
     uint64_t number;
@@ -238,10 +241,12 @@ void tables_look(struct rocksdb_disk *disk, unsigned column)
 {
     const rocksdb_livefiles_t *files = rocksdb_livefiles(disk->db);
     rocksdb_readoptions_t *options = disk->read_options[0][DISK_READ_SCAN];
+    bool is_large = column > 0 && disk->config.scan_family_mask & 1U << (column - 1);
+    int level_max = is_large || !disk->has_write_log ? 1 : SMALL_LEVELS_LOOKED_AT;
     char *message = NULL;
     for (int at = 0; at < rocksdb_livefiles_count(files) && !message; at++) {
         struct table table = table_at(files, at);
-        if (table.level > 1 || !is_of_column(files, at, disk->columns[column])) {
+        if (table.level > level_max || !is_of_column(files, at, disk->columns[column])) {
             continue;
         }
         rocksdb_iterator_t *pairs =
