@@ -1,24 +1,24 @@
 // Finds the groups that new removals concern, so that a trim of one Redis key costs nothing for the
 // groups of other keys. Groups are kept in the order of the hash of their only namespace. A group
-// with patterns or several names has the hash 0, and every removal concerns it.
+// with patterns or several names has the hash 0, and every removal concerns it. The removal of a
+// pattern, as policies and expiry write every second, costs one comparison for each group.
 //
 // The other groups get no turn. When they have one later, they skip those removals, which the sweep
 // may have settled by then.
 
-#include "proto/base/hash.h"
+#include "proto/model/namespace.h"
 #include "server/durable/groups_state.h"
 
-static uint64_t hash_of(const struct groups *groups, struct bytes name)
-{
-    return hash64_keyed(name, groups->service->node->seed) | 1;
-}
+enum { REMOVALS_PER_TURN = 16 }; // looking up so many costs about as much as a group's turn
 
 void host_watch_removals(struct hosting *hosting)
 {
     struct groups *groups = hosting->groups;
     struct bytes name;
     assert(hosting->by_name.low == 0);
-    hosting->by_name.high = filter_only_name(hosting->filter, &name) ? hash_of(groups, name) : 0;
+    hosting->by_name.high = filter_only_name(hosting->filter, &name)
+                                ? store_port_hash_name(groups->service->port, name)
+                                : 0;
     hosting->by_name.low = ++groups->watches;
     hosting->concerned_serial = store_port_gone_serial(groups->service->port);
     tree_insert(&groups->by_name, &hosting->by_name);
@@ -67,9 +67,28 @@ static void note_hash(struct groups *groups, uint64_t hash)
     }
 }
 
-static void note_name(void *context, struct bytes name)
+// Every group also reads its retry copies, which are in a namespace of the system.
+static void note_prefix(struct groups *groups, struct bytes prefix)
 {
-    note_hash(context, hash_of(context, name));
+    bool is_system = namespace_is_system(prefix);
+    for (struct tree_node *node = groups->by_name.first; node; node = node->next) {
+        const struct hosting *hosting = container_of(node, struct hosting, by_name);
+        struct bytes name;
+        if (is_system ||
+            (filter_only_name(hosting->filter, &name) && name.length >= prefix.length &&
+             bytes_equal(bytes_of(name.data, prefix.length), prefix))) {
+            note_concerned(node);
+        }
+    }
+}
+
+static void note_name(void *context, uint64_t hash, struct bytes prefix)
+{
+    if (hash != 0) {
+        note_hash(context, hash);
+    } else {
+        note_prefix(context, prefix);
+    }
 }
 
 void groups_take_removals(struct groups *groups)
@@ -79,7 +98,7 @@ void groups_take_removals(struct groups *groups)
     if (serial == groups->gone_serial) {
         return;
     }
-    if (serial - groups->gone_serial <= groups->by_name_count &&
+    if (serial - groups->gone_serial <= REMOVALS_PER_TURN * groups->by_name_count &&
         store_port_visit_removed_names(port, groups->gone_serial, note_name, groups)) {
         note_hash(groups, 0);
     } else {

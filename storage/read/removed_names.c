@@ -3,23 +3,20 @@
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 
+uint64_t store_port_hash_name(const struct store_port *port, struct bytes name)
+{
+    return gone_hash_name(port->store->gone, name);
+}
+
 bool store_port_visit_removed_names(struct store_port *port, uint64_t after,
                                     removed_name_visit *visit, void *context)
 {
     struct gone *gone = port->store->gone;
     uint64_t next = store_port_gone_serial(port);
     pthread_rwlock_rdlock(&gone->lock);
-    for (struct list_node *link = gone->pending.previous; link != &gone->pending && next > after;
-         link = link->previous) {
-        const struct pending_removal *pending = container_of(link, struct pending_removal, link);
-        if (pending->serial > next) {
-            continue;
-        }
-        if (pending->serial < next || !pending->removal.names.is_exact) {
-            break;
-        }
-        visit(context, pending->removal.names.text);
-        next--;
+    for (; next > after && gone->names[next % GONE_NAMES_MAX].serial == next; next--) {
+        const struct removed_name *name = &gone->names[next % GONE_NAMES_MAX];
+        visit(context, name->hash, bytes_of(name->prefix, name->prefix_length));
     }
     pthread_rwlock_unlock(&gone->lock);
     return next <= after;

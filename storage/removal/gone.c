@@ -170,6 +170,11 @@ void gone_free(struct gone *gone)
 
 // --- Changes -------------------------------------------------------------------------------------
 
+uint64_t gone_hash_name(const struct gone *gone, struct bytes name)
+{
+    return hash64_keyed(name, gone->seed) | 1;
+}
+
 static struct pending_removal **bucket_of(struct gone *gone, struct bytes name)
 {
     return &gone->buckets[hash64_keyed(name, gone->seed) & (gone->buckets_count - 1)];
@@ -293,9 +298,29 @@ uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *
     return passes_doubts ? state->doubted_serial - 1 : serial;
 }
 
+static void note_name(struct gone *gone, const struct pending_removal *pending)
+{
+    struct removed_name *name = &gone->names[pending->serial % GONE_NAMES_MAX];
+    *name = (struct removed_name){.serial = pending->serial};
+    if (!pending->glob) {
+        name->hash = gone_hash_name(gone, pending->removal.names.text);
+        return;
+    }
+    bool is_exact;
+    struct bytes prefix = glob_prefix(pending->glob, &is_exact);
+    for (; name->prefix_length < prefix.length && name->prefix_length < sizeof name->prefix;
+         name->prefix_length++) {
+        name->prefix[name->prefix_length] = prefix.data[name->prefix_length];
+    }
+}
+
 void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *state)
 {
     pthread_rwlock_wrlock(&gone->lock);
+    LIST_FOR_EACH(removals, link)
+    {
+        note_name(gone, pending_of(link));
+    }
     recent_add(gone, removals, state);
     gone_set_mark(gone, state);
     LIST_FOR_EACH(removals, link)

@@ -60,7 +60,20 @@ struct gone_state {
 // Returns the digest of one lost range. That of several ranges is the sum of theirs.
 uint32_t lost_range_digest(struct done_range range);
 
-enum { GONE_RECENT_MAX = 4096, GONE_LINGERING_MAX = 512, GONE_MARKS_MAX = 64 };
+enum {
+    GONE_RECENT_MAX = 4096,
+    GONE_NAMES_MAX = 1024,
+    GONE_LINGERING_MAX = 512,
+    GONE_MARKS_MAX = 64,
+};
+
+// What a recent removal is about. It outlasts the removal, which the sweep may settle at once.
+struct removed_name {
+    uint64_t serial;
+    uint64_t hash; // of an exact name; 0 for a pattern
+    uint8_t prefix_length;
+    uint8_t prefix[31]; // of a pattern
+};
 
 // A part of the state, as it was at an earlier serial (gone_marks.c).
 struct gone_mark {
@@ -101,7 +114,8 @@ struct gone {
     // The serial of a loss or of holes has a zero id.
     struct event_id *recent;
     uint64_t recent_after;
-    struct version_vector older_ids; // includes the removals up to `recent_after`
+    struct version_vector older_ids;           // includes the removals up to `recent_after`
+    struct removed_name names[GONE_NAMES_MAX]; // each at its serial's remainder
     // Small trims that are settled, each at its serial's remainder, or NULL. A reader that is a
     // little behind the sweep finds them here, and need not search the disk.
     struct pending_removal *lingering[GONE_LINGERING_MAX];
@@ -122,6 +136,8 @@ void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *
 void gone_drop(struct gone *gone, struct pending_removal *const *settled, size_t count);
 
 uint64_t gone_serial(struct gone *gone);
+
+uint64_t gone_hash_name(const struct gone *gone, struct bytes name); // never 0
 
 // Whether the reader has accounted for the removals that the doubted holes may have had.
 bool gone_are_doubts_accounted(const struct gone_state *state, const struct accounted *accounted);

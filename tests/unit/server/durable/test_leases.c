@@ -268,6 +268,35 @@ START_TEST(only_removals_of_its_namespace_give_a_group_a_turn)
 }
 END_TEST
 
+static void keep_one_event(const char *pattern)
+{
+    struct worker administrator;
+    const struct policy policy = {.glob = bytes_of_text(pattern), .events = 1};
+    worker_open(&administrator, coordinator);
+    session_set_administrator(administrator.session);
+    submit(&administrator,
+           &(struct request){REQUEST_RETENTION, .retention = {RETENTION_SET, policy}});
+    cluster_pass_ms(&fixture, 5000);
+    EXPECT(answer(&administrator), "");
+    worker_close(&administrator);
+}
+
+START_TEST(only_policies_that_may_match_its_namespace_give_a_group_a_turn)
+{
+    definition.ack_wait_ms = 600000;
+    begin_with_events(false, 3);
+    produce_to(&fixture, "/other/a", bytes_of(NULL, 0), 5);
+    EXPECT(take(&first, "a", 3), "1 2 3 ");
+    const struct hosting *hosting =
+        durable_find(attachments_at(coordinator)->groups, bytes_of_text(GROUP_NAME))->hosting;
+    keep_one_event("/other/*");
+    ck_assert_uint_gt(store_port_gone_serial(fixture.nodes[coordinator].service->port), 0);
+    ck_assert_uint_eq(hosting->concerned_serial, 0);
+    keep_one_event(EVENTS_SPACE "*");
+    ck_assert_uint_eq(coordinated().counts.in_flight, 1);
+}
+END_TEST
+
 // The group's turn comes after the sweep has settled the removal, which then is on the disk only.
 static void settle_removal_before_turn(struct hosting *hosting, const char *name)
 {
@@ -441,6 +470,7 @@ int main(void)
         a_take_does_not_wait_for_events_after_a_seal,
         an_answer_that_crosses_the_cancellation_goes_back,
         only_removals_of_its_namespace_give_a_group_a_turn,
+        only_policies_that_may_match_its_namespace_give_a_group_a_turn,
         an_old_removal_of_another_name_causes_no_read_of_leased_events,
         the_next_coordinator_accepts_leases,
         an_extension_waits_for_the_next_reader_although_its_last_event_is_finished,
